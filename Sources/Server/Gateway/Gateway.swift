@@ -11,7 +11,13 @@ package import DecreeSharding
 package import NIOCore
 import Synchronization
 
-/// The state that the connections of one event loop share. Confined to that loop, like the service.
+/// Serves Redis clients on one event loop: it holds the state that this loop's connections share, and passes their commands to `service`,
+/// which routes them to the shards. A node has one gateway for each event loop. Each is confined to its loop, like its service.
+///
+/// The target's folders: `Connection` reads a client's requests and writes its replies in order. `Requests` turns a request into an
+/// `Action`. `Commands` implements the commands that the gateway defines itself. `Blocking`, `Transactions`, `Scripts` and `PubSub` serve
+/// those features of Redis, and `Changes` serves keyspace notifications and client-side caching. `Shared` has the state of all loops, `ACL`
+/// the users, `Cluster` and `Sentinel` emulate Redis Cluster and Sentinel, and `Info` and `Timing` collect statistics.
 package final class Gateway: LoopMember {
     /// The version of Redis whose commands the gateway offers. Clients adapt their behaviour to it.
     static let redisVersion = "7.2.0"
@@ -22,21 +28,21 @@ package final class Gateway: LoopMember {
     let service: any CommandService
     package let settings: ClusterSettings
     package let limits: GatewayLimits
-    /// Copies of what is shared, which commands read without a lock.
+    /// This loop's copy of the node-wide options, so that commands read them without a lock.
     private(set) var options: SharedGateway.Options
     package private(set) var hasMonitors = false
-    /// The node can't serve, and as a Sentinel it names another one.
+    /// Whether this node can't serve, so that its Sentinel emulation sends clients to another node.
     private(set) var namesOtherNode: Bool = false
-    /// Whether reads may be paused or refused. Asking `options` would copy them.
+    /// Whether commands may be paused or refused at present. This is cached, since deriving it for each read would copy `options`.
     private(set) var holdsBackClients: Bool = false
     var rate = RecentRate()
-    /// The port is the real one once the server is bound.
+    /// The address of the client port. If port 0 was configured, this has the assigned port once the server is bound.
     package internal(set) var address: Address
     package internal(set) var counters = GatewayCounters()
     let clock: CommandClock
     let scheduler: ConnectionScheduler
     let info: ServerInfo
-    /// The estimate that a client starts with before its first reply.
+    /// The estimated size of a reply on this loop. A new connection starts with it, until it has had replies of its own.
     var replyEstimate: ReplyEstimate
     let admission: Admission
     package internal(set) var users = Users.everybody
@@ -44,16 +50,18 @@ package final class Gateway: LoopMember {
     package var clusterFile = ""
     /// The cluster's `reads`, for `CONFIG GET`. Unlike `settings`, it follows `decree apply`.
     package var readMode: String
-    /// Empty. It is kept so that a push allocates no queue.
+    /// An empty array whose storage `withClientDirectory` reuses, so that sending a push allocates no array.
     var sparePushes: [Push] = []
-    /// How often shards have reported missed changes since all caches were emptied for that. Nil if that was not just now.
+    /// How many more times shards have reported missed changes since all clients' caches were last invalidated for that reason. Nil if that
+    /// invalidation was more than 50 ms ago.
     var missedChangesCount: Int?
     package let scripts: ScriptRegistry
     /// Sends a message to the gateways of all other nodes.
     let broadcast: (Broadcast) -> Void
-    /// Only the first loop has one. A node without one broadcasts its messages, as older releases do.
+    /// Exchanges published messages with other nodes. Only the first loop's gateway has it. A node without it broadcasts its messages, as
+    /// older releases do.
     package var pubSub: PubSubExchange?
-    /// Called after a connection has closed. Nil until the gateway stops.
+    /// Completes `stop` if no connection is left, and so is called each time one closes. Nil until `stop` has been called.
     private var finishStop: (() -> Void)?
     let parser: CommandParser
     let wallClockMicroseconds: @Sendable () -> UInt64
@@ -92,7 +100,8 @@ package final class Gateway: LoopMember {
 
     package var members: PerLoop<Gateway> { shared.gateways }
 
-    /// Has to be called at once when the service has got new shards.
+    /// Adopts the service's new shards, and forgets what is known about scripts, which may now need other shards. This has to follow the
+    /// change of the service immediately, before another command runs.
     package func shardsChanged() {
         clock.shardCount = service.shardCount
         scripts.history.removeAll()
@@ -102,8 +111,8 @@ package final class Gateway: LoopMember {
     /// Counts the clients of all event loops.
     package var connectedClients: Int { shared.clientCount.load(ordering: .relaxed) }
 
-    /// Has to be called after a change of the options, or of the tracking clients or monitors. Each loop reads the newest state, so all end up
-    /// with the same, in whichever order they learn of two changes.
+    /// Makes every loop reload its copy of the options, and of whether there are tracking clients or monitors. A change of these takes
+    /// effect only through this. Each loop reads the newest state, so all loops agree in whichever order they learn of two changes.
     func sharedStateChanged() { onEveryLoop { $0.followSharedState() } }
 
     private func followSharedState() {
@@ -113,14 +122,14 @@ package final class Gateway: LoopMember {
         holdsBackClients = namesOtherNode || options.holdsBackClients
         let (isMonitored, isTracked) = shared.clients.withLock { (!$0.monitors.isEmpty, !$0.tracking.modes.isEmpty) }
         hasMonitors = isMonitored
-        // Tables report what commands change only while a client needs that.
+        // Tables report the keys that commands change only while keyspace notifications or a tracking client need them.
         service.reportChanges(!options.keyspaceEvents.isOff || isTracked)
         scheduler.resumePaused()
     }
 
     // MARK: - Connections
 
-    /// Nil if the node has as many clients as it may have.
+    /// Registers a new connection, and returns its client's state. Returns nil if the node has reached its limit on clients.
     func admit(_ handler: ClientHandler, _ channel: any Channel) -> ClientState? {
         counters.connections += 1
         guard let id = shared.clients.withLock({ $0.add(on: loop.index, countMax: options.clientsMax) }) else {
@@ -134,7 +143,7 @@ package final class Gateway: LoopMember {
             connectedAt: eventLoop.now, user: users.unnamed)
         shared.clientCount.add(1, ordering: .relaxed)
         handlers[client.id] = handler
-        // Another loop may have accepted it just before the stop.
+        // Another loop may have accepted this connection just before the gateway began to stop, so `stop` has not seen it.
         if finishStop != nil { handler.stop() }
         return client
     }
@@ -150,7 +159,7 @@ package final class Gateway: LoopMember {
         finishStop?()
     }
 
-    /// Takes no more requests, sends the outstanding replies (for at most `limits.stopTime`), and closes this loop's connections.
+    /// Takes no more requests, sends the outstanding replies (for at most `limits.stopTimeout`), and closes this loop's connections.
     func stop(completion: @escaping (()) -> Void) {
         let deadline = eventLoop.assumeIsolated().scheduleTask(in: limits.stopTime) { [self] in
             for handler in connections { handler.closeNow() }
@@ -165,13 +174,14 @@ package final class Gateway: LoopMember {
         finishStop?()
     }
 
-    /// On any loop.
+    /// Whether the client with this id is connected to this node, on any of its event loops.
     func isConnected(_ id: UInt64) -> Bool { shared.clients.withLock { $0.contains(id) } }
 
-    /// In the order of their arrival.
+    /// This loop's connections, in the order in which they connected.
     var connections: [ClientHandler] { handlers.sorted { $0.key < $1.key }.map(\.value) }
 
-    /// The time at which a client blocks, in microseconds. It is unique on this node, so that leaders can tell the clients apart.
+    /// Returns the time, in microseconds, under which a blocking client is queued at the leader. It is `time`, raised if necessary to be
+    /// unique on this node, since leaders tell the clients apart by it.
     func arrival(at time: Int64) -> Int64 {
         shared.lastArrival.withLock { last in
             last = max(time, last + 1)
@@ -183,7 +193,7 @@ package final class Gateway: LoopMember {
 
     func pause(for span: TimeAmount, onlyWrites: Bool) {
         let until = eventLoop.now + span
-        // The longer and the stricter of two pauses holds.
+        // If a pause is in force already, the later end applies, and pausing all commands wins over pausing only writes.
         shared.options.withLock { $0.pause = (max(until, $0.pause?.until ?? until), onlyWrites && $0.pause?.onlyWrites ?? true) }
         sharedStateChanged()
         eventLoop.assumeIsolated().scheduleTask(deadline: until) { [self] in endPause(dueBy: until) }
@@ -216,8 +226,9 @@ extension Gateway {
         try indexes.map { (index) throws(RequestError) in database.stored(try parser.name(arguments, index)) }
     }
 
-    /// Nil unless the shard's leader has to run the request as a procedure. It does so for an operation that the log can't take. It also does so
-    /// within a transaction, which could have so many of these costly operations that it would stall every replica.
+    /// Returns the request's keys if the shard's leader has to run it as a procedure, and otherwise nil. That is so if the operation can't
+    /// go into the log as it is. It is also so within a transaction, which could have so many of these costly operations that it would
+    /// stall every replica.
     func keysForProcedure(_ parsed: ParsedCommand, isInTransaction: Bool) -> [Key]? {
         guard parsed.hasProcedureFallback, let operation = parsed.operation else { return nil }
         let isKnownToGroup = service.featureLevel(of: operation.firstKey) >= operation.code.level

@@ -7,7 +7,8 @@ package import NIOCore
 import NIOPosix
 import Synchronization
 
-/// Accepts clients on one gateway's event loop, where every call is made, and deals them out to the gateways of all loops.
+/// Listens for clients, and distributes their connections among the gateways of all event loops. It is confined to the event loop of
+/// `gateway`.
 package final class GatewayServer {
     package let gateway: Gateway
     private let eventLoop: any EventLoop
@@ -15,7 +16,7 @@ package final class GatewayServer {
     private let encryption: Encryption?
     private let log: (String) -> Void
     private var channels: [Entrance: [any Channel]] = [:]
-    /// The addresses of the open ports, as they were asked for.
+    /// The configured address of each open port. It keeps port 0 as configured, so that it can be compared with a new configuration.
     private var addresses: [Entrance: Address] = [:]
     private var socket: (settings: UnixSocket, file: SocketFile)?
     private var stopped: EventLoopPromise<Void>?
@@ -32,8 +33,8 @@ package final class GatewayServer {
         eventLoop = gateway.eventLoop
     }
 
-    /// Opens, moves and closes listeners until they are those of the node's line. Connections stay. Port 0 takes any free port, which `gateway.address` then
-    /// names. Fails with `GatewayError` if one can't be opened.
+    /// Opens, moves and closes listeners until they match the node's entry in the cluster file. Existing connections stay open. Port 0
+    /// takes any free port, which `gateway.address` then names. Fails with `GatewayError` if a listener can't be opened.
     package func listen(as node: NodeDescription) -> EventLoopFuture<Void> {
         eventLoop.preconditionInEventLoop()
         let client: Address = node.listening(for: node.client)
@@ -42,7 +43,7 @@ package final class GatewayServer {
         if addresses[.client] != client { outdated.append(.client) }
         if addresses[.sentinel] != sentinel { outdated.append(.sentinel) }
         if socket?.settings != node.socket { outdated.append(.socket) }
-        // The socket comes last, so that a failed start leaves no file.
+        // The Unix socket is opened last, so that a start that fails at a port leaves no socket file behind.
         return close(outdated).assumeIsolated()
             .flatMap { self.open(.client, at: client) }
             .flatMap { self.open(.sentinel, at: sentinel) }
@@ -50,10 +51,10 @@ package final class GatewayServer {
             .nonisolated()
     }
 
-    private func open(_ entrance: Entrance, at address: Address?) -> EventLoopFuture<Void> {
-        guard let address, addresses[entrance] == nil else { return eventLoop.makeSucceededVoidFuture() }
+    private func open(_ listener: Entrance, at address: Address?) -> EventLoopFuture<Void> {
+        guard let address, addresses[listener] == nil else { return eventLoop.makeSucceededVoidFuture() }
         // Accepted sockets inherit these options. To set them for each would be a fifth of what a new connection costs.
-        let bootstrap = makeBootstrap(entrance, encryption: encryption)
+        let bootstrap = makeBootstrap(listener, encryption: encryption)
             .serverChannelOption(.tcpOption(.tcp_nodelay), value: 1)
             // If a client's machine or network has gone, the kernel probes it after a minute, and closes the connection within three.
             .serverChannelOption(.socketOption(.so_keepalive), value: 1)
@@ -62,18 +63,18 @@ package final class GatewayServer {
             .serverChannelOption(.tcpOption(.init(rawValue: TCP_KEEPCNT)), value: 6)
             .serverChannelOption(.tcpOption(.init(rawValue: TCP_USER_TIMEOUT)), value: 180_000)
         return Listening.start(bootstrap, at: address, eventLoop: eventLoop)
-            .flatMapErrorThrowing { throw GatewayError(listener: "\(entrance) port \(address)", cause: $0) }
+            .flatMapErrorThrowing { throw GatewayError(listener: "\(listener) port \(address)", cause: $0) }
             .assumeIsolated()
             .map { [self] (opened: [any Channel]) -> Void in
-                channels[entrance] = opened
-                addresses[entrance] = address
+                channels[listener] = opened
+                addresses[listener] = address
                 let bound = Address(host: address.host, port: opened.first?.localAddress?.port ?? address.port)
-                if entrance == .client { gateway.onEveryLoop { $0.address = bound } }
+                if listener == .client { gateway.onEveryLoop { $0.address = bound } }
             }
             .nonisolated()
     }
 
-    /// As in Redis, the socket has no TLS: its mode says who may connect.
+    /// Opens the Unix socket. As in Redis, it has no TLS: its file permissions decide who may connect.
     private func open(_ settings: UnixSocket?) -> EventLoopFuture<Void> {
         guard let settings, socket == nil else { return eventLoop.makeSucceededVoidFuture() }
         let file: SocketFile
@@ -86,20 +87,22 @@ package final class GatewayServer {
             .nonisolated()
     }
 
-    private func close(_ entrances: [Entrance]) -> EventLoopFuture<Void> {
-        if entrances.contains(.socket) { socket.take()?.file.remove() }
-        for entrance in entrances { addresses[entrance] = nil }
-        let closing: [any Channel] = entrances.flatMap { channels.removeValue(forKey: $0) ?? [] }
+    private func close(_ listeners: [Entrance]) -> EventLoopFuture<Void> {
+        if listeners.contains(.socket) { socket.take()?.file.remove() }
+        for listener in listeners { addresses[listener] = nil }
+        let closing: [any Channel] = listeners.flatMap { channels.removeValue(forKey: $0) ?? [] }
         return EventLoopFuture.andAllComplete(closing.map { $0.close() }, on: eventLoop)
     }
 
-    private func makeBootstrap(_ entrance: Entrance, encryption: Encryption?) -> ServerBootstrap {
+    private func makeBootstrap(_ listener: Entrance, encryption: Encryption?) -> ServerBootstrap {
         let gateways = gateway.members
         let log = NIOLoopBound(log, eventLoop: eventLoop)
         return ServerBootstrap(group: eventLoop, childGroup: group)
-            // A client that finds the queue full tries again only after a second. The kernel lowers this to `net.core.somaxconn`.
+            // The backlog is long because a client that finds it full retries only after a second. The kernel caps it at
+            // `net.core.somaxconn`.
             .serverChannelOption(.backlog, value: 16_384)
-            // A busy loop comes by only every few milliseconds, and by default would take four new clients each time.
+            // Accept many clients in one go: a busy loop polls the listener only every few milliseconds, and by default would accept four
+            // each time.
             .serverChannelOption(.maxMessagesPerRead, value: 256)
             .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
             .serverChannelInitializer { channel in
@@ -112,7 +115,7 @@ package final class GatewayServer {
                 value: .init(low: gateway.limits.heldOutputBytes / 2, high: gateway.limits.heldOutputBytes)
             )
             // The gateway reads a little from each client at a time, so that one client's backlog does not delay the others for long. The
-            // event loop announces the rest again.
+            // event loop reports the socket as readable again while input is left.
             .childChannelOption(.maxMessagesPerRead, value: 1)
             .childChannelOption(.recvAllocator, value: FixedSizeRecvByteBufferAllocator(capacity: Self.readByteCount))
             .childChannelInitializer { channel in
@@ -121,7 +124,7 @@ package final class GatewayServer {
                         try channel.pipeline.syncOperations.addHandler(Self.detector(encryption, gateways.current))
                     }
                     try channel.pipeline.syncOperations.addHandler(
-                        ClientHandler(gateway: gateways.current, entrance: entrance, isOnlyHandler: encryption == nil))
+                        ClientHandler(gateway: gateways.current, entrance: listener, isOnlyHandler: encryption == nil))
                 }
             }
     }
@@ -136,10 +139,10 @@ package final class GatewayServer {
         }
     }
 
-    /// Accepts no more clients and requests, sends the outstanding replies (for at most `limits.stopTime`), and closes.
+    /// Accepts no more clients and requests, sends the outstanding replies (for at most `limits.stopTimeout`), and closes.
     package func stop() -> EventLoopFuture<Void> {
         eventLoop.preconditionInEventLoop()
-        if let stopped { return stopped.futureResult }
+        if let promise = stopped { return promise.futureResult }
         let promise = eventLoop.makePromise(of: Void.self)
         stopped = promise
         let gateway = gateway

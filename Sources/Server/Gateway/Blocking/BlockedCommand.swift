@@ -8,7 +8,7 @@ import NIOCore
 
 /// A command that blocks until there is something to take, such as `BLPOP`.
 struct BlockedRequest {
-    /// What the command does without waiting.
+    /// The non-blocking form of the command, such as `LPOP` for `BLPOP`.
     let command: Command
     let form: ReplyForm
     let blocking: Blocking
@@ -17,10 +17,11 @@ struct BlockedRequest {
     var formAfterWaiting: ReplyForm { ReplyForm { [form] in $0 == BlockedCommand.nothing ? .nullArray : form.reply(to: $0) } }
 }
 
-/// Carries out a blocking command. It waits until the shard's leader says that there is something for this client, and then sends the command
-/// itself. If another client was faster, it waits again, and keeps its position in the leader's queue.
+/// Carries out a blocking command such as `BLPOP`. It first sends a wait (`AwaitElements`), which the shard's leader answers once there is
+/// an element for this client. It then sends "the command itself", which is the non-blocking form that takes the element. If another client
+/// was faster, it waits again, and keeps its position in the leader's queue.
 ///
-/// The leader's silence does not mean that there is nothing: its answer may be on the way. So the timeout alone never ends the command. It answers
+/// The timeout alone never ends the command, because an element may be there while the leader's answer is still in flight. The client gets
 /// null only after a read, or the command itself, has found nothing.
 final class BlockedCommand {
     private enum State {
@@ -28,7 +29,8 @@ final class BlockedCommand {
         case resolvingIDs
         /// The client waits until the leader says that there is an element for it.
         case waiting
-        /// The read after the timeout has found only a key of another type. The leader's answer to the wait decides between an error and null.
+        /// The read after the timeout has found only a key of another type. The leader's answer to the wait decides between an error and
+        /// null.
         case awaitingTypeCheck
         /// The command itself is in flight. It may take an element, so its reply counts even after the timeout.
         case performing
@@ -50,7 +52,8 @@ final class BlockedCommand {
     }
 
     fileprivate static let nothing: Outcome = .items([])
-    /// How long a client that has timed out waits for an element that is there. The leader may have given it to a client that came earlier.
+    /// How much longer a client waits if it finds an element at its timeout. The leader may have reserved that element for a client that
+    /// blocked earlier.
     private static let graceTime: TimeAmount = .milliseconds(250)
     private static let giveBackAttemptsMax: Int = 600
 
@@ -62,18 +65,19 @@ final class BlockedCommand {
     private var wait: AwaitElements
     private var deadline: Scheduled<Void>?
     private var state: State = .waiting
-    /// Whether the leader has the client in its queue, or may have reserved an element for it. This is independent of `state`: after the grace
-    /// time, the command is sent while the client is still queued.
+    /// Whether the leader has the client in its queue, or may have reserved an element for it. This is independent of `state`: after the
+    /// grace time, the command is sent while the client is still queued.
     private var isQueued: Bool = false
     /// Whether the client's timeout has passed. That can happen in any state that needs a reply, and does not end the command by itself.
     private var hasTimedOut: Bool = false
-    /// The ACLs no longer allow the command.
+    /// The error from `refuse`, for example after a change of the ACLs. If the command itself is in flight, the client gets this error only
+    /// if that finds nothing.
     private var refusal: RequestError?
-    /// Sends the invalidation that `holds` has kept back.
+    /// Sends the invalidation that `deferInvalidation` has held back until the reply.
     private var heldInvalidation: (() -> Void)?
 
     var keys: [Key] { wait.keys }
-    /// Such a client is also served when there is no such key, with an error.
+    /// Whether the command is `XREADGROUP`. Its client is also woken when the key no longer exists, and then gets an error.
     var awaitsGroup: Bool { if case .groupEntries = wait.awaited { true } else { false } }
 
     /// `completion` is called once, unless the client leaves before.
@@ -87,7 +91,7 @@ final class BlockedCommand {
 
     func begin(for client: ClientState) {
         connection = client.connection
-        // No timer of the event loop takes more.
+        // A timeout of 0 means none. So does one that is too long for the event loop's timers.
         if timeoutMilliseconds > 0, timeoutMilliseconds < Int64.max / 4_000_000 {
             deadline = gateway.eventLoop.assumeIsolated().scheduleTask(in: .milliseconds(timeoutMilliseconds)) { [self] in
                 hasTimedOut = true
@@ -95,14 +99,16 @@ final class BlockedCommand {
             }
         }
         if case .entries(let ids) = wait.awaited, ids.contains(.last) { return resolve(ids) }
-        // Only the command itself shows a consumer to its group. A busy consumer does not pay for that with a second write each time.
+        // `XREADGROUP` runs once before it waits, since only the command itself registers the consumer with its group. That is skipped if
+        // the client did so within the last second, so that a busy consumer does not pay for a second write each time.
         let isKnown: Bool = client.announcedRead.map { $0.command == command && client.lastRequestAt - $0.at < .seconds(1) } ?? false
         guard awaitsGroup, !isKnown else { return enqueue() }
         client.announcedRead = (command, client.lastRequestAt)
         perform()
     }
 
-    /// `$` means the last ID as of now, and not as of the moment at which there is something to read.
+    /// Replaces each `$` with its stream's last ID, and then waits. `$` means the last ID when the client blocks, and not the last ID when
+    /// there is something to read.
     private func resolve(_ ids: [StreamID]) {
         let read = StreamLastIDs(keys: wait.keys)
         state = .resolvingIDs
@@ -132,7 +138,7 @@ final class BlockedCommand {
             case .outcome(.integer(0)):
                 wait.hasWaited = true
                 enqueue()
-            // The leader has not looked at the keys.
+            // -1 means that the leader has not checked the keys, so the client waits again without setting `hasWaited`.
             case .outcome(.integer(-1)) where state != .awaitingTypeCheck: enqueue()
             case .outcome(.integer): perform()
             default: end(with: reply)
@@ -140,7 +146,8 @@ final class BlockedCommand {
         }
     }
 
-    /// Reads how much there is. Within a transaction the leader answers that at once.
+    /// Checks whether an element is there now that the timeout has passed. The waits are sent within a transaction, where the leader
+    /// answers them immediately with counts instead of queueing them.
     private func checkAfterTimeout() {
         guard state.needsReply else { return }
         var waited = wait
@@ -156,8 +163,9 @@ final class BlockedCommand {
         }
     }
 
-    /// A key of another type is an error only if it was there when the client came. The leader's answer to the wait says so. It is either on
-    /// the way, or the leader gives it when the client stops waiting.
+    /// Ends a wait that has timed out without an element. `keys` have another type, which is an error only if that was so when the client
+    /// blocked. The leader's answer to the wait tells which. That answer is either in flight, or the `StopAwaiting` sent here brings it
+    /// about.
     private func askVerdict(on keys: [Key]) {
         guard !keys.isEmpty, !wait.hasWaited else { return end(with: .outcome(Self.nothing)) }
         state = .awaitingTypeCheck
@@ -175,7 +183,8 @@ final class BlockedCommand {
             }
             state = .waiting
             guard reply == .outcome(Self.nothing) || reply == .outcome(.value(nil)) else {
-                // The reserved element stays if the command has failed, or has taken one of another key.
+                // The leader still reserves an element for this client if the command has failed, or has taken an element of another key.
+                // With `isQueued` set, `end` tells the leader to release it.
                 let hasFailed = if case .outcome(.failed) = reply { true } else { false }
                 if wait.takesElement, wait.keys.count > 1 || hasFailed { isQueued = true }
                 return end(with: reply)
@@ -201,7 +210,8 @@ final class BlockedCommand {
         gateway.service.execute(.command(.query(.read(StopAwaiting(keys: wait.keys, arrival: wait.arrival))))) { _ in }
     }
 
-    /// Keeps an invalidation until the reply, if the command is under way and may have caused it. A mere wait holds none back.
+    /// Holds an invalidation back until the reply, if the command itself is in flight and may have caused it. Returns whether it did. A
+    /// command that only waits holds none back.
     func holds(invalidationOf keys: [Key]?, send: @escaping () -> Void) -> Bool {
         guard state.isPerforming, heldInvalidation == nil, command.write != nil, let keys else { return false }
         guard Set(command.keys.all).isSuperset(of: keys) else { return false }
@@ -209,32 +219,34 @@ final class BlockedCommand {
         return true
     }
 
-    /// `CLIENT UNBLOCK`. False if the command itself is under way already.
+    /// Ends the wait for `CLIENT UNBLOCK`. Returns false if the command has ended, or the command itself is in flight already.
     func unblock(withError: Bool) -> Bool {
         guard state.isWaiting else { return false }
         end(with: withError ? .failure(RequestError("UNBLOCKED client unblocked via CLIENT UNBLOCK")) : .success(.outcome(Self.nothing)))
         return true
     }
 
-    /// Ends the wait with an error. A command that is under way was allowed when it was sent, so the client gets what that has taken.
+    /// Ends the wait with an error. If the command itself is in flight, it was allowed when it was sent, so the client still gets an
+    /// element that it takes.
     func refuse(_ error: RequestError) {
         refusal = error
         if state.isWaiting { end(with: .failure(error)) }
     }
 
-    /// The connection has ended.
+    /// Ends the wait without a reply, since the connection has closed.
     func clientHasLeft() {
         state = state.isPerforming ? .performingAfterDisconnect : .ended
         stopWaiting()
     }
 
-    /// Puts back what was taken for a client that has disconnected.
+    /// Pushes back the element that the command has popped for a client that has disconnected.
     private func giveBack(_ reply: ServiceReply) {
         guard case .outcome(let outcome) = reply, let push = command.write?.operation.undoing(outcome) else { return }
         insist(on: .mutation(.write(push)), attemptsLeft: Self.giveBackAttemptsMax)
     }
 
-    /// No client would repeat the push, and its key may be locked for a while.
+    /// Sends the push that puts an element back, and retries each second while it certainly had no effect. Its key may be locked for a
+    /// while, and no client is left to retry it.
     private func insist(on push: Command, attemptsLeft: Int) {
         gateway.service.execute(.command(push), connection: connection) { [self] reply in
             switch reply {

@@ -8,7 +8,8 @@ import Synchronization
 
 /// Keyspace notifications and invalidations. Every node learns of every change, and notifies its own clients.
 extension Gateway {
-    /// Nil where a shard's table has been replaced, or is stale: any key may have changed. One gateway gets the call, for the clients of all loops.
+    /// Sends keyspace notifications and invalidations for changed keys. `changes` is nil if a shard's table has been replaced or is stale,
+    /// so that any key may have changed. Only one gateway gets this call, and it serves the clients of all loops.
     package func changed(_ changes: KeyChanges?) {
         guard let changes else { return missedChanges() }
         if !options.keyspaceEvents.isOff {
@@ -26,7 +27,8 @@ extension Gateway {
         }
     }
 
-    /// Empties all caches. Each shard of a node that is cut off asks for that, so those that follow closely share one more invalidation.
+    /// Invalidates the whole cache of every tracking client, after changes may have been missed. When a node is cut off, each of its shards
+    /// asks for this, so further calls within 50 ms are combined into one more invalidation.
     private func missedChanges() {
         guard shared.clients.withLock({ !$0.tracking.modes.isEmpty }) else { return }
         missedChangesCount = missedChangesCount.map { $0 + 1 } ?? 0
@@ -37,7 +39,7 @@ extension Gateway {
         }
     }
 
-    /// The client with `NOLOOP` whose script has made the changes.
+    /// Returns the id of the client with `NOLOOP` whose script has made the changes, if there is one.
     private static func scriptClient(of changes: KeyChanges, _ tracking: Tracking) -> UInt64? {
         guard !tracking.writers.isEmpty, case .transaction(let effects)? = changes.cause.command as? Mutation, let reply = effects.reply,
             let reads = try? ProcedureReply(bytes: reply).reads
@@ -45,14 +47,16 @@ extension Gateway {
         return tracking.writers[reads.tracker]
     }
 
-    /// For a client with `NOLOOP`. Returns the key of a write of which it will not be told.
+    /// Records a write that a client with `NOLOOP` is about to send, so that the client gets no invalidation for it. Returns the write's
+    /// key, or nil if it is not a plain write of one key, and so is not recorded.
     func willWrite(_ mutation: Mutation, _ client: ClientState) -> Key? {
         guard case .write = mutation, case let keys = mutation.keys.all, keys.count == 1 else { return nil }
         shared.clients.withLock { $0.tracking.ownWrites.add(mutation, of: keys[0], by: client.id) }
         return keys[0]
     }
 
-    /// If the write has failed, an equal one of another client may have been taken for it.
+    /// Invalidates the key for a client with `NOLOOP` if its recorded write has failed. An equal write of another client may have been
+    /// mistaken for it, and its invalidation suppressed.
     func hasWritten(_ key: Key, _ reply: ServiceReply, _ client: ClientState) {
         guard case .failed = reply else { return }
         withClients { clients in
@@ -61,7 +65,8 @@ extension Gateway {
         }
     }
 
-    /// A script that has failed may have written, or may still do so. That must not count as a write of which the client knows.
+    /// Empties the cache of a client with `NOLOOP` whose script has failed, and gives the client a new token. The script may have written,
+    /// or may still do so, and the client does not know of these writes, so they must not count as its own.
     func scriptHasFailed(_ client: ClientState) {
         guard var mode = client.tracking, mode.ignoresOwnWrites else { return }
         mode.tracker = parser.random()
@@ -70,14 +75,16 @@ extension Gateway {
     }
 
     func track(_ client: ClientState, _ mode: Tracking.Mode?) {
-        // A transaction with `CLIENT TRACKING ON` may be answered after its connection has closed.
+        // Do not start tracking for a closed connection. That can be asked for, since a transaction with `CLIENT TRACKING ON` may be
+        // answered after the close.
         guard mode == nil || handlers[client.id] != nil else { return }
         withClients { $0.tracking.set(mode, for: client.id, of: client.user) }
         client.tracking = mode
         sharedStateChanged()
     }
 
-    /// The client's ACL rules have changed. It gets no more invalidations for keys that it may not use, so its cache must not keep any.
+    /// Applies a tracking client's changed ACL rules. If they restrict keys, its whole cache is invalidated, since it gets no more
+    /// invalidations for keys that it may not use.
     func trackedUserChanged(_ client: ClientState) {
         guard let mode = client.tracking else { return }
         withClients { clients in
@@ -86,7 +93,8 @@ extension Gateway {
         }
     }
 
-    /// Whether the client caches what this command reads. Nil stands for keys that are not known yet.
+    /// Returns whether the client caches what this command reads, and uses up its `CLIENT CACHING` choice. `keys` is nil if they are not
+    /// known yet, as for a script.
     private func caches(_ keys: [Key]?, _ client: ClientState) -> Bool {
         guard var mode = client.tracking else { return false }
         let isWanted: Bool =
@@ -94,7 +102,7 @@ extension Gateway {
             case .reads: true
             case .optIn: mode.isNextCached == true
             case .optOut: mode.isNextCached != false
-            // Only until the reply, which may come after the invalidation.
+            // In broadcast mode, a read is tracked only until its reply. That catches an invalidation which overtakes the reply.
             case .broadcast(let prefixes): keys?.contains { key in prefixes.contains { key.starts(with: $0) } } ?? true
             }
         mode.isNextCached = nil
@@ -102,12 +110,13 @@ extension Gateway {
         return isWanted
     }
 
-    /// Call it before a script is sent. Returns the mark for ``hasRead(_:since:_:)``; nil if the client does not cache what it reads.
+    /// Returns the current position in the recent changes, for ``trackScriptRead(_:since:_:)``, or nil if the client does not cache what it
+    /// reads. The position is taken before the script is sent, so that no change during its run is missed.
     func willRunScript(_ client: ClientState) -> UInt64? {
         caches(nil, client) ? shared.clients.withLock { $0.tracking.recent.mark() } : nil
     }
 
-    /// Tracks what a script has read. Returns the keys that have changed already.
+    /// Tracks the keys that a script has read. Returns those that may have changed since `mark`, which the caller has to invalidate.
     func hasRead(_ keys: [Key], since mark: UInt64, _ client: ClientState) -> [Key] {
         withClients { clients in
             let changed: [Key] = clients.tracking.hasRead(client.id, keys, since: mark)
@@ -116,7 +125,8 @@ extension Gateway {
         }
     }
 
-    /// Remembers that the client reads these keys, if it wants invalidations for them. Call it before the read is sent.
+    /// Tracks the keys of a read if the client caches them, and returns whether it does. This happens before the read is sent, so that no
+    /// change is missed.
     func reads(_ keys: [[UInt8]], _ client: ClientState) -> Bool {
         guard caches(keys, client) else { return false }
         withClients { clients in

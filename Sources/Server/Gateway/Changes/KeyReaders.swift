@@ -1,6 +1,6 @@
 import DecreeRows
 
-/// Which clients track which keys. It is indexed both ways, so that a client that leaves takes its entries along.
+/// Which clients track which keys. It is indexed both ways, so that a client's entries can be removed without a scan when it disconnects.
 struct KeyReaders {
     private(set) var byKey: [Key: Set<UInt64>] = [:]
     private var byClient: [UInt64: Set<Key>] = [:]
@@ -22,7 +22,7 @@ struct KeyReaders {
         for key in byClient.removeValue(forKey: client) ?? [] { remove(client, from: key) }
     }
 
-    /// Returns the clients that have tracked the key.
+    /// Stops tracking the key for all clients, and returns the clients that tracked it.
     mutating func removeAll(of key: Key) -> Set<UInt64> {
         let clients: Set<UInt64> = byKey.removeValue(forKey: key) ?? []
         for client in clients { byClient[client]?.remove(key) }

@@ -1,18 +1,19 @@
 import DecreeRows
 import DecreeShardState
 
-/// Which changes of keys are published, as `notify-keyspace-events` says it: `K` and `E` choose the channels, and the other letters the events.
+/// Which changes of keys are published, as `notify-keyspace-events` says it: `K` and `E` choose the channels, and the other letters the
+/// events.
 struct KeyspaceEvents: Hashable {
-    /// In the order in which Redis writes them. The letters of `A`, and then the others.
+    /// The event letters that `A` stands for, in the order in which Redis prints them. `lettersOutsideA` follow them.
     private static let letters = "g$lshzxetd"
     private static let others = "KEmn"
 
     private let letters: Set<Character>
 
-    /// None.
+    /// Makes the setting that publishes no events.
     init() { letters = [] }
 
-    /// Nil for an unknown letter.
+    /// Parses a value of `notify-keyspace-events`. Returns nil if it has an unknown letter.
     init?(_ text: String) {
         letters = Set(text.flatMap { $0 == "A" ? Self.letters : String($0) })
         guard letters.isSubset(of: Self.letters + Self.others) else { return nil }
@@ -25,7 +26,7 @@ struct KeyspaceEvents: Hashable {
 
     var isOff: Bool { letters.isDisjoint(with: "KE") || letters.isDisjoint(with: Self.letters + "n") }
 
-    /// The messages about a change.
+    /// Returns the keyspace and keyevent messages to publish for a change.
     func publications(_ change: KeyChange) -> [Publication] {
         change.events.filter { letters.contains($0.letter) }.flatMap { event -> [Publication] in
             let name = Array(event.name.utf8)

@@ -1,19 +1,22 @@
 import DecreeRows
 import DecreeShardState
 
-/// The writes of clients with `CLIENT TRACKING … NOLOOP` whose changes have not come yet.
+/// The writes that clients with `CLIENT TRACKING … NOLOOP` have sent, and whose changes the table has not reported yet. They are kept so
+/// that a client gets no invalidation for its own write.
 ///
-/// A change is known by the command that has made it. Another client's equal command may be taken for the client's own. The change of that one
-/// follows then, and is reported. If it has none, the key is as the client's command would have left it.
+/// A change is matched to a client by comparing the command that made it, so another client's equal command may be mistaken for the
+/// client's own. That is safe: the client's real write follows, and its change is then reported. If it changes nothing, the key is already
+/// as the client's command would have left it.
 struct OwnWrites {
     private static let bytesMax: Int = 16 << 20
     private static let writesOfKeyMax: Int = 1024
 
     private var writes: [Key: [(client: UInt64, mutation: Mutation)]] = [:]
-    /// Of all that was added since it was last empty.
+    /// The size of all writes that were added since `writes` was last empty. Removing a write does not lower it.
     private var byteCount: Int = 0
 
-    /// Call it before the write is sent. Beyond the limits, clients are told of their own changes too.
+    /// Records a write before it is sent, so that its change can't arrive first. Beyond the limits, writes are dropped from here, and their
+    /// clients then get invalidations for their own changes too.
     mutating func add(_ mutation: Mutation, of key: Key, by client: UInt64) {
         if writes.isEmpty || byteCount >= Self.bytesMax {
             writes = [:]
@@ -25,7 +28,8 @@ struct OwnWrites {
 
     mutating func forget(_ key: Key) { writes[key] = nil }
 
-    /// The client that has made this change. After any other change, a write that had no effect must not stand for a later one.
+    /// Returns the client whose recorded write has made this change, and removes that write and the key's earlier ones. If none matches, it
+    /// forgets the writes of all changed keys: one that had no effect must not be matched with a later change.
     mutating func takeWriter(of changes: KeyChanges) -> UInt64? {
         guard !writes.isEmpty else { return nil }
         if changes.changes.count == 1, let key = changes.changes.first?.key, let cause = changes.cause.command as? Mutation,

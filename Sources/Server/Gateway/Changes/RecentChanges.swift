@@ -1,17 +1,20 @@
 import DecreeRows
 
-/// The keys that have changed lately. Which keys a script reads is known only with its reply, and by then they may have changed.
+/// The keys that have changed lately, kept for tracking clients that run scripts. Which keys a script reads is known only with its reply,
+/// and this tells whether they have changed since the script was sent.
 struct RecentChanges {
     private static let keysMax: Int = 10_000
 
-    /// Counts the changes.
+    /// A logical clock that advances with each batch of changes.
     private var clock: UInt64 = 0
-    /// The changes up to this one are forgotten.
+    /// The changes up to this value of `clock` are no longer recorded, so any key may have changed before it.
     private var forgotten: UInt64 = 0
-    /// Each key's last change, and the last one by another writer than that. Nil until a script needs them.
+    /// For each key, when it last changed and by which client, and when a different writer last changed it. Nil, and not maintained, until
+    /// a script needs it.
     private var changes: [Key: (at: UInt64, writer: UInt64?, otherAt: UInt64)]?
 
-    /// Call it before the script is sent.
+    /// Starts recording if necessary, and returns the current time for `mayHaveChanged`. A script takes its mark before it is sent, so that
+    /// all changes during its run come after it.
     mutating func mark() -> UInt64 {
         if changes == nil { changes = [:] }
         return clock
@@ -27,7 +30,7 @@ struct RecentChanges {
         }
     }
 
-    /// Any key may have changed.
+    /// Drops the recorded changes. For all earlier marks, every key then counts as changed.
     mutating func forget() {
         clock += 1
         forgotten = clock
@@ -39,7 +42,7 @@ struct RecentChanges {
         changes = nil
     }
 
-    /// The client's own change does not count if it has been noted as such.
+    /// Whether the key may have changed since `mark`. A change that was recorded with `client` as its writer does not count.
     func mayHaveChanged(_ key: Key, since mark: UInt64, for client: UInt64) -> Bool {
         forgotten > mark || changes?[key].map { ($0.writer == client ? $0.otherAt : $0.at) > mark } ?? false
     }

@@ -5,17 +5,18 @@ import Synchronization
 
 /// A command of a client that tracks keys, while its reply is owed. It decides which invalidations follow the reply.
 final class TrackedCommand {
-    /// What a script has read. Below feature level 3 no reply says so, and it stays the keys that the script declares.
+    /// The keys that the script has read, as its reply lists them. Below feature level 3 the reply does not, so these remain the keys that
+    /// the script declares.
     var scriptKeys: [Key] = []
 
     private var readKeys: [Key] = []
     private var scriptMark: UInt64?
     private var writtenKeys: Set<Key> = []
     private var flushes: Bool = false
-    /// Nil means all keys.
+    /// The invalidations that are held back until the reply. A nil element invalidates all keys.
     private var held: [[Key]?] = []
 
-    /// Make it before the command is sent, so that no change is missed.
+    /// Starts tracking the keys that the command reads. This has to happen before the command is sent, so that no change is missed.
     init(reading keys: [Key] = [], writing mutation: Mutation? = nil, _ client: ClientState, _ gateway: Gateway) {
         if gateway.reads(keys, client) { readKeys = keys }
         if let mutation {
@@ -30,20 +31,22 @@ final class TrackedCommand {
         scriptMark = gateway.willRunScript(client)
     }
 
-    /// Keeps an invalidation until the reply, if the command may have caused it. Other keys must not stay in the cache for that long.
+    /// Holds an invalidation back until the reply, if the command may have caused it, and returns whether it did. Other invalidations are
+    /// not delayed, since their keys must not stay in the cache for that long.
     func holds(_ keys: [Key]?) -> Bool {
         guard held.count <= writtenKeys.count, keys?.allSatisfy(writtenKeys.contains) ?? flushes else { return false }
         held.append(keys)
         return true
     }
 
-    /// A key may have changed after the leader has read it, and before its reply came. So it is invalidated after the reply, perhaps again.
+    /// Returns the invalidations to send after the reply: those that were held back, and one for the read keys that have changed meanwhile.
+    /// The reply may carry their old values, so they are invalidated after it, even if that happened before it too.
     func invalidations(_ client: ClientState, _ gateway: Gateway) -> [[Key]?] {
         guard client.tracking != nil else { return [] }
         var changed: [Key] = readKeys.isEmpty ? [] : gateway.shared.clients.withLock { $0.tracking.hasRead(client.id, readKeys) }
         if let scriptMark { changed += gateway.hasRead(scriptKeys, since: scriptMark, client) }
-        let told = Set<Key>(held.flatMap { $0 ?? [] })
-        changed.removeAll(where: told.contains)
+        let heldKeys = Set<Key>(held.flatMap { $0 ?? [] })
+        changed.removeAll(where: heldKeys.contains)
         return held + (changed.isEmpty ? [] : [changed])
     }
 }

@@ -1,35 +1,37 @@
 import DecreeRows
 
-/// The keys that clients cache (`CLIENT TRACKING`), and for which they need invalidations. Clients are named by their ids.
+/// The server's side of client-side caching (`CLIENT TRACKING`): records which clients cache which keys, and works out who needs an
+/// invalidation when keys change. As in Redis, a key is tracked from a read until its next invalidation. Clients are named by their ids.
 struct Tracking {
-    /// What a client wants.
+    /// The options that a client has given to `CLIENT TRACKING`.
     struct Mode: Hashable {
         enum Kind: Hashable {
             /// The keys that the client has read are tracked.
             case reads
-            /// Only those that it has read right after `CLIENT CACHING YES`.
+            /// Only the keys that the client reads right after `CLIENT CACHING YES` are tracked.
             case optIn
-            /// Not those that it has read right after `CLIENT CACHING NO`.
+            /// The keys that the client reads are tracked, except right after `CLIENT CACHING NO`.
             case optOut
-            /// All keys with one of the prefixes, whether it has read them or not.
+            /// All keys with one of the prefixes are tracked, whether the client has read them or not.
             case broadcast(prefixes: [[UInt8]])
         }
 
         var kind: Kind
-        /// The client that gets the invalidations instead.
+        /// The id of the client that gets the invalidations instead of this one (`REDIRECT`).
         var redirect: UInt64?
-        /// Set by `CLIENT CACHING`, for the next command.
+        /// Whether the next command's keys are cached, as chosen by `CLIENT CACHING`. Nil if the client has made no choice.
         var isNextCached: Bool?
-        /// The next command has come.
+        /// Whether the command to which `CLIENT CACHING` applies has begun, so that the choice ends with the command after it.
         var isCachingSpent: Bool = false
-        /// `NOLOOP`
+        /// Whether the client wants no invalidations for its own writes (`NOLOOP`).
         var ignoresOwnWrites: Bool = false
-        /// Stands for the client in its scripts. It is random, since other nodes' clients have the same ids.
+        /// A token that the client's scripts carry, so that their changes can be attributed to it. It is random and not the client's id,
+        /// since other nodes' clients have the same ids.
         var tracker: UInt64 = 0
 
         var isBroadcast: Bool { if case .broadcast = kind { true } else { false } }
 
-        /// `CLIENT CACHING` concerns one command or transaction, also if that reads nothing.
+        /// Expires the choice of `CLIENT CACHING` after one command or transaction, even if that read nothing.
         mutating func beginCommand() {
             if isCachingSpent { isNextCached = nil }
             isCachingSpent = true
@@ -38,21 +40,21 @@ struct Tracking {
 
     private var readers = KeyReaders()
     private var broadcasts: [UInt64: [[UInt8]]] = [:]
-    /// As each client has begun to track.
+    /// Each tracking client's options, as they were when it turned tracking on.
     private(set) var modes: [UInt64: Mode] = [:]
-    /// The users of those clients that may not use all keys.
+    /// The ACL user of each tracking client that may not use all keys, by the client's id.
     private var restrictions: [UInt64: User] = [:]
 
     var ownWrites = OwnWrites()
     var recent = RecentChanges()
-    /// The clients with `NOLOOP`, by their trackers.
+    /// The ids of the clients with `NOLOOP`, by their `scriptToken`.
     private(set) var writers: [UInt64: UInt64] = [:]
 
     var keyCount: Int { readers.byKey.count }
     var itemCount: Int { readers.pairCount }
     var prefixCount: Int { Set(broadcasts.values.joined()).count }
 
-    /// Nil ends the client's tracking.
+    /// Sets a client's tracking options. A nil `mode` ends its tracking.
     mutating func set(_ mode: Mode?, for client: UInt64, of user: User?) {
         if let earlier = modes[client] { writers[earlier.tracker] = nil }
         if let mode, mode.ignoresOwnWrites { writers[mode.tracker] = client }
@@ -66,7 +68,7 @@ struct Tracking {
         broadcasts[client] = if case .broadcast(let prefixes)? = mode?.kind { prefixes } else { nil }
     }
 
-    /// Call it before the read is sent, so that no change is missed.
+    /// Tracks keys that a client is about to read. Tracking begins before the read is sent, so that no change is missed.
     mutating func reads(_ client: UInt64, _ keys: [[UInt8]]) {
         for key in keys { readers.add(client, to: key) }
     }
@@ -85,12 +87,14 @@ struct Tracking {
         return changed.filter { key in prefixes.contains { key.starts(with: $0) } }
     }
 
-    /// The keys to evict from the table. They have to be invalidated. A `keysMax` of 0 allows any number, as in Redis.
+    /// Returns the tracked keys beyond `keysMax`, which the caller evicts by invalidating them. A `keysMax` of 0 allows any number, as in
+    /// Redis.
     func surplus(over keysMax: Int) -> [[UInt8]] {
         keysMax > 0 && keyCount > keysMax ? Array(readers.byKey.keys.prefix(keyCount - keysMax)) : []
     }
 
-    /// Returns the keys that have changed since the client began to read them. The reply may still have their old values.
+    /// Ends a read, and returns those of its keys that have changed since it began: the reply may still have their old values. A client in
+    /// broadcast mode stops tracking the keys here.
     mutating func hasRead(_ client: UInt64, _ keys: [[UInt8]]) -> [[UInt8]] {
         let changed = keys.filter { readers.byKey[$0]?.contains(client) != true }
         guard broadcasts[client] != nil else { return changed }
@@ -98,8 +102,8 @@ struct Tracking {
         return changed
     }
 
-    /// Returns the invalidations for these keys. A client gets them only for keys that its user may use. The `writer` gets none, and goes on
-    /// tracking the keys, since it may have cached what it has written.
+    /// Stops tracking these changed keys, and returns the invalidations to send. A client gets them only for keys that its user may use.
+    /// The `writer` gets none, and goes on tracking the keys, since it may have cached what it has written.
     mutating func changed(_ keys: [[UInt8]], by writer: UInt64? = nil) -> [(client: UInt64, keys: [[UInt8]])] {
         var read: [UInt64: [[UInt8]]] = [:]
         for key in keys {
@@ -107,16 +111,16 @@ struct Tracking {
                 if client == writer { readers.add(client, to: key) } else { read[client, default: []].append(key) }
             }
         }
-        var told = read.map { (client: $0.key, keys: $0.value) }
+        var invalidations = read.map { (client: $0.key, keys: $0.value) }
         // As in Redis, each prefix has a message of its own.
         for (client, prefixes) in broadcasts where client != writer {
             for prefix in prefixes {
                 let named = keys.filter { $0.starts(with: prefix) }
-                if !named.isEmpty { told.append((client, named)) }
+                if !named.isEmpty { invalidations.append((client, named)) }
             }
         }
-        guard !restrictions.isEmpty else { return told }
-        return told.compactMap { client, keys -> (client: UInt64, keys: [[UInt8]])? in
+        guard !restrictions.isEmpty else { return invalidations }
+        return invalidations.compactMap { client, keys -> (client: UInt64, keys: [[UInt8]])? in
             guard let user = restrictions[client] else { return (client, keys) }
             let allowed = keys.filter { user.mayUse(Database.name(of: $0)) }
             return allowed.isEmpty ? nil : (client, allowed)

@@ -9,15 +9,18 @@ import NIOCore
 
 /// Starts the actions of one client: decides which earlier commands each has to wait for, reserves its reply, and sends it on.
 ///
-/// A completion captures `handler` and not the dispatcher, so that it retains no more than it needs.
+/// The completion closures here capture `handler` and not the dispatcher, so that they retain no more than they need.
 struct ActionDispatcher {
     /// What an action means for the connection's later requests.
     enum Progress {
         case started
         /// The action has not begun, since commands of another kind have to be answered first.
         case waits
+        /// The connection takes no further request, and closes after its replies.
         case last
+        /// The connection's further input is forwarded to another node.
         case relays
+        /// The connection takes no further request until this command has ended.
         case blocks(BlockedCommand)
     }
 
@@ -48,7 +51,7 @@ struct ActionDispatcher {
             let wasHolding: Bool = replies.holdPushes()
             defer { if !wasHolding { replies.releasePushes() } }
             return answer(after: .query) { [.integer(Int64(gateway.publish(publication)))] }
-        // In RESP2 a message must not come before the reply to an earlier command.
+        // Subscribe only after all earlier commands are answered: a RESP2 client would take a message for the reply to one of them.
         case .subscription(let change, let kind): return answer(after: .alone) { gateway.change(change, kind, of: client) }
         case .watch(let keys): return TransactionExecutor(handler: handler).watch(keys, self)
         case .execute(let transaction): return TransactionExecutor(handler: handler).execute(transaction, self)
@@ -56,7 +59,7 @@ struct ActionDispatcher {
             let procedure: Procedure = procedure(request)
             return begin(kind(of: procedure), as: .script) { run(PendingScript(procedure, $0)) }
         case .loadLibraries(let sources, let policy, let answersName):
-            // The libraries are compiled first, so a later write would overtake them.
+            // This runs alone, since a later write could overtake it while the libraries are being compiled.
             return begin(.alone, as: .write) { loadLibraries(sources[...], after: [], policy, answersName: answersName, $0) }
         case .administration(let request):
             // The request keeps its order with the writes around it, like a query.
@@ -67,7 +70,7 @@ struct ActionDispatcher {
             guard let sequence = reserve(.alone, as: .other, .value) else { return .waits }
             NodeRelay.open(to: address, for: handler, sequence)
             return .relays
-        // A later read would overtake the later pages.
+        // `KEYS` runs alone, since it reads page after page, and a later read could overtake its remaining pages.
         case .keys(let pattern, let database): return begin(.alone, as: .read) { collectKeys(matching: pattern, in: database, $0) }
         }
         return .started
@@ -82,7 +85,8 @@ struct ActionDispatcher {
             handler.order.hold(query)
             return .started
         }
-        // The log can't take such a read, but the leader can compute it among the writes.
+        // A read with a procedure fallback can't go through the log. Behind writes it runs as a procedure, which keeps its order without
+        // waiting for them.
         if let words, case .command = request, client.tracking == nil, handler.order.hasPlainWrites {
             let procedure = procedure(ProcedureRequest(words: words, keys: request.keys))
             if kind(of: procedure) == .mutation { return begin(.mutation, as: .read) { run(PendingScript(procedure, $0)) } }
@@ -98,7 +102,7 @@ struct ActionDispatcher {
     }
 
     private func mutate(_ mutation: Mutation, _ form: ReplyForm) -> Progress {
-        // A change of all shards takes several steps, which no command of this client may overtake.
+        // A change of all shards runs alone: it takes several steps, which no later command of this client may overtake.
         begin(mutation.isClusterWide ? .alone : kind(ofWrite: mutation.keys, [.mutation(mutation)]), as: .write, form) { sequence in
             if client.tracking != nil { replies.ring.track(TrackedCommand(writing: mutation, client, gateway), of: sequence) }
             let ownKey: Key? = client.tracking?.ignoresOwnWrites == true ? gateway.willWrite(mutation, client) : nil
@@ -110,7 +114,7 @@ struct ActionDispatcher {
     }
 
     private func block(_ request: BlockedRequest) -> Progress {
-        // A blocked client gives its shard nothing to do.
+        // A blocked command does not count as work for admission control, since it gives its shard nothing to do.
         guard let sequence = reserve(.alone, as: .other, request.formAfterWaiting, isWork: false) else { return .waits }
         let command = BlockedCommand(request, gateway: gateway) { [handler] result in
             handler.waiting.endBlocking()
@@ -132,7 +136,7 @@ struct ActionDispatcher {
 
     // MARK: - Replies of the gateway itself
 
-    /// Computes the replies as soon as the client's earlier commands of another kind are answered.
+    /// Computes and appends the replies now, unless a command of this kind would have to wait for the client's earlier commands.
     private func answer(after kind: PipelineOrder.Kind, with makeReplies: () -> [Reply]) -> Progress {
         guard handler.order.admits(kind) else { return .waits }
         for reply in makeReplies() { replies.append(reply, client.version) }
@@ -142,7 +146,7 @@ struct ActionDispatcher {
     private func answer(_ gathered: GatheredReply) {
         let sequence: Int = replies.reserve(client.version)
         replies.holdRequests(until: sequence)
-        // The reply is not refused for lack of memory: INFO has to work then.
+        // This bypasses the memory limit on replies, since `INFO` has to work when memory is short.
         gathered.completion = { [handler] in handler.fill(sequence, .reply($0)) }
     }
 
@@ -157,7 +161,8 @@ struct ActionDispatcher {
         sender.run(script)
     }
 
-    /// The client's ACL rules may have changed while the request waited, so its user is looked up only now.
+    /// Builds the procedure for a request. The client's user is looked up only now, since its ACL rules may have changed while the request
+    /// waited.
     private func procedure(_ request: ProcedureRequest) -> Procedure {
         Procedure(
             requests: [request.words], sources: request.source.map { [$0] } ?? [], database: client.database,
@@ -200,7 +205,7 @@ struct ActionDispatcher {
 
     // MARK: - Order in the pipeline
 
-    /// Calls `start` with the sequence of the command's reply, unless the command has to wait.
+    /// Reserves the command's reply and calls `start` with that reply's sequence number, unless the command has to wait for earlier ones.
     func begin(_ kind: PipelineOrder.Kind, as counted: CommandKind, _ form: ReplyForm = .value, start: (Int) -> Void) -> Progress {
         guard let sequence = reserve(kind, as: counted, form) else { return .waits }
         if kind == .mutation { sender.sendHeldBeforeWrite() }
@@ -221,7 +226,8 @@ struct ActionDispatcher {
     private func kind(ofRead request: ServiceRequest) -> PipelineOrder.Kind {
         switch request {
         case .command, .localQuery, .needsOtherShard, .keyCounts: .query
-        // At a leader, these requests wait for prepared transactions.
+        // With several shards, these requests may wait at a leader for prepared transactions, and a later read of named keys could overtake
+        // them.
         case .scan, .count: gateway.service.shardCount > 1 ? .keyspace : .query
         case .randomKey: .keyspace
         }
@@ -230,7 +236,7 @@ struct ActionDispatcher {
     func kind(ofWrite keys: @autoclosure () -> CommandKeys, _ commands: @autoclosure () -> [Command]) -> PipelineOrder.Kind {
         guard gateway.service.shardCount > 1, case .several(let all) = keys() else { return .mutation }
         guard gateway.service.placement(of: all) == .severalShards else { return .mutation }
-        // The coordinator orders writes only by the keys that they name.
+        // A write that reads keys by pattern runs alone, since the coordinator orders writes only by the keys that they name.
         return commands().contains { $0.operation?.hasKeyPatterns == true } ? .alone : .crossShard
     }
 

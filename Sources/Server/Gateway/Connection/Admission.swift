@@ -1,52 +1,56 @@
 import DecreeRESP
 
-/// Slows pipelines down before a shard's queues are full (docs/limits.md, "Load"). It counts the work that the connections of one event loop
-/// have under way at each shard.
+/// Admission control: slows pipelines down before a shard's queues are full (docs/limits.md, "Load"). It counts the work that the
+/// connections of one event loop have in flight at each shard. One unit of work is about one short `SET`.
 ///
-/// A connection may always have one command under way. So a connection that has to wait is processed again when one of its own commands
-/// is answered, and there is no queue of waiting connections.
+/// A connection may always have one command in flight. So a connection that has to wait is processed again when one of its own commands is
+/// answered, and there is no queue of waiting connections.
 final class Admission {
     fileprivate struct Load {
         var work: Int = 0
         var commandCount: Int = 0
 
-        /// Negative work takes a command away.
+        /// Adds one command with this much work, or removes one if `change` is negative.
         mutating func add(_ change: Int) {
             work = work + change
             commandCount = commandCount + change.signum()
         }
     }
 
-    /// One connection's part.
+    /// The work that one connection has in flight.
     struct Share {
         fileprivate var work: Int = 0
-        /// The commands that have gone to no single shard, or not yet.
+        /// The load of the commands that have not been routed yet, or that went to no single shard.
         fileprivate var unrouted = Load()
-        /// The next command will probably go there too.
+        /// The shard of the connection's last command. The next command is judged by this shard's load, since it will probably go there
+        /// too.
         fileprivate var lastShard: Int?
     }
 
-    /// A leader runs scripts one after the other, so each counts as several commands.
+    /// The extra work that a script counts for. A leader runs scripts one after the other, so each costs as much as several commands.
     static let scriptWork: Int = 8
     private static let bytesOfWork: Int = 2048
 
     private let workMax: Int
     private var byShard: [Load] = []
     private var total = Load()
-    /// Those that have work under way.
+    /// How many connections have work in flight.
     private var connectionCount: Int = 0
 
-    /// Each loop gets its part, but enough for one connection's pipeline of short commands.
+    /// Divides the node's limit among its event loops, but gives each loop at least enough for one connection's full pipeline of short
+    /// commands.
     init(_ limits: GatewayLimits, loopCount: Int) { workMax = max(limits.workMax / loopCount, min(limits.workMax, limits.outstandingMax)) }
 
-    /// A short `SET` counts 1, and so does about each further element.
+    /// Returns a request's work. A short `SET` counts 1, and about every two further arguments add 1, as does every 2 KiB.
     static func work(of arguments: Arguments, byteCount: Int) -> Int { max(1, arguments.count / 2) + byteCount / bytesOfWork }
 
-    /// Whether the connection may begin another command. Beyond half of the limit, only those may that have less than an equal part.
+    /// Whether the connection may begin another command. Once the shard has half of the limit in flight, only connections with less than an
+    /// equal share of the limit may.
     func admits(_ share: Share) -> Bool {
         guard share.work > 0 else { return true }
         let (shard, own) = share.lastShard.map { (byShard[$0], share.unrouted) } ?? (total, Load())
-        // Earlier connections may still have their larger parts. The shard's queues count commands.
+        // Equal shares alone do not bound the total, since earlier connections may still hold larger ones. So there is also a hard limit,
+        // on the number of commands, which is what the shard's queues count.
         guard shard.commandCount + own.commandCount < workMax / 2 * 3 else { return false }
         return shard.work + own.work < workMax / 2 || share.work * connectionCount < workMax
     }

@@ -1,17 +1,18 @@
-/// Whether a client's connection takes its next request, waits, or is done. A plain value: `ClientHandler` tells it what happens on the channel,
-/// and does what it says.
+/// The flow control of a client's connection: decides whether it takes its next request, reads from its socket, or closes. This is a plain
+/// value without I/O: `ClientHandler` reports the channel's events to it, and acts on its answers.
 package struct ClientFlow {
     /// Why no further request is being taken.
     package enum Pause {
-        /// There is no whole request.
+        /// The input holds no complete request. This is also the value while requests are being taken.
         case input
-        /// Commands of the other kind are to be answered first.
+        /// The next command has to wait until earlier ones are answered, such as a write behind reads.
         case kind
-        /// As many commands are outstanding as may be.
+        /// The connection has as many unanswered commands as its limits allow.
         case outstanding
-        /// The client is behind with taking its replies, and there is no room for more.
+        /// The client is behind with reading its replies, and the memory limit allows no more.
         case output
-        /// Many requests had waited, or an event loop is behind. The rest of them are taken a moment later.
+        /// The connection has taken a full batch of requests, or an event loop is overloaded. It continues a moment later, so that other
+        /// clients get a turn.
         case yielding
         /// The client's last request has been taken.
         case end
@@ -21,17 +22,17 @@ package struct ClientFlow {
     private let waitingInputBytesMax: Int
 
     package private(set) var pause = Pause.input
-    /// Requests behind this one are not looked at.
+    /// Whether the connection has taken its last request. Any further input is ignored.
     package private(set) var isLastTaken = false
-    /// The client sends no more.
+    /// Whether the client has shut down its sending side.
     package private(set) var isInputClosed = false
     package private(set) var isClosing = false
-    /// Everything that the last read brought has been refused. The next read comes in a moment.
+    /// Whether reading is suspended for a moment, because all commands from the last socket read were refused.
     private var isWaiting = false
-    /// Commands of the last read, and those of them that were refused at once.
+    /// How many commands were taken since the last socket read. `refusedCount` counts the `-BUSY` answers since then.
     private var takenCount = 0
     private var refusedCount = 0
-    /// As of the beginning of the batch.
+    /// The value of `takenCount` when the current batch of requests began.
     private var takenBefore = 0
 
     package init(outstandingMax: Int, waitingInputBytesMax: Int) {
@@ -46,7 +47,8 @@ package struct ClientFlow {
         refusedCount = 0
     }
 
-    /// True where the client is to wait a moment, since everything that it sent was refused: `hasWaited` ends it.
+    /// Returns true if the client has to be throttled now, because all commands from this socket read were refused. Reading is then
+    /// suspended until `endThrottling`.
     package mutating func readCompleted() -> Bool {
         guard takenCount > 0, refusedCount == takenCount, !isWaiting else { return false }
         isWaiting = true
@@ -63,7 +65,8 @@ package struct ClientFlow {
 
     package mutating func beginBatch() { takenBefore = takenCount }
 
-    /// Nil where nothing but a lack of room for replies can keep the next request from being looked at.
+    /// Returns why the next request can't be taken, or nil if this type knows no reason. The caller checks further limits, such as the
+    /// memory for replies.
     package func reasonToPause(awaitsOtherKind: Bool, owedReplies: Int) -> Pause? {
         if takenCount - takenBefore >= outstandingMax { return .yielding }
         if isLastTaken { return .end }
@@ -71,7 +74,7 @@ package struct ClientFlow {
         return owedReplies >= outstandingMax ? .outstanding : nil
     }
 
-    /// `.input`: the next request is looked at.
+    /// Records why no request is being taken. `.awaitingInput` means that nothing holds the next request back.
     package mutating func pauses(for reason: Pause) { pause = reason }
 
     package mutating func took() { takenCount += 1 }
@@ -84,20 +87,23 @@ package struct ClientFlow {
 
     // MARK: Reading and closing
 
-    /// - Parameter allowsMore: whether the requests that wait, of all clients, leave room for more of this one.
+    /// Whether the gateway may read more input from the client's socket. `allowsMore` tells whether the node-wide limit on buffered
+    /// requests allows more for this client.
     package func mayRead(waitingBytes: Int, allowsMore: () -> Bool) -> Bool {
         if isWaiting, pause != .end { return false }
         return switch pause {
         case .input: true
         case .kind, .outstanding, .yielding: waitingBytes < waitingInputBytesMax
-        // A client that is being closed may send what it likes: it is dropped.
+        // Input of a client that is being closed is read without limit, since it is discarded.
         case .end: true
-        // Many a client reads no reply before it has written its last request: not to read from it would stop both.
+        // Keep reading if possible: many clients read no reply before they have written their last request, so both sides would wait for
+        // ever.
         case .output: allowsMore()
         }
     }
 
-    /// True once, when the connection is to be closed. `hasReplies`: some are owed, or have not been sent.
+    /// Marks the connection as closing if it has no more requests and no replies left. Returns true only the one time that it does so.
+    /// `hasReplies` says that replies are still owed or unsent.
     package mutating func beginsClosing(hasReplies: Bool) -> Bool {
         let isOver = isLastTaken || isInputClosed && pause == .input
         guard isOver, !hasReplies, !isClosing else { return false }

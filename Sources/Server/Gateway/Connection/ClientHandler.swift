@@ -11,9 +11,9 @@ package import NIOCore
 ///                   └→ ImmediateReads ─┐                             │ completions, in any order
 ///     socket ← ReplyOutput ← ReplyWriter (in order)  ←───────────────┘
 ///
-/// Requests are taken one after the other. Neighbouring mutations are handed to the service without waiting for each
-/// other, neighbouring queries likewise. A pipeline reads its own writes and never its later ones: either `PipelineOrder`
-/// sends a query along with the writes, or all commands of the other kind are answered first.
+/// Requests are "taken" from the input one after the other. Consecutive mutations go to the service without waiting for each other, and so
+/// do consecutive queries. A read in a pipeline sees the pipeline's earlier writes and never its later ones: either `PipelineOrder` sends
+/// it through the log with the writes, or it waits until they are answered, and later writes wait for it.
 package final class ClientHandler: ChannelDuplexHandler {
     package typealias InboundIn = ByteBuffer
     package typealias OutboundIn = ByteBuffer
@@ -26,22 +26,22 @@ package final class ClientHandler: ChannelDuplexHandler {
         updateMemoryAccount()
         return hasCapacity(for: $0)
     }
-    /// Nil until the gateway has admitted the connection.
+    /// Turns this client's requests into actions. Nil until the gateway has admitted the connection.
     private(set) var interpreter: CommandInterpreter?
 
     private(set) var connection: ConnectionID = .node
     private(set) var flow: ClientFlow
     var order = PipelineOrder()
     var waiting = WaitingRequests()
-    /// The rest of the input is for another node.
+    /// Whether the client has sent `DECREE RELAY`, after which all its input is forwarded to another node.
     private(set) var isRelaying: Bool = false
     private var relay: NodeRelay?
 
-    /// Nil once the connection has released its resources.
+    /// The context of the channel. Nil once the connection has released its resources, which is what `isOpen` tests.
     private var context: ChannelHandlerContext?
     private var schedule = ProcessingSchedule()
     private var account: MemoryAccount
-    /// The channel has asked to read, and backpressure has held that request back.
+    /// Whether backpressure has suppressed a `read` of the channel, which has to be made up for once reading is allowed again.
     private var isReadHeldBack: Bool = false
     private let stall = StallWatch()
     private let isOnlyHandler: Bool
@@ -120,10 +120,12 @@ package final class ClientHandler: ChannelDuplexHandler {
     }
 
     package func channelReadComplete(context: ChannelHandlerContext) {
-        // Without new bytes this may be the end of the input, where NIO asserts that no handler closes the channel.
+        // If no bytes were read, the input may have ended. NIO asserts that no handler closes the channel at that point, and processing
+        // might, so it is only scheduled.
         guard exchange(&schedule.isReading, with: false) else { return scheduleProcessing() }
         if flow.readCompleted() { gateway.scheduler.throttle(self) }
-        // The loop sends the replies of all connections in one batch, because waking a client costs the sender more than a read.
+        // If other connections are active, replies wait for the loop's next batch, because a send that wakes a client costs more than
+        // answering a read.
         let isAlone: Bool = gateway.scheduler.isOnlyReader(self)
         if replies.output.isEmpty || isAlone { process() } else { scheduleProcessing() }
     }
@@ -197,7 +199,7 @@ package final class ClientHandler: ChannelDuplexHandler {
     // MARK: - Requests
 
     private func takeRequests() {
-        // Most calls only send a reply.
+        // Return early if there is no request to take. Most calls come from `process`, only to send a reply.
         if reader.bufferedBytes == 0, waiting.next == nil, flow.pause == .input { return }
         guard !schedule.isTakingRequests, isOpen, let interpreter else { return }
         schedule.isTakingRequests = true
@@ -222,7 +224,7 @@ package final class ClientHandler: ChannelDuplexHandler {
                 observeReply(reads.lastByteCount, isQuery: true)
             case .action(let action):
                 reads.forgetLease()
-                // A client that has closed its side may be gone, and would lose the next element that comes.
+                // A client that has half-closed must not block: it may be gone, and an element popped for it would be lost.
                 start(flow.isInputClosed ? action.withoutWaiting : action, dispatcher)
                 isWaiting = waiting.next != nil
             }
@@ -256,7 +258,8 @@ package final class ClientHandler: ChannelDuplexHandler {
         opened.send(reader.takeInput())
     }
 
-    /// No request is taken after a blocked command: AUTH would change the user for whom that command waits.
+    /// Why the next request has to wait for earlier commands or for other event loops, or nil if it need not. No request is taken behind a
+    /// blocked command, since an `AUTH` would change the user for whom that command waits.
     private var pauseForOtherWork: ClientFlow.Pause? {
         if hasBarrier || order.isFull || waiting.blocked != nil || !replies.admitsCommand { return .outstanding }
         return gateway.loop.all.isAnyBehind ? .yielding : nil
@@ -264,7 +267,7 @@ package final class ClientHandler: ChannelDuplexHandler {
 
     private var pauseForMemory: ClientFlow.Pause? {
         guard isOutputBehind else { return nil }
-        // If the replies are only expected, their arrival processes the connection again.
+        // If the memory is only set aside for replies still to come, wait for those: their arrival processes the connection again.
         return replies.heldBytes > SharedBound.uncountedBytes ? .output : .outstanding
     }
 
@@ -275,7 +278,7 @@ package final class ClientHandler: ChannelDuplexHandler {
         return !memory.replies.allowsMore(than: bytes, clients: gateway.connectedClients)
     }
 
-    /// Ends the connection if it holds an incomplete request while those of all clients exceed their limit.
+    /// Ends the connection if it holds a partly received request while such requests of all clients together exceed their limit.
     private func limitUnfinishedRequest() {
         guard account.counted.unfinishedRequest > 0, memory.unfinishedRequestBytes > gateway.limits.unfinishedBytesMax, !flow.isLastTaken
         else {
@@ -294,8 +297,8 @@ package final class ClientHandler: ChannelDuplexHandler {
         memory.hasCapacity(for: byteCount, besides: replies.heldBytes, clients: gateway.connectedClients)
     }
 
-    /// The estimated size of the replies to commands in flight. Idle workers must not use up the room of other clients, so a blocked
-    /// command does not count.
+    /// The estimated size of the replies to commands in flight. A blocked command does not count, so that clients which only wait for work
+    /// do not use up the capacity for other clients' replies.
     private var expectedBytes: Int { waiting.blocked == nil ? order.inFlight * account.estimate.bytes : 0 }
 
     /// Reports the connection's buffered requests and replies to the node's totals.
@@ -343,7 +346,8 @@ package final class ClientHandler: ChannelDuplexHandler {
     }
 
     func completed(_ sequence: Int, _ answer: ReplyRing.Answer, isQuery: Bool) {
-        // Items may share their memory. A reply that no client may get is not encoded, since that would copy each of them.
+        // The worker encodes a reply with many items. A reply above the output limit is left unencoded, since it will be refused: its items
+        // may share memory now, and encoding would copy each of them.
         if answer.hasItems(atLeast: gateway.limits.longReplyItems), answer.byteCount <= gateway.limits.outputBytesMax,
             let work = LongWork(gateway),
             let slot = replies.ring.waitingSlot(sequence)
@@ -357,24 +361,25 @@ package final class ClientHandler: ChannelDuplexHandler {
         fill(sequence, answer, byteCount, isQuery: isQuery)
     }
 
-    /// The size of a shard's answer says how large the next ones may be.
+    /// Updates the estimates of the next replies' sizes with the size of a shard's answer.
     private func observeReply(_ byteCount: Int, isQuery: Bool) {
         account.estimate.observe(byteCount)
         gateway.replyEstimate.observe(byteCount)
         if isQuery { order.readEnded(byteCount: byteCount) }
     }
 
-    /// Without memory for the reply, a query is refused. The reply to a mutation must reach the client, or the connection closes.
+    /// Stores the reply if the memory limits allow it. Otherwise a query gets an error instead. The reply to a mutation can't be replaced
+    /// by an error, so its connection is marked to be closed.
     private func fill(_ sequence: Int, _ answer: ReplyRing.Answer, _ byteCount: Int, isQuery: Bool) {
         guard replies.heldBytes + byteCount > SharedBound.uncountedBytes else { return fill(sequence, answer) }
         updateMemoryAccount()
-        // A refusal would take as much as a small reply.
+        // A small reply is always accepted, since an error in its place would take as much memory.
         if byteCount <= 128 || hasCapacity(for: byteCount) { return fill(sequence, answer) }
         guard isQuery else {
             account.isOverLimit = true
             return fill(sequence, answer)
         }
-        // Only a node's sole client gets more, so a retry would not help.
+        // A reply above this limit fits only if the node has no other client. So the error says that it is too large, and not to retry.
         guard byteCount <= memory.replies.bytesMax else {
             let text: String = "a reply of \(byteCount) bytes is over the limit of \(memory.replies.bytesMax): ask for less"
             return fill(sequence, .service(.failed(.tooLarge(text))))
@@ -431,7 +436,7 @@ package final class ClientHandler: ChannelDuplexHandler {
             with: "ERR more than \(gateway.limits.subscriberBytesMax) bytes of messages were waiting for this client: it has missed some")
     }
 
-    /// The client still gets the messages that wait, and then an error that says why no more come.
+    /// Unsubscribes the client and ends its connection. It still gets the buffered messages, and then an error that says why no more come.
     func dropSubscriber(with error: String) {
         if let client { gateway.unsubscribeFromAll(client) }
         end(with: error)
@@ -441,19 +446,20 @@ package final class ClientHandler: ChannelDuplexHandler {
     // MARK: - Closing
 
     private func closeIfDone(_ context: ChannelHandlerContext) {
-        // After a half-close, the other node still owes its replies.
+        // A relay stays open after the client's half-close, since the other node still owes its replies.
         guard relay == nil || flow.isLastTaken else { return }
         guard flow.beginsClosing(hasReplies: !replies.ring.isEmpty || !replies.output.isEmpty) else { return }
         watchForStall(context)
-        // Closing drops the bytes that the socket has not taken yet.
+        // Close only after all is sent, since closing drops the bytes that the socket has not accepted yet.
         replies.output.afterAllSent(context) { [self] in closeNow() }
     }
 
-    /// Closes a client that takes none of its replies for a while, unless it keeps sending and the gateway keeps reading.
+    /// Closes a client that reads none of its replies for a while, unless it keeps sending and the gateway keeps reading.
     private func watchForStall(_ context: ChannelHandlerContext) {
         stall.start(context, replies.output, for: gateway.limits.stalledOutputTime) { [self] isTaking in
             guard let context = self.context, flow.isClosing || flow.pause == .output || !replies.output.isWritable else { return }
-            // A client that the gateway did not read from could not send. Closed connections may have made room for it since.
+            // A suppressed read counts as sending, since the client had no chance to send. That excuse holds only if the gateway can go on
+            // with the client now, for example because closed connections have freed memory.
             let isHeldBack: Bool = flow.pause == .output && isOutputBehind && !mayRead
             let isSending: Bool = (stall.hasSent || isReadHeldBack) && !isHeldBack
             guard isTaking || isSending else { return abandon(context) }
@@ -464,7 +470,7 @@ package final class ClientHandler: ChannelDuplexHandler {
 
     private func abandon(_ context: ChannelHandlerContext) {
         gateway.counters.stalledConnections += 1
-        // Frees the client's memory at once, because other clients may be about to be closed for lack of memory.
+        // Free the client's memory now, without waiting for the close, because other clients may be about to be closed for lack of memory.
         releaseResources()
         context.close(promise: nil)
     }

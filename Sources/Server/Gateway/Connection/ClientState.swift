@@ -7,7 +7,7 @@ import NIOCore
 
 /// The state of one connection, including the settings that its client has chosen.
 final class ClientState {
-    /// Counts the node's connections from 1.
+    /// The client's id, as in `CLIENT ID`. A node numbers its connections from 1.
     let id: UInt64
     let remoteAddress: String
     let localAddress: String
@@ -21,32 +21,33 @@ final class ClientState {
     var name = ""
     var libraryName = ""
     var libraryVersion = ""
-    /// Waiting requests, and replies that the client has not taken, in bytes. Small amounts are not counted.
+    /// The size of the client's buffered requests and unread replies. Small amounts are not counted.
     var heldBytes = HeldBytes()
-    /// What `SELECT` has chosen.
+    /// The database that the client has chosen with `SELECT`.
     var database = Database.first
-    /// The database of the next request, also after a queued `SELECT`.
+    /// The database that the next request applies to. Within `MULTI`, that takes a queued `SELECT` into account.
     var requestDatabase: Database { transaction?.database ?? database }
-    /// The client has sent `READONLY`.
+    /// Whether the client has sent `READONLY`, which lets this datacenter's replica answer its reads.
     var readsLocally = false
     var replies = Replies.on
-    /// Nil until the client has authenticated itself, where it has to.
+    /// The ACL user that the client acts as. Nil if authentication is required and has not happened yet.
     var user: User? { didSet { isUnrestricted = entrance != .sentinel && user?.isUnrestricted == true } }
-    /// Neither its user nor its port rules out any command.
+    /// Whether the client may run every command, so that access checks can be skipped: its user has all rights, and it has not connected to
+    /// the Sentinel port.
     private(set) var isUnrestricted: Bool
-    /// The user whose ACL rules the client's scripts have to obey. Nil if it may do everything.
+    /// The name of the user whose ACL rules the client's scripts have to obey. Nil if the client may do everything.
     var restrictedName: [UInt8]? { isUnrestricted ? nil : Array((user?.name ?? "").utf8) }
-    /// The client has logged in as a user that is defined.
+    /// Whether the client has logged in as a defined user.
     var hasAuthenticated = false
 
-    /// Set by `CLIENT REPLY`.
+    /// Whether the client wants replies, as set by `CLIENT REPLY`.
     enum Replies: Hashable {
         case on, off
         /// The value is how many of the next commands get no reply.
         case skipping(Int)
     }
 
-    /// Whether the command that begins now gets no reply.
+    /// Returns whether `CLIENT REPLY` suppresses the reply to the command that begins now, and counts that command as skipped.
     func takeSilence() -> Bool {
         switch replies {
         case .on: return false
@@ -59,31 +60,33 @@ final class ClientState {
 
     /// What the client has sent since `MULTI`; nil if it has sent none.
     var transaction: QueuedTransaction?
-    /// What `WATCH` has found.
+    /// The keys that the client watches, each with the version that it had at the `WATCH`.
     private(set) var watched: [WatchedKey] = []
     private var watchedKeys: Set<Key> = []
-    /// Includes the keys of a `WATCH` that has no answer yet.
+    /// The total size of the watched keys, including those of a `WATCH` that has no answer yet.
     var watchedByteCount: Int = 0
-    /// Counts how often the client has stopped watching. What `WATCH` finds later does not count any more.
+    /// Increases each time the client stops watching. A `WATCH` that was sent under an earlier value is ignored when its answer comes.
     private(set) var watchNumber = 0
 
     /// The names of the channels and patterns that the client has subscribed to.
     var subscriptions: [SubscriptionKind: Set<[UInt8]>] = [:]
-    /// Set by `CLIENT TRACKING`.
+    /// The client's `CLIENT TRACKING` options. Nil while tracking is off.
     var tracking: Tracking.Mode?
 
-    /// The latest `XREADGROUP` that has shown its consumer to the group before it blocked.
+    /// The latest `XREADGROUP` that ran before it blocked, in order to register its consumer with the group, and when it did.
     var announcedRead: (command: Command, at: NIODeadline)?
 
     var isSubscriber: Bool { !subscriptions.isEmpty && subscriptions.values.contains { !$0.isEmpty } }
 
-    /// As Redis counts them: channels and patterns together, and channels of `SSUBSCRIBE` by themselves.
+    /// The count in a reply to `SUBSCRIBE` and its relatives. As in Redis, channels and patterns count together, and shard channels
+    /// separately.
     func subscriptionCount(with kind: SubscriptionKind) -> Int {
         if kind == .shardChannel { return subscriptions[.shardChannel]?.count ?? 0 }
         return (subscriptions[.channel]?.count ?? 0) + (subscriptions[.pattern]?.count ?? 0)
     }
 
-    /// A key that is watched already keeps its earlier version.
+    /// Adds the keys of an answered `WATCH`, unless the client has stopped watching since it was sent in generation `number`. A key that is
+    /// watched already keeps its earlier version.
     func watch(_ keys: [WatchedKey], number: Int) {
         guard number == watchNumber else { return }
         for key in keys where watchedKeys.insert(key.key).inserted { watched.append(key) }
@@ -138,5 +141,5 @@ final class ClientState {
     }
 }
 
-/// Chooses clients, on whichever event loop they are.
+/// A predicate that selects clients. It runs on each client's own event loop.
 typealias ClientFilter = @Sendable (ClientState) -> Bool

@@ -8,7 +8,7 @@ import DecreeScripting
 import DecreeShardState
 import Synchronization
 
-/// Gives a connection's commands to the service when its `PipelineOrder` says so, and brings the answers to its handler.
+/// Sends a connection's commands to the service when its `PipelineOrder` releases them, and passes the answers to its handler.
 struct CommandSender {
     let handler: ClientHandler
 
@@ -16,11 +16,13 @@ struct CommandSender {
     private var service: any CommandService { handler.gateway.service }
     private var connection: ConnectionID { handler.connection }
 
-    /// Whether a read of these keys goes through the log, behind the writes. `query` is nil for a transaction.
+    /// Whether a read of these keys is sent through the log, so that it keeps its order behind the connection's writes without waiting for
+    /// them. `query` is nil for a transaction.
     func logsRead(_ query: Query? = nil, of keys: @autoclosure () -> [Key]) -> Bool {
         guard handler.order.takesOthers, case let keys = keys(), let first = keys.first else { return false }
-        // Below feature level 5, a leader would limit the answer for a node without a table as it does that of a write.
-        // Every replica computes that answer, and those of 0.5.0 would hold up the log for a long one.
+        // A node without a table needs a higher feature level, since it gets the answer from the leader. Below level 5, a leader would
+        // limit that answer's size as it does a write's. Anything but `GET` needs level 6: every replica computes the answer, and those of
+        // release 0.5.0 would hold up the log for a long one.
         let isGet = if case .get? = query { true } else { false }
         let needed: FeatureLevel = service.hasTable(for: first) ? .v3 : isGet ? .v5 : .v6
         let hasCredit = service.hasTable(for: first) || handler.order.hasReadCredit(for: handler.client?.lastCommand?.ordinal ?? 0)
@@ -28,10 +30,12 @@ struct CommandSender {
         return service.featureLevel(of: first) >= needed.rawValue && service.placement(of: keys) == .oneShard
     }
 
-    /// Below feature level 3, a procedure that meets a conflict is sent again behind later commands.
+    /// Whether the shard keeps this procedure in order with the connection's later commands. Below feature level 3 it does not: a procedure
+    /// that meets a conflict is sent again behind them.
     func keepsOrder(of procedure: Procedure) -> Bool { service.featureLevel(of: procedure.keys.first) >= FeatureLevel.v3.rawValue }
 
-    /// Sends a read or a write that has begun, or holds it behind a command across shards.
+    /// Sends a read or a write whose reply is reserved. If it spans shards, or follows a command that does, it is held until the earlier
+    /// commands are answered.
     func execute(_ request: ServiceRequest, _ sequence: Int, completion: @escaping (ServiceReply) -> Void) {
         if case .command(let command) = request,
             handler.order.holdIfCrossShard((command, completion), isPlainRead: { service.isPlainRead($0) })
@@ -43,7 +47,8 @@ struct CommandSender {
 
     func sendHeldBeforeWrite() { while let step = handler.order.takeStepBeforeWrite() { perform(step) } }
 
-    /// Scripts and commands across shards go even after the connection has closed: a client need not wait for the replies to its writes.
+    /// Sends the held commands that no longer have to wait. Scripts and commands across shards are sent even after the connection has
+    /// closed, since a client need not wait for the replies to its writes.
     func sendDue() {
         guard handler.order.inFlight > 0 else { return }
         if let commands = handler.order.takeCrossShard(isPlainRead: { service.isPlainRead($0) }) {
@@ -80,7 +85,8 @@ struct CommandSender {
             let group = rest.prefix(PipelineOrder.readsOfEntryMax).prefix {
                 service.placement(of: [first] + $0.query.keys.all) == .oneShard
             }
-            // The map may have changed since the first read was taken. It then gets its error from the service.
+            // The group is empty if the map has changed since the first read was taken. That read is then sent alone, and gets its error
+            // from the service.
             let reads = Array(group.isEmpty ? rest.prefix(1) : group)
             rest = rest.dropFirst(reads.count)
             let transaction = Transaction(conditions: [], commands: reads.map { .query($0.query) })
@@ -92,15 +98,16 @@ struct CommandSender {
     private func finish(_ reads: [PipelineOrder.Read], with reply: ServiceReply) {
         handler.order.loggedReadsEnded(count: reads.count)
         for (index, read) in reads.enumerated() {
-            var own = reply.ofLoggedRead
-            if case .outcome(.transaction(let outcomes?)) = reply, index < outcomes.count { own = .outcome(outcomes[index]) }
-            handler.completed(read.sequence, own, isQuery: true)
+            var readReply = reply.ofLoggedRead
+            if case .outcome(.transaction(let outcomes?)) = reply, index < outcomes.count { readReply = .outcome(outcomes[index]) }
+            handler.completed(read.sequence, readReply, isQuery: true)
         }
     }
 
     // MARK: Scripts
 
-    /// Answers, sends or holds a procedure that has begun.
+    /// Starts a procedure whose reply is reserved: answers it inline if it only reads and nothing else is in flight, and otherwise sends it
+    /// or holds it for `PipelineOrder`.
     func run(_ script: PendingScript) {
         let record = gateway.scripts.history[script.procedure.name]
         let keepsOrder = keepsOrder(of: script.procedure)
@@ -129,7 +136,9 @@ struct CommandSender {
         perform(.run(script, at: nil))
     }
 
-    /// Nil if a source for each call makes it too large, and a replica of this node can wait for the feature level. A new shard gets that in a moment.
+    /// Returns the procedure in the form for feature levels below 3, in which each call carries its script's source. Returns nil if that
+    /// form is too large and this node knows the shard's level. The caller then uses the newer form, which waits for the level: a new shard
+    /// reaches it in a moment.
     private func olderForm(of procedure: Procedure) -> Procedure? {
         let older = procedure.withSourcesInRequests
         let fits = Command.mutation(.procedure(older)).byteCount <= gateway.limits.commandBytesMax
@@ -142,7 +151,7 @@ struct CommandSender {
         if !script.isNew { procedure.dropTexts() }
         let shard = service.execute(.command(.query(.script(ScriptRead(procedure)))), connection: connection) { reply in
             switch reply {
-            // A second attempt would wait for the shard as long again.
+            // An unavailable shard is final too: a second attempt through the log would wait for it just as long again.
             case .outcome(.value), .failed(.unavailable): handler.order.readEnded(script, with: reply)
             default: handler.order.readEnded(script, with: nil)
             }
@@ -179,18 +188,18 @@ struct CommandSender {
             if case .failed = reply, let client = handler.client { gateway.scriptHasFailed(client) }
             return handler.completed(script.sequence, reply, isQuery: false)
         }
-        // A coordinator records its own runs.
+        // A run across shards is not recorded here, because the coordinator adds it to the history.
         if !script.isAcrossShards { gateway.scripts.history.update(script.procedure.name) { $0.addRun(isRead: answer.couldBeRead) } }
         gateway.show(callsOf: answer)
         if let reads = answer.reads { handler.replies.ring.waitingSlot(script.sequence)?.tracked?.scriptKeys = reads.keys }
         let wasHolding: Bool = handler.replies.holdPushes()
         defer { if !wasHolding { handler.replies.releasePushes() } }
         handler.order.estimate.observe(answer.reply.count)
-        let parts = script.parts(of: answer)
-        if parts == nil || answer.origins.isEmpty {
+        let steps = script.parts(of: answer)
+        if steps == nil || answer.origins.isEmpty {
             for publication in answer.publications { _ = gateway.publish(publication) }
         }
-        guard let parts else { return handler.completed(script.sequence, .reply(.written(answer.reply)), isQuery: false) }
-        TransactionExecutor(handler: handler).completed(script.sequence, .outcome(.transaction([])), of: parts, isQuery: false)
+        guard let steps else { return handler.completed(script.sequence, .reply(.written(answer.reply)), isQuery: false) }
+        TransactionExecutor(handler: handler).completed(script.sequence, .outcome(.transaction([])), of: steps, isQuery: false)
     }
 }

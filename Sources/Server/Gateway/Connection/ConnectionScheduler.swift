@@ -6,7 +6,7 @@ final class ConnectionScheduler {
     private let clock: CommandClock
     private let throttleTime: TimeAmount
     private var ready: [ClientHandler] = []
-    /// Changes places with `ready`, so that neither has to grow again.
+    /// The connections that are being processed. This array is swapped with `readyConnections`, so that neither has to be allocated again.
     private var batch: [ClientHandler] = []
     private var lastReader: ObjectIdentifier?
     private var yielded: [ClientHandler] = []
@@ -24,7 +24,8 @@ final class ConnectionScheduler {
 
     var isBatchScheduled: Bool { !ready.isEmpty }
 
-    /// Call this after each read of a socket. True if the read before was of the same connection, so that no batch of replies is likely.
+    /// Records that this connection's socket was just read. Returns true if the loop's previous read was of the same connection, in which
+    /// case there are probably no other replies to batch with its own.
     func isOnlyReader(_ handler: ClientHandler) -> Bool {
         exchange(&lastReader, with: ObjectIdentifier(handler)) == ObjectIdentifier(handler)
     }
@@ -41,8 +42,8 @@ final class ConnectionScheduler {
         }
     }
 
-    /// Processes the connection after the event loop has read from other clients. The loop reads only when no task is ready, so this needs
-    /// a timer.
+    /// Processes the connection after the event loop has read from other clients. This uses a timer and not a task, because the loop reads
+    /// from sockets only when no task is ready.
     func yieldToOthers(_ handler: ClientHandler) {
         yielded.append(handler)
         guard yielded.count == 1 else { return }
@@ -66,7 +67,7 @@ final class ConnectionScheduler {
         paused[client.id] = (position: lastPausePosition, handler: handler)
     }
 
-    /// A connection that is still paused comes back by itself.
+    /// Schedules all paused connections, in the order in which they were paused. One that a pause still applies to calls `pause` again.
     func resumePaused() {
         let resumed = exchange(&paused, with: [:]).values.sorted { $0.position < $1.position }
         for entry in resumed { entry.handler.scheduleProcessing() }

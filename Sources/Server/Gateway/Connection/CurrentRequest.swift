@@ -13,7 +13,8 @@ struct CurrentRequest {
         work = (isInTransaction ? work : 0) + Admission.work(of: arguments, byteCount: byteCount)
     }
 
-    /// Copies the request for the slow log. `isOnlyRequest`: all earlier requests are answered, so their copies can go.
+    /// Copies the request for the slow log. `isOnlyRequest` says that all earlier requests are answered, so that their copies can be
+    /// discarded.
     mutating func keepCopy(of arguments: Arguments, isOnlyRequest: Bool) {
         if isOnlyRequest {
             copies.forget()

@@ -1,7 +1,7 @@
 /// The listener that has accepted a connection.
 package enum Entrance: Hashable, Sendable, CaseIterable {
     case client
-    /// The port at which the node is only a Sentinel.
+    /// The port at which the node answers only the commands of a Redis Sentinel.
     case sentinel
     /// The Unix socket.
     case socket

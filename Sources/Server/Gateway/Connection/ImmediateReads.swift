@@ -6,20 +6,21 @@ import DecreeRows
 import DecreeShardState
 import NIOCore
 
-/// Answers a connection's short reads from the table of a shard that this node leads, whichever event loop has the shard
-/// (docs/internals/reads.md). Such a read needs no action and no slot: its reply goes straight to the output.
+/// Answers a connection's short reads inline from the table of a shard that this node leads, whichever event loop has the shard
+/// (docs/internals/reads.md). Such a read needs no `Action` and no reserved reply: its reply goes straight to the output.
 ///
-/// A method that returns false has done nothing, and the read takes the way of all other commands.
+/// A method that returns false has done nothing, and the read is then dispatched like any other command.
 final class ImmediateReads {
-    /// A longer key is not worth keeping a buffer for.
+    /// The longest key that is copied into `keyBuffer`. A longer key is not worth keeping a buffer for.
     private static let keyBytesMax: Int = 256
 
     private let gateway: Gateway
     private let replies: ReplyWriter
     private var lease: CheckedLease?
-    /// Is used again and again, so that a `GET` allocates nothing.
+    /// Holds the key of the current `GET`. It is reused, so that a `GET` allocates nothing.
     private var name: [UInt8] = []
-    /// Asked before the output grows beyond what is not counted.
+    /// Tells whether the node's memory limit allows a reply of this size. It is asked only once the output exceeds
+    /// `SharedBound.uncountedBytes`.
     private let hasCapacity: (_ byteCount: Int) -> Bool
     /// The approximate size of the last reply.
     private(set) var lastByteCount: Int = 0
@@ -33,10 +34,11 @@ final class ImmediateReads {
     /// The ordinal of the last read's shard.
     var shard: Int? { lease?.shard }
 
-    /// Call this before requests are taken that may have arrived since the last read, and before each other command.
+    /// Makes the next read check the lease again. A check is valid only for reads that had arrived before it, so it is forgotten before
+    /// each batch of requests, and before each command that is dispatched.
     func forgetLease() { lease = nil }
 
-    /// Answers `GET` without a copy of its value.
+    /// Answers `GET` by writing the value straight from the table to the output, without an intermediate copy.
     func answer(stringAt argument: UnsafeRawBufferPointer, _ client: ClientState) -> Bool {
         guard argument.count <= min(Self.keyBytesMax, gateway.parser.keyBytesMax), isPossible(for: client),
             fits(ReadPoint.lentBytesMax)
@@ -75,7 +77,8 @@ final class ImmediateReads {
         return true
     }
 
-    /// An answer at once would overtake commands in flight. The other conditions need the `ActionDispatcher`.
+    /// Whether the client's next read may be answered inline. No reply may be owed, since the read would overtake commands in flight. The
+    /// other conditions rule out features that only the `ActionDispatcher` handles.
     private func isPossible(for client: ClientState) -> Bool {
         replies.ring.isEmpty && client.replies == .on && client.tracking == nil && !client.readsLocally && !gateway.holdsBackClients
     }

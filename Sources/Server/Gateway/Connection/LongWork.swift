@@ -5,26 +5,28 @@ import DecreeReplica
 import DecreeRows
 import NIOCore
 
-/// What the worker has made of a long request. It is a class, so that the many requests without one pass only a nil reference.
+/// The result of parsing a long request on the `GatewayWorker`. It is a class, so that ordinary requests, which have no such result, pass
+/// only a nil reference.
 final class ParsedRequest: Sendable {
     let result: Result<ParsedCommand, RequestError>
 
     init(_ parse: () throws(RequestError) -> ParsedCommand) { result = Result(catching: parse) }
 }
 
-/// What a connection gives to the `GatewayWorker`.
+/// Moves the parsing of a long request, or the encoding of a long reply, from the event loop to the `GatewayWorker`.
 struct LongWork {
     private let worker: GatewayWorker
     private let gateway: Gateway
 
-    /// Nil if the event loop has to do the work.
+    /// Returns nil if the node has no worker or the worker is full. The event loop then has to do the work itself.
     init?(_ gateway: Gateway) {
         guard let worker: GatewayWorker = gateway.shared.worker, worker.hasCapacity else { return nil }
         self.worker = worker
         self.gateway = gateway
     }
 
-    /// Parses the request that `scanner` has found in `input`. Returns false if it is none for the parser.
+    /// Parses the request that `scanner` has found in `input`, on the worker. Returns false, and does nothing, if it is no data command or
+    /// the client is within `MULTI`.
     func parse(_ input: ByteBuffer, _ scanner: RequestScanner, of client: ClientState, completion: @escaping (ParsedRequest) -> Void)
         -> Bool
     {
@@ -71,7 +73,7 @@ extension ReplyRing.Answer {
 }
 
 extension Outcome {
-    /// It may stop counting at `limit`.
+    /// Counts the outcome's items, including nested ones. It may stop counting once it has reached `limit`.
     fileprivate func itemCount(upTo limit: Int) -> Int {
         switch self {
         case .values(let values): return values.count

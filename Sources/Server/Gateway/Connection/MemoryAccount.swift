@@ -1,15 +1,15 @@
-/// One connection's part of the node's `ClientMemory`.
+/// Tracks how much one connection contributes to the node's totals in `ClientMemory`.
 struct MemoryAccount {
     /// The expected size of the connection's next reply.
     var estimate: ReplyEstimate
-    /// A reply that must reach the client has found no room, so the connection has to close.
+    /// Whether the reply to a mutation has exceeded the memory limit. No error can replace that reply, so the connection has to close.
     var isOverLimit: Bool = false
     /// The bytes that the node's totals include for this connection.
     private(set) var counted = HeldBytes()
 
     init(estimate: ReplyEstimate) { self.estimate = estimate }
 
-    /// Replaces the connection's part of the totals. Returns true if connections that wait for memory may continue.
+    /// Replaces the connection's contribution to the totals. Returns true if connections that wait for memory may continue.
     mutating func count(_ held: HeldBytes, in memory: ClientMemory) -> Bool {
         let earlier: HeldBytes = exchange(&counted, with: held)
         return memory.count(held, insteadOf: earlier)

@@ -7,13 +7,13 @@ import Synchronization
 
 /// `DECREE RELAY`: copies bytes between a client and another node's client port. It is the handler of the connection to that node.
 ///
-/// The relay adds no credentials. The client does its own TLS handshake and login there, so it has only the rights that the other node gives it.
-/// Each side is read only while the other side takes its bytes.
+/// The relay adds no credentials. The client does its own TLS handshake and login there, so it has only the rights that the other node
+/// gives it. Each side is read only while the other side takes its bytes.
 final class NodeRelay: ChannelDuplexHandler {
     typealias InboundIn = ByteBuffer
     typealias OutboundIn = ByteBuffer
 
-    /// Each relay needs a descriptor that the limit on clients does not count.
+    /// The most relays that a node runs at a time. Each needs a file descriptor that the limit on clients does not count.
     private static let countMax: Int = 256
     private static let connectTimeout: TimeAmount = .seconds(1)
 
@@ -27,7 +27,8 @@ final class NodeRelay: ChannelDuplexHandler {
         self.node = node
     }
 
-    /// Answers the request `sequence`. A failure ends the connection, since requests for the other node may follow in its input.
+    /// Connects to the other node, and answers the `DECREE RELAY` request whose reply has the number `sequence`. A failure ends the
+    /// client's connection, since its input may already hold requests for the other node.
     static func open(to address: Address, for client: ClientHandler, _ sequence: Int) {
         let shared: SharedGateway = client.gateway.shared
         func fail(_ text: String) {
@@ -74,7 +75,7 @@ final class NodeRelay: ChannelDuplexHandler {
 
     func clientWasProcessed() {
         if client.flow.isInputClosed, !exchange(&isHalfClosed, with: true) {
-            // An empty write completes after all writes before it.
+            // Pass the client's half-close on once all its bytes are sent. An empty write completes after all writes before it.
             node.writeAndFlush(ByteBuffer()).whenComplete { [node] _ in node.close(mode: .output, promise: nil) }
         }
         if exchange(&isReadHeldBack, with: false) { node.read() }

@@ -5,19 +5,21 @@ import DecreeShardState
 import DequeModule
 
 /// Keeps the order of one connection's pipeline without waiting between its commands (docs/internals/pipelines.md). Reads and procedures
-/// that stand among writes travel in the writes' session, and each names the one before it.
+/// that stand among writes are sent in the same session as the writes, where each command names the one before it. Such a read goes through
+/// the log, and is called a logged read.
 ///
-/// The way of a command depends on what follows it. So it is held until a write comes, or until the input has no more requests. This is a
-/// plain value: it is told of commands and answers, and returns the `Step`s that `CommandSender` carries out.
+/// How a read or a procedure is sent depends on what follows it. So it is held until a write comes, or until the input has no more
+/// requests. This is a plain value: it is told of commands and answers, and returns the `Step`s that `CommandSender` carries out.
 package struct PipelineOrder {
-    /// Neighbouring commands of one kind are under way together. One of another kind waits for all of them.
+    /// How a command is ordered in a pipeline. Consecutive commands of one kind are in flight together. A command of another kind waits for
+    /// all of them.
     package enum Kind {
         case query
         /// A write, or a command that goes through the log to keep its order with writes.
         case mutation
         /// A script, or a transaction with scripts, in a pipeline that has nothing else.
         case procedure
-        /// A write of several shards, without scripts. Neighbours are handed over together.
+        /// A write of several shards, without scripts. Consecutive ones are passed to the service together.
         case crossShard
         /// `SCAN`, `DBSIZE` or `RANDOMKEY`, where a read of named keys could overtake it.
         case keyspace
@@ -25,7 +27,7 @@ package struct PipelineOrder {
         case alone
     }
 
-    /// A query, and the sequence of its reply.
+    /// A query, and the sequence number of its reply.
     typealias Read = (query: Query, sequence: Int)
 
     enum Step {
@@ -38,42 +40,47 @@ package struct PipelineOrder {
         case publish(Publication, sequence: Int)
     }
 
-    /// This many neighbouring reads share an entry. If more end a pipeline, they wait for its writes, and need no entry.
+    /// Up to this many consecutive reads share one log entry. If a pipeline ends with more, they wait for its writes instead, and then need
+    /// no entry.
     static let readsOfEntryMax: Int = 8
-    /// Every replica computes the answers of a log's entries, and holds them until its batch ends.
+    /// Limits the estimated size of the answers to a connection's logged reads and procedures. Every replica computes the answers of log
+    /// entries, and holds them in memory until its batch ends.
     private static let loggedBytesMax: Int = 8 << 20
-    /// A leader runs scripts one after the other. More of one client would keep those of others waiting for too long.
+    /// How many procedures one connection may have in flight. A leader runs them one after the other, so more would keep other clients'
+    /// scripts waiting for too long.
     private static let proceduresMax: Int = 96
-    /// Small replies to `GET` say nothing about `LRANGE`, so another command does not inherit more credit than this.
+    /// A command that has not read on this connection lately may use the read credit only while that is at most this. Small replies to
+    /// `GET` say nothing about the size of those to `LRANGE`.
     private static let inheritedCreditMax = 12
 
     private(set) var kind: Kind = .query
-    /// The commands that have begun and are not answered. The held ones are among them.
+    /// How many commands have begun and are not answered, including those that are held here.
     package private(set) var inFlight: Int = 0
     private var procedureCount: Int = 0
-    /// How many of the procedures need an entry. They take their neighbours into the log.
+    /// How many of the procedures need a log entry. While there is one, the other procedures go through the log too, to keep their order.
     private var writerCount = 0
     private var loggedReadCount: Int = 0
     /// The reply sequence of the last command that has begun.
     private var lastSequence: Int = 0
-    /// The size of the replies to reads and procedures. A new connection may have 32 of them among its writes.
+    /// The estimated size of a reply to a read or a procedure. Its initial value lets a new connection have about 32 of them among its
+    /// writes (`loggedBytesMax`).
     var estimate = ReplyEstimate(valueBytesMax: 256 << 10)
-    /// How many more reads may enter the log at a node without a table. Their answers share a stream with the outcomes of all writes, so a
-    /// pipeline earns this by small replies.
+    /// How many more reads may go through the log if this node has no table of the shard. Their answers come from the leader on the stream
+    /// that carries the outcomes of all writes, so a pipeline has to earn this credit with small replies.
     private var remoteReadCredit: Int = 1
-    /// A bit for each command that has read since the last large reply.
+    /// The commands that have read since the last large reply, as one bit for each command ordinal modulo 64.
     private var readCommands: UInt64 = 0
 
     private var reads: [Read] = []
     private var scripts: Deque<PendingScript> = []
-    /// The scripts that are in flight as reads. They come before the held ones.
+    /// The scripts that have been sent as reads, in the hope that they write nothing. In the pipeline they come before `heldScripts`.
     private var tried: Deque<PendingScript> = []
     private var publications: Deque<(publication: Publication, sequence: Int)> = []
-    /// A command across shards and its later neighbours. They wait until all earlier commands are answered.
+    /// A command across shards, and the commands that follow it. They are held until all earlier commands are answered.
     private var crossShard: [PipelinedCommand] = []
-    /// A command across shards is held, or may be in flight.
+    /// Whether a command across shards is held or may be in flight.
     private var hasCrossShard: Bool = false
-    /// A script that has needed another shard. It runs again once all earlier commands are answered.
+    /// A script that has turned out to need keys of another shard. It runs again, across shards, once all earlier commands are answered.
     private var strayed: PendingScript?
 
     package init() {}
@@ -83,13 +90,15 @@ package struct PipelineOrder {
     /// Whether writes are in flight, or will be once the held procedures are sent.
     private var hasWrites: Bool { inFlight > 0 && (kind == .mutation || kind == .procedure && inFlight == scripts.count) }
 
-    /// Whether a command of another kind may go along with the writes. Otherwise it waits for them, which slows its client down.
+    /// Whether a read or a procedure may be sent along with the writes. Otherwise it waits for their answers, which slows its client down.
     var takesOthers: Bool { hasWrites && (reads.count + loggedReadCount + procedureCount) * estimate.bytes < Self.loggedBytesMax }
 
-    /// Behind logged reads alone, a read waits. On a busy connection each would otherwise take the next into the log, for ever.
+    /// Whether a real write is in flight, and not only logged reads and procedures. Behind logged reads alone, a read waits: on a busy
+    /// connection each would otherwise draw the next into the log, for ever.
     var hasPlainWrites: Bool { kind == .mutation && inFlight > reads.count + loggedReadCount + procedureCount }
 
-    /// A script or a transaction publishes when it is answered, which would be before the held messages.
+    /// Whether a `PUBLISH` is held. A later script or transaction then has to wait: it publishes when it is answered, and so would overtake
+    /// the held messages.
     var holdsPublications: Bool { !publications.isEmpty }
 
     func hasReadCredit(for ordinal: Int) -> Bool {
@@ -101,7 +110,7 @@ package struct PipelineOrder {
 
     // MARK: Events
 
-    /// Returns false if the command has to wait.
+    /// Counts a command as in flight. Returns false instead if it has to wait for earlier commands.
     package mutating func begin(_ next: Kind, sequence: Int) -> Bool {
         guard admits(next) else { return false }
         if inFlight == 0 { hasCrossShard = false }
@@ -127,13 +136,14 @@ package struct PipelineOrder {
         invariant(0 <= writerCount && writerCount <= procedureCount, "a script ends once")
     }
 
-    /// `reply` is nil if the script has turned out to need an entry.
+    /// Records the result of a script that was sent as a read. `reply` is nil if the script has turned out to need a log entry.
     mutating func readEnded(_ script: PendingScript, with reply: ServiceReply?) {
         guard script.state == .probablyReads else { return }
         if let reply { script.state = .hasRead(reply) } else { recallTried() }
     }
 
-    /// A read has no effect, so its answer can be ignored. In the session, the scripts keep their order with the one that writes.
+    /// Takes back all scripts that were sent as reads, to send them through the log, where they keep their order with a script that writes.
+    /// A read has no effect, so their answers can be ignored.
     private mutating func recallTried() {
         while let script = tried.popLast() {
             script.state = .needsEntry
@@ -161,10 +171,10 @@ package struct PipelineOrder {
 
     mutating func hold(_ script: PendingScript) { scripts.append(script) }
 
-    /// The message goes out once all earlier commands are answered. Later writes do not wait for that.
+    /// Holds a `PUBLISH` until all earlier commands are answered. Later writes do not wait for it.
     mutating func hold(_ publication: Publication) { publications.append((publication, lastSequence)) }
 
-    /// Returns false if the command neither spans shards nor follows one that does.
+    /// Holds a command that spans shards, or follows one that does. Returns false for any other command.
     mutating func holdIfCrossShard(_ command: PipelinedCommand, isPlainRead: (Command) -> Bool) -> Bool {
         guard kind == .crossShard || kind == .query, hasCrossShard || !isPlainRead(command.command) else { return false }
         hasCrossShard = true
@@ -172,7 +182,8 @@ package struct PipelineOrder {
         return true
     }
 
-    /// Returns false if later commands have begun, so that a second run would come after them.
+    /// Holds a script that has turned out to need another shard, to run it again. Returns false if later commands have begun, since the
+    /// second run would then come after them.
     mutating func hold(strayed script: PendingScript) -> Bool {
         guard script.sequence == lastSequence else { return false }
         strayed = script
@@ -190,7 +201,7 @@ package struct PipelineOrder {
             let position: Procedure.Position = kind == .mutation ? .amongCommands : .amongProcedures
             return scripts.popFirst().map { .run($0, at: position) }
         }
-        // Like other reads, they wait behind logged reads.
+        // The held scripts are tried as reads. Like other reads, they wait until the scripts that went through the log are answered.
         guard procedureCount == tried.count + scripts.count, let script = scripts.popFirst() else { return nil }
         tried.append(script)
         return .tryAsRead(script)
@@ -204,7 +215,8 @@ package struct PipelineOrder {
         return .log(exchange(&reads, with: []))
     }
 
-    /// Returns what is due while no further request can be taken. All replies before `firstOwed` have been written.
+    /// Returns the next step for the held commands when no further request can be taken, or nil if they have to wait. `firstOwed` is the
+    /// sequence number of the oldest reply that has not been written.
     mutating func takeStep(firstOwed: Int) -> Step? {
         if strayed?.sequence == firstOwed { return strayed.take().map(Step.runAcrossShards) }
         if publications.first?.sequence == firstOwed { return .publish(publications.removeFirst().publication, sequence: firstOwed) }

@@ -37,10 +37,11 @@ final class RequestReader {
     func takeInput() -> ByteBuffer { exchange(&input, with: ByteBuffer()) }
 
     enum Taken {
-        /// The input holds no whole request, or the worker has begun to parse it.
+        /// The input holds no complete request, or the worker has begun to parse it.
         case nothing
+        /// The request was empty, and gets no reply.
         case empty
-        /// A read whose reply is in the output.
+        /// The request was a read that was answered inline. Its reply is in the output already.
         case answered
         case action(Action)
     }
@@ -64,13 +65,14 @@ final class RequestReader {
             return scanner.withArguments(in: bytes) { interpret($0, byteCount: byteCount, interpreter, handler) }
         }
         if case .nothing = taken { return taken }
-        // The request may have closed its connection.
+        // The request may have closed its connection and so discarded the input, hence the `min`.
         input.moveReaderIndex(forwardBy: min(scanner.position, input.readableBytes))
         scanner.reset()
         return taken
     }
 
-    /// Returns true if the worker parses the request. The request stays in the input, and is checked and counted only when it is taken.
+    /// Hands a long request to the worker for parsing, and returns whether that worked. The request stays in the input, and is checked and
+    /// counted only when it is taken.
     private func beginParsing(for client: ClientState, _ handler: ClientHandler) -> Bool {
         guard parsed == nil, let work = LongWork(gateway) else { return false }
         isParsing = work.parse(input, scanner, of: client) { [self] request in

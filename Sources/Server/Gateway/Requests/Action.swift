@@ -5,36 +5,37 @@ import DecreeRows
 import DecreeShardState
 import DecreeSharding
 
-/// A request that the shard's leader runs: a script, a function, or a command that the log can't take.
+/// A request that the shard's leader runs as a procedure: a script, a function, or a command that can't go into the log as it is.
 struct ProcedureRequest {
     let words: CopiedArguments
-    /// The script that `words` name by its hash.
+    /// The source of the script that the request names by its hash.
     var source: Procedure.Source?
     let keys: [Key]
 }
 
 /// What the gateway has to do for a request. Large cases are boxed, so that an action is cheap to copy.
 enum Action {
-    /// `orElse` is the request, if the read may turn out to need a procedure.
+    /// A read. If it may turn out to need a procedure, `orElse` has the request's arguments to build that from.
     indirect case query(ServiceRequest, ReplyForm, orElse: CopiedArguments? = nil)
     indirect case mutation(Mutation, ReplyForm)
     indirect case blocked(BlockedRequest)
-    /// Remembers which command wrote these keys last.
+    /// `WATCH`: reads the slot at which each of these keys was last written, for `EXEC` to compare.
     case watch([[UInt8]])
     indirect case execute(QueuedTransaction)
     indirect case subscription(Gateway.SubscriptionChange, SubscriptionKind)
     indirect case publish(Publication)
     indirect case procedure(ProcedureRequest)
-    /// Defines functions, from their sources.
+    /// `FUNCTION LOAD` or `FUNCTION RESTORE`: compiles and stores the libraries with these sources.
     case loadLibraries([Bytes], LibraryChange.Policy, answersName: Bool)
-    /// Collects all keys, page after page.
+    /// `KEYS`: collects all matching keys, page after page.
     case keys(pattern: [UInt8], Database)
     indirect case administration(AdministrationRequest)
-    /// Joins the connection to another node's client port.
+    /// `DECREE RELAY`: forwards the connection's further bytes to another node's client port.
     indirect case relay(to: Address)
     case reply(Reply)
+    /// A reply that comes once other event loops have contributed to it. `isLast` closes the connection after it.
     case gathered(GatheredReply, isLast: Bool)
-    /// Comes after the replies to all earlier commands.
+    /// A reply that is given only once the client's earlier writes are answered, as for `WAIT`.
     case acknowledged(Reply)
     /// Sends the reply, then closes the connection.
     case lastReply(Reply)
@@ -80,7 +81,7 @@ enum Action {
         }
     }
 
-    /// Whether the gateway knows the answer without a shard.
+    /// Whether the gateway answers the request itself, without asking a shard.
     var isAnswered: Bool {
         switch self {
         case .reply, .gathered, .lastReply, .hangUp, .acknowledged, .publish, .subscription: true
@@ -88,7 +89,7 @@ enum Action {
         }
     }
 
-    /// A blocking command answers at once, as it does in a transaction.
+    /// This action, with a blocking command replaced by its non-blocking form, as within a transaction.
     var withoutWaiting: Action {
         guard case .blocked(let request) = self else { return self }
         return Action(request.command, request.form)

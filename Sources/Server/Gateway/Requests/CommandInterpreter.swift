@@ -2,11 +2,14 @@ import DecreeCommands
 import DecreeRESP
 import DecreeRESPWriter
 
-/// Turns a request into an `Action`. Does no I/O.
+/// Turns one client's requests into `Action`s. It looks the command up, checks the client's rights and state, and then parses the
+/// arguments, runs the command's handler, or queues the request after `MULTI`. It does no I/O: the `ActionDispatcher` carries the action
+/// out.
 final class CommandInterpreter {
     let gateway: Gateway
     let client: ClientState
-    /// As in Redis, a transaction that has subscribed still carries out its other requests.
+    /// Whether `EXEC` is running a queued request. Such a request is exempt from the restrictions on subscribers: as in Redis, a
+    /// transaction that has subscribed still carries out its other requests.
     private var runsQueuedRequest: Bool = false
 
     init(gateway: Gateway, client: ClientState) {
@@ -16,11 +19,12 @@ final class CommandInterpreter {
 
     var queue: TransactionQueue { TransactionQueue(gateway: gateway, client: client) }
 
-    /// `parsed` is what the parser has already made of the request. Nil if `reads` has answered the request.
+    /// Returns the action for a request, or nil if `reads` has answered the request inline. `parsed` is given if the worker has parsed the
+    /// request already.
     func interpret(_ arguments: Arguments, parsed: ParsedRequest? = nil, reads: ImmediateReads? = nil) -> Action? {
         gateway.counters.commands += 1
         gateway.rate.add(at: client.lastRequestAt)
-        // An unknown command must not count as the one before it.
+        // Reset this first, so that an unknown command is not attributed to the command before it.
         client.lastCommand = nil
         if client.transaction == nil { client.tracking?.beginCommand() }
         do {
@@ -73,7 +77,8 @@ final class CommandInterpreter {
         do { return try handler(arguments, client, gateway) } catch { throw RequestError(thrown: error) }
     }
 
-    /// Carries out a command that was queued and does not concern keys. If the reply comes later, `later` gets it, and null stands in for it.
+    /// Carries out a queued command that does not concern keys, and returns its reply. If other event loops have to contribute to the
+    /// reply, it is passed to `later`, and null is returned as a placeholder.
     func reply(to arguments: Arguments, later: (GatheredReply) -> Void) -> Reply {
         runsQueuedRequest = true
         defer { runsQueuedRequest = false }
@@ -82,7 +87,7 @@ final class CommandInterpreter {
         case .gathered(let gathered, _)?:
             later(gathered)
             return .null
-        // A connection that has closed meanwhile must leave no subscription behind.
+        // Subscribe only if the connection is still open, since nothing would remove the subscription of a closed one.
         case .subscription(let change, let kind)? where gateway.handlers[client.id] != nil:
             // As in Redis, each channel has a reply, although the transaction counts only one.
             return .written(gateway.change(change, kind, of: client).flatMap { $0.bytes(as: client.version) })
@@ -90,7 +95,7 @@ final class CommandInterpreter {
         }
     }
 
-    /// A denial after `MULTI` aborts the transaction.
+    /// Throws if the client's user may not run the command. A denial after `MULTI` also aborts the transaction.
     private func checkACL(_ command: CommandSpecification, _ arguments: Arguments) throws(RequestError) {
         let context: ACLLog.Context = client.transaction == nil ? .alone : .transaction
         guard let refusal = gateway.refusal(of: command, arguments, from: client, in: context) else { return }
@@ -108,7 +113,8 @@ final class CommandInterpreter {
     }
 
     private func unknownCommand(_ arguments: Arguments) -> Action {
-        // This comes from a browser that was lured into sending a request here. Its body may hold commands.
+        // These words begin lines of an HTTP request, as from a browser that was lured into sending one here. Hang up, since its body may
+        // hold commands.
         if arguments.isWord(0, "POST") || arguments.isWord(0, "HOST:") { return .hangUp }
         var list = ""
         for index in 1..<arguments.count where list.utf8.count < 128 {

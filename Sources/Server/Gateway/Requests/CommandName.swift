@@ -6,7 +6,8 @@ struct CommandName: Equatable, Sendable {
     private let middle: UInt64
     private let low: UInt64
 
-    /// Nil for more than 24 bytes: no command's name is that long. Also nil after a leading zero byte, which the integers would not show.
+    /// Returns nil for more than 24 bytes, since no command's name is that long. Also returns nil if the first byte is zero, since the
+    /// packed form could not tell that name from the one without it.
     init?(_ bytes: UnsafeRawBufferPointer) {
         guard bytes.count <= 24, bytes.first != 0 else { return nil }
         var high = UInt64(0)
@@ -22,7 +23,8 @@ struct CommandName: Equatable, Sendable {
         self.low = low
     }
 
-    /// The names are not chosen by clients, so a multiplication spreads them well enough.
+    /// A cheap hash for `CommandTable`. A multiplication is good enough, since clients can't choose the names in that table and so can't
+    /// force collisions.
     var quickHash: Int { Int(truncatingIfNeeded: ((low ^ middle &* 31 ^ high) &* 0x9E37_79B9_7F4A_7C15) >> 40) }
 
     init?(_ name: String) {

@@ -6,37 +6,40 @@ import Synchronization
 /// A command that the gateway answers: its description and its implementation. Dispatch, ACLs and the statistics all use it.
 @dynamicMemberLookup
 final class CommandSpecification: Sendable {
-    /// Gets only requests that have the command's arity. Throws `RequestError`.
+    /// Implements a command. It is called only with a number of arguments that the command's arity allows, and throws `RequestError`.
     typealias Handler<Result> = @Sendable (Arguments, ClientState, Gateway) throws -> Result
 
     struct Traits: OptionSet {
         let rawValue: UInt8
 
-        /// The command takes effect at once, even after `MULTI`.
+        /// The command takes effect immediately, even after `MULTI`.
         static let isNeverQueued = Traits(rawValue: 1)
-        /// A subscriber may send the command in RESP2, where it can't tell other replies from messages.
+        /// The command is allowed for a RESP2 client that has subscribed. Most commands are not, since such a client can't tell their
+        /// replies from messages.
         static let servesSubscribers = Traits(rawValue: 2)
-        /// ACLs check the first argument as a channel, or all arguments as channels or patterns.
+        /// ACLs check the command's first argument as a channel. With the next two traits, they check all arguments as channels or as
+        /// patterns.
         static let namesOneChannel = Traits(rawValue: 4)
         static let namesChannels = Traits(rawValue: 8)
         static let namesPatterns = Traits(rawValue: 16)
-        /// `GET`, whose reply is the string at its only argument.
+        /// The command is `GET`: its reply is the string stored at its only argument, so it can be answered without being parsed.
         static let returnsString = Traits(rawValue: 32)
     }
 
     let description: CommandDescription
-    /// Nil for a command that the gateway defines.
+    /// The definition of a command that works on keys. Nil for a command that the gateway implements itself.
     let data: DataCommand?
-    /// Nil for a data command, and for a container of subcommands.
+    /// The gateway's own implementation of the command. Nil for a data command, and for a container of subcommands.
     let handler: Handler<Action>?
-    /// Runs when a transaction queues the command, and again for `EXEC`. If it returns no part, the handler runs after the commit, and holds
-    /// up the client's later requests until then. Commands that applications pipeline in transactions avoid that.
+    /// Returns what the command contributes to a transaction. It runs when the command is queued, and again for `EXEC`. If it is missing or
+    /// returns nil, `handler` runs after the commit, and the client's later requests wait until then. Commands that applications pipeline
+    /// in transactions define this to avoid that wait.
     let prepare: Handler<QueuedTransaction.Part?>?
     let traits: Traits
-    /// Nil if a procedure can't carry the command out.
+    /// How a procedure, such as a script, carries the command out. Nil if it can't.
     let scriptRole: ScriptRole?
     let subcommands: [CommandSpecification]
-    /// Numbers all commands and subcommands, for the statistics.
+    /// The command's number among all commands and subcommands, by which the statistics are indexed.
     let ordinal: Int = CommandSpecification.madeCount.add(1, ordering: .relaxed).oldValue
 
     private static let madeCount = Atomic<Int>(0)
@@ -65,7 +68,8 @@ final class CommandSpecification: Sendable {
         self.subcommands = subcommands
     }
 
-    /// A container also gets the subcommands that `Commands` defines for it.
+    /// Makes a container of subcommands, such as `OBJECT`. Besides `own`, it gets the subcommands that the catalog of data commands defines
+    /// for it.
     convenience init(
         container name: String, _ group: CommandDescription.Group, since: String, _ summary: String, _ own: [CommandSpecification]
     ) {

@@ -14,15 +14,16 @@ enum CommandTable {
 
     private static let placeCount: Int = 1024
 
-    /// Open addressing with linear probing. The standard hash function would cost a tenth of a pipelined read.
+    /// A hash table of the commands, with open addressing and linear probing. A `Dictionary`'s hash function would cost a tenth of a
+    /// pipelined read.
     private static let byName: [(name: CommandName, command: CommandSpecification)?] = {
         precondition(all.count <= placeCount / 2, "a look-up soon meets an empty place")
         var table: [(name: CommandName, command: CommandSpecification)?] = Array(repeating: nil, count: placeCount)
         for command in all {
             guard let name = CommandName(command.name) else { continue }
-            var place: Int = name.quickHash % placeCount
-            while table[place] != nil { place = (place + 1) % placeCount }
-            table[place] = (name, command)
+            var bucket: Int = name.quickHash % placeCount
+            while table[bucket] != nil { bucket = (bucket + 1) % placeCount }
+            table[bucket] = (name, command)
         }
         return table
     }()
@@ -30,10 +31,10 @@ enum CommandTable {
     static func find(_ bytes: UnsafeRawBufferPointer) -> CommandSpecification? { CommandName(bytes).flatMap(find) }
 
     private static func find(_ name: CommandName) -> CommandSpecification? {
-        var place: Int = name.quickHash % placeCount
-        while let entry = byName[place] {
+        var bucket: Int = name.quickHash % placeCount
+        while let entry = byName[bucket] {
             if entry.name == name { return entry.command }
-            place = (place + 1) % placeCount
+            bucket = (bucket + 1) % placeCount
         }
         return nil
     }
@@ -44,7 +45,8 @@ enum CommandTable {
         return find(String(name[..<bar]))?.subcommands.first { $0.name == name.lowercased() }
     }
 
-    /// The command or subcommand that a request names; nil if there is none. Throws if the arguments can't be the command's.
+    /// Returns the command or subcommand that a request names, or nil for an unknown command. Throws for an unknown subcommand or a wrong
+    /// number of arguments.
     static func command(of arguments: Arguments) throws(RequestError) -> CommandSpecification? {
         guard let command = find(arguments[0]) else { return nil }
         guard command.takes(arguments.count) else { throw .wrongArity(command.name) }

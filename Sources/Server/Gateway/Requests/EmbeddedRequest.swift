@@ -9,8 +9,8 @@ import DecreeScripting
 import DecreeShardState
 import NIOCore
 
-/// A request of the program that embeds the node. It is interpreted like that of a client with all rights. It stands in no pipeline, and so has no
-/// order to keep.
+/// A request of the program that embeds the node. It is interpreted like that of a client with all rights. It belongs to no connection's
+/// pipeline, so it is not ordered with other requests.
 package final class EmbeddedRequest {
     private let gateway: Gateway
     private let client: ClientState
@@ -28,10 +28,10 @@ package final class EmbeddedRequest {
         start(words.isEmpty ? .error("ERR a command needs a name") : CopiedArguments(words).with(interpret))
     }
 
-    /// A pop that is already in flight is answered all the same, so that no element is lost.
+    /// Ends the request with a cancellation. A blocking pop that is already in flight still delivers its element, so that none is lost.
     package func cancel() {
-        guard let blocked else { return finish(.failed(.cancelled(mayHaveWritten: mayWrite))) }
-        blocked.refuse(RequestError(ServiceFailure.cancelled(mayHaveWritten: false).errorText))
+        guard let command = blocked else { return finish(.failed(.cancelled(mayHaveWritten: mayWrite))) }
+        command.refuse(RequestError(ServiceFailure.cancelled(mayHaveWritten: false).errorText))
     }
 
     private func interpret(_ arguments: Arguments) -> Action? {
@@ -91,7 +91,8 @@ package final class EmbeddedRequest {
         for publication in answer.publications { _ = gateway.publish(publication) }
         guard answer.reply.first == UInt8(ascii: "-") else { return finish(.written(answer.reply)) }
         let error = String(decoding: answer.reply.dropFirst().dropLast(2), as: UTF8.self)
-        // As in Redis, a script keeps what it has written before an error. The text proves nothing, since a script can choose it.
+        // Report a script's error as indeterminate: as in Redis, the script keeps what it wrote before the error. The error's text can't
+        // rule that out, since a script can choose it.
         finish(.failed(.indeterminate(error)))
     }
 

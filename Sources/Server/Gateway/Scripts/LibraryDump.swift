@@ -2,7 +2,8 @@ import DecreeHashing
 import DecreeRows
 import DecreeShardState
 
-/// The payload of `FUNCTION DUMP` and `FUNCTION RESTORE`: `DF1`, count of libraries, each with its length, and the SHA-1 of everything before.
+/// Encodes and decodes the payload of `FUNCTION DUMP` and `FUNCTION RESTORE`. It consists of `DF1`, the number of libraries, each library
+/// with its length, and the SHA-1 of all that.
 enum LibraryDump {
     private static let mark = Array("DF1".utf8)
 

@@ -10,7 +10,7 @@ import Synchronization
 final class ScriptCommandTable: CommandPort {
     private let users: Users
     private weak let shared: SharedGateway?
-    /// Runs on the scripts' thread.
+    /// Records a call that the ACLs have denied. It is called on the thread that runs scripts.
     private let logDenial: @Sendable (ACLDenial, _ user: String) -> Void
 
     init(users: Users = .everybody, shared: SharedGateway? = nil, logDenial: @escaping @Sendable (ACLDenial, String) -> Void = { _, _ in })
@@ -44,7 +44,7 @@ final class ScriptCommandTable: CommandPort {
 
     func denial(of arguments: Arguments, in database: Database, user name: String, logs: Bool) -> RequestError? {
         guard let command = try? CommandTable.command(of: arguments) else { return .syntax }
-        // This node's users may not be up to date, so an unknown user may do nothing.
+        // Deny everything to a user that this node does not know, since its list of users may be out of date.
         guard let user = users[name] else { return ACLDenial.command(command.name).error(for: name) }
         guard let denial = user.denial(of: command, arguments, in: database) else { return nil }
         if logs { logDenial(denial, name) }

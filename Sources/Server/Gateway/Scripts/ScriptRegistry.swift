@@ -7,16 +7,16 @@ import Synchronization
 
 /// An event loop's access to the node's scripts. It keeps the script caches of the other nodes up to date.
 package final class ScriptRegistry {
-    /// Nil where no scripts can run.
+    /// The engine that runs scripts. Nil if this node runs none.
     let engine: ScriptEngine?
     let cache: ScriptCache
     let history: ScriptHistory
     private let shared: SharedGateway
     private let eventLoop: any EventLoop
     private let broadcast: (Broadcast) -> Void
-    /// The other nodes that this one has streams with.
+    /// The other nodes to which this one has open streams.
     private var connectedNodes: Set<NodeID> = []
-    /// The hashes of the scripts that other nodes have yet to be sent.
+    /// The hashes of the scripts that have yet to be sent to the other nodes.
     private var unsharedScripts: ArraySlice<[UInt8]> = []
 
     init(engine: ScriptEngine?, shared: SharedGateway, eventLoop: any EventLoop, broadcast: @escaping (Broadcast) -> Void) {
@@ -28,10 +28,10 @@ package final class ScriptRegistry {
         history = engine?.history ?? ScriptHistory()
     }
 
-    /// Of this node's clients, or of any client where this node leads.
+    /// Whether a script of one of this node's clients is in flight, or this node is running any client's script as a leader.
     var isAnyRunning: Bool { shared.scriptsInFlight.load(ordering: .relaxed) > 0 || engine?.isBusy ?? false }
 
-    /// Returns the script's hash.
+    /// Caches a script, sends it to the other nodes if it is new, and returns its hash.
     @discardableResult func add(_ source: [UInt8]) -> [UInt8] {
         let (hash, isNew) = cache.insert(source)
         if isNew { broadcast(.script(source)) }
@@ -45,7 +45,7 @@ package final class ScriptRegistry {
         broadcast(.scriptsForgotten)
     }
 
-    /// A script runs where its shard is led, which may be any node.
+    /// Kills the running script on every node, since a script runs at its shard's leader, which may be any node.
     func kill() {
         engine?.kill()
         broadcast(.scriptsKilled)
@@ -57,14 +57,16 @@ package final class ScriptRegistry {
         connectedNodes = Set(nodes)
     }
 
-    /// Also to be called for each new connection to a node. After a quick restart its streams have never counted as lost.
+    /// Begins to send all cached scripts to the other nodes. Each new connection to a node triggers this too: a node that restarts quickly
+    /// has lost its scripts, although its streams never counted as lost.
     package func share() {
         let isSharing = !unsharedScripts.isEmpty
         unsharedScripts = cache.hashes[...]
         if !isSharing { shareSomeScripts() }
     }
 
-    /// All at once would fill the queues to other nodes, which then drop the rest.
+    /// Sends about 1 MiB of scripts, and schedules the rest. Sending all in one go would fill the queues to other nodes, which then drop
+    /// the excess.
     private func shareSomeScripts() {
         var remaining = 1 << 20
         while remaining > 0, let hash = unsharedScripts.popFirst() {

@@ -5,25 +5,26 @@ import NIOCore
 
 /// A message to clients that is not the reply to a request.
 enum Push {
-    /// For those of the clients that are on the loop which takes it.
+    /// A message for a set of clients. Each loop that gets this push delivers it to those of them that it serves.
     case message(Reply, to: Set<UInt64>)
-    /// Nil means all keys.
+    /// Tells a tracking client to drop these keys from its cache, or all keys if they are nil.
     case invalidation([[UInt8]]?, to: UInt64, isRedirected: Bool)
+    /// Tells a tracking client that the client to which it redirects its invalidations has disconnected.
     case brokenRedirect(UInt64, to: UInt64)
-    /// A message from another node will never arrive.
+    /// Disconnects a subscriber, because a message for it from another node was lost.
     case loss(to: UInt64)
 }
 
-/// A node's clients: on which event loop each one is, what it listens to, and what it has yet to be sent. One lock guards all of it, so all
-/// clients get messages in the same order, and a message reaches exactly those of them that `PUBLISH` has counted.
+/// A node's clients: on which event loop each one is, what it subscribes to or tracks, and which pushes it has yet to be sent. One lock
+/// guards all of it, so all clients get messages in the same order, and a message reaches exactly the clients that `PUBLISH` has counted.
 struct ClientDirectory {
     var subscriptions = Subscriptions()
     var tracking = Tracking()
-    /// The clients that are shown every command.
+    /// The ids of the clients that have sent `MONITOR`.
     var monitors: Set<UInt64> = []
     private var loops: [UInt64: Int] = [:]
     private var lastID: UInt64 = 0
-    /// For each loop, with the size of the pushes since its last notification.
+    /// The pushes that wait for each event loop, with the size of those that were added since that loop was last notified.
     private var queues: [(pushes: [Push], newBytes: Int)]
 
     init(loopCount: Int) { queues = Array(repeating: ([], 0), count: loopCount) }
@@ -40,8 +41,8 @@ struct ClientDirectory {
 
     mutating func remove(_ client: UInt64) { loops[client] = nil }
 
-    /// Returns how many subscribers the message has on all nodes. A late message has a `time`, and skips the clients that came after it: they may
-    /// have had it at another node.
+    /// Queues a message for this node's subscribers, and returns how many subscribers it has on all nodes. A message that arrives late has
+    /// a `time`, and skips the clients that subscribed after it: they may have had it at another node.
     mutating func publish(_ publication: Publication, at time: NIODeadline? = nil) -> Int {
         var count = 0
         for (pattern, subscribers) in subscriptions.receivers(of: publication.topic) {
@@ -60,7 +61,8 @@ struct ClientDirectory {
         return count
     }
 
-    /// Disconnects the clients that lost messages were for. Each loss has its channel, or nil for any, and the time of the message.
+    /// Disconnects the subscribers that have missed a lost message. Each loss gives the message's channel, or nil for any channel, and its
+    /// time.
     mutating func report(losses: [(Topic?, NIODeadline)]) {
         var clients: Set<UInt64> = []
         for (channel, time) in losses {
@@ -70,7 +72,8 @@ struct ClientDirectory {
     }
 
     mutating func send(_ message: Reply, to clients: Set<UInt64>) {
-        // Among many clients, nearly every loop has one. To find out would keep the lock for long.
+        // With many receivers, queue the message for every loop. Nearly every loop has one of them, and finding out would hold the lock for
+        // long.
         for loop in 0..<queues.count where clients.count >= queues.count || clients.contains(where: { loops[$0] == loop }) {
             enqueue(.message(message, to: clients), byteCount: message.byteCount, on: loop)
         }
@@ -81,7 +84,7 @@ struct ClientDirectory {
         for (client, keys) in tracking.changed(keys, by: writer) { invalidate(keys, for: client) }
     }
 
-    /// Stops tracking the keys beyond the limit. As in Redis, each has a message of its own.
+    /// Stops tracking the keys beyond the limit, and invalidates them. As in Redis, each key gets an invalidation message of its own.
     mutating func evictTrackedKeys(over keysMax: Int) {
         for key in tracking.surplus(over: keysMax) { invalidate([key]) }
     }
@@ -91,7 +94,7 @@ struct ClientDirectory {
         for client in tracking.modes.keys.sorted() { invalidate(nil, for: client) }
     }
 
-    /// Tells a client, or the one that it has named, to forget these keys; nil means all.
+    /// Queues an invalidation of these keys for a client, or for the client to which it redirects. Nil keys mean all keys.
     mutating func invalidate(_ keys: [[UInt8]]?, for client: UInt64) {
         guard let mode = tracking.modes[client], let own = loops[client] else { return }
         let target = mode.redirect ?? client
@@ -100,7 +103,7 @@ struct ClientDirectory {
         enqueue(.invalidation(keys, to: target, isRedirected: mode.redirect != nil), byteCount: byteCount, on: loop)
     }
 
-    /// Puts a loop's pushes into the empty array `pushes`, and calls `tell` for each other loop that has new ones.
+    /// Moves the pushes for the loop `own` into `pushes`, and calls `tell` for each other loop that has new ones to fetch.
     mutating func takePushes(of own: Int, into pushes: inout [Push], tell: (_ loop: Int, _ byteCount: Int) -> Void) {
         swap(&queues[own].pushes, &pushes)
         for loop in 0..<queues.count where queues[loop].newBytes > 0 {

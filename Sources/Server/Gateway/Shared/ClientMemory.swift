@@ -2,9 +2,9 @@ import Synchronization
 
 /// Accounts for the memory that a node holds for all its clients, in bytes. Small amounts are not counted.
 final class ClientMemory: Sendable {
-    /// Replies that clients have not taken yet, and replies that are still expected.
+    /// The limit on replies that clients have not read yet, together with the estimated replies to commands in flight.
     let replies: SharedBound
-    /// Requests that wait behind these replies.
+    /// The limit on buffered requests that can't be taken yet.
     let requests: SharedBound
     private let outputBytesMax: Int
     private let unfinished = Atomic<Int>(0)
@@ -26,7 +26,7 @@ final class ClientMemory: Sendable {
         return bytes <= replies.bytesMax || bytes <= outputBytesMax && own + byteCount <= outputBytesMax / max(clients, 1)
     }
 
-    /// Updates a client's part. True if some clients that had to wait may continue.
+    /// Replaces a client's contribution to the totals. Returns true if some clients that had to wait may continue.
     func count(_ held: HeldBytes, insteadOf earlier: HeldBytes) -> Bool {
         unfinished.add(held.unfinishedRequest - earlier.unfinishedRequest, ordering: .relaxed)
         untaken.add(held.replies - earlier.replies, ordering: .relaxed)
@@ -37,9 +37,9 @@ final class ClientMemory: Sendable {
 
 /// What one client takes up of the shared limits, in bytes.
 struct HeldBytes: Hashable {
-    /// Replies that the client has not taken.
+    /// Replies that the client has not read yet.
     var replies = 0
-    /// Replies to commands under way, at their largest expected size.
+    /// Replies to commands in flight, at their largest expected size.
     var expectedReplies = 0
     /// Requests that wait behind other requests.
     var waitingRequests = 0

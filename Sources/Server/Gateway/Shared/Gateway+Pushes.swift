@@ -8,7 +8,8 @@ import Synchronization
 extension Gateway {
     private static let invalidationChannel = Array("__redis__:invalidate".utf8)
 
-    /// Changes the directory. Then this loop's clients get everything that was meant for them up to that change.
+    /// Runs `change` on the node's `ClientDirectory` under its lock. Then sends this loop's clients all pushes that were queued for them up
+    /// to that change, and notifies the other loops of theirs.
     func withClients<Value: Sendable>(_ change: (inout ClientDirectory) -> Value) -> Value {
         var pushes: [Push] = []
         swap(&pushes, &sparePushes)
@@ -49,7 +50,7 @@ extension Gateway {
     }
 
     private func send(_ message: Reply, to clients: Set<UInt64>) {
-        // Written once for all clients that speak the same version.
+        // The message is encoded once for each protocol version, and not once for each client.
         var written: [ProtocolVersion: ByteBuffer] = [:]
         for id in clients {
             guard let handler = handlers[id], let version = handler.client?.version else { continue }
@@ -60,7 +61,7 @@ extension Gateway {
 }
 
 extension Reply {
-    /// Nil means all keys.
+    /// The RESP3 push that invalidates these keys in a client's cache. Nil keys mean all keys.
     static func invalidation(of keys: [Key]?) -> Reply { .push([.text("invalidate"), names(of: keys)]) }
 
     fileprivate static func names(of keys: [Key]?) -> Reply { keys.map { .array($0.map { .bulk(Database.name(of: $0)) }) } ?? .null }

@@ -1,10 +1,11 @@
 import Synchronization
 
-/// Counts the bytes that are held for all clients of a node together, and limits their sum. So one client may need much while the others
-/// need little.
+/// Counts the bytes that are held for all clients of a node together, and limits their total. With a shared limit, one client may use much
+/// while the others need little.
 ///
-/// The first half of the limit is open to every client. The second half is only for clients that hold no more than an equal share of a
-/// half. So the largest holders wait, and do not block the others. At the limit, only clients that hold next to nothing continue.
+/// The first half of the limit is open to every client. The second half is only for clients that hold no more than half of the limit
+/// divided by the number of clients. So the clients that hold the most wait, and do not block the others. At the limit, only clients that
+/// hold next to nothing continue.
 final class SharedBound: Sendable {
     /// An amount up to this is not counted, and never makes a client wait. The buffers of an idle client may keep as much.
     static let uncountedBytes = 16 << 10
@@ -26,7 +27,7 @@ final class SharedBound: Sendable {
         }
     }
 
-    /// Updates a client's part. True if some clients that had to wait may continue.
+    /// Replaces a client's contribution to the total. Returns true if some clients that had to wait may continue.
     func count(_ own: Int, insteadOf earlier: Int) -> Bool {
         guard own != earlier else { return false }
         let (before, after) = sum.add(own - earlier, ordering: .relaxed)

@@ -5,9 +5,10 @@ package import DecreeSharding
 import NIOCore
 import Synchronization
 
-/// What the gateways of a node's event loops have in common. An ordinary read or write takes none of these locks.
+/// The state that the gateways of all of a node's event loops share, such as the options, the directory of clients and the memory limits.
+/// Each item has its own lock or is atomic. An ordinary read or write takes none of these locks.
 package final class SharedGateway: Sendable {
-    /// What clients can set for the whole node. Each gateway works with a copy.
+    /// The settings that apply to the whole node and can change at run time. Each gateway works with a copy.
     struct Options {
         var clientsMax: Int
         var trackedKeysMax: Int
@@ -16,9 +17,10 @@ package final class SharedGateway: Sendable {
         var slowLog = SlowLog.Settings()
         /// Set by `CLIENT PAUSE`.
         var pause: (until: NIODeadline, onlyWrites: Bool)?
-        /// Nil until the node has looked at its peers.
+        /// What this node, as a Sentinel, knows about the cluster's nodes. Nil until it has first checked its peers.
         var sentinel: SentinelView?
-        /// A node with a new directory does not know yet what `ACL SETUSER` has done, nor which shards are left. Commands on keys wait meanwhile.
+        /// Whether commands on keys have to wait until the node has heard from its cluster. A node with a new data directory does not know
+        /// yet which users `ACL SETUSER` has defined, nor which shards still exist.
         var awaitsUsers: Bool = false
     }
 
@@ -27,7 +29,7 @@ package final class SharedGateway: Sendable {
     let gateways: PerLoop<Gateway>
     let options: Mutex<Options>
     let clients: Mutex<ClientDirectory>
-    /// As many as `clients` has, to be read without its lock.
+    /// The number of clients in `clients`, kept here so that it can be read without that lock.
     let clientCount = Atomic(0)
     /// Scripts of this node's clients that are not answered yet.
     let scriptsInFlight = Atomic(0)
@@ -36,16 +38,17 @@ package final class SharedGateway: Sendable {
     let aclLog = Mutex(ACLLog())
     let latencyEvents = Mutex<LatencyEvents>(LatencyEvents())
     let sentinel = Mutex<SentinelState>(SentinelState())
-    /// The latest answer of this datacenter's replicas. All are 0 before the first one.
+    /// The key counts that this datacenter's replicas last reported, for `INFO`. All are 0 before the first report.
     let keyCounts = Mutex<KeyCounts>(KeyCounts())
-    /// Whether any of these answers has counted a hash with expiring fields.
+    /// Whether any report of the key counts has included a hash with expiring fields.
     let hasSeenFieldTTLs = Atomic<Bool>(false)
     /// Whether the client port takes TLS.
     let offersTLS = Atomic<Bool>(false)
     let trafficRate = Mutex<TrafficRate>(TrafficRate())
+    /// The latest arrival time that a blocking client was given, in microseconds.
     let lastArrival = Mutex<Int64>(0)
     let memory: ClientMemory
-    /// Without one, the event loops do all the work.
+    /// Parses long requests and encodes long replies. If it is nil, the event loops do that themselves.
     let worker: GatewayWorker?
 
     package init(loops: LoopSet, settings: ClusterSettings, limits: GatewayLimits = GatewayLimits(), worker: GatewayWorker? = nil) {

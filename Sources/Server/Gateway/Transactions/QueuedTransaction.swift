@@ -6,30 +6,31 @@ import DecreeShardState
 
 /// What a client has sent since `MULTI`.
 struct QueuedTransaction {
-    /// A request, as `EXEC` carries it out.
+    /// What `EXEC` does for one queued request.
     enum Part {
         case command(Command, ReplyForm)
-        /// It is sent once the commands have happened.
+        /// A message to publish once the transaction has committed.
         case publication(Publication)
-        /// Another command that does not concern keys. It is carried out then too, and may depend on the connection's state or change it.
+        /// Any other command that does not concern keys. It runs after the commit, and may depend on the connection's state or change it.
         case other(CopiedArguments)
         case reply(Reply)
         /// A script's reply, and the messages that have yet to be sent.
         case script(Reply, [Publication])
 
         var usesConnection: Bool { if case .other = self { true } else { false } }
-        /// Whether it is carried out when the shard's answer comes.
+        /// Whether the gateway carries the request out only after the shard has answered.
         var isDeferred: Bool { if case .publication = self { true } else { usesConnection } }
     }
 
     struct Request {
-        /// `EVAL` has become `EVALSHA` here.
+        /// The arguments to run. An `EVAL` has been rewritten to `EVALSHA` here.
         let arguments: CopiedArguments
-        /// As the client sent it, for the ACL checks.
+        /// The arguments as the client sent them, for the ACL checks.
         let sent: CopiedArguments
         /// The database that is selected when the request runs.
         let database: Database
-        /// What is wrong with the arguments. As in Redis, `EXEC` answers with that, and carries out the other requests.
+        /// The error in the request's arguments, if any. As in Redis, `EXEC` gives it as this request's reply, and carries out the other
+        /// requests.
         let error: RequestError?
     }
 
@@ -39,12 +40,14 @@ struct QueuedTransaction {
     /// The sources that `SCRIPT LOAD` has queued, by their hashes.
     private(set) var loadedScripts: [Bytes: Bytes] = [:]
     var subscribes: Bool = false
-    /// For `Procedure.needsFourthLevel`.
+    /// Whether the transaction changes the database, or has a command of feature level 4. If it runs as a procedure, that has to wait for
+    /// this level.
     var needsFourthLevel: Bool = false
     /// The scripts that the requests call, each once.
     private(set) var sources: [Procedure.Source] = []
     private var hashes: Set<Bytes> = []
-    /// Then the shard's leader carries the whole transaction out.
+    /// Whether a request is a script, or another command that needs a procedure. The shard's leader then runs the whole transaction as a
+    /// procedure.
     private(set) var hasScripts = false
     private(set) var byteCount = 0
     /// The approximate size of the commands that the requests stand for.
@@ -53,7 +56,7 @@ struct QueuedTransaction {
     var concernsAllKeys: Bool = false
 
     private(set) var keys: [Key] = []
-    /// A command was refused, so `EXEC` carries nothing out.
+    /// Whether a command was refused while it was being queued. `EXEC` then carries nothing out.
     var isAborted = false
 
     init(in database: Database) { self.database = database }
@@ -64,7 +67,7 @@ struct QueuedTransaction {
         append(request.words, sentAs: sent, keys: request.keys, isScript: true)
         guard let source = request.source, !isAborted, hashes.insert(source.hash).inserted else { return }
         sources.append(source)
-        // `EVAL` has been counted with its source.
+        // Count the source only if it is longer than the request, as with `EVALSHA`. The size of an `EVAL` includes its source already.
         if let text = source.text, text.count > sent.byteCount { byteCount += text.count }
     }
 
@@ -81,9 +84,10 @@ struct QueuedTransaction {
     }
 }
 
-/// The reply to one command of a transaction.
+/// How the reply to one command of a transaction is built.
 enum TransactionReply: Sendable {
-    /// The transaction has the command's outcome.
+    /// The reply is the transaction's next outcome, in this form.
     case outcome(ReplyForm)
+    /// The gateway has made the reply itself.
     case known(Reply)
 }

@@ -5,14 +5,15 @@ import DecreeRouting
 import DecreeRows
 import DecreeShardState
 
-/// Runs `WATCH` and `EXEC` for one connection. Queued requests that need the connection, such as `SELECT`, run after the commit.
+/// Runs `WATCH` and `EXEC` for one connection. The queued commands on keys go to the shards as one transaction, or as one procedure if
+/// there are scripts among them. Queued requests that need the connection, such as `SELECT`, run here after the commit.
 struct TransactionExecutor {
     let handler: ClientHandler
 
     private var gateway: Gateway { handler.gateway }
 
     func watch(_ keys: [[UInt8]], _ dispatcher: ActionDispatcher) -> ActionDispatcher.Progress {
-        // A later read must not come before the moment from which the keys are watched.
+        // `WATCH` runs alone, so that a later read can't see a state from before the keys were watched.
         dispatcher.begin(.alone, as: .read, .ok) { sequence in
             let client: ClientState = dispatcher.client
             let number: Int = client.watchNumber
@@ -26,44 +27,46 @@ struct TransactionExecutor {
         }
     }
 
-    /// A transaction that only reads keeps its order with the writes around it like any read.
+    /// Starts `EXEC`. A transaction that only reads is ordered with the writes around it like any other read.
     func execute(_ queued: QueuedTransaction, _ dispatcher: ActionDispatcher) -> ActionDispatcher.Progress {
         guard let interpreter = handler.interpreter else { return .last }
         let client: ClientState = dispatcher.client
-        let parts: [QueuedTransaction.Part] = queued.hasScripts ? [] : queued.requests.map(interpreter.queue.part)
-        let commands: [Command] = parts.compactMap { if case .command(let command, _) = $0 { command } else { nil } }
+        let steps: [QueuedTransaction.Part] = queued.hasScripts ? [] : queued.requests.map(interpreter.queue.part)
+        let commands: [Command] = steps.compactMap { if case .command(let command, _) = $0 { command } else { nil } }
         let concernsAllShards: Bool = gateway.service.shardCount > 1 && commands.contains(where: \.concernsAllKeys)
-        // Only a procedure lists the keys of several shards.
+        // A read of all keys needs a procedure too if there are several shards, since only a procedure can list the keys of all of them.
         if queued.hasScripts || (concernsAllShards && commands.contains { $0.write == nil && $0.concernsAllKeys }) {
             return runAsProcedure(queued, dispatcher)
         }
         let writes: Bool = commands.contains { $0.write != nil }
-        let isPlain: Bool = !parts.contains(where: \.isDeferred)
+        let isPlain: Bool = !steps.contains(where: \.isDeferred)
         let watched: [WatchedKey] = client.watched
         var keys: [Key] { queued.keys + watched.map(\.key) }
         let isLogged: Bool = writes || (isPlain && handler.sender.logsRead(of: keys))
-        // In RESP2 a message must not come before the reply to an earlier command.
+        // A transaction that subscribes runs alone: a RESP2 client would take a message for the reply to an earlier command.
         let mustWait: Bool = concernsAllShards || queued.subscribes || (!isPlain && (!writes || handler.order.holdsPublications))
         var kind: PipelineOrder.Kind = mustWait ? .alone : isLogged ? dispatcher.kind(ofWrite: .several(keys), commands) : .query
-        // Transactions across shards are answered in any order, and so would be their messages.
+        // Transactions across shards are answered in any order. One that publishes or uses the connection after its commit runs alone, so
+        // that this keeps its order.
         if kind == .crossShard, !isPlain { kind = .alone }
         return dispatcher.begin(kind, as: kind != .alone && !writes ? .read : .write, .transaction) { sequence in
             if queued.subscribes { handler.replies.holdPushes(until: sequence) }
             client.unwatch()
-            // MULTI, SELECT and the like take effect as soon as they are taken. They must not come before this transaction's own commands.
-            if parts.contains(where: \.usesConnection) { handler.replies.holdRequests(until: sequence) }
+            // Take no later request until this transaction's connection commands have run. A later `MULTI` or `SELECT` takes effect as soon
+            // as it is taken, and would overtake them.
+            if steps.contains(where: \.usesConnection) { handler.replies.holdRequests(until: sequence) }
             let transaction = Transaction(conditions: watched, commands: commands)
             if client.tracking != nil {
                 let read: [Key] = interpreter.queue.readKeys(of: queued)
                 handler.replies.ring.track(TrackedCommand(reading: read, writing: .transaction(transaction), client, gateway), of: sequence)
             }
             guard !commands.isEmpty || !watched.isEmpty else {
-                return completed(sequence, .outcome(.transaction([])), of: parts, isQuery: true)
+                return completed(sequence, .outcome(.transaction([])), of: steps, isQuery: true)
             }
             if isLogged, !writes { handler.order.spendReadCredit() }
             let command: Command = isLogged ? .mutation(.transaction(transaction)) : .query(.transaction(transaction))
             handler.sender.execute(.command(command), sequence) {
-                completed(sequence, writes ? $0 : $0.ofLoggedRead, of: parts, isQuery: !writes)
+                completed(sequence, writes ? $0 : $0.ofLoggedRead, of: steps, isQuery: !writes)
             }
         }
     }
@@ -84,13 +87,13 @@ struct TransactionExecutor {
         { sequence in
             if queued.subscribes { handler.replies.holdPushes(until: sequence) }
             client.unwatch()
-            let hasOwnParts: Bool = own.contains { $0 != nil }
-            if hasOwnParts { handler.replies.holdRequests(until: sequence) }
-            dispatcher.run(PendingScript(procedure, sequence, ownParts: hasOwnParts ? own : nil))
+            let hasGatewaySteps: Bool = own.contains { $0 != nil }
+            if hasGatewaySteps { handler.replies.holdRequests(until: sequence) }
+            dispatcher.run(PendingScript(procedure, sequence, gatewaySteps: hasGatewaySteps ? own : nil))
         }
     }
 
-    func completed(_ sequence: Int, _ reply: ServiceReply, of parts: [QueuedTransaction.Part], isQuery: Bool) {
+    func completed(_ sequence: Int, _ reply: ServiceReply, of steps: [QueuedTransaction.Part], isQuery: Bool) {
         guard case .outcome(.transaction(let outcomes?)) = reply, let interpreter = handler.interpreter else {
             return handler.completed(sequence, reply, isQuery: isQuery)
         }
@@ -98,8 +101,8 @@ struct TransactionExecutor {
         defer { if !wasHolding { handler.replies.releasePushes() } }
         var missing: [(index: Int, reply: GatheredReply)] = []
         // The requests without keys run now, after the commit.
-        let replies: [TransactionReply] = parts.indices.map { index -> TransactionReply in
-            switch parts[index] {
+        let replies: [TransactionReply] = steps.indices.map { index -> TransactionReply in
+            switch steps[index] {
             case .command(_, let form): return .outcome(form)
             case .reply(let reply): return .known(reply)
             case .publication(let publication): return .known(.integer(Int64(gateway.publish(publication))))

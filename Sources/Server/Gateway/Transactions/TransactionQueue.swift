@@ -22,7 +22,8 @@ struct TransactionQueue {
         do throws(RequestError) {
             guard !command.flags.contains(.noMulti) else { throw RequestError("ERR Command not allowed inside a transaction") }
             do throws(RequestError) { try append(command, arguments) } catch {
-                // Redis would have carried out the whole transaction, so no application expects a part of it.
+                // An error in the arguments becomes this request's reply in `EXEC`. But a limit of Decree's own aborts the transaction:
+                // Redis would have carried out all of it, so no application expects only a part to run.
                 guard !error.isLimit else { throw error }
                 client.transaction?.append(CopiedArguments(arguments), keys: [], error: error)
             }
@@ -31,7 +32,8 @@ struct TransactionQueue {
             guard byteCount <= bound else {
                 throw RequestError("ERR a transaction of \(byteCount) bytes is over the limit of \(bound): split it")
             }
-            // A short dump can stand for a long command. The shard checks the exact size; this bounds the memory that `EXEC` needs for it.
+            // A short `RESTORE` payload can expand to a long command. The shard checks the exact size; this check bounds the memory that
+            // `EXEC` needs to build the commands.
             guard client.transaction?.commandByteCount ?? 0 <= 4 * bound else {
                 throw RequestError("ERR the commands of a transaction expand to more than \(4 * bound) bytes: split it")
             }
@@ -82,12 +84,13 @@ struct TransactionQueue {
         }
     }
 
-    /// Only a procedure lists the keys that the transaction itself has written, or all keys at once.
+    /// Whether this read of the keyspace makes the transaction a procedure. Only a procedure can list all keys in one go, or list the keys
+    /// that the transaction itself has written.
     private func needsProcedure(_ read: KeyspaceRead) -> Bool {
         if case .keys = read { true } else { read != .count && client.transaction?.hasWrites == true }
     }
 
-    /// For client-side caching of a transaction without scripts.
+    /// Returns the keys that a transaction without scripts reads, so that they can be tracked for client-side caching.
     func readKeys(of transaction: QueuedTransaction) -> [Key] {
         transaction.requests.flatMap { request in
             request.arguments.with { arguments -> [Key] in
@@ -97,8 +100,8 @@ struct TransactionQueue {
         }
     }
 
-    /// What the leader gets for a request if the transaction runs as a procedure, and what the client's node does after the commit. A `PING`
-    /// stands in for a request that the leader does not need.
+    /// Splits a request of a transaction that runs as a procedure: `words` goes to the leader, and `own` is what the client's node does
+    /// after the commit. A `PING` stands in for a request that the leader does not need.
     static func split(_ request: QueuedTransaction.Request) -> (words: CopiedArguments, own: QueuedTransaction.Part?) {
         let ping = CopiedArguments([Bytes("PING".utf8)])
         if let error = request.error { return (ping, .reply(.error(error.text))) }
@@ -110,7 +113,7 @@ struct TransactionQueue {
         }
     }
 
-    /// What `EXEC` does for a request that was queued.
+    /// Returns what `EXEC` does for a queued request.
     func part(_ request: QueuedTransaction.Request) -> QueuedTransaction.Part {
         if let error = request.error { return .reply(.error(error.text)) }
         return request.arguments.with { arguments in

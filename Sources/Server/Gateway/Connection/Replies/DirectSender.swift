@@ -1,12 +1,13 @@
 import Glibc
 package import NIOCore
 
-/// Sends on a client's socket, past the channel's pipeline and queue. Most replies are short and leave at once, and the channel's work for them
-/// would be much of what a read costs. Only for a channel whose handlers pass bytes on as they are.
+/// Writes directly to a client's socket, bypassing the channel's pipeline and write queue. Most replies are short and can be sent
+/// immediately, and the channel's overhead would be much of what a read costs. This is valid only for a channel whose handlers do not
+/// transform the bytes.
 package struct DirectSender {
     private let channel: any Channel
     private let descriptor: Int32
-    /// The channel has been given bytes, and may still hold some. Nothing must overtake them.
+    /// Whether the channel may still have bytes queued from an earlier, incomplete send. A direct send must not overtake them.
     private var mayBeQueued = false
 
     /// Nil if the channel has no socket.
@@ -17,7 +18,8 @@ package struct DirectSender {
         self.descriptor = descriptor
     }
 
-    /// Returns how many bytes have left. The caller gives the rest to the channel, which also deals with errors.
+    /// Sends as much as the socket accepts without blocking, and returns how many bytes that was. The caller gives the rest to the channel,
+    /// which also deals with errors.
     package mutating func send(_ bytes: ByteBuffer) -> Int {
         // Once the channel has closed its socket, the descriptor may belong to another file.
         guard channel.isActive else { return 0 }

@@ -3,7 +3,8 @@ struct ReplyEstimate {
     /// What a reply takes in memory besides its bytes.
     private static let overheadBytes = 64
 
-    /// Shrinks by an eighth with each smaller reply.
+    /// The estimated size of the next reply. It rises to the size of a larger reply immediately, and shrinks by an eighth with each smaller
+    /// one.
     private(set) var bytes: Int
 
     init(valueBytesMax: Int) { bytes = valueBytesMax + Self.overheadBytes }

@@ -1,28 +1,28 @@
 import NIOCore
 
-/// Replies on their way to a client: those written and not sent yet, and those sent that the channel still holds. Many replies may have to
-/// wait, so they are kept in pieces. Each piece is sent as it is, and is not copied when further replies come.
+/// A client's output buffer: the encoded replies that have not been sent yet, and a count of the sent bytes that the channel still holds.
+/// The backlog may be large, so it is kept in chunks. Each chunk is sent as it is, and is not copied when further replies come.
 final class ReplyOutput {
-    /// Replies are written here. `cut` then turns them into a piece.
+    /// The buffer to which new replies are written. `closeChunkIfFull` moves it to `chunks` once it is large.
     var newest = ByteBuffer()
-    /// What the channel last reported. Asking it would cost more than remembering.
+    /// Whether the channel is writable, as it last reported. This is cached, since asking the channel costs more.
     var isWritable = true
-    /// Nil where everything has to go through the channel.
+    /// Writes directly to the socket. Nil if everything has to go through the channel, as with TLS.
     var direct: DirectSender?
     private let chunkBytesMax: Int
     private var chunks = CircularBuffer<ByteBuffer>()
     private var chunkBytes = 0
     private var sentBytes = 0
-    /// The bytes that the client had not taken at the last look, and everything sent since.
+    /// An upper bound of the bytes in the channel's buffer: what it held when it was last asked, and everything written to it since.
     private var untakenBytes = 0
     private var isTakingWatched = false
 
     init(chunkBytesMax: Int) { self.chunkBytesMax = chunkBytesMax }
 
-    /// No reply waits to be sent.
+    /// Whether all replies have been passed to the socket or the channel.
     var isEmpty: Bool { chunkBytes + newest.readableBytes == 0 }
 
-    /// The bytes of all replies that the client has not taken.
+    /// The size of the replies that are still in memory, here or in the channel's buffer.
     var heldBytes: Int { chunkBytes + newest.readableBytes + untakenBytes }
 
     func cut() {
@@ -32,22 +32,23 @@ final class ReplyOutput {
         newest = ByteBuffer()
     }
 
-    /// Returns how many bytes were given to the channel. Calls `taken` once the client has taken its backlog.
+    /// Sends replies while the channel is writable, and returns how many bytes it sent. If that leaves a large backlog in the channel,
+    /// `taken` is called once that has drained.
     func flush(_ context: ChannelHandlerContext, taken: @escaping () -> Void) -> Int {
         let earlier = sentBytes
-        // A long reply is sent in pieces. So the channel holds little, and its writability shows which client is slow.
+        // A long reply is sent in chunks. So the channel holds little, and its writability shows which client is slow.
         while isWritable, let chunk = takeChunk() { send(chunk, context) }
         if isWritable, newest.readableBytes > 0 {
             send(newest, context)
             newest.clear()
         }
-        // An idle client must not keep a large buffer.
+        // Free a large buffer once it is empty, so that an idle client does not keep it.
         if newest.readableBytes == 0, newest.capacity > SharedBound.uncountedBytes { newest = ByteBuffer() }
         watchTaking(context, taken)
         return sentBytes - earlier
     }
 
-    /// The number of bytes that the client has taken since it connected.
+    /// Returns how many bytes the socket has accepted since the client connected, and refreshes `channelBacklogBytes`.
     func takenBytes(_ context: ChannelHandlerContext) -> Int {
         // A channel that does not report its buffer counts as empty.
         untakenBytes = (try? context.channel.syncOptions?.getOption(.bufferedWritableBytes)) ?? 0
@@ -80,7 +81,8 @@ final class ReplyOutput {
         context.writeAndFlush(NIOAny(rest), promise: nil)
     }
 
-    /// Asking the channel takes time, so this happens only after much has been sent.
+    /// Calls `taken` once a large backlog in the channel has drained. Asking the channel for its backlog takes time, so that happens only
+    /// after much has been written to it.
     private func watchTaking(_ context: ChannelHandlerContext, _ taken: @escaping () -> Void) {
         guard untakenBytes > SharedBound.uncountedBytes else { return }
         _ = takenBytes(context)

@@ -5,29 +5,32 @@ import DecreeRESP
 import DecreeReplica
 import NIOCore
 
-/// The replies that a connection owes, in the order of their requests. The ring grows up to the limit on outstanding commands.
+/// A ring buffer of the replies that a connection owes, in the order of their requests. Answers arrive in any order, and wait in their
+/// slots until all earlier ones are written. The ring grows up to the limit on outstanding commands.
 struct ReplyRing {
     enum Answer: Sendable {
         case waiting
         case service(ServiceReply)
         case reply(Reply)
-        /// A long reply, as the client gets it.
+        /// A long reply that the `GatewayWorker` has already encoded as RESP.
         case encoded(ByteBuffer)
-        /// `EXEC`: the reply to each command.
+        /// The answer to `EXEC`: the outcomes from the shard, and how to build the reply to each queued command.
         case transaction([Outcome], [TransactionReply])
     }
 
-    /// A class, because a slot is looked at and changed many times, and each time would copy all of its references.
+    /// One reply that is owed. This is a class because a slot is read and changed many times, and a struct would copy all of its references
+    /// each time.
     final class Slot {
         let form: ReplyForm
         /// The protocol version that was in use when the request came.
         let version: ProtocolVersion
         fileprivate(set) var answer: Answer
-        /// The client wants no reply.
+        /// Whether `CLIENT REPLY` suppresses this reply.
         let isSilent: Bool
-        /// Nil where the answer was known at once.
+        /// The command's record for admission control and statistics. Nil if the gateway makes the reply itself, without a command in
+        /// flight.
         fileprivate(set) var command: CommandInFlight?
-        /// Nil unless the client tracks keys.
+        /// Decides which invalidations follow this reply. Nil unless the client uses `CLIENT TRACKING`.
         var tracked: TrackedCommand?
 
         init(form: ReplyForm, version: ProtocolVersion, answer: Answer, isSilent: Bool = false, command: consuming CommandInFlight? = nil) {
@@ -42,7 +45,7 @@ struct ReplyRing {
     }
 
     private var slots: [Slot?] = []
-    /// The sequence of the oldest reply owed. Sequences number a connection's slots from 0.
+    /// The sequence number of the oldest reply owed. A connection numbers its slots from 0.
     private(set) var head = 0
     private(set) var count = 0
     /// The approximate size in memory of the answers that wait for earlier ones.
@@ -51,7 +54,7 @@ struct ReplyRing {
     var isEmpty: Bool { count == 0 }
     var nextSequence: Int { head + count }
 
-    /// Takes the next slot and returns its sequence.
+    /// Appends a slot, and returns its sequence number.
     mutating func append(_ slot: Slot) -> Int {
         if count == slots.count { grow() }
         let sequence = nextSequence
@@ -61,18 +64,18 @@ struct ReplyRing {
         return sequence
     }
 
-    /// Nil if the reply has been written.
+    /// The slot with this sequence number. Nil if its reply has been written already.
     private subscript(sequence: Int) -> Slot? { sequence >= head && sequence < head + count ? slots[sequence & (slots.count - 1)] : nil }
 
     func track(_ command: TrackedCommand, of sequence: Int) { self[sequence]?.tracked = command }
 
-    /// That of the oldest reply owed.
+    /// The tracking state of the oldest reply owed, if it has one.
     var firstTracked: TrackedCommand? { self[head]?.tracked }
 
-    /// Nil if its answer has come.
+    /// Returns the slot with this sequence number while it waits for its answer, and nil afterwards.
     func waitingSlot(_ sequence: Int) -> Slot? { self[sequence].flatMap { $0.isWaiting ? $0 : nil } }
 
-    /// Returns what has been answered.
+    /// Stores an answer in its slot, and returns the record of the command that it answers.
     mutating func fill(_ sequence: Int, with answer: Answer) -> CommandInFlight? {
         guard let slot = waitingSlot(sequence) else { violated("a command is answered once") }
         slot.answer = answer
@@ -80,7 +83,8 @@ struct ReplyRing {
         return slot.command
     }
 
-    /// Says which shard a command concerns, and returns its work. Nil if it has been answered already, or has a shard.
+    /// Records the shard to which a command has gone, and returns the command's work for `Admission`. Returns nil if the command has been
+    /// answered already, or its shard is recorded already.
     func set(shard: Int?, of sequence: Int) -> Int? {
         guard let slot = waitingSlot(sequence), slot.command?.shard == nil else { return nil }
         slot.command?.shard = shard
@@ -89,7 +93,8 @@ struct ReplyRing {
 
     var waitingCommands: [CommandInFlight] { (head..<head + count).compactMap { waitingSlot($0)?.command } }
 
-    /// Removes the slot of this sequence if it is the oldest one. Its reply can then be written at once, and need not be kept.
+    /// Removes and returns the slot with this sequence number if it is the oldest one and still waits. Its answer can then be written
+    /// immediately, and need not be stored.
     mutating func popWaiting(_ sequence: Int) -> Slot? { sequence == head && self[head]?.isWaiting == true ? popFirst() : nil }
 
     /// Removes and returns the oldest reply owed, if its answer has come.

@@ -7,9 +7,10 @@ import NIOCore
 /// Encodes a connection's replies into its output, in the order of their requests. A command counts in `Admission` from the reservation
 /// of its reply until its answer.
 ///
-/// This is a class because writing a reply may push an invalidation to the same connection.
+/// This is a class because it is reentrant: writing a reply may push an invalidation to the same connection.
 final class ReplyWriter {
-    /// Whether `CLIENT REPLY` suppresses the reply to the current action. The client is asked once for each action.
+    /// Whether `CLIENT REPLY` suppresses the reply to the current action. It is decided once for each action and remembered, since deciding
+    /// uses up a `SKIP`.
     private enum Suppression {
         case noAction
         case dispatching(isSilent: Bool)
@@ -18,12 +19,14 @@ final class ReplyWriter {
     }
 
     var ring = ReplyRing()
-    /// Nil until the gateway has admitted the connection.
+    /// The client that gets these replies. Nil until the gateway has admitted the connection.
     var client: ClientState?
     private(set) var output: ReplyOutput
-    /// The reply that is owed to a transaction which subscribes. Messages wait for it, since a client of RESP2 would take one for that reply.
+    /// The sequence number of the reply that is owed to a transaction which subscribes. Messages are held until it is written, since a
+    /// RESP2 client would take one for that reply.
     private var subscribingSequence: Int?
-    /// The reply to a request whose effects later requests have to see. None is taken until that reply has come.
+    /// The sequence number of the reply to a request whose effects later requests have to see. The connection takes no request until that
+    /// reply has come.
     private(set) var barrier: Int?
 
     private let gateway: Gateway
@@ -37,7 +40,7 @@ final class ReplyWriter {
         output = ReplyOutput(chunkBytesMax: gateway.limits.heldOutputBytes)
     }
 
-    /// The size of the replies that the client has not taken.
+    /// The size of the replies and messages that are held in memory for the client.
     var heldBytes: Int { output.heldBytes + ring.heldBytes + heldPushes.readableBytes }
 
     /// Whether admission control lets the connection begin another command.
@@ -56,13 +59,13 @@ final class ReplyWriter {
 
     // MARK: - Replies that come later
 
-    /// Reserves the reply to a command, and returns its sequence.
+    /// Reserves a slot for a command's reply, counts the command in `Admission`, and returns the slot's sequence number.
     func reserve(for command: consuming CommandInFlight, _ form: ReplyForm, _ version: ProtocolVersion) -> Int {
         if command.work > 0 { gateway.admission.began(command.work, &share) }
         return ring.append(ReplyRing.Slot(form: form, version: version, answer: .waiting, isSilent: isSilent, command: command))
     }
 
-    /// Reserves a reply of the gateway itself, and returns its sequence.
+    /// Reserves a slot for a reply that the gateway makes itself, and returns the slot's sequence number.
     func reserve(_ version: ProtocolVersion) -> Int {
         ring.append(ReplyRing.Slot(form: .value, version: version, answer: .waiting, isSilent: isSilent))
     }
@@ -78,7 +81,7 @@ final class ReplyWriter {
     func fill(_ sequence: Int, _ answer: ReplyRing.Answer) {
         if case .service(.failed(let failure)) = answer { gateway.clock.failed(failure) }
         if sequence == barrier { barrier = nil }
-        // Most answers belong to the oldest reply owed.
+        // Fast path: most answers are for the oldest reply owed, and are written without being stored in the ring.
         if let slot = ring.popWaiting(sequence) {
             ended(slot.command)
             write(answer, for: slot)
@@ -120,7 +123,7 @@ final class ReplyWriter {
         }
     }
 
-    // MARK: - Replies that are known at once
+    // MARK: - Replies that are known immediately
 
     /// Appends a reply behind all replies that are owed.
     func append(_ reply: Reply, _ version: ProtocolVersion) {
@@ -135,7 +138,7 @@ final class ReplyWriter {
         }
     }
 
-    /// The same for a string or null. Requires that no reply is owed.
+    /// Writes a bulk string, or null, directly to the output.
     func append(string: UnsafeRawBufferPointer?, _ version: ProtocolVersion) {
         if let string { output.newest.writeBulk(string) } else { output.newest.write(.null, as: version) }
         output.cut()
@@ -152,7 +155,7 @@ final class ReplyWriter {
     }
 
     /// Keeps messages back until `releasePushes`, so that a client gets its own message after the reply to the command that published it.
-    /// Returns true if an outer call does that already.
+    /// Returns true if they were being held already, in which case the outer caller releases them.
     func holdPushes() -> Bool { exchange(&holdsPushes, with: true) }
 
     func releasePushes() {
@@ -162,7 +165,8 @@ final class ReplyWriter {
 
     // MARK: - Closing
 
-    /// Releases the work of all unanswered commands, since some of them were never sent and get no answer. Call this only once.
+    /// Removes the work of all unanswered commands from `Admission` when the connection closes, since some of them were never sent and get
+    /// no answer. A second call would subtract the same work again.
     func releaseAdmission() {
         for command in ring.waitingCommands { gateway.admission.ended(command, &share) }
     }

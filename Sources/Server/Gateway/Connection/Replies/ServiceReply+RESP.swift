@@ -41,7 +41,7 @@ extension ReplyForm {
 }
 
 extension ServiceReply {
-    /// Its approximate size in memory.
+    /// The reply's approximate size in memory.
     var byteCount: Int {
         guard case .outcome(let outcome) = self else { return 128 }
         switch outcome {

@@ -1,12 +1,12 @@
 import NIOCore
 
-/// Times a client that may have stopped taking its replies.
+/// A timer that detects a client which has stopped reading its replies.
 final class StallWatch {
     private var timer: Scheduled<Void>?
-    /// The client has sent something since the watch began.
+    /// Whether the client has sent any input since the timer started.
     var hasSent: Bool = false
 
-    /// Does nothing while it runs. `check` learns whether the client has taken anything meanwhile.
+    /// Starts the timer, unless it is running already. When it fires, `check` is told whether the client has read any output meanwhile.
     func start(_ context: ChannelHandlerContext, _ output: ReplyOutput, for time: TimeAmount, check: @escaping (_ isTaking: Bool) -> Void) {
         guard timer == nil else { return }
         hasSent = false
