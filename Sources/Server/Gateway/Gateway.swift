@@ -161,6 +161,7 @@ package final class Gateway: LoopMember {
 
     /// Takes no more requests, sends the outstanding replies (for at most `limits.stopTimeout`), and closes this loop's connections.
     func stop(completion: @escaping (()) -> Void) {
+        eventLoop.assertInEventLoop()
         let deadline = eventLoop.assumeIsolated().scheduleTask(in: limits.stopTime) { [self] in
             for handler in connections { handler.closeNow() }
         }
@@ -192,6 +193,7 @@ package final class Gateway: LoopMember {
     // MARK: - Pauses
 
     func pause(for span: TimeAmount, onlyWrites: Bool) {
+        eventLoop.assertInEventLoop()
         let until = eventLoop.now + span
         // If a pause is in force already, the later end applies, and pausing all commands wins over pausing only writes.
         shared.options.withLock { $0.pause = (max(until, $0.pause?.until ?? until), onlyWrites && $0.pause?.onlyWrites ?? true) }

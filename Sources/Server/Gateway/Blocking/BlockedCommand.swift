@@ -1,4 +1,5 @@
 import DecreeCommands
+import DecreeInvariants
 import DecreeRESP
 import DecreeReplica
 import DecreeRouting
@@ -149,6 +150,7 @@ final class BlockedCommand {
     /// Checks whether an element is there now that the timeout has passed. The waits are sent within a transaction, where the leader
     /// answers them immediately with counts instead of queueing them.
     private func checkAfterTimeout() {
+        invariant(hasTimedOut, "only a timeout leads to the last check")
         guard state.needsReply else { return }
         var waited = wait
         waited.hasWaited = true
@@ -198,6 +200,7 @@ final class BlockedCommand {
 
     private func end(with result: Result<ServiceReply, RequestError>) {
         guard state.needsReply else { return }
+        invariant(state.isWaiting, "a client is not answered while its command may take an element")
         state = .ended
         stopWaiting()
         completion(result)

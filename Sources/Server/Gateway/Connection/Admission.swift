@@ -1,3 +1,4 @@
+import DecreeInvariants
 import DecreeRESP
 
 /// Admission control: slows pipelines down before a shard's queues are full (docs/limits.md, "Load"). It counts the work that the
@@ -72,6 +73,7 @@ final class Admission {
     private func add(_ change: Int, at shard: Int?, _ share: inout Share) {
         if share.work > 0 { connectionCount -= 1 }
         share.work += change
+        invariant(share.work >= 0, "a command's work is released once")
         if share.work > 0 { connectionCount += 1 }
         total.add(change)
         if let shard { byShard[shard].add(change) } else { share.unrouted.add(change) }

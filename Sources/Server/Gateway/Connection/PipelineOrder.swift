@@ -155,7 +155,11 @@ package struct PipelineOrder {
     mutating func readBegan(ordinal: Int) { readCommands |= 1 &<< UInt64(ordinal) }
 
     mutating func spendReadCredit() { remoteReadCredit = max(remoteReadCredit - 1, 0) }
-    mutating func loggedReadsEnded(count: Int) { loggedReadCount -= count }
+    mutating func loggedReadsEnded(count: Int) {
+        loggedReadCount -= count
+        invariant(loggedReadCount >= 0, "a logged read ends once")
+    }
+
     mutating func inputEnded() { if inFlight == 0 { remoteReadCredit = 1 } }
 
     mutating func readEnded(byteCount: Int) {

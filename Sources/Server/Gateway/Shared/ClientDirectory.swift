@@ -1,3 +1,4 @@
+import DecreeInvariants
 import DecreeRESP
 import DecreeRows
 import DecreeShardState
@@ -105,6 +106,7 @@ struct ClientDirectory {
 
     /// Moves the pushes for the loop `own` into `pushes`, and calls `tell` for each other loop that has new ones to fetch.
     mutating func takePushes(of own: Int, into pushes: inout [Push], tell: (_ loop: Int, _ byteCount: Int) -> Void) {
+        invariant(pushes.isEmpty, "the array that becomes the loop's queue is empty")
         swap(&queues[own].pushes, &pushes)
         for loop in 0..<queues.count where queues[loop].newBytes > 0 {
             if loop != own { tell(loop, queues[loop].newBytes) }

@@ -27,6 +27,7 @@ package final class GatewayWorker: Sendable {
     /// Runs `work` on the worker, and then calls `completion` on the caller's event loop, unless that loop has ended.
     func run<Value: Sendable>(for eventLoop: any EventLoop, _ work: @escaping @Sendable () -> Value, completion: @escaping (Value) -> Void)
     {
+        eventLoop.assertInEventLoop()
         // The event loop takes the completion out of this box, so that what it captures is never released on the worker's thread.
         let waiting = NIOLoopBoundBox<((Value) -> Void)?>(completion, eventLoop: eventLoop)
         jobCount.add(1, ordering: .relaxed)

@@ -1,3 +1,4 @@
+import DecreeInvariants
 import NIOCore
 
 /// A client's output buffer: the encoded replies that have not been sent yet, and a count of the sent bytes that the channel still holds.
@@ -35,6 +36,7 @@ final class ReplyOutput {
     /// Sends replies while the channel is writable, and returns how many bytes it sent. If that leaves a large backlog in the channel,
     /// `taken` is called once that has drained.
     func flush(_ context: ChannelHandlerContext, taken: @escaping () -> Void) -> Int {
+        invariant(chunks.isEmpty == (chunkBytes == 0), "the count of bytes follows the chunks")
         let earlier = sentBytes
         // A long reply is sent in chunks. So the channel holds little, and its writability shows which client is slow.
         while isWritable, let chunk = takeChunk() { send(chunk, context) }

@@ -101,6 +101,7 @@ struct ReplyRing {
     mutating func popAnswered() -> Slot? {
         guard self[head]?.isWaiting == false, let slot = popFirst() else { return nil }
         heldBytes -= slot.answer.byteCount
+        invariant(heldBytes >= 0, "an answer is subtracted with the size that was added for it")
         return slot
     }
 

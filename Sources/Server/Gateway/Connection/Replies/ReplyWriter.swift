@@ -1,4 +1,5 @@
 import DecreeCommands
+import DecreeInvariants
 import DecreeRESP
 import DecreeRESPWriter
 import DecreeReplica
@@ -140,6 +141,7 @@ final class ReplyWriter {
 
     /// Writes a bulk string, or null, directly to the output.
     func append(string: UnsafeRawBufferPointer?, _ version: ProtocolVersion) {
+        invariant(ring.isEmpty, "an inline reply overtakes no reply that is owed")
         if let string { output.newest.writeBulk(string) } else { output.newest.write(.null, as: version) }
         output.cut()
     }
