@@ -1,17 +1,37 @@
 import DecreeCommands
+import DecreeInvariants
 import DecreePaxos
 import DecreeRows
 import DecreeShardState
 
-/// Carries out procedures where this node leads the shard (docs/internals/scripts.md).
+/// Runs procedures where this node leads the shard (docs/internals/scripts.md). A procedure is a script or transaction that only the leader
+/// runs. The log gets its effects: its writes, its reply, and the rows that it has read, as conditions.
 ///
-/// A procedure waits in the queue of proposals like any command. It runs on the table's thread, and sees the commands before it. Its effects
-/// then take its position, so nothing conflicts, and many procedures share a commit. One that is too slow for that, or meets locked keys, moves
-/// to the `WaitQueue`.
+/// A procedure waits in the queue of proposals like any command. A `ProcedureJob` runs it on the table's thread, within a budget of steps,
+/// and shows it a forecast (`LogTail`) of the unapplied commands before it. Its effects then take its position in the queue, so nothing
+/// conflicts, and many procedures share a commit. A procedure that exceeds the budget, or meets locked keys, moves to the `WaitQueue`.
 final class Procedures {
+    /// Where the leader's forecast of the unapplied commands is. It passes from one job to the next.
+    private enum TailState {
+        /// The forecast was wrong, or all its proposals have gone to the table. The next job builds a new one from all proposals.
+        case discarded
+        /// The running job has the forecast, and returns it with its result.
+        case lentToJob
+        /// No job runs, and the next one continues this forecast.
+        case stored(LogTail.Memory)
+
+        var isDiscarded: Bool { if case .discarded = self { true } else { false } }
+
+        /// Moves the forecast out, so that the job can change it without a copy. Returns an empty one if none is stored.
+        mutating func lendToJob() -> LogTail.Memory {
+            guard case .stored(let memory) = exchange(&self, with: .lentToJob) else { return .empty }
+            return memory
+        }
+    }
+
     private static let conflictsMax: Int = 8192
-    /// If the quorum is far away, the first effects should be on their way while the next procedures run. Each job costs a pass
-    /// over the queue, so one takes at least a quarter of it.
+    /// If the quorum is far away, a job runs only some of the queued procedures, so that their effects replicate while the next ones run.
+    /// It takes at least this many, and at least a quarter of the queue, since each job costs a pass over the queue.
     private static let farJobCountMin: Int = 8
 
     private let port: any ProcedurePort
@@ -21,11 +41,11 @@ final class Procedures {
     private let slow: SlowProcedures
 
     private var ballot: Ballot?
-    /// Nil while it would know no proposal, and after it has been wrong. Empty while a job has it.
-    private var tail: LogTail.Memory?
-    /// The verdicts of a job are void once the leader has changed, or an entry has gone before its procedures.
+    private var tail: TailState = .discarded
+    /// The job that is in flight. Its verdicts are void, and ignored, once the leader has changed or another entry has been queued ahead of
+    /// its procedures.
     private var job: (job: ProcedureJob, isVoid: Bool)?
-    /// Locks may have ended since the scripts that have met some were last tried.
+    /// Set when locks may have been released, so that the scripts which wait for locks get another try.
     private var mayRetry: Bool = false
     /// The commands that have failed as out of order, until they have an outcome.
     private var conflicts: Set<CommandID> = []
@@ -39,12 +59,13 @@ final class Procedures {
         slow.onFinish = { [unowned self] in runNext() }
         slow.hasConflicted = { [unowned self] in conflicts.contains($0) }
         slow.onReorder = { [unowned self] in
-            tail = nil
+            tail = .discarded
             job?.isVoid = true
         }
     }
 
-    /// With `isHeld`, the node has to send the procedure again.
+    /// Queues a procedure that the node `origin` has sent. Refuses it if `isHeld` is set, this replica does not lead, or the source of a
+    /// script is missing. The node then has to send it again.
     func take(from origin: NodeID, previous: UInt64, _ bytes: [UInt8], isHeld: Bool) {
         guard let command = try? SessionCommand(bytes: bytes), case .procedure(let sent) = command.mutation else { return }
         let session = command.session
@@ -77,18 +98,19 @@ final class Procedures {
         if !conflicts.isEmpty { conflicts.remove(id) }
     }
 
-    /// `LogTail` has counted on the command, and on those behind it.
+    /// Records that a command has failed as out of order. Discards the forecast, which assumed that this command and its successors would
+    /// succeed.
     private func noteConflict(of id: CommandID) {
-        tail = nil
+        tail = .discarded
         if conflicts.count >= Self.conflictsMax { conflicts = [] }
         conflicts.insert(id)
     }
 
-    /// Returns whether this replica leads.
+    /// Discards the forecast, the job's verdicts and the conflicts if the ballot has changed. Returns whether this replica leads.
     @discardableResult private func followLeader() -> Bool {
         if ballot != replica.status.leads {
             ballot = replica.status.leads
-            tail = nil
+            tail = .discarded
             job?.isVoid = true
             conflicts = []
         }
@@ -98,7 +120,7 @@ final class Procedures {
     func runNext() {
         followLeader()
         if job == nil {
-            if replica.proposals.firstNumber == nil { tail = nil }
+            if replica.proposals.firstNumber == nil { tail = .discarded }
             if replica.proposals.waiting.procedureCount > 0, exchange(&mayRetry, with: false) { replica.proposals.retryLockedScripts() }
             if replica.proposals.runnableCount > 0 { startJob() }
         }
@@ -106,21 +128,22 @@ final class Procedures {
     }
 
     private func startJob() {
-        // Below feature level 3 the effects are applied as of another time, and can't expect a collection that has no number yet.
+        invariant(job == nil, "at most one job is in flight")
+        // Without a budgeted port, a known time or feature level 3, all procedures go to the slow scripts' thread. Below that level the
+        // effects are applied as of another time, and can't expect a collection that has no number yet.
         guard let budgeted = port.budgeted, replica.status.level >= .v3, let time = replica.expiry.time else {
-            tail = nil
+            tail = .discarded
             return replica.proposals.resolve(reached: 0) { _, _ in .waits(.awaitsThread) }
         }
-        // The table lacks what earlier leaders have left in the log.
+        // Wait until the table has applied what earlier leaders have left in the log. A script would miss those writes.
         guard replica.status.isReadable else { return }
         let countMax: Int = replica.isQuorumNear ? .max : max(Self.farJobCountMin, replica.proposals.runnableCount / 4)
-        let proposals = replica.proposals.number(all: tail == nil, proceduresMax: countMax)
+        let proposals = replica.proposals.number(all: tail.isDiscarded, proceduresMax: countMax)
         guard let first = replica.proposals.firstNumber, !proposals.isEmpty else { return }
         let moment = ProcedureJob.Moment(
             time: time, level: replica.status.level, appliedBelow: first, refusesWrites: replica.status.refusesWrites, conflicts: conflicts)
-        let next = ProcedureJob(proposals, over: tail.take() ?? .empty, at: moment, port: budgeted, stepsMax: stepsMax)
+        let next = ProcedureJob(proposals, over: tail.lendToJob(), at: moment, port: budgeted, stepsMax: stepsMax)
         job = (next, false)
-        tail = .empty
         table.run(next)
     }
 
@@ -128,7 +151,7 @@ final class Procedures {
         followLeader()
         guard let (job, isVoid) = job.take(), !isVoid else { return }
         let result: ProcedureJob.Result = job.takeResult()
-        if tail != nil { tail = result.tail }
+        if !tail.isDiscarded { tail = .stored(result.tail) }
         var isForecastWrong: Bool = false
         replica.proposals.resolve(reached: result.reached) { proposal, call in
             switch isForecastWrong ? nil : result.verdicts[proposal.number] {
@@ -141,9 +164,10 @@ final class Procedures {
             case .locked(let keys): return .waits(.awaitsLocks, met: keys)
             }
         }
-        if isForecastWrong { tail = nil }
+        if isForecastWrong { tail = .discarded }
     }
 
+    /// Returns what happens to a procedure whose effects can't be proposed: it answers with an error, or waits for the running slow script.
     /// Nil if the effects may enter the log.
     private func blocker(to entry: [UInt8], of call: ProcedureCall) -> ProposalQueue.Resolution? {
         if let refusal = replica.refusal(of: entry) {

@@ -1,15 +1,18 @@
+import DecreeInvariants
 import DecreePaxos
 import DecreeSQLite
 
-/// The ledger's `identity` row: the ledger's owner. It is written once; each start only increments its boot.
+/// The ledger's `identity` row, which says whose ledger this is. It is written once, and afterwards each start only increments its boot
+/// count.
 struct Identity: Hashable {
     let owner: ReplicaOwner
-    /// As read from the row it lacks the random number of its start, which is in the table `starts`.
+    /// The replica's node, incarnation and boot. When it is read from the row, the boot has only its count: its random number is in the
+    /// table `starts`.
     let replica: ReplicaIdentity
     /// The backup that the replica was restored from, if any. The log begins after it.
     let origin: Origin
 
-    /// Nil if the ledger has no identity yet.
+    /// Returns the identity, or nil if the ledger has none yet. Throws if the row is damaged.
     static func read(_ connection: borrowing Connection) throws(StorageError) -> Identity? {
         guard let found = try row(connection) else { return nil }
         guard let identity = found.identity, LedgerChecksum.of(identity) == found.checksum else {
@@ -18,7 +21,8 @@ struct Identity: Hashable {
         return identity
     }
 
-    /// The row as stored, and its checksum. The identity is nil if the row holds values that no version writes.
+    /// Returns the identity and its stored checksum, without comparing them, or nil if there is no row. The identity is nil if a column
+    /// holds an invalid value.
     static func row(_ connection: borrowing Connection) throws(StorageError) -> (identity: Identity?, checksum: UInt64)? {
         let row = try connection.prepare(
             "SELECT cluster, node, node_id, shard, shard_id, incarnation, boot, origin_slot, origin_hash, checksum FROM identity")
@@ -31,8 +35,9 @@ struct Identity: Hashable {
         return (identity, row.unsigned(9))
     }
 
-    /// Call it inside a transaction.
+    /// Writes the identity of a new ledger, and records its first start in `starts`.
     func insert(_ connection: borrowing Connection) throws(StorageError) {
+        invariant(connection.isInTransaction, "the identity and its first start are written together")
         let statement = try connection.prepare(
             """
             INSERT INTO identity
@@ -45,8 +50,10 @@ struct Identity: Hashable {
         try StoredStarts.add(replica.boot, connection)
     }
 
-    /// Call it inside a transaction. `number` is random, drawn for this start.
+    /// Increments the stored boot count, records this start in `starts`, and returns the updated identity. `number` is random, drawn for
+    /// this start.
     func nextBoot(number: UInt32, _ connection: borrowing Connection) throws(StorageError) -> Identity {
+        invariant(connection.isInTransaction, "the boot count and its start are written together")
         let boot = Boot(count: replica.boot.count + 1, number: number)
         let next = Identity(
             owner: owner, replica: ReplicaIdentity(node: replica.node, incarnation: replica.incarnation, boot: boot), origin: origin)
@@ -57,7 +64,7 @@ struct Identity: Hashable {
 }
 
 extension ReplicaOwner {
-    /// From the columns 0 to 4. Nil if they hold values that no version writes.
+    /// Decodes the owner from the columns 0 to 4 of a row. Returns nil if they hold invalid values.
     init?(_ row: borrowing Statement) {
         guard let node = UInt16(row.text(2)).map(NodeID.init(rawValue:)), let shard = UInt32(row.text(4)) else { return nil }
         self.init(cluster: row.text(0), nodeName: row.text(1), node: node, shardName: row.text(3), shard: ShardID(rawValue: shard))
