@@ -112,7 +112,7 @@ final class MeasuredReplica {
 
     /// Counts are of what went well.
     private static let handlers = StorageHandlers(
-        completed: { event in
+        onCompletion: { event in
             guard case .answers(let answers) = event else { return }
             for answer in answers {
                 switch answer {
@@ -121,5 +121,5 @@ final class MeasuredReplica {
                 default: fatalError("a key lacks its value or its fields: \(answer)")
                 }
             }
-        }, failed: { fatalError("\($0)") }, stalled: { fatalError("\($0)") }, noticed: { fatalError($0) })
+        }, onFailure: { fatalError("\($0)") }, onStall: { fatalError("\($0)") }, onNotice: { fatalError($0) })
 }

@@ -31,7 +31,7 @@ private func measure(_ name: String, _ text: String, writeCount: Int, _ results:
         let replica = try MeasuredReplica()
         replica.fill()
         let engine = ScriptEngine(cluster: Sample.cluster, wallClockMicroseconds: { 0 })
-        let port = engine.port(for: Sample.cluster.shards.map(\.keys), on: EmbeddedEventLoop()).budgeted
+        let port = engine.port(for: Sample.cluster.shards.map(\.keys), on: EmbeddedEventLoop()).budgetedPort
         let jobs: [ScriptJob] = (0..<4096).map(keys).map { keys in
             let request = CopiedArguments([Bytes("EVALSHA".utf8), source.hash, Bytes("\(keys.count)".utf8)] + keys + [Sample.value])
             return ScriptJob(Procedure(requests: [request], sources: [source], keys: keys), port)

@@ -20,7 +20,7 @@ import Testing
 
     private func open(reserve: UInt64 = 2 << 20, replicaCount: Int = 1, shard: String = "shard1") throws -> OpenReplica {
         var limits = StorageLimits()
-        limits.keepFree(reserve)
+        limits.setReserve(reserve)
         var environment = StorageEnvironment(vfs: machine.vfs.name, fileSystem: machine.environment.fileSystem, limits: limits)
         environment.writeBudget = budget
         budget.divide(among: replicaCount)
@@ -131,7 +131,7 @@ import Testing
         try reader.execute("BEGIN; SELECT count(*) FROM key_values")
         machine.disk.setCapacity(bytes: machine.disk.usedBytes + 3 << 20)
         for _ in 0..<100 { executor.runDelayed() }
-        #expect(machine.environment.fileSystem.fileNumber(of: "/node/RESERVE") != nil)
+        #expect(machine.environment.fileSystem.fileIdentity(of: "/node/RESERVE") != nil)
         #expect(machine.environment.fileSystem.freeBytes(in: "/node") ?? 0 > 1 << 20)
         try reader.execute("COMMIT")
         for _ in 0..<100 { executor.runDelayed() }

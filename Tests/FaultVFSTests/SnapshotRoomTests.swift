@@ -87,7 +87,7 @@ struct SnapshotRoomTests {
     @discardableResult private func make(_ replica: OpenReplica) -> SnapshotOffer? {
         replica.snapshots.offer(atLeast: .none, isFresh: true)
         guard let offer = reports.seen.offers.last ?? nil else { return nil }
-        replica.snapshots.judge(offer.slot, .isRight)
+        replica.snapshots.recordJudgement(offer.slot, .confirmedByQuorum)
         return offer
     }
 

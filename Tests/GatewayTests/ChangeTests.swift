@@ -22,7 +22,7 @@ import Testing
         let client = try tracker("BCAST", "NOLOOP")
         let (set, delete) = (Mutation.write(SetString(key: [97], value: [49])), Mutation.write(DeleteKeys(keys: [[97]])))
         func told(of mutation: Mutation) throws -> Bool {
-            client.gateway.changed(KeyChanges([KeyChange(key: [97], events: [])], cause: KeyChanges.Cause(mutation)))
+            client.gateway.keysChanged(KeyChanges([KeyChange(key: [97], events: [])], cause: KeyChanges.Cause(mutation)))
             return try client.received() == invalidated("a")
         }
         #expect(try client.ask("DEL", "a") == ":0\r\n" && told(of: set) && told(of: delete))
@@ -37,7 +37,7 @@ import Testing
         _ = try client.ask("GET", "a")
         try other.send(line + "\r\n")
         #expect(try client.ask("INFO").contains("tracking_total_keys:1\r\n"))
-        client.gateway.changed(change("a"))
+        client.gateway.keysChanged(change("a"))
         #expect(try client.received() == invalidated("a"))
     }
 
@@ -53,7 +53,7 @@ import Testing
 
     @Test func manyStaleShardsShareTheirInvalidations() throws {
         let client = try tracker("BCAST")
-        for _ in 0..<100 { client.gateway.changed(nil) }
+        for _ in 0..<100 { client.gateway.keysChanged(nil) }
         for _ in 0..<2 {
             #expect(try client.received() == ">2\r\n$10\r\ninvalidate\r\n_\r\n")
             client.channel.embeddedEventLoop.advanceTime(by: .seconds(1))
@@ -73,13 +73,13 @@ import Testing
         let client = try TestClient()
         let subscriber = try TestClient(beside: client)
         _ = try subscriber.ask("PSUBSCRIBE", "__key*")
-        client.gateway.changed(change("a", .string("set")))
+        client.gateway.keysChanged(change("a", .string("set")))
         #expect(try subscriber.received() == "")
         #expect(!client.service.reportsChanges)
         #expect(try client.ask("CONFIG", "SET", "notify-keyspace-events", "KEx$") == "+OK\r\n")
         #expect(client.service.reportsChanges)
         #expect(try client.ask("CONFIG", "GET", "notify-keyspace-events") == "*2\r\n$22\r\nnotify-keyspace-events\r\n$4\r\n$xKE\r\n")
-        client.gateway.changed(change("a", .string("set"), .generic("expire")))
+        client.gateway.keysChanged(change("a", .string("set"), .generic("expire")))
         let text = try subscriber.received()
         #expect(text.contains("__keyspace@0__:a\r\n$3\r\nset\r\n") && text.contains("__keyevent@0__:set\r\n$1\r\na\r\n"))
         #expect(!text.contains("expire"), "it has another letter")
@@ -92,12 +92,12 @@ import Testing
         let client = try tracker()
         #expect(client.service.reportsChanges)
         _ = try client.ask("MGET", "a", "b")
-        client.gateway.changed(change("c", .string("set")))
+        client.gateway.keysChanged(change("c", .string("set")))
         #expect(try client.received() == "")
-        client.gateway.changed(change("a", .del))
-        client.gateway.changed(change("a", .string("set")))
+        client.gateway.keysChanged(change("a", .del))
+        client.gateway.keysChanged(change("a", .string("set")))
         #expect(try client.received() == invalidated("a"))
-        client.gateway.changed(KeyChanges(isFlushed: true))
+        client.gateway.keysChanged(KeyChanges(isFlushed: true))
         #expect(try client.received() == ">2\r\n$10\r\ninvalidate\r\n_\r\n")
         #expect(try client.ask("CLIENT", "TRACKING", "OFF") == "+OK\r\n")
         #expect(!client.service.reportsChanges)
@@ -108,7 +108,7 @@ import Testing
         let client = try isBroadcast ? tracker("BCAST") : tracker()
         client.service.answersAtOnce = false
         try client.send(request("GET", "a"))
-        client.gateway.changed(change("a", .string("set")))
+        client.gateway.keysChanged(change("a", .string("set")))
         #expect(try client.received() == invalidated("a"))
         client.service.answer()
         #expect(try client.received() == "_\r\n" + invalidated("a"))
@@ -119,7 +119,7 @@ import Testing
         _ = try client.ask("MGET", "a", "b")
         client.service.answersAtOnce = false
         try client.send(request("SET", "a", "1"))
-        for key in ["a", "b"] { client.gateway.changed(change(key, .string("set"))) }
+        for key in ["a", "b"] { client.gateway.keysChanged(change(key, .string("set"))) }
         #expect(try client.received() == invalidated("b"))
         client.service.answer()
         #expect(try client.received() == "+OK\r\n" + invalidated("a"))
@@ -138,14 +138,14 @@ import Testing
         }
 
         let effects = try ScriptShard().run(sent).transaction
-        client.gateway.changed(change("a", .string("set")))
+        client.gateway.keysChanged(change("a", .string("set")))
         let own = KeyChanges(change("a").changes + change("c").changes, cause: KeyChanges.Cause(Mutation.transaction(effects)))
-        client.gateway.changed(own)
+        client.gateway.keysChanged(own)
         #expect(try client.received() == "")
         client.service.replies = [.outcome(.value(effects.reply))]
         client.service.answer()
         #expect(try client.received() == ":1\r\n" + invalidated("a"))
-        for key in ["declared", "a", "b", "c"] { client.gateway.changed(change(key, .string("set"))) }
+        for key in ["declared", "a", "b", "c"] { client.gateway.keysChanged(change(key, .string("set"))) }
         #expect(try client.received() == invalidated("b") + invalidated("c"))
         try client.send(request("EVAL", script, "0"))
         client.service.replies = [.failed(.busy("for this test"))]
@@ -157,7 +157,7 @@ import Testing
         let client = try tracker("OPTOUT")
         for words in [["CLIENT", "CACHING", "NO"], ["PING"], ["GET", "a"]] { try client.send(request(words)) }
         _ = try client.received()
-        client.gateway.changed(change("a", .del))
+        client.gateway.keysChanged(change("a", .del))
         #expect(try client.received() == invalidated("a"))
     }
 
@@ -174,8 +174,8 @@ import Testing
 
     @Test func aClientChoosesWhatItHearsOf() throws {
         let broadcast = try tracker("BCAST", "PREFIX", "user:", "PREFIX", "job:")
-        broadcast.gateway.changed(change("user:1", .string("set")))
-        broadcast.gateway.changed(change("other", .string("set")))
+        broadcast.gateway.keysChanged(change("user:1", .string("set")))
+        broadcast.gateway.keysChanged(change("other", .string("set")))
         #expect(try broadcast.received() == invalidated("user:1"))
         #expect(try broadcast.ask("CLIENT", "TRACKING", "ON", "BCAST", "PREFIX", "us").hasPrefix("-ERR Prefix 'us' overlaps"))
         let repeated = try broadcast.ask("CLIENT", "TRACKING", "ON", "BCAST", "PREFIX", "y", "PREFIX", "x", "PREFIX", "y")
@@ -187,7 +187,7 @@ import Testing
         #expect(try optIn.ask("CLIENT", "CACHING", "YES") == "+OK\r\n")
         _ = try optIn.ask("GET", "b")
         _ = try optIn.ask("GET", "c")
-        for key in ["a", "b", "c"] { optIn.gateway.changed(change(key, .string("set"))) }
+        for key in ["a", "b", "c"] { optIn.gateway.keysChanged(change(key, .string("set"))) }
         #expect(try optIn.received() == invalidated("b"))
     }
 
@@ -198,7 +198,7 @@ import Testing
         #expect(try client.ask("CLIENT", "TRACKING", "ON", "REDIRECT", "9").hasPrefix("-ERR The client ID"))
         #expect(try client.ask("CLIENT", "TRACKING", "ON", "REDIRECT", "1") == "+OK\r\n")
         _ = try client.ask("GET", "a")
-        client.gateway.changed(change("a", .string("set")))
+        client.gateway.keysChanged(change("a", .string("set")))
         #expect(try listener.received() == "*3\r\n$7\r\nmessage\r\n$20\r\n__redis__:invalidate\r\n*1\r\n$1\r\na\r\n")
         #expect(try client.ask("CLIENT", "GETREDIR") == ":1\r\n")
     }

@@ -6,9 +6,9 @@ import Testing
     private var flow = ClientFlow(outstandingMax: 2, waitingInputBytesMax: 100)
 
     /// Nil where the next request may be taken.
-    private mutating func pause(owedReplies: Int = 0) -> ClientFlow.Pause? {
+    private mutating func pause(owedReplies: Int = 0) -> ClientFlow.PauseReason? {
         let reason = flow.reasonToPause(awaitsOtherKind: false, owedReplies: owedReplies)
-        flow.pauses(for: reason ?? .input)
+        flow.setPauseReason(reason ?? .awaitingInput)
         return reason
     }
 
@@ -16,48 +16,51 @@ import Testing
         var order = PipelineOrder()
         var begun = [order.begin(.mutation, sequence: 0), order.begin(.mutation, sequence: 1), order.begin(.query, sequence: 2)]
         for _ in 0..<2 {
-            order.completed()
+            order.commandCompleted()
             begun.append(order.begin(.query, sequence: 2))
         }
         #expect(begun == [true, true, false, false, true])
-        #expect(flow.reasonToPause(awaitsOtherKind: true, owedReplies: 0) == .kind)
+        #expect(flow.reasonToPause(awaitsOtherKind: true, owedReplies: 0) == .awaitingEarlierCommands)
     }
 
     @Test mutating func aTurnTakesSoManyRequestsAndNoMore() {
-        var pauses: [ClientFlow.Pause?] = []
+        var pauses: [ClientFlow.PauseReason?] = []
         flow.beginBatch()
         for _ in 0..<3 {
             pauses.append(pause())
-            flow.took()
+            flow.countTakenRequest()
         }
         #expect(pauses == [nil, nil, .yielding])
         flow.beginBatch()
         pauses = [pause(), pause(owedReplies: 2)]
-        #expect(pauses == [nil, .outstanding])
+        #expect(pauses == [nil, .tooManyOutstanding])
     }
 
     @Test mutating func whoIsRefusedEverythingWaitsAMoment() {
-        flow.received()
-        flow.took()
-        flow.refused()
+        flow.inputReceived()
+        flow.countTakenRequest()
+        flow.countRefusal()
         let waits = [flow.readCompleted(), flow.readCompleted()]
         #expect(waits == [true, false])
         #expect(!flow.mayRead(waitingBytes: 0) { true })
-        flow.hasWaited()
+        flow.endThrottling()
         #expect(flow.mayRead(waitingBytes: 0) { true })
     }
 
     @Test mutating func theSharedRoomDecidesWhetherAClientWithHeldRepliesIsReadFrom() {
-        flow.pauses(for: .output)
+        flow.setPauseReason(.replyBacklog)
         #expect(flow.mayRead(waitingBytes: 1000) { true } && !flow.mayRead(waitingBytes: 0) { false })
-        flow.pauses(for: .outstanding)
+        flow.setPauseReason(.tooManyOutstanding)
         #expect(flow.mayRead(waitingBytes: 99) { false } && !flow.mayRead(waitingBytes: 100) { true })
     }
 
     @Test mutating func theConnectionIsClosedOnceAfterItsLastReply() {
-        var closes = [flow.beginsClosing(hasReplies: false)]
+        var closes = [flow.beginClosingIfDone(hasReplies: false)]
         flow.inputClosed()
-        closes += [flow.beginsClosing(hasReplies: true), flow.beginsClosing(hasReplies: false), flow.beginsClosing(hasReplies: false)]
+        closes += [
+            flow.beginClosingIfDone(hasReplies: true), flow.beginClosingIfDone(hasReplies: false),
+            flow.beginClosingIfDone(hasReplies: false),
+        ]
         #expect(closes == [false, false, true, false])
     }
 }

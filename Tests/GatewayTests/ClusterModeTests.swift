@@ -25,8 +25,8 @@ import Testing
 
     private func reach(_ peers: UInt16...) {
         let seen = SentinelObservation(
-            cluster: cluster, own: cluster.nodes[0], reached: Set(peers.map { NodeID(rawValue: $0) }), hasMajority: !peers.isEmpty,
-            gapCount: 0,
+            cluster: cluster, ownNode: cluster.nodes[0], reachedPeers: Set(peers.map { NodeID(rawValue: $0) }), hasMajority: !peers.isEmpty,
+            unreachableShardCount: 0,
             isStopping: false)
         for _ in 0..<15 {
             client.channel.embeddedEventLoop.advanceTime(by: SentinelObservation.interval)

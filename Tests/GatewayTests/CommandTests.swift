@@ -254,9 +254,9 @@ private let exchanges: [Exchange] = [
         }
         #expect(client.service.administered.last == .readSnapshot(shard: "shard1", slot: 9, offset: 0))
         #expect(try client.ask("DECREE", "REPLACE", "shard1", "dc2").hasPrefix("-NOTLEADER"))
-        #expect(client.service.administered.last == .replace(shard: "shard1", node: "dc2"))
+        #expect(client.service.administered.last == .replaceMember(shard: "shard1", node: "dc2"))
         #expect(try client.ask("DECREE", "TRUST", "shard1", "dc2").hasPrefix("-NOTLEADER"))
-        #expect(client.service.administered.last == .trust(shard: "shard1", node: "dc2"))
+        #expect(client.service.administered.last == .trustTable(shard: "shard1", node: "dc2"))
     }
 
     @Test func keysGoesThroughAllPagesAndHasABound() throws {

@@ -177,7 +177,7 @@ import Testing
         var rows = MemoryRows()
         for write in result.transaction.writes { _ = try Interpreter().perform(write.erased, slot: 1, on: &rows) }
         let logged = try #require(try rows.value(of: Array("h".utf8)))
-        #expect(try logged == result.written.first?.row?.string().bytes)
+        #expect(try logged == result.writtenRows.first?.row?.string().bytes)
     }
 
     /// A procedure has limits on its time and its effects. A transaction of 100,000 `PFADD`s would take seconds to apply.

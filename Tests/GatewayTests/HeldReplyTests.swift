@@ -14,7 +14,7 @@ import Testing
         var limits = GatewayLimits()
         limits.outputBytesMax = 600_000
         limits.waitingRequestBytesMax = 400_000
-        limits.heldOutputBytes = 1000
+        limits.channelBufferBytes = 1000
         return limits
     }
 
@@ -69,7 +69,7 @@ import Testing
     @Test func requestsThatHaveWaitedAreTakenInTurns() throws {
         var limits = GatewayLimits()
         limits.outputBytesMax = 60_000
-        limits.heldOutputBytes = 1000
+        limits.channelBufferBytes = 1000
         let client = try TestClient(limits: limits)
         client.setWritable(false)
         for _ in 0..<20 { try client.send(String(repeating: "PING\r\n", count: 1000)) }

@@ -47,7 +47,7 @@ import Testing
     }
 
     @Test func rightsAndLimitsHold() throws {
-        client.gateway.use(try Users(text: "user default on nopass ~a +@all -hgetall"))
+        client.gateway.setUsers(try Users(text: "user default on nopass ~a +@all -hgetall"))
         #expect(try ask("GET a;GET b") == "$1\r\n1\r\n-NOPERM No permissions to access a key\r\n")
         #expect(try ask("HGETALL a").hasPrefix("-NOPERM"))
         #expect(try ask("MULTI;GET a;DISCARD") == "+OK\r\n+QUEUED\r\n+OK\r\n")

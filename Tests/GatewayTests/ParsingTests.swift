@@ -118,7 +118,7 @@ import Testing
 
     @Test func unfinishedRequestsOfAllClientsHaveABound() throws {
         var limits = GatewayLimits()
-        limits.unfinishedBytesMax = 300_000
+        limits.incompleteRequestBytesMax = 300_000
         let first = try TestClient(limits: limits)
         let second = try TestClient(beside: first)
         let half = Array("*2\r\n$4\r\nECHO\r\n$1000000\r\n".utf8) + [UInt8](repeating: 1, count: 200_000)

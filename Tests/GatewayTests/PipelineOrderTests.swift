@@ -168,7 +168,7 @@ import Testing
     func aTransactionThatIsTooLargeWithItsSourcesWaitsForTheLevel(level: UInt16, count: Int, expected: String) throws {
         client.service.knownLevel = level
         let source = Array(repeating: UInt8(ascii: " "), count: 20_000)
-        client.gateway.received(.script(source))
+        client.gateway.handleBroadcast(.script(source))
         let hash = String(decoding: SHA1.hexadecimal(source), as: UTF8.self)
         try client.send(lines("MULTI") + lines("EVALSHA \(hash) 1 a", times: count) + lines("EXEC"))
         #expect(sent == [expected])

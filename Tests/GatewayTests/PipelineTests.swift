@@ -124,7 +124,7 @@ import Testing
         client.channel.read()
         #expect(try client.received() == "-BUSY full\r\n-BUSY full\r\n")
         #expect(reads.count == 0, "held back")
-        client.channel.embeddedEventLoop.advanceTime(by: client.gateway.limits.refusedTime)
+        client.channel.embeddedEventLoop.advanceTime(by: client.gateway.limits.throttleTimeAfterRefusal)
         #expect(reads.count == 1, "and asked for again, once")
     }
 
@@ -154,7 +154,7 @@ import Testing
     @Test func aClientWithTooMuchOutputIsClosed() throws {
         var limits = GatewayLimits()
         limits.outputBytesMax = 21_000
-        limits.heldOutputBytes = 1000
+        limits.channelBufferBytes = 1000
         let client = try TestClient(limits: limits, settings: Self.smallValues)
         let value = String(repeating: "v", count: 9000)
         _ = try client.ask("SET", "a", value)

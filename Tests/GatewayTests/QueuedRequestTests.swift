@@ -37,7 +37,7 @@ import Testing
 
     @Test func rightsAreCheckedInTheSelectedDatabase() throws {
         let client = try TestClient()
-        client.gateway.use(try Users(text: "user default on nopass +multi +exec +select (~a db=0 +@all) (~b db=1 +@all)"))
+        client.gateway.setUsers(try Users(text: "user default on nopass +multi +exec +select (~a db=0 +@all) (~b db=1 +@all)"))
         for (key, reply) in [("a", "-EXECABORT"), ("b", "*3\r\n")] {
             for words in [["MULTI"], ["INCR", "a"], ["SELECT", "1"], ["INCR", key]] { try client.send(request(words)) }
             _ = try client.received()

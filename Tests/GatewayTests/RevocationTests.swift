@@ -22,7 +22,7 @@ import Testing
 
     /// Nil deletes the user.
     private func give(_ rules: String?, as name: String = "a") throws {
-        admin.gateway.use(try Users(text: "user admin on nopass ~* &* +@all\n" + (rules.map { "user \(name) \($0)" } ?? "")))
+        admin.gateway.setUsers(try Users(text: "user admin on nopass ~* &* +@all\n" + (rules.map { "user \(name) \($0)" } ?? "")))
         admin.channel.embeddedEventLoop.run()
     }
 
@@ -138,7 +138,7 @@ import Testing
         _ = try client.received()
         try give("on nopass ~mine +@all")
         #expect(try client.received() == ">2\r\n$10\r\ninvalidate\r\n_\r\n")
-        client.gateway.changed(KeyChanges(["secret", "mine"].map { KeyChange(key: Array($0.utf8), events: []) }))
+        client.gateway.keysChanged(KeyChanges(["secret", "mine"].map { KeyChange(key: Array($0.utf8), events: []) }))
         #expect(try client.received() == ">2\r\n$10\r\ninvalidate\r\n*1\r\n$4\r\nmine\r\n")
     }
 
@@ -146,7 +146,7 @@ import Testing
         try give("on nopass ~mine +@all")
         try client.send("CLIENT TRACKING ON BCAST\r\nAUTH admin x\r\n")
         _ = try client.received()
-        client.gateway.changed(KeyChanges([KeyChange(key: Array("secret".utf8), events: [])]))
+        client.gateway.keysChanged(KeyChanges([KeyChange(key: Array("secret".utf8), events: [])]))
         #expect(try client.received().contains("secret"))
     }
 

@@ -206,7 +206,7 @@ struct ScriptShard {
                 requests: [CopiedArguments(["EVAL", script, "1", "a"].map { Array($0.utf8) })], database: other,
                 keys: [other.stored(Array("a".utf8))]))
         #expect(try ScriptShard().reply(result) == "*2\r\n$1\r\na\r\n$1\r\n5\r\n")
-        #expect(result.written.map(\.key) == [other.stored(Array("a".utf8))])
+        #expect(result.writtenRows.map(\.key) == [other.stored(Array("a".utf8))])
     }
 
     /// docs/commands.md, "Errors of scripts".
@@ -294,7 +294,7 @@ struct ScriptShard {
                         SetString(
                             key: Array("b".utf8), value: Array("5".utf8), timeToLive: .until(11_000))))
             ])
-        #expect(result.written.map(\.row) == [FoundRow(content: .string(Array("5".utf8)), expiresAt: 11_000)])
+        #expect(result.writtenRows.map(\.row) == [FoundRow(content: .string(Array("5".utf8)), expiresAt: 11_000)])
     }
 
     @Test(arguments: [
@@ -306,7 +306,7 @@ struct ScriptShard {
         let shard = try ScriptShard(requestTimeout: timeout)
         let (reply, result) = try shard.evaluate("redis.call('SET', 'a', 1) " + script)
         #expect(reply.hasPrefix("-ERR \(reason)") && reply.hasSuffix("nothing was written\r\n"), "\(reply)")
-        #expect(result.transaction.commands.isEmpty && result.written.isEmpty)
+        #expect(result.transaction.commands.isEmpty && result.writtenRows.isEmpty)
         #expect(try shard.evaluate("return 1").reply == ":1\r\n")
     }
 
@@ -329,7 +329,7 @@ struct ScriptShard {
     ])
     func onTheTablesThreadAScriptHasABudget(script: String, isDone: Bool) throws {
         let shard = try ScriptShard(thread: TickingThread(tick: .zero))
-        let port = try #require(shard.engine.port(for: [shard.shard.keys], on: shard.eventLoop).budgeted)
+        let port = try #require(shard.engine.port(for: [shard.shard.keys], on: shard.eventLoop).budgetedPort)
         let procedure = Procedure(requests: [CopiedArguments(["EVAL", script, "0"].map { Array($0.utf8) })], keys: [])
         let result = port.run(
             procedure, rows: BudgetedRows(over: MemoryRows(), StateMachine(), at: 1_000, level: .newest, stepsMax: 10_000))
@@ -338,7 +338,7 @@ struct ScriptShard {
 
     @Test func timeCountsAgainstTheBudget() throws {
         let shard = try ScriptShard(thread: TickingThread(tick: .milliseconds(1)))
-        let port = try #require(shard.engine.port(for: [shard.shard.keys], on: shard.eventLoop).budgeted)
+        let port = try #require(shard.engine.port(for: [shard.shard.keys], on: shard.eventLoop).budgetedPort)
         func isDone(_ script: String, stepsMax: Int) -> Bool {
             let procedure = Procedure(requests: [CopiedArguments(["EVAL", script, "0"].map { Array($0.utf8) })], keys: [])
             return port.run(
@@ -352,7 +352,7 @@ struct ScriptShard {
 
     @Test(arguments: [(25, false), (1000, true)]) func aSlowMachineHasMoreTimeForAStep(nanoseconds: Int64, isDone: Bool) throws {
         let shard = try ScriptShard(thread: TickingThread(tick: .milliseconds(1), clockReadTime: .nanoseconds(nanoseconds)))
-        let port = try #require(shard.engine.port(for: [shard.shard.keys], on: shard.eventLoop).budgeted)
+        let port = try #require(shard.engine.port(for: [shard.shard.keys], on: shard.eventLoop).budgetedPort)
         let request = CopiedArguments(["EVAL", "return redis.call('PING')", "0"].map { Array($0.utf8) })
         let result = port.run(
             Procedure(requests: [request], keys: []),
@@ -473,9 +473,9 @@ struct ScriptShard {
 
     @Test func aScriptOfAnotherNodesClientIsKnownHere() throws {
         let client = try TestClient()
-        client.gateway.received(.script(Array("return 1".utf8)))
+        client.gateway.handleBroadcast(.script(Array("return 1".utf8)))
         #expect(try client.ask("SCRIPT", "EXISTS", hash) == "*1\r\n:1\r\n")
-        client.gateway.received(.scriptsForgotten)
+        client.gateway.handleBroadcast(.scriptsForgotten)
         #expect(try client.ask("SCRIPT", "EXISTS", hash) == "*1\r\n:0\r\n")
     }
 
@@ -494,7 +494,7 @@ struct ScriptShard {
     @Test func aTransactionCountsAScriptOnceHoweverOftenItIsCalled() throws {
         let client = try TestClient()
         let source = "return 1 -- " + String(repeating: "x", count: 100_000)
-        client.gateway.received(.script(Array(source.utf8)))
+        client.gateway.handleBroadcast(.script(Array(source.utf8)))
         let call = request("EVALSHA", String(decoding: SHA1.hexadecimal(Array(source.utf8)), as: UTF8.self), "1", "a")
         try client.send(request("MULTI") + (0..<500).flatMap { _ in call })
         #expect(try client.received() == "+OK\r\n" + String(repeating: "+QUEUED\r\n", count: 500))

@@ -85,7 +85,7 @@ final class ScriptedService: CommandService, InlineTable {
     var isWitness = false
     func hasTable(for key: [UInt8]) -> Bool { !isWitness }
     var shardCount = 1
-    let replicasOfEachWrite = 1
+    let guaranteedReplicaCount = 1
 
     private(set) var reportsChanges = false
     func reportChanges(_ isWanted: Bool) { reportsChanges = isWanted }

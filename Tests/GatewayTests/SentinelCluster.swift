@@ -69,7 +69,7 @@ final class SentinelCluster {
             wallClockMicroseconds: { [eventLoop] in eventLoop.now.uptimeNanoseconds / 1000 },
             broadcast: { [weak self] in self?.underway.append((number, $0)) })
         observe(at: number, peers: [])
-        for gateway in gateways.values { gateway.sentinelClients.shareHosts() }
+        for gateway in gateways.values { gateway.sentinelClients.scheduleFullStateBroadcast() }
     }
 
     func isolate(_ side: Int...) {
@@ -83,8 +83,8 @@ final class SentinelCluster {
         }
     }
 
-    func connect(to number: Int, _ entrance: Entrance = .client, from host: String = "192.0.2.1") throws -> Connection {
-        let channel = EmbeddedChannel(handler: gateways[number].map { ClientHandler(gateway: $0, entrance: entrance) }, loop: eventLoop)
+    func connect(to number: Int, _ entrance: ListenerKind = .client, from host: String = "192.0.2.1") throws -> Connection {
+        let channel = EmbeddedChannel(handler: gateways[number].map { ClientHandler(gateway: $0, listenerKind: entrance) }, loop: eventLoop)
         let address = try SocketAddress(ipAddress: host, port: 50_000)
         channel.remoteAddress = address
         channel.connect(to: address, promise: nil)
@@ -102,15 +102,16 @@ final class SentinelCluster {
     private func observe(at number: Int, peers: [Int]) {
         gateways[number]?.sentinelClients.observe(
             SentinelObservation(
-                cluster: cluster, own: cluster.nodes[number - 1], reached: Set(peers.map { cluster.nodes[$0 - 1].id }),
-                hasMajority: 2 * (peers.count + 1) > numbers.count, gapCount: gaps[number] ?? 0, isStopping: stopping.contains(number)))
+                cluster: cluster, ownNode: cluster.nodes[number - 1], reachedPeers: Set(peers.map { cluster.nodes[$0 - 1].id }),
+                hasMajority: 2 * (peers.count + 1) > numbers.count, unreachableShardCount: gaps[number] ?? 0,
+                isStopping: stopping.contains(number)))
     }
 
     private func pass(_ time: TimeAmount) {
         eventLoop.run()
         while !underway.isEmpty {
             let (sender, message) = underway.removeFirst()
-            for peer in peers(of: sender) where !mute.contains(sender) { gateways[peer]?.received(message) }
+            for peer in peers(of: sender) where !mute.contains(sender) { gateways[peer]?.handleBroadcast(message) }
         }
         eventLoop.advanceTime(by: time)
     }

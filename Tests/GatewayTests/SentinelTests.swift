@@ -273,7 +273,7 @@ import Testing
         #expect(try other.ask("PUBLISH", channel, "x").contains("reserved for Sentinel"))
         try other.send("MULTI\r\nSET a 1\r\nPUBLISH \(channel) x\r\nEXEC\r\n")
         #expect(try other.received().contains("reserved for Sentinel"))
-        listener.gateway.received(.published(Publication(channel: Array(channel.utf8), payload: [])))
+        listener.gateway.handleBroadcast(.published(Publication(channel: Array(channel.utf8), payload: [])))
         #expect(try listener.received() == "")
         #expect(try other.ask("PUBLISH", "+15550100", "x") == ":1\r\n")
     }

@@ -59,7 +59,7 @@ import Testing
         _ = try first.ask("MONITOR")
         _ = try second.ask("GET", "a")
         #expect(try woken(first).hasSuffix("\"GET\" \"a\"\r\n"))
-        first.gateway.use(try Users(text: "user default on >secret ~* +@all"))
+        first.gateway.setUsers(try Users(text: "user default on >secret ~* +@all"))
         #expect(try second.ask("GET", "a").hasPrefix("-NOAUTH"))
     }
 
@@ -83,7 +83,7 @@ import Testing
         let (first, second) = try clients()
         _ = try second.ask("SUBSCRIBE", "news")
         #expect(try first.ask("PUBLISH", "news", "one") == ":1\r\n")
-        second.gateway.received(.published(Publication(channel: Array("news".utf8), payload: Array("two".utf8))))
+        second.gateway.handleBroadcast(.published(Publication(channel: Array("news".utf8), payload: Array("two".utf8))))
         #expect(try first.ask("PUBLISH", "news", "three") == ":1\r\n")
         let left = "*3\r\n$11\r\nunsubscribe\r\n$4\r\nnews\r\n:0\r\n"
         #expect(try second.ask("UNSUBSCRIBE") == ["one", "two", "three"].map(message).joined() + left)
@@ -95,7 +95,7 @@ import Testing
         _ = try second.ask("HELLO", "3")
         #expect(try first.ask("CLIENT", "TRACKING", "ON", "REDIRECT", "2") == "+OK\r\n")
         _ = try first.ask("GET", "a")
-        first.gateway.changed(KeyChanges([KeyChange(key: Array("a".utf8), events: [.string("set")])]))
+        first.gateway.keysChanged(KeyChanges([KeyChange(key: Array("a".utf8), events: [.string("set")])]))
         #expect(try second.ask("PING") == ">2\r\n$10\r\ninvalidate\r\n*1\r\n$1\r\na\r\n+PONG\r\n")
         #expect(second.service.reportsChanges)
     }
@@ -113,7 +113,7 @@ import Testing
 
     @Test func memoryIsBoundedForAllLoopsTogether() throws {
         var limits = GatewayLimits()
-        limits.unfinishedBytesMax = 150_000
+        limits.incompleteRequestBytesMax = 150_000
         let (first, second) = try clients(limits: limits)
         for client in [first, second] { try client.send("*2\r\n$4\r\nECHO\r\n$200000\r\n" + String(repeating: "x", count: 100_000)) }
         #expect(try first.received() == "")

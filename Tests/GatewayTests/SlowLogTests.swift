@@ -96,6 +96,6 @@ import Testing
         #expect(times.histogram(.read, shard: 0).quantile(1) == 0.05)
         #expect(times.histogram(.read, shard: nil).count == 1, "it was refused before a shard had it")
         #expect(times.histogram(.other, shard: nil).count == 1)
-        #expect(times.ofKeys.count == 3 && times.failures[FailureReason.busy.rawValue] == 1)
+        #expect(times.keyCommandHistogram.count == 3 && times.failureCounts[FailureReason.busy.rawValue] == 1)
     }
 }

@@ -93,11 +93,11 @@ import Testing
         let client = try TestClient()
         client.service.answersAtOnce = false
         try client.send(request("GET", "x") + request("SUBSCRIBE", "a"))
-        client.gateway.received(.published(Publication(channel: Array("a".utf8), payload: [])))
+        client.gateway.handleBroadcast(.published(Publication(channel: Array("a".utf8), payload: [])))
         #expect(try client.received() == "")
         client.service.answer()
         #expect(try client.received() == "$-1\r\n*3\r\n$9\r\nsubscribe\r\n$1\r\na\r\n:1\r\n")
-        client.gateway.received(.published(Publication(channel: Array("a".utf8), payload: Array("x".utf8))))
+        client.gateway.handleBroadcast(.published(Publication(channel: Array("a".utf8), payload: Array("x".utf8))))
         #expect(try client.received() == message("message", "a", "x"))
     }
 
@@ -136,7 +136,7 @@ import Testing
         #expect(received.hasPrefix(message("message", "a", payload)))
         #expect(received.hasSuffix("-ERR more than 100000 bytes of messages were waiting for this client: it has missed some\r\n"))
         #expect(!client.isConnected)
-        #expect(publisher.gateway.counters.cutSubscribers == 1)
+        #expect(publisher.gateway.counters.droppedSlowSubscribers == 1)
     }
 
     @Test func aClientMayDoWithoutReplies() throws {
@@ -147,7 +147,7 @@ import Testing
         #expect(try client.ask("CLIENT", "REPLY", "OFF") == "")
         #expect(try client.ask("SUBSCRIBE", "a") == "*3\r\n$9\r\nsubscribe\r\n$1\r\na\r\n:1\r\n")
         #expect(try client.ask("PING") == "")
-        client.gateway.received(.published(Publication(channel: Array("a".utf8), payload: Array("x".utf8))))
+        client.gateway.handleBroadcast(.published(Publication(channel: Array("a".utf8), payload: Array("x".utf8))))
         #expect(try client.received() == message("message", "a", "x"))
         let newer = try TestClient(beside: client)
         _ = try newer.ask("HELLO", "3")

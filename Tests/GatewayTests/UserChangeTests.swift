@@ -13,7 +13,7 @@ import Testing
 
     @Test func aUserStaysInItsDatabases() throws {
         let client = try TestClient()
-        client.gateway.use(try Users(text: "user default on nopass ~* &* db=1,2 +@all"))
+        client.gateway.setUsers(try Users(text: "user default on nopass ~* &* db=1,2 +@all"))
         for words in [["GET", "a"], ["SELECT", "3"], ["FLUSHALL"]] {
             try client.send(request(words))
             #expect(try client.received().hasPrefix("-NOPERM"))
@@ -26,8 +26,8 @@ import Testing
     @Test(arguments: [("-decree|relay", true), ("+sentinel|reset", true), ("-xdelex", false), ("+cluster|slots", false)])
     func aNewSubcommandNeedsNewNodes(rule: String, isNew: Bool) throws {
         var changes = UserChanges()
-        _ = try changes.apply(.set(name: "u", rules: [rule]), files: .everybody)
-        #expect(changes.fourthLevelRule(for: "u") == (isNew ? rule : nil))
+        _ = try changes.apply(.set(name: "u", rules: [rule]), files: .unrestricted)
+        #expect(changes.ruleNeedingFeatureLevel4(for: "u") == (isNew ? rule : nil))
     }
 
     @Test(arguments: [
@@ -37,11 +37,11 @@ import Testing
     ])
     func aRuleMayAllowOneFirstArgument(rules: String, allowed: String) throws {
         var changes = UserChanges()
-        _ = try changes.apply(.set(name: "default", rules: ["-@all"] + rules.split(separator: " ").map(String.init)), files: .everybody)
-        #expect((changes.fourthLevelRule(for: "default") == nil) == allowed.isEmpty)
-        for users in [changes.applied(to: .everybody), try Users(text: "user default on nopass \(rules)")] {
+        _ = try changes.apply(.set(name: "default", rules: ["-@all"] + rules.split(separator: " ").map(String.init)), files: .unrestricted)
+        #expect((changes.ruleNeedingFeatureLevel4(for: "default") == nil) == allowed.isEmpty)
+        for users in [changes.applied(to: .unrestricted), try Users(text: "user default on nopass \(rules)")] {
             let client = try TestClient()
-            client.gateway.use(users)
+            client.gateway.setUsers(users)
             #expect(
                 try ["0", "1", "2", "10"].filter { try client.ask("SELECT", $0) == "+OK\r\n" }.prefix(3).joined(separator: " ") == allowed)
         }
@@ -49,7 +49,7 @@ import Testing
 
     @Test func aFirstArgumentIgnoresOnlyTheCaseOfASCIIAndAllowsNoKey() throws {
         let client = try TestClient()
-        client.gateway.use(try Users(text: "user default on nopass +ping|aÉ +get|k"))
+        client.gateway.setUsers(try Users(text: "user default on nopass +ping|aÉ +get|k"))
         #expect(try client.ask("PING", "AÉ").hasPrefix("$3"))
         for reply in [try client.ask("PING", "aé"), try client.ask("PING"), try client.ask("GET", "k")] {
             #expect(reply.hasPrefix("-NOPERM"))
@@ -61,7 +61,7 @@ import Testing
     ])
     func aWrongFirstArgumentIsRefused(rule: String) {
         var changes = UserChanges()
-        #expect(throws: RequestError.self) { try changes.apply(.set(name: "a", rules: [rule]), files: .everybody) }
+        #expect(throws: RequestError.self) { try changes.apply(.set(name: "a", rules: [rule]), files: .unrestricted) }
     }
 
     @Test func changesOverrideTheFilesUntilTheyAreLoadedAgain() throws {
@@ -69,7 +69,7 @@ import Testing
         var changes = UserChanges()
         func listed(after request: UsersRequest) throws -> String {
             _ = try changes.apply(request, files: files)
-            client.gateway.use(changes.applied(to: files))
+            client.gateway.setUsers(changes.applied(to: files))
             return try client.ask("ACL", "LIST")
         }
         #expect(try listed(after: .set(name: "old", rules: ["+set", "(~b*", "+get)"])).contains("~a* resetchannels -@all +get +set (~b* "))
@@ -100,7 +100,7 @@ import Testing
         #expect(try client.ask("PING") == "+PONG\r\n" && client.ask("GET", "a") == "")
         client.channel.embeddedEventLoop.advanceTime(by: .seconds(6))
         #expect(try client.received().hasPrefix("-UNAVAILABLE") && client.ask("SET", "a", "1") == "")
-        client.gateway.use(try Users(text: "user default on >secret ~* +@all"))
+        client.gateway.setUsers(try Users(text: "user default on >secret ~* +@all"))
         #expect(try client.received().hasPrefix("-NOAUTH") && client.service.requests.isEmpty)
     }
 

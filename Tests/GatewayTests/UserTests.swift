@@ -12,7 +12,7 @@ private let wrongPassword = "-WRONGPASS invalid username-password pair or user i
 
     private func client(_ text: String) throws -> TestClient {
         let client = try TestClient()
-        client.gateway.use(try Users(text: text))
+        client.gateway.setUsers(try Users(text: text))
         return client
     }
 
@@ -33,8 +33,8 @@ private let wrongPassword = "-WRONGPASS invalid username-password pair or user i
     func rulesAreThoseOfRedis(rules: String, description: String) throws {
         let users = try Users(text: "# People\n\n\(rules)\r\n")
         let client = try TestClient()
-        client.gateway.use(users)
-        client.gateway.use(try Users(text: rules + "\nuser default on nopass ~* &* +@all"))
+        client.gateway.setUsers(users)
+        client.gateway.setUsers(try Users(text: rules + "\nuser default on nopass ~* &* +@all"))
         #expect(try client.ask("ACL", "LIST").contains("\r\n\(description)\r\n"))
     }
 
@@ -116,7 +116,7 @@ private let wrongPassword = "-WRONGPASS invalid username-password pair or user i
         #expect(try client.ask("EXEC") == "-EXECABORT Transaction discarded because of previous errors.\r\n")
         _ = try client.ask("MULTI")
         #expect(try client.ask("SET", "a", "1") == "+QUEUED\r\n")
-        client.gateway.use(try Users(text: "user a on nopass ~c +@all"))
+        client.gateway.setUsers(try Users(text: "user a on nopass ~c +@all"))
         #expect(try client.ask("EXEC").hasPrefix("-EXECABORT Transaction discarded because of: NOPERM"))
         #expect(client.service.keyCount == 0)
     }
@@ -125,17 +125,17 @@ private let wrongPassword = "-WRONGPASS invalid username-password pair or user i
         let first = try client("user a on nopass ~* +@all\nuser b on nopass ~* +@all")
         let (second, third) = (try TestClient(beside: first), try TestClient(beside: first))
         _ = (try first.ask("AUTH", "a", ""), try second.ask("AUTH", "b", ""))
-        first.gateway.use(try Users(text: "user a on >new ~* +get"))
+        first.gateway.setUsers(try Users(text: "user a on >new ~* +get"))
         #expect(try first.ask("SET", "a", "1").hasPrefix("-NOPERM"))
         #expect(!second.isConnected)
-        first.gateway.use(.everybody)
+        first.gateway.setUsers(.unrestricted)
         #expect(try third.ask("SET", "a", "1") == "+OK\r\n")
     }
 
     @Test func aPasswordThatNobodyCheckedDoesNotCount() throws {
         let client = try TestClient()
         #expect(try client.ask("AUTH", "default", "any") == "+OK\r\n")
-        client.gateway.use(try Users(text: "user default on >new ~* +@all"))
+        client.gateway.setUsers(try Users(text: "user default on >new ~* +@all"))
         #expect(try client.ask("GET", "a").hasPrefix("-NOAUTH"))
     }
 

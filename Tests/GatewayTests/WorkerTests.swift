@@ -63,9 +63,9 @@ import Testing
     }
 
     @Test func rightsCountAsOfTheEndOfParsing() throws {
-        client.gateway.use(try Users(text: "user default on nopass ~* +@all"))
+        client.gateway.setUsers(try Users(text: "user default on nopass ~* +@all"))
         try client.send(push + request("LLEN", "list"))
-        client.gateway.use(try Users(text: "user default on nopass ~* +@all -rpush"))
+        client.gateway.setUsers(try Users(text: "user default on nopass ~* +@all -rpush"))
         try work()
         let reply = try client.received()
         #expect(reply.hasPrefix("-NOPERM") && reply.hasSuffix("\r\n:0\r\n"))
@@ -76,7 +76,7 @@ import Testing
         try work()
         _ = try client.received()
         #expect(try client.ask("LRANGE", "list", "0", "-1") == "")
-        client.gateway.changed(KeyChanges([KeyChange(key: Array("list".utf8), events: [])]))
+        client.gateway.keysChanged(KeyChanges([KeyChange(key: Array("list".utf8), events: [])]))
         try work()
         #expect(try client.received().hasSuffix("element 12\r\n>2\r\n$10\r\ninvalidate\r\n*1\r\n$4\r\nlist\r\n"))
     }
@@ -86,7 +86,7 @@ import Testing
         try work()
         _ = try client.received()
         try client.send(request("LRANGE", "list", "0", "-1") + request("GET", "k"))
-        client.gateway.changed(KeyChanges([KeyChange(key: Array("k".utf8), events: [])]))
+        client.gateway.keysChanged(KeyChanges([KeyChange(key: Array("k".utf8), events: [])]))
         try work()
         #expect(try client.received().hasSuffix("old\r\n>2\r\n$10\r\ninvalidate\r\n*1\r\n$1\r\nk\r\n"))
     }

@@ -25,13 +25,13 @@ import Testing
 
     @Test func theOnlyPasswordStaysWithoutConsent() throws {
         let open = try Users(text: "user default on nopass +@all")
-        #expect(try [refuses(.everybody), refuses(open)] == [true, true])
-        #expect(try [refuses(.everybody, needsPassword: false), refuses(open, needsPassword: false)] == [false, false])
+        #expect(try [refuses(.unrestricted), refuses(open)] == [true, true])
+        #expect(try [refuses(.unrestricted, needsPassword: false), refuses(open, needsPassword: false)] == [false, false])
     }
 
     @Test func aLoadThatOpensNothingIsAllowed() throws {
         #expect(try !refuses(closed))
-        #expect(try !refuses(.everybody, over: .everybody))
-        #expect(try !refuses(.everybody, host: "127.0.0.1"))
+        #expect(try !refuses(.unrestricted, over: .unrestricted))
+        #expect(try !refuses(.unrestricted, host: "127.0.0.1"))
     }
 }

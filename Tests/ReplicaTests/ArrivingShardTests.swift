@@ -79,13 +79,13 @@ import Testing
     /// The router begins with a map of `low` alone.
     init() throws {
         router = Router(
-            cluster: try Self.cluster([("low", "*", nil)]), shards: [low], describer: Describer(), random: { 3 },
+            cluster: try Self.cluster([("low", "*", nil)]), shards: [low], nodeDescriber: Describer(), random: { 3 },
             clock: RouterClock(
-                wallMilliseconds: { 0 }, now: { [world] in world.now }, later: { [world] _, body in world.timers.append(body) }))
+                wallMilliseconds: { 0 }, now: { [world] in world.now }, runAfter: { [world] _, body in world.timers.append(body) }))
     }
 
     private func takeUpMap(highFrom source: String = "middle") throws {
-        router.use(
+        router.switchMap(
             try Self.cluster([("low", "..m", nil), ("middle", "m..t", "low"), ("high", "t..", source)]), shards: [low, middle, high])
     }
 
@@ -141,7 +141,7 @@ import Testing
                     id: shard.id, name: "low", keys: shard.keys, preferredLeader: nil, target: middle.id, isRemoved: isRemoved)
         }
         let merged = ClusterDescription(name: "demo", nodes: split.nodes, shards: shards, settings: split.settings)
-        router.use(merged, shards: (isRemoved ? [] : [low]) + [middle, high])
+        router.switchMap(merged, shards: (isRemoved ? [] : [low]) + [middle, high])
     }
 
     @Test func aCountFindsTheKeysThatMoveWhileItRuns() throws {
@@ -174,7 +174,7 @@ import Testing
     }
 
     @Test func aNewMapDuringAHandOverLeavesNoCommandUnanswered() throws {
-        router.use(try Self.cluster([("low", "..m", nil), ("middle", "m..", "low")]), shards: [low, middle])
+        router.switchMap(try Self.cluster([("low", "..m", nil), ("middle", "m..", "low")]), shards: [low, middle])
         let open = try handOver(from: "m", low, middle)
         append("1", to: "n")
         // Both have said that they lack the key, and the route pauses.
@@ -183,7 +183,7 @@ import Testing
         let merged = ShardDescription(
             id: middle.id, name: "middle", keys: split.shards[1].keys, preferredLeader: nil, source: low.id, target: high.id)
         let shards = [split.shards[0], merged, split.shards[2]]
-        router.use(
+        router.switchMap(
             ClusterDescription(name: "demo", nodes: split.nodes, shards: shards, settings: split.settings), shards: [low, middle, high])
         append("2", to: "n")
         try open()
@@ -251,7 +251,7 @@ import Testing
         try handOver(from: "m", to: "t", low, middle)()
         // A script names its first key, and then reads another one.
         let script = Transaction(conditions: [], commands: [.query(.get(key: bytes("n")))])
-        router.plainShard(low.id)?.execute(.query(.transaction(script)), isLocal: false) { [world] in world.replies.append($0) }
+        router.directExecutor(low.id)?.execute(.query(.transaction(script)), isLocal: false) { [world] in world.replies.append($0) }
         try run()
         #expect(world.replies == [.outcome(.failed(.keysElsewhere))])
         let finish = try handOver(from: "a", to: "b", low, Shard("other"))
@@ -298,13 +298,13 @@ import Testing
         try takeUpMap()
         middle.local = middle.table
         try handOver(from: "m", low, middle)()
-        let cursor = try #require(ScanCursor(ordinal: 1, after: 0)).rawValue
+        let cursor = try #require(ScanCursor(ordinal: 1, afterRowID: 0)).rawValue
         #expect(
             try reply(to: isScan ? .scan(cursor: cursor, count: 1, pattern: nil, isLocal: true) : .localQuery(.get(key: bytes("m")))) == nil
         )
         middle.local = nil
         try run()
-        let next = try #require(ScanCursor(ordinal: 2, after: 0)).rawValue
+        let next = try #require(ScanCursor(ordinal: 2, afterRowID: 0)).rawValue
         #expect(world.replies == [isScan ? .outcome(.page(next: next, keys: [bytes("m")])) : found("kept")])
     }
 

@@ -24,7 +24,7 @@ import Testing
                 clients.tick()
             }
         }
-        clients.leaderIs(leader, isNotMember: false)
+        clients.updateLeader(leader, isNotMember: false)
         for _ in 2...11 { clients.execute(.mutation(set("k", "1")), of: .node) { replies.append($0) } }
         answer(1, .done)
         for sequence: UInt64 in 2...11 where areDeferred { answer(sequence, .failed(.deferred)) }
@@ -51,7 +51,7 @@ import Testing
             return last
         }
         clients.raiseLevel(to: .newest)
-        clients.leaderIs(leader, isNotMember: false)
+        clients.updateLeader(leader, isNotMember: false)
         _ = try write(on: .node, answered: .done)
         let waiting = try write(on: connection, answered: .failed(.deferred))
         #expect(try write(on: ConnectionID(rawValue: 6)).orderedPredecessor == nil)
@@ -65,7 +65,7 @@ import Testing
             if case .propose(let session, let sequence, _, _) = message { last = CommandID(session: session, sequence: sequence) }
         }
         func answerLast() { clients.received(.outcome(session: last.session, sequence: last.sequence, .done), from: leader) }
-        clients.leaderIs(leader, isNotMember: false)
+        clients.updateLeader(leader, isNotMember: false)
         clients.execute(.mutation(set("slow", "1")), of: ConnectionID(rawValue: 5)) { _ in }
         answerLast()
         clients.received(.waiting(session: last.session, sequence: last.sequence), from: leader)

@@ -34,7 +34,7 @@ private final class ResetCounter: StandInShard, NodeDescriber {
         if hasBegun { source.transfer = KeyTransfer(.mergeInto(target.rawValue), keys: .all, attempt: 1, stage: .copying) }
         let router = Router(
             cluster: ClusterDescription(name: "demo", nodes: [], shards: shards, settings: ClusterSettings()), shards: [source, receiver],
-            describer: source, random: { 3 }, clock: RouterClock(wallMilliseconds: { 0 }, now: { .zero }, later: { _, _ in }))
+            nodeDescriber: source, random: { 3 }, clock: RouterClock(wallMilliseconds: { 0 }, now: { .zero }, runAfter: { _, _ in }))
         router.administer(.resetClocks) { _ in }
         #expect(receiver.resetCount == (hasBegun ? 0 : 1))
     }

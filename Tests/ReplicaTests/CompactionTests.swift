@@ -7,25 +7,27 @@ struct CompactionTests {
     let policy = CompactionPolicy(tailSlots: 100)
 
     @Test func aTailStays() {
-        #expect(policy.upTo(durable: Slot(5_000), chosen: Slot(5_000), needed: []) == Slot(4_900))
-        #expect(policy.upTo(durable: Slot(50), chosen: Slot(50), needed: []) == .none)
+        #expect(policy.lastDeletableSlot(durable: Slot(5_000), chosen: Slot(5_000), needed: []) == Slot(4_900))
+        #expect(policy.lastDeletableSlot(durable: Slot(50), chosen: Slot(50), needed: []) == .none)
     }
 
     @Test func whatTheTableDoesNotHoldDurablyStays() {
-        #expect(policy.upTo(durable: Slot(4_000), chosen: Slot(5_000), needed: []) == Slot(4_000))
+        #expect(policy.lastDeletableSlot(durable: Slot(4_000), chosen: Slot(5_000), needed: []) == Slot(4_000))
     }
 
     /// Storage makes the final decision, because it knows the size of the log.
     @Test func whatAFollowerLacksStays() {
-        #expect(policy.upTo(durable: Slot(5_000), chosen: Slot(5_000), needed: [Slot(4_990), Slot(4_500)]) == Slot(4_499))
-        #expect(policy.upTo(durable: Slot(5_000), chosen: Slot(5_000), needed: [Slot(1)]) == .none)
-        #expect(policy.upTo(durable: Slot(5_000), chosen: Slot(5_000), needed: [Slot(5_001)]) == Slot(4_900))
+        #expect(policy.lastDeletableSlot(durable: Slot(5_000), chosen: Slot(5_000), needed: [Slot(4_990), Slot(4_500)]) == Slot(4_499))
+        #expect(policy.lastDeletableSlot(durable: Slot(5_000), chosen: Slot(5_000), needed: [Slot(1)]) == .none)
+        #expect(policy.lastDeletableSlot(durable: Slot(5_000), chosen: Slot(5_000), needed: [Slot(5_001)]) == Slot(4_900))
     }
 
     @Test func withoutRoomNoTailIsKeptForUnknownPeers() {
-        #expect(policy.upTo(durable: Slot(4_990), chosen: Slot(5_000), needed: [], hasFreeSpace: false) == Slot(4_990))
-        #expect(policy.upTo(durable: Slot(4_990), chosen: Slot(5_000), needed: [Slot(4_950)], hasFreeSpace: false) == Slot(4_949))
-        #expect(policy.upTo(durable: Slot(4_990), chosen: Slot(5_000), needed: [Slot(4_500)], hasFreeSpace: false) == Slot(4_900))
+        #expect(policy.lastDeletableSlot(durable: Slot(4_990), chosen: Slot(5_000), needed: [], hasFreeSpace: false) == Slot(4_990))
+        #expect(
+            policy.lastDeletableSlot(durable: Slot(4_990), chosen: Slot(5_000), needed: [Slot(4_950)], hasFreeSpace: false) == Slot(4_949))
+        #expect(
+            policy.lastDeletableSlot(durable: Slot(4_990), chosen: Slot(5_000), needed: [Slot(4_500)], hasFreeSpace: false) == Slot(4_900))
     }
 
     private func row(bytes: Int) -> SlottedEntry {
@@ -39,10 +41,10 @@ struct CompactionTests {
             cost.choice(from: Slot(slot), through: Slot(slot + lacked - 1))
         }
         #expect(choice(1 << 60) == .log, "nothing is known of the rows")
-        cost.read([row(bytes: 1_000), row(bytes: 1_000)])
+        cost.recordRowSizes([row(bytes: 1_000), row(bytes: 1_000)])
         #expect(choice(1_000) == .log, "little is always sent as it is")
         #expect(choice(1_000_000) == .logUntilSizeIsKnown)
-        cost.made(SnapshotOffer(slot: Slot(9), byteCount: 100 << 20, hash: 1))
+        cost.recordSnapshot(SnapshotOffer(slot: Slot(9), byteCount: 100 << 20, hash: 1))
         #expect(choice(1_000_000) == .snapshot)
         #expect(choice(150_000) == .log, "twice as much as a snapshot is still worth the log")
         #expect(choice(1 << 60) == .snapshot)

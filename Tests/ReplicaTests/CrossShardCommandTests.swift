@@ -25,7 +25,7 @@ import Testing
             if case .query(.part(let read)) = command, read.wantsRows { isAskedForRows = true }
             if command.neededLevel > featureLevel {
                 refusedCount += 1
-                reply = .failed(.below(.v4))
+                reply = .failed(.featureLevelNotReached(.v4))
             }
             pending.append((.zero, { completion(reply) }))
         }
@@ -63,9 +63,9 @@ import Testing
         }
         let router = Router(
             cluster: ClusterDescription(name: "demo", nodes: [], shards: described, settings: ClusterSettings()), shards: [shards, shards],
-            describer: shards, random: { 3 },
-            clock: RouterClock(wallMilliseconds: { 0 }, now: { shards.now }, later: { shards.pending.append(($0, $1)) }))
-        router.coordinate(with: shards)
+            nodeDescriber: shards, random: { 3 },
+            clock: RouterClock(wallMilliseconds: { 0 }, now: { shards.now }, runAfter: { shards.pending.append(($0, $1)) }))
+        router.enableCoordinator(with: shards)
         var reply: ServiceReply?
         router.execute(.command(command)) { reply = $0 }
         for _ in 0..<10_000 where reply == nil && !shards.pending.isEmpty {

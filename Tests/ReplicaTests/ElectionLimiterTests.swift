@@ -9,28 +9,28 @@ import Testing
     private func at(_ milliseconds: Int64) -> Instant { .zero + .milliseconds(milliseconds) }
 
     @Test func fewStandAtOnce() {
-        var places: [SharedCount.Place] = []
+        var places: [SharedCount.Token] = []
         for _ in 0..<2 {
-            #expect(limiter.mayStand(for: nil, since: .zero, at: at(1)))
-            places.append(limiter.candidates.takePlace())
+            #expect(limiter.mayCampaign(for: nil, since: .zero, at: at(1)))
+            places.append(limiter.candidates.makeToken())
         }
-        #expect(!limiter.mayStand(for: nil, since: .zero, at: at(1)))
+        #expect(!limiter.mayCampaign(for: nil, since: .zero, at: at(1)))
         places.removeLast()
-        #expect(limiter.mayStand(for: nil, since: .zero, at: at(1)))
+        #expect(limiter.mayCampaign(for: nil, since: .zero, at: at(1)))
     }
 
     /// Leadership would have to move there soon.
     @Test func otherNodesLeaveElectionsToTheOneThatIsPreferred() {
-        limiter.started(within: .milliseconds(1000), at: at(1000))
-        #expect(!limiter.mayStand(for: other, since: at(1000), at: at(1499)), "it may still be opening its files")
-        #expect(limiter.mayStand(for: nil, since: at(1000), at: at(1001)))
-        #expect(limiter.mayStand(for: other, since: at(1000), at: at(1500)))
+        limiter.recordStartup(within: .milliseconds(1000), at: at(1000))
+        #expect(!limiter.mayCampaign(for: other, since: at(1000), at: at(1499)), "it may still be opening its files")
+        #expect(limiter.mayCampaign(for: nil, since: at(1000), at: at(1001)))
+        #expect(limiter.mayCampaign(for: other, since: at(1000), at: at(1500)))
         for time: Int64 in stride(from: 1500, to: 22_000, by: 300) {
-            limiter.elected(other, at: at(time))
+            limiter.recordElection(other, at: at(time))
             #expect(
-                limiter.mayStand(for: other, since: at(1000), at: at(time + 299)) == (time + 299 >= 21_000), "it does not come for ever")
+                limiter.mayCampaign(for: other, since: at(1000), at: at(time + 299)) == (time + 299 >= 21_000), "it does not come for ever")
         }
-        #expect(limiter.mayStand(for: other, since: at(22_000), at: at(23_000)), "it has not been elected for a while")
+        #expect(limiter.mayCampaign(for: other, since: at(22_000), at: at(23_000)), "it has not been elected for a while")
     }
 
     /// These groups never become quiescent, and each has a clock of its own.
@@ -46,7 +46,7 @@ import Testing
 
     @Test func candidatesThatCannotWinLeaveRoomForANewGroup() throws {
         let limiter = ElectionLimiter()
-        let places = (0..<31).map { _ in limiter.candidates.takePlace() }
+        let places = (0..<31).map { _ in limiter.candidates.makeToken() }
         defer { withExtendedLifetime(places) {} }
         let shard = try LoneShard(elections: limiter)
         shard.run()
@@ -68,12 +68,12 @@ import Testing
     /// A node that a quota stops for 90 ms at a time starves. One that takes a step every 10 ms is only busy.
     @Test(arguments: [(10, 1), (90, 8)] as [(Int64, Int64)]) func aLateNodeStarvesOnlyIfItDoesNotRun(gap: Int64, starvation: Int64) throws {
         let clock = try LoneShard()
-        let leases = SharedLeases(process: 1, fewGroups: 0)
+        let leases = SharedLeases(process: 1, groupsWithoutBackoffMax: 0)
         _ = leases.ticket(ofShard: 0)
         for _ in 0..<6 {
             for _ in 0..<900 / gap {
                 clock.now = clock.now + .milliseconds(gap)
-                leases.absences.noteActivity(at: clock.now)
+                leases.absences.recordActivity(at: clock.now)
             }
             _ = leases.tick(clock)
         }
@@ -89,16 +89,16 @@ import Testing
 
     @Test func handoversBeginOneAfterTheOther() {
         let limiter = ElectionLimiter()
-        limiter.handsOver(at: at(100))
+        limiter.recordHandover(at: at(100))
         #expect(!limiter.mayHandOver(at: at(109)) && limiter.mayHandOver(at: at(110)))
     }
 
     @Test func aStarvingNodeBeginsTheHandoversThatItHasMissed() {
         let limiter = ElectionLimiter()
-        limiter.handsOver(at: at(10_000), backoff: 8)
+        limiter.recordHandover(at: at(10_000), backoff: 8)
         var count = 0
         while limiter.mayHandOver(at: at(11_600)) {
-            limiter.handsOver(at: at(11_600), backoff: 8, isStarving: true)
+            limiter.recordHandover(at: at(11_600), backoff: 8, isStarving: true)
             count += 1
         }
         #expect(count == 20)

@@ -17,7 +17,7 @@ import Testing
         #expect(replies.isEmpty)
         #expect(shard.server.leasedTable() == nil)
         #expect(!shard.server.checkFreshness())
-        #expect(shard.server.report.rangeWait != nil)
+        #expect(shard.server.report.keyRangeWaitTime != nil)
         #expect(shard.administer(.setMembers([NodeID(rawValue: 1), NodeID(rawValue: 2)])) == .notLeader(nil))
         shard.server.mapIsKnown()
         shard.run()

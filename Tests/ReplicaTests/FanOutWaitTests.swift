@@ -34,8 +34,8 @@ import Testing
         }
         let router = Router(
             cluster: ClusterDescription(name: "demo", nodes: [], shards: described, settings: ClusterSettings()), shards: [shards, shards],
-            describer: shards, random: { 3 },
-            clock: RouterClock(wallMilliseconds: { 0 }, now: { .zero }, later: { shards.timers.append($1) }))
+            nodeDescriber: shards, random: { 3 },
+            clock: RouterClock(wallMilliseconds: { 0 }, now: { .zero }, runAfter: { shards.timers.append($1) }))
         var replies: [ServiceReply] = []
         let wait = AwaitElements(keys: ["a", "x"].map { Array($0.utf8) }, arrival: 1, hasWaited: hasWaited)
         router.execute(.command(.query(.read(wait)))) { replies.append($0) }

@@ -79,7 +79,7 @@ import Testing
         shard.server.execute(.query(.count), isLocal: true) { replies.append($0) }
         shard.server.execute(.query(.transfers), isLocal: false) { replies.append($0) }
         shard.server.close()
-        shard.clients.follow(nil)
+        shard.clients.followReplicaStatus(nil)
         shard.server.execute(.query(.count), isLocal: false) { replies.append($0) }
         #expect(shard.clients.queryCount == 1)
         #expect(replies == Array(repeating: .failed(.replicaRemoved), count: 2))

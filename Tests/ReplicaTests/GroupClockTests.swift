@@ -14,7 +14,7 @@ private let day: UInt64 = 86_400_000
     private func clock(_ clocks: [UInt64?], at now: Instant) -> GroupClock {
         var clock = GroupClock()
         for (node, wall) in zip(nodes, clocks) {
-            if let wall { clock.note(wallClock: Stamp(rawValue: wall), of: node, at: now) }
+            if let wall { clock.record(wallClock: Stamp(rawValue: wall), of: node, at: now) }
         }
         clock.correct(by: all, at: now)
         return clock
@@ -31,7 +31,7 @@ private let day: UInt64 = 86_400_000
         var clock = clock([10 * day, 9 * day, nil], at: after(5))
         clock.correct(by: all, at: after(504))
         #expect(clock.time(at: after(504)) == nil)
-        clock.note(wallClock: Stamp(rawValue: 10 * day + 499), of: nodes[2], at: after(504))
+        clock.record(wallClock: Stamp(rawValue: 10 * day + 499), of: nodes[2], at: after(504))
         clock.correct(by: all, at: after(504))
         #expect(clock.time(at: after(505)) == 10 * day + 500)
     }
@@ -39,15 +39,15 @@ private let day: UInt64 = 86_400_000
     /// The promises have waited for a leader that was paused.
     @Test func oldReadingsOfAllClocksDoNotMakeTheTimeLag() {
         var clock = clock([day + 600, day, day], at: after(0))
-        clock.note(wallClock: Stamp(rawValue: day + 650), of: nodes[1], at: after(50))
+        clock.record(wallClock: Stamp(rawValue: day + 650), of: nodes[1], at: after(50))
         clock.correct(by: all, at: after(50))
         #expect(clock.time(at: after(50)) == day + 650)
     }
 
     @Test func aPromiseAloneDoesNotSetTheTimeBack() {
         var clock = GroupClock()
-        clock.note(wallClock: Stamp(rawValue: day + 600), of: nodes[0], at: after(0))
-        clock.note(wallClock: Stamp(rawValue: day), of: nodes[1], at: after(0), inPromise: true)
+        clock.record(wallClock: Stamp(rawValue: day + 600), of: nodes[0], at: after(0))
+        clock.record(wallClock: Stamp(rawValue: day), of: nodes[1], at: after(0), inPromise: true)
         for now in [0, 900] as [Int64] { clock.correct(by: all, at: after(now)) }
         #expect(clock.time(at: after(900)) == nil)
     }
@@ -65,7 +65,7 @@ private let day: UInt64 = 86_400_000
         var clock = clock([day, day, day], at: after(0))
         for second in 1...60 as ClosedRange<UInt64> {
             let now = after(Int64(second) * 1000)
-            for node in nodes { clock.note(wallClock: Stamp(rawValue: 2 * day + second * 1000), of: node, at: now) }
+            for node in nodes { clock.record(wallClock: Stamp(rawValue: 2 * day + second * 1000), of: node, at: now) }
             clock.correct(by: all, at: now)
         }
         #expect(clock.time(at: after(60_000)) == day + 60_060)
@@ -74,19 +74,19 @@ private let day: UInt64 = 86_400_000
     /// A follower may lead next. Keys that it lets live from its time on must not expire early by that of others.
     @Test func aLateHeartbeatDoesNotSetTheTimeBack() {
         var clock = GroupClock()
-        clock.follow(Stamp(rawValue: day), at: after(0))
-        clock.follow(Stamp(rawValue: day + 10), at: after(500))
+        clock.adoptLeaderTime(Stamp(rawValue: day), at: after(0))
+        clock.adoptLeaderTime(Stamp(rawValue: day + 10), at: after(500))
         #expect(clock.time(at: after(500)).map { $0 >= day + 480 } == true)
-        clock.follow(Stamp(rawValue: day + 700), at: after(600))
+        clock.adoptLeaderTime(Stamp(rawValue: day + 700), at: after(600))
         #expect(clock.time(at: after(600)) == day + 700)
     }
 
     @Test func theTimeIsNotBehindTheLog() {
         var clock = clock([day, day, day], at: after(0))
-        clock.reaches(2 * day, at: after(1))
+        clock.advance(toAtLeast: 2 * day, at: after(1))
         #expect(clock.time(at: after(2)) == 2 * day + 1)
         #expect(clock.instant(of: 2 * day + 1) == after(2))
-        clock.forget()
+        clock.resetAfterPause()
         #expect(clock.time(at: after(2)) == nil)
     }
 }

@@ -69,11 +69,11 @@ import Testing
 
     /// Reports that a key is due, and returns the time of the search that follows.
     @discardableResult private func beginSearch() throws -> UInt64 {
-        shard.server.completed(.expiry(TableExpiry(time: 0, next: 1, expired: nil)))
+        shard.server.completed(.expiry(TableExpiry(time: 0, nextExpiry: 1, expiredKeys: nil)))
         shard.run(for: .zero)
         let time: UInt64? = shard.heldSearches?.last?.time
         return try #require(time)
     }
 
-    private func finishSearch() { shard.tell(.expiry(TableExpiry(time: 0, next: nil, expired: [key]))) }
+    private func finishSearch() { shard.tell(.expiry(TableExpiry(time: 0, nextExpiry: nil, expiredKeys: [key]))) }
 }

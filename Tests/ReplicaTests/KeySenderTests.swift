@@ -24,7 +24,7 @@ struct KeySenderTests {
         #expect(try move.source.run(.request("SADD ? ?", [Self.key], [Array("new".utf8)])) == .integer(1))
         let elements = try move.source.elements(of: Self.key)
         let keys = [Self.key] + (0..<otherKeys).map { Array("m\($0)".utf8) }
-        move.sender.changed(KeyChanges(keys.map { KeyChange(key: $0, events: []) }))
+        move.sender.keysChanged(KeyChanges(keys.map { KeyChange(key: $0, events: []) }))
         #expect(move.run { move.sender.stage == .finished })
         #expect(try move.target.elements(of: Self.key) == elements)
     }
@@ -88,7 +88,7 @@ struct KeySenderTests {
         let isFinished = move.run {
             let element = ElementChange(collection: collection.id, subkey: subkey)
             if move.sender.stage != .handingOver {
-                move.sender.changed(KeyChanges([KeyChange(key: hot, events: [])], elements: [element]))
+                move.sender.keysChanged(KeyChanges([KeyChange(key: hot, events: [])], elements: [element]))
             }
             return move.sender.stage == .finished
         }
@@ -136,7 +136,7 @@ struct KeySenderTests {
         try expire(at: 900)
         let after = try move.source.elements(of: Self.key)
         let changes = (before + after).map { ElementChange(collection: id, subkey: $0.subkey) }
-        move.sender.changed(KeyChanges([KeyChange(key: Self.key, events: [])], elements: changes))
+        move.sender.keysChanged(KeyChanges([KeyChange(key: Self.key, events: [])], elements: changes))
         #expect(move.run { move.sender.stage == .finished })
         #expect(try move.target.elements(of: Self.key) == after)
     }
@@ -170,7 +170,7 @@ struct KeySenderTests {
         try move.source.run(.write(RenameKey(key: Self.key, destination: other, replaces: true)))
         try move.source.run(.request("SADD ? ?", [Self.key], [Array("new".utf8)]))
         let changes = before.map { ElementChange(collection: id, subkey: $0.subkey) }
-        move.sender.changed(KeyChanges([Self.key, other].map { KeyChange(key: $0, events: []) }, elements: changes))
+        move.sender.keysChanged(KeyChanges([Self.key, other].map { KeyChange(key: $0, events: []) }, elements: changes))
         let expected = try [Self.key, other].map(move.source.elements)
         #expect(move.run { move.sender.stage == .finished })
         #expect(try [Self.key, other].map(move.target.elements) == expected)
@@ -202,13 +202,13 @@ struct KeySenderTests {
             guard isOneList else {
                 let pairs = (0..<3).map { SetStrings.Pair(key: Array("m\(number).\($0)".utf8), value: Array(repeating: 1, count: 200_000)) }
                 try move.source.run(.write(SetStrings(pairs: pairs)))
-                return move.sender.changed(KeyChanges(pairs.map { KeyChange(key: $0.key, events: []) }))
+                return move.sender.keysChanged(KeyChanges(pairs.map { KeyChange(key: $0.key, events: []) }))
             }
             try move.source.run(.request("RPUSH ? ?", [Self.key], Array(repeating: [1], count: 20)))
             let id = try #require(try move.source.table.rows.collection(of: Self.key)).id
             let last = move.source.table.rows.elements(in: ElementRange(from: [1], to: [2], isReversed: true), of: id, limit: 20)
             let changes = last.map { ElementChange(collection: id, subkey: $0.subkey) }
-            move.sender.changed(KeyChanges([KeyChange(key: Self.key, events: [])], elements: changes))
+            move.sender.keysChanged(KeyChanges([KeyChange(key: Self.key, events: [])], elements: changes))
         }
         try write()
         move.sender.start()
@@ -244,9 +244,9 @@ struct KeySenderTests {
         move.sender.start()
         let isFinished = move.run {
             move.now = move.now + .milliseconds(100)
-            if move.sender.isHoldOver { move.sender.endHold() }
+            if move.sender.hasWriteHoldExpired { move.sender.endWriteHold() }
             if !move.sender.holdsWrites, move.source.table.machine.transfers.serves(Self.key) {
-                move.sender.changed(KeyChanges(pairs.map { KeyChange(key: $0.key, events: []) }))
+                move.sender.keysChanged(KeyChanges(pairs.map { KeyChange(key: $0.key, events: []) }))
             }
             return move.sender.stage == .finished
         }
@@ -266,7 +266,7 @@ struct KeySenderTests {
         let isHandedOver = move.run(steps: 2_000) {
             move.now = move.now + .milliseconds(100)
             hasHeld = hasHeld || move.sender.holdsWrites
-            move.sender.changed(KeyChanges(keys.map { KeyChange(key: $0, events: []) }))
+            move.sender.keysChanged(KeyChanges(keys.map { KeyChange(key: $0, events: []) }))
             return move.sender.stage == .handingOver
         }
         try #require(isHandedOver && !hasHeld)
@@ -285,7 +285,7 @@ struct KeySenderTests {
         try move.source.run(.write(SetStrings(pairs: pairs)))
         move.sender.start()
         try #require(move.run { move.target.table.rows.count == 100 })
-        move.sender.changed(KeyChanges(pairs.map { KeyChange(key: $0.key, events: []) }))
+        move.sender.keysChanged(KeyChanges(pairs.map { KeyChange(key: $0.key, events: []) }))
         let before = move.target.table.appliedUpTo
         try #require(move.run { move.sender.stage == .finished })
         #expect(steps.contains(move.target.table.appliedUpTo - before))
@@ -322,7 +322,7 @@ struct KeySenderTests {
             last &+= 1
             try move.source.run(.write(DeleteKeys(keys: [Self.key])))
             try move.source.run(.request("RPUSH ? ?", [Self.key], Array(repeating: [last], count: 12)))
-            move.sender.changed(KeyChanges([KeyChange(key: Self.key, events: [])]))
+            move.sender.keysChanged(KeyChanges([KeyChange(key: Self.key, events: [])]))
         }
         try replace()
         move.sender.start()
@@ -367,7 +367,7 @@ struct KeySenderTests {
         try move.source.run(.request("LTRIM ? -30 -1", [Self.key]))
         let id = try #require(try move.source.table.rows.collection(of: Self.key)).id
         let passed = (0..<5_000).map { ElementChange(collection: id, subkey: [0, UInt8($0 / 256), UInt8($0 % 256)]) }
-        move.sender.changed(KeyChanges([KeyChange(key: Self.key, events: [])], elements: passed))
+        move.sender.keysChanged(KeyChanges([KeyChange(key: Self.key, events: [])], elements: passed))
         try #require(move.run(steps: 50) { move.sender.stage == .finished })
         let list = try #require(try move.target.table.rows.collection(of: Self.key))
         let elements = move.target.table.rows.elements(in: ElementRange(from: [0], to: [255]), of: list.id, limit: 1_000)
@@ -390,13 +390,13 @@ struct KeySenderTests {
             try move.source.run(.request("RPUSH ? ?", [Self.key], Array(repeating: [last], count: 100)))
             if isCapped { try move.source.run(.request("LTRIM ? -300 -1", [Self.key])) }
             let changes = try subkeys().symmetricDifference(before).sorted { $0.subkey.lexicographicallyPrecedes($1.subkey) }
-            move.sender.changed(KeyChanges([KeyChange(key: Self.key, events: [])], elements: changes))
+            move.sender.keysChanged(KeyChanges([KeyChange(key: Self.key, events: [])], elements: changes))
         }
         try write()
         move.sender.start()
         let isFinished = try move.run {
             move.now = move.now + .milliseconds(100)
-            if move.sender.isHoldOver { move.sender.endHold() }
+            if move.sender.hasWriteHoldExpired { move.sender.endWriteHold() }
             if !move.sender.holdsWrites, move.source.table.machine.transfers.serves(Self.key) { try write() }
             return move.sender.stage == .finished
         }
@@ -432,18 +432,18 @@ struct KeySenderTests {
         let move = try Move()
         move.sender.start()
         let hasFinished = move.run {
-            if !move.sender.barsLocks { move.transactionsEndAt = move.now + .milliseconds(3_000) }
+            if !move.sender.refusesNewLocks { move.transactionsEndAt = move.now + .milliseconds(3_000) }
             return move.sender.stage == .finished
         }
-        #expect(hasFinished && !move.sender.barsLocks)
+        #expect(hasFinished && !move.sender.refusesNewLocks)
     }
 
     @Test func transactionsGoOnWhileOnlyALongCommandIsInTheWay() throws {
         let move = try Move()
         move.isLockedUnlessHeld = true
         move.sender.start()
-        #expect(move.run { move.sender.barsLocks })
-        #expect(move.run { !move.sender.barsLocks } && move.now <= Instant.zero + .milliseconds(1_000))
+        #expect(move.run { move.sender.refusesNewLocks })
+        #expect(move.run { !move.sender.refusesNewLocks } && move.now <= Instant.zero + .milliseconds(1_000))
     }
 
     /// It was restored from a backup, for example.

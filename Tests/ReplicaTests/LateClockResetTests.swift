@@ -7,7 +7,7 @@ import Testing
     @Test func theShardsTimeDoesNotLag() throws {
         let shard = try LoneShard()
         shard.run()
-        var report = TableExpiry(time: 0, next: nil, expired: nil)
+        var report = TableExpiry(time: 0, nextExpiry: nil, expiredKeys: nil)
         report.clockOffset = ClockOffset(milliseconds: 1500)
         shard.tell(.expiry(report))
         #expect(abs(try #require(shard.server.report.clockLeadMilliseconds)) < 10)

@@ -87,7 +87,7 @@ final class LoneShard: ProcedurePort, LedgerPort, TablePort, SnapshotPort, Netwo
         server = ShardServer(
             settings: ShardServer.Settings(
                 shard: shard, node: own.node, nodes: (1...UInt16(nodes)).map(NodeID.init(rawValue:)), cluster: cluster,
-                group: group, limits: limits, firstRange: firstRange),
+                group: group, limits: limits, initialKeyRange: firstRange),
             recovered: recovered, appliedUpTo: .none, ledger: self, table: self, snapshots: self, procedures: self,
             network: self, timing: self,
             client: { [unowned self] in
@@ -97,9 +97,9 @@ final class LoneShard: ProcedurePort, LedgerPort, TablePort, SnapshotPort, Netwo
         server.onProblem = { [unowned self] in problems.append($0) }
     }
 
-    var hasRange: Bool { machine.transfers.incoming != nil }
+    var hasKeyRange: Bool { machine.transfers.incoming != nil }
 
-    func use(keys: [KeyRange]) { keysOfScripts = keys }
+    func setServedRanges(keys: [KeyRange]) { keysOfScripts = keys }
 
     /// Lets time pass, and does everything that becomes due.
     func run(for span: TimeSpan = .milliseconds(2_000)) {
@@ -171,7 +171,7 @@ final class LoneShard: ProcedurePort, LedgerPort, TablePort, SnapshotPort, Netwo
     }
 
     /// If it is set, procedures try it first.
-    var budgeted: (any BudgetedProcedurePort)?
+    var budgetedPort: (any BudgetedProcedurePort)?
     /// The sources of scripts that this node has, by their hashes.
     var scripts: [Bytes: Bytes] = [:]
 
@@ -198,7 +198,7 @@ final class LoneShard: ProcedurePort, LedgerPort, TablePort, SnapshotPort, Netwo
                             reply: value)
                         completion(
                             ProcedureResult(
-                                transaction: transaction, written: [(key, FoundRow(content: .string(value), expiresAt: nil))]))
+                                transaction: transaction, writtenRows: [(key, FoundRow(content: .string(value), expiresAt: nil))]))
                     }
                 ))
         }
@@ -244,7 +244,7 @@ final class LoneShard: ProcedurePort, LedgerPort, TablePort, SnapshotPort, Netwo
                 applied.append(AppliedCommand(session: command.session, sequence: command.sequence, outcome: outcome, changes: changes))
             }
             whileApplying.take()?()
-            if !parts.isEmpty { server.completed(.parts(PartChanges(parts))) }
+            if !parts.isEmpty { server.completed(.transactionRecordsChanged(TransactionRecordChanges(parts))) }
             server.completed(.applied(upTo: appliedUpTo, applied))
         }
     }
@@ -291,16 +291,16 @@ final class LoneShard: ProcedurePort, LedgerPort, TablePort, SnapshotPort, Netwo
 
     func findExpired(at time: UInt64, fromStart: Bool, onlyDebt: Bool) {
         guard heldSearches?.append((time: time, fromStart: fromStart)) == nil else { return }
-        pending.append { [unowned self] in server.completed(.expiry(TableExpiry(time: rows.time, next: nil, expired: []))) }
+        pending.append { [unowned self] in server.completed(.expiry(TableExpiry(time: rows.time, nextExpiry: nil, expiredKeys: []))) }
     }
-    func check(_ missing: MissingRows) {}
+    func checkForDamage(_ missing: MissingRows) {}
     func hashRows(at slot: Slot) { pending.append { [unowned self] in server.completed(.rowsHashed(rowsHash)) } }
 
     func offer(atLeast: Slot, isFresh: Bool) { snapshotCalls.append("offer \(atLeast)\(isFresh ? " fresh" : "")") }
     func read(_ request: ChunkRequest) { snapshotCalls.append("read \(request.slot) at \(request.offset) for \(request.token)") }
     func store(_ chunk: SnapshotChunk) { snapshotCalls.append("store \(chunk.slot) at \(chunk.offset)") }
     func install(slot: Slot, replayThrough: Slot) { snapshotCalls.append("install \(slot) through \(replayThrough)") }
-    func judge(_ slot: Slot, _ judgement: SnapshotJudgement) { snapshotCalls.append("\(slot) \(judgement)") }
+    func recordJudgement(_ slot: Slot, _ judgement: SnapshotJudgement) { snapshotCalls.append("\(slot) \(judgement)") }
 
     func send(_ envelope: Envelope, shard: ShardID) {}
     func flush() {}

@@ -38,18 +38,19 @@ final class Move: TimingPort {
                 pending.append { [unowned self] in completion(reply { try self.source.run(mutation) }) }
             },
             read: { [unowned self] query, completion in pending.append { [unowned self] in completion(reply { try self.read(query) }) } },
-            receiver: { [unowned self] command, completion in
+            executeAtReceiver: { [unowned self] command, completion in
                 guard case .mutation(let mutation) = command else { return }
                 guard mutation.neededLevel <= receiverLevel.rawValue else {
-                    return pending.append { completion(.failed(.below(FeatureLevel(rawValue: mutation.neededLevel)))) }
+                    return pending.append { completion(.failed(.featureLevelNotReached(FeatureLevel(rawValue: mutation.neededLevel)))) }
                 }
                 if let bytesPerMillisecond { now = now + .milliseconds(100 + Int64(mutation.byteCount) / bytesPerMillisecond) }
                 pending.append { [unowned self] in completion(reply { try self.target.run(mutation) }) }
-            }, check: { [unowned self] in checked.append($0) }, time: { 0 }, hasLocks: { [unowned self] _ in now < transactionsEndAt },
+            }, checkMissingRows: { [unowned self] in checked.append($0) }, time: { 0 },
+            hasLocks: { [unowned self] _ in now < transactionsEndAt },
             hasLongScript: { [unowned self] in hasLongScript })
         var limits = ShardLimits()
         limits.movedElementsMax = elementsPerBatch
-        sender = KeySender(shard, access, self, limits: limits, holdMax: .milliseconds(1_000), electionTimeout: electionTimeout)
+        sender = KeySender(shard, access, self, limits: limits, writeHoldMax: .milliseconds(1_000), electionTimeout: electionTimeout)
     }
 
     var isIdle: Bool { pending.isEmpty && sender.deadline == .distantFuture }

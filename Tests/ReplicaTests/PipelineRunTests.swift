@@ -38,8 +38,9 @@ private final class FourShards: CrossShardPort, NodeDescriber {
         }
         router = Router(
             cluster: ClusterDescription(name: "demo", nodes: [], shards: described, settings: ClusterSettings()), shards: shards,
-            describer: self, random: { 3 }, clock: RouterClock(wallMilliseconds: { 0 }, now: { [unowned self] in now }, later: { _, _ in }))
-        router?.coordinate(with: self)
+            nodeDescriber: self, random: { 3 },
+            clock: RouterClock(wallMilliseconds: { 0 }, now: { [unowned self] in now }, runAfter: { _, _ in }))
+        router?.enableCoordinator(with: self)
         var commands: [PipelinedCommand] = []
         for (index, line) in pipeline.split(separator: ";").enumerated() {
             let command = try Command(request: line.split(separator: " ").map { Array($0.utf8) })

@@ -46,6 +46,6 @@ struct ProposalPacingTests {
         }
         shard.run()
         #expect(answered == 1500)
-        #expect(shard.applied.max() == ProposalPacing.batchMax)
+        #expect(shard.applied.max() == ProposalPacing.nearBatchCommandsMax)
     }
 }

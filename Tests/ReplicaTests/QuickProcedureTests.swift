@@ -46,7 +46,7 @@ private final class Leader {
 
     init(limits: ShardLimits = ShardLimits(), reads: ReadMode = .lease) throws {
         shard = try LoneShard(limits: limits, reads: reads)
-        shard.budgeted = Scripts()
+        shard.budgetedPort = Scripts()
         shard.run()
         _ = shard.ask(set("first", "1"))
         _ = shard.ask(.procedure(script("increment", "first")))
@@ -95,7 +95,7 @@ private final class Leader {
         case .outcome(.integer(let number)): "\(number)"
         case .outcome(.set): "OK"
         case .outcome(ScriptRead.needsEntry): "entry"
-        case .failed(let failure): "\(failure.parts.code)"
+        case .failed(let failure): "\(failure.codeAndText.code)"
         default: "\(reply)"
         }
     }
@@ -190,7 +190,7 @@ private final class Leader {
 
     @Test func anOlderLeaderGetsNoScriptAsAQuery() throws {
         let shard = try LoneShard(supportedLevel: .v5)
-        shard.budgeted = Scripts()
+        shard.budgetedPort = Scripts()
         shard.run()
         var reply: ServiceReply?
         shard.server.execute(.query(.script(ScriptRead(script("read", "k")))), isLocal: false) { reply = $0 }

@@ -57,12 +57,12 @@ import Testing
     }
 
     @Test func whoLeadsIsNamed() {
-        let reply = administer(.replace(shard: "shard1", node: "dc9"))
+        let reply = administer(.replaceMember(shard: "shard1", node: "dc9"))
         #expect(reply == .refused("ERR there is no node of that name: the nodes are dc1"))
         first.reply = .notLeader(NodeID(rawValue: 1))
-        #expect(administer(.replace(shard: "shard1", node: "dc1")) == .refused("NOTLEADER shard1 is led by dc1: ask there"))
+        #expect(administer(.replaceMember(shard: "shard1", node: "dc1")) == .refused("NOTLEADER shard1 is led by dc1: ask there"))
         first.reply = .notLeader(nil)
-        #expect(administer(.replace(shard: "shard1", node: "dc1")) == .refused("NOTLEADER shard1 has no leader; try again"))
+        #expect(administer(.replaceMember(shard: "shard1", node: "dc1")) == .refused("NOTLEADER shard1 has no leader; try again"))
     }
 
     private let first = Shard()
@@ -74,8 +74,8 @@ import Testing
             ShardDescription(id: ShardID(name: name), name: name, keys: try KeyRange(text: keys), preferredLeader: nil)
         }
         let cluster = ClusterDescription(name: "demo", nodes: [Self.node], shards: shards, settings: ClusterSettings())
-        let clock = RouterClock(wallMilliseconds: { 0 }, now: { [first] in first.answeredAt }, later: { $1() })
-        router = Router(cluster: cluster, shards: [first, second], describer: Describer(), random: { 3 }, clock: clock)
+        let clock = RouterClock(wallMilliseconds: { 0 }, now: { [first] in first.answeredAt }, runAfter: { $1() })
+        router = Router(cluster: cluster, shards: [first, second], nodeDescriber: Describer(), random: { 3 }, clock: clock)
     }
 
     private func reply(to request: ServiceRequest) -> ServiceReply? {
@@ -106,8 +106,8 @@ import Testing
         }
         let router = Router(
             cluster: ClusterDescription(name: "demo", nodes: [Self.node], shards: shards, settings: ClusterSettings()),
-            shards: [first, second], describer: Describer(), random: { 3 },
-            clock: RouterClock(wallMilliseconds: { 0 }, now: { .zero }, later: { $1() }))
+            shards: [first, second], nodeDescriber: Describer(), random: { 3 },
+            clock: RouterClock(wallMilliseconds: { 0 }, now: { .zero }, runAfter: { $1() }))
         let sort = try Command(request: ["SORT", "a", "GET", "a*"].map(bytes))
         #expect(router.placement(of: sort.keys.all) == .severalShards)
         router.execute(.command(sort)) { _ in }
@@ -223,17 +223,17 @@ import Testing
     }
 
     @Test func aCursorFitsASignedNumberAndRowsAreBounded() throws {
-        let largest = try #require(ScanCursor(ordinal: 0x7FFF, after: ScanCursor.rowMax))
+        let largest = try #require(ScanCursor(ordinal: 0x7FFF, afterRowID: ScanCursor.rowIDMax))
         #expect(largest.rawValue == UInt64(Int64.max))
         #expect(ScanCursor(rawValue: largest.rawValue) == largest)
-        #expect(ScanCursor(ordinal: 0, after: ScanCursor.rowMax + 1) == nil)
+        #expect(ScanCursor(ordinal: 0, afterRowID: ScanCursor.rowIDMax + 1) == nil)
     }
 
     /// Some clients store numbers as doubles.
     @Test func aCursorIsExactAsADouble() throws {
         for ordinal in [0, 1, 31, 32, 33, 511, 1023] {
             for after: UInt64 in [0, 1, 4096, 1 << 37 - 1, 1 << 37, 1 << 40 + 5, 1 << 42 - 1] {
-                let cursor = try #require(ScanCursor(ordinal: ordinal, after: after))
+                let cursor = try #require(ScanCursor(ordinal: ordinal, afterRowID: after))
                 #expect(cursor.rawValue < 1 << 53, "\(cursor)")
                 #expect(ScanCursor(rawValue: UInt64(Double(cursor.rawValue))) == cursor)
             }
@@ -244,8 +244,8 @@ import Testing
     @Test func aCursorCrossesNodesOfTheFirstReleaseWithoutSkippingKeys() throws {
         for ordinal in [0, 1, 31, 32, 33, 511, 1023] {
             for after: UInt64 in [0, 1, 4096, 1 << 37, 1 << 42, 1 << 46] {
-                #expect(ScanCursor(rawValue: UInt64(ordinal) << 48 | after) == ScanCursor(ordinal: ordinal, after: after))
-                let given = try #require(ScanCursor(ordinal: ordinal, after: after)).rawValue
+                #expect(ScanCursor(rawValue: UInt64(ordinal) << 48 | after) == ScanCursor(ordinal: ordinal, afterRowID: after))
+                let given = try #require(ScanCursor(ordinal: ordinal, afterRowID: after)).rawValue
                 let (readOrdinal, readAfter) = (Int(given >> 48), given & (1 << 48 - 1))
                 let isUnderstood = readOrdinal == ordinal && readAfter == after
                 let isBeforeAndAtAnEnd = readOrdinal < ordinal && readAfter >= 1 << 47

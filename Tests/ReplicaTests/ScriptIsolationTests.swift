@@ -39,7 +39,7 @@ private final class Leader: ProcedurePort {
         shard.run()
     }
 
-    let budgeted: (any BudgetedProcedurePort)? = nil
+    let budgetedPort: (any BudgetedProcedurePort)? = nil
 
     func text(of source: Procedure.Source) -> Bytes? { source.text }
 
@@ -114,7 +114,7 @@ private final class Leader: ProcedurePort {
     func finish(_ mutations: Mutation..., written: [ProcedureResult.KeyRow] = [], isStopped: Bool = false) {
         guard let run = current.take() else { return }
         let effects = Transaction(conditions: [], expected: run.expected, commands: mutations.map { .mutation($0) }, reply: [1])
-        run.completion(ProcedureResult(transaction: effects, written: written, isStopped: isStopped))
+        run.completion(ProcedureResult(transaction: effects, writtenRows: written, isStopped: isStopped))
         settle()
     }
 
@@ -132,7 +132,7 @@ private final class Leader: ProcedurePort {
         let leader = try Leader()
         leader.sendScript("script", key: "k")
         let effects = Transaction(conditions: [], commands: [.mutation(.request("INCR k"))], reply: [1])
-        leader.current?.completion(ProcedureResult(transaction: effects, written: (0..<5000).map { (bytes("gone\($0)"), nil) }))
+        leader.current?.completion(ProcedureResult(transaction: effects, writtenRows: (0..<5000).map { (bytes("gone\($0)"), nil) }))
         leader.send("later", .request("INCR k"))
         leader.send("other", .request("INCR other"))
         #expect(leader.answered == ["other"])
@@ -279,13 +279,13 @@ private final class Leader: ProcedurePort {
     @Test func aRunThatWasAnsweredOrHasTooManyKeysLosesItsOvertime() throws {
         let answered = try leaderWithLongScript(count: 400)
         answered.shard.run(for: .milliseconds(3300))
-        #expect(answered.current?.rows.overtime?.earned == .zero)
+        #expect(answered.current?.rows.overtime?.earnedTime == .zero)
         let overtime = ScriptOvertime(limit: .milliseconds(1000))
         overtime.count(row("1"))
         for _ in 1..<250_000 { overtime.count(nil) }
-        #expect(overtime.earned > .zero)
+        #expect(overtime.earnedTime > .zero)
         overtime.count(nil)
-        #expect(overtime.earned == .zero)
+        #expect(overtime.earnedTime == .zero)
     }
 
     @Test(arguments: [(100, false, 3200), (4000, true, 3200), (4000, false, 4200)])
@@ -403,7 +403,7 @@ private final class Leader: ProcedurePort {
         leader.current?.expected = [ExpectedRow(key: bytes("k"), content: .string([9]), expiresAt: nil)]
         leader.finish(set("k", "lost"))
         try #require(leader.current != nil, "the conflict lets it run again")
-        leader.shard.server.completed(.expiry(TableExpiry(time: 0, next: 1, expired: nil)))
+        leader.shard.server.completed(.expiry(TableExpiry(time: 0, nextExpiry: 1, expiredKeys: nil)))
         let expire = Mutation.write(Expire(key: bytes("other"), .milliseconds(1), condition: .always))
         for session in (1...13).map({ SessionID(node: 9, random: $0) }) {
             for sequence in 1...2 as ClosedRange<UInt64> {

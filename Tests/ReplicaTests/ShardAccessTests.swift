@@ -111,7 +111,7 @@ private final class RemoteNode: NetworkPort, TimingPort {
         #expect(sent() == [.featureLevel, queries[2]])
         node.shard.received(.answer(token: token, isNew ? .integer(4) : .integers([])), from: n2)
         #expect(sent() == (isNew ? [queries[0], queries[1]] : [queries[1]]))
-        #expect(replies == (isNew ? [] : [.failed(.below(.v4))]))
+        #expect(replies == (isNew ? [] : [.failed(.featureLevelNotReached(.v4))]))
     }
 
     @Test func aLeaderSaysItsLevel() throws {
@@ -148,7 +148,7 @@ private final class RemoteNode: NetworkPort, TimingPort {
         try #require(replies.isEmpty)
         answer(.failed(.locked))
         try #require(replies.isEmpty)
-        shard.server.completed(.parts(PartChanges([:])))
+        shard.server.completed(.transactionRecordsChanged(TransactionRecordChanges([:])))
         answer(.value([2]))
         #expect(replies == [.outcome(.value([2]))])
     }

@@ -139,7 +139,7 @@ import Testing
         shard.run()
         let keys = (1...3).map { bytes(SessionCommand.keyBytesMax + 6, $0) }
         let earlier = shard.commands.count
-        shard.tell(.expiry(TableExpiry(time: 0, next: nil, expired: keys)))
+        shard.tell(.expiry(TableExpiry(time: 0, nextExpiry: nil, expiredKeys: keys)))
         let entries = shard.commands.dropFirst(earlier)
         #expect(entries.allSatisfy { $0.count <= 100_000 && SessionCommand.isReadable($0, atLevel: 2) })
         #expect(try entries.flatMap { Command.mutation(try SessionCommand(bytes: $0).mutation).keys.all }.filter { !$0.isEmpty } == keys)

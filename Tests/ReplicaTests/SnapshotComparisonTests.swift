@@ -6,7 +6,8 @@ import Testing
 struct SnapshotComparisonTests {
     private let nodes = [1, 2, 3].map { NodeID(rawValue: $0) }
     private var comparison = SnapshotComparison(
-        SnapshotOffer(slot: Slot(9), byteCount: 7, hash: 3), rows: TableHash(slot: Slot(9), value: 5), of: NodeID(rawValue: 1), at: .zero)
+        SnapshotOffer(slot: Slot(9), byteCount: 7, hash: 3), ownRowsHash: TableHash(slot: Slot(9), value: 5), of: NodeID(rawValue: 1),
+        at: .zero)
 
     private mutating func step(at milliseconds: Int64 = 0) -> SnapshotComparison.Step? {
         comparison.step(Electorate(voters: nodes, quorum: 2), at: Instant(nanoseconds: milliseconds * 1_000_000))

@@ -28,12 +28,12 @@ struct SnapshotFetchTests {
 
     private mutating func begin() {
         let need = SnapshotNeed(peer: leader, atLeast: Slot(400), replayThrough: Slot(450))
-        let actions = fetch.wanted(need, others: [leader, follower], leader: leader, at: now)
+        let actions = fetch.start(need, others: [leader, follower], leader: leader, at: now)
         #expect(actions == [.ask(follower, request(0, of: 0))], "the leader has enough to do")
     }
 
     private mutating func stored(_ count: UInt64) -> [SnapshotFetch.Action] {
-        fetch.stored(slot: slot, upTo: min(count * Self.size, Self.byteCount), at: now)
+        fetch.chunksStored(slot: slot, upTo: min(count * Self.size, Self.byteCount), at: now)
     }
 
     @Test mutating func theDiskSetsThePace() {
@@ -79,15 +79,17 @@ struct SnapshotFetchTests {
         begin()
         _ = fetch.received(chunk(0), from: follower, at: now)
         _ = stored(1)
-        #expect(fetch.unavailable(from: follower, at: now) == (1...4).map { .ask(leader, request($0)) })
-        for node in [leader, follower, leader] { #expect(fetch.unavailable(from: node, at: now).count == 4) }
-        #expect(fetch.unavailable(from: follower, at: now) == [.ask(leader, request(0, of: 0))], "no peer has it, so the transfer restarts")
+        #expect(fetch.peerHasNoSnapshot(from: follower, at: now) == (1...4).map { .ask(leader, request($0)) })
+        for node in [leader, follower, leader] { #expect(fetch.peerHasNoSnapshot(from: node, at: now).count == 4) }
+        #expect(
+            fetch.peerHasNoSnapshot(from: follower, at: now) == [.ask(leader, request(0, of: 0))],
+            "no peer has it, so the transfer restarts")
     }
 
     @Test mutating func theFetchBacksOffIfNoPeerHasASnapshot() {
         begin()
-        #expect(fetch.unavailable(from: follower, at: now) == [.ask(leader, request(0, of: 0))])
-        #expect(fetch.unavailable(from: leader, at: now) == [])
+        #expect(fetch.peerHasNoSnapshot(from: follower, at: now) == [.ask(leader, request(0, of: 0))])
+        #expect(fetch.peerHasNoSnapshot(from: leader, at: now) == [])
         #expect(fetch.deadline == now + SnapshotFetch.pauseMin)
         now = fetch.deadline
         #expect(fetch.tick(at: now) == [.ask(follower, request(0, of: 0))])
@@ -96,8 +98,8 @@ struct SnapshotFetchTests {
             #expect(fetch.deadline != .distantFuture)
             _ = fetch.tick(at: now)
         }
-        _ = fetch.unavailable(from: follower, at: now)
-        _ = fetch.unavailable(from: leader, at: now)
+        _ = fetch.peerHasNoSnapshot(from: follower, at: now)
+        _ = fetch.peerHasNoSnapshot(from: leader, at: now)
         #expect(fetch.deadline <= now + SnapshotFetch.pauseMax + SnapshotFetch.firstChunkTimeout)
     }
 
@@ -131,7 +133,7 @@ struct SnapshotFetchTests {
         begin()
         _ = fetch.received(chunk(0), from: follower, at: now)
         #expect(stored(11) == [.install(slot, replayThrough: Slot(450))])
-        #expect(fetch.refused(at: now) == [.ask(leader, request(0, of: 0))])
+        #expect(fetch.snapshotRefused(at: now) == [.ask(leader, request(0, of: 0))])
     }
 
     @Test mutating func anUnwantedChunkIsIgnored() {

@@ -14,7 +14,7 @@ struct SnapshotServingTests {
     }
 
     private mutating func ask(_ index: Int, _ request: SnapshotRequest, isLeader: Bool = false) -> [SnapshotServing.Action] {
-        serving.wanted(request, by: peers[index], isLeader: isLeader, at: .zero)
+        serving.handleRequest(request, by: peers[index], isLeader: isLeader, at: .zero)
     }
 
     private func chunk(_ offset: UInt64) -> SnapshotChunk {
@@ -24,21 +24,21 @@ struct SnapshotServingTests {
     @Test mutating func theFirstRequestFindsASnapshot() {
         #expect(ask(0, request(0, of: 0)) == [.offer(atLeast: Slot(400))])
         #expect(ask(1, request(0, of: 0)) == [], "one is on its way")
-        let actions = serving.offered(SnapshotOffer(slot: Slot(500), byteCount: 1_000, hash: 7), isLeader: false)
+        let actions = serving.snapshotOffered(SnapshotOffer(slot: Slot(500), byteCount: 1_000, hash: 7), isLeader: false)
         let chunks = [1, 2].map { ChunkRequest(token: $0, slot: Slot(500), offset: 0) }
         #expect(actions == chunks.map { .read($0) })
-        #expect(serving.read(chunks[1], chunk(0), isLeader: false) == [.send(.snapshotChunk(chunk(0)), peers[1])])
-        #expect(serving.needed(at: .zero) == [Slot(501), Slot(501)], "they will want the log behind it")
-        #expect(serving.needed(at: .zero + SnapshotServing.logRetention) == [])
+        #expect(serving.chunkWasRead(chunks[1], chunk(0), isLeader: false) == [.send(.snapshotChunk(chunk(0)), peers[1])])
+        #expect(serving.neededSlots(at: .zero) == [Slot(501), Slot(501)], "they will want the log behind it")
+        #expect(serving.neededSlots(at: .zero + SnapshotServing.logRetention) == [])
     }
 
     @Test mutating func whereThereIsNoneItIsSaid() {
         _ = ask(0, request(0, of: 0))
-        #expect(serving.offered(nil, isLeader: false) == [.send(.snapshotUnavailable, peers[0])])
-        #expect(serving.load == 0)
+        #expect(serving.snapshotOffered(nil, isLeader: false) == [.send(.snapshotUnavailable, peers[0])])
+        #expect(serving.pendingRequestCount == 0)
         #expect(ask(0, request(9)).count == 1)
         let piece = ChunkRequest(token: 1, slot: Slot(500), offset: 9)
-        #expect(serving.read(piece, nil, isLeader: false) == [.send(.snapshotUnavailable, peers[0])])
+        #expect(serving.chunkWasRead(piece, nil, isLeader: false) == [.send(.snapshotUnavailable, peers[0])])
     }
 
     @Test mutating func readsAreBoundedForEachAndForAll() {
@@ -47,12 +47,12 @@ struct SnapshotServingTests {
             for offset in 1...40 as ClosedRange<UInt64> { reads += ask(index, request(offset)).count }
         }
         #expect(reads == SnapshotServing.readsMax)
-        #expect(serving.load <= SnapshotServing.readsMax + peers.count * SnapshotServing.requestsPerPeerMax)
+        #expect(serving.pendingRequestCount <= SnapshotServing.readsMax + peers.count * SnapshotServing.requestsPerPeerMax)
         var tokens = Array(1...UInt64(SnapshotServing.readsMax))
         var sent = 0
         while let token = tokens.popLast() {
             let piece = ChunkRequest(token: token, slot: Slot(500), offset: 1)
-            for action in serving.read(piece, chunk(1), isLeader: false) ?? [] {
+            for action in serving.chunkWasRead(piece, chunk(1), isLeader: false) ?? [] {
                 switch action {
                 case .read(let piece): tokens.append(piece.token)
                 case .send: sent += 1
@@ -60,7 +60,7 @@ struct SnapshotServingTests {
                 }
             }
         }
-        #expect(serving.load == 0)
+        #expect(serving.pendingRequestCount == 0)
         #expect(sent >= peers.count * SnapshotServing.requestsPerPeerMax)
     }
 
@@ -69,11 +69,11 @@ struct SnapshotServingTests {
         #expect(ask(0, request(2), isLeader: true) == [])
         #expect(ask(1, request(1), isLeader: true) == [])
         let piece = ChunkRequest(token: 1, slot: Slot(500), offset: 1)
-        #expect(serving.read(piece, chunk(1), isLeader: true)?.count == 2, "the piece, and the next read")
+        #expect(serving.chunkWasRead(piece, chunk(1), isLeader: true)?.count == 2, "the piece, and the next read")
     }
 
     @Test mutating func aRequestThatWaitsIsNotTakenTwice() {
         for _ in 0..<5 { _ = ask(0, request(1)) }
-        #expect(serving.load <= 3)
+        #expect(serving.pendingRequestCount <= 3)
     }
 }

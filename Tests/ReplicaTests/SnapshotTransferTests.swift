@@ -13,7 +13,7 @@ struct SnapshotTransferTests {
         var run = TransferRun(seed: seed)
         let isWhole = run.untilInstalled()
         #expect(isWhole, "seed \(seed): nothing after \(run.now)")
-        #expect(run.outstandingMax <= TransferWindow.most, "seed \(seed): more is under way than the disk has room for")
+        #expect(run.outstandingMax <= TransferWindow.chunkCountMax, "seed \(seed): more is under way than the disk has room for")
     }
 }
 
@@ -58,7 +58,7 @@ private struct TransferRun {
     }
 
     mutating func untilInstalled() -> Bool {
-        perform(fetch.wanted(need, others: nodes, leader: nodes[1], at: now))
+        perform(fetch.start(need, others: nodes, leader: nodes[1], at: now))
         while installed == nil, now < Instant(nanoseconds: 3_600_000_000_000) {
             if Int.random(in: 0..<60, using: &random) == 0 { restart() }
             if let next = events.indices.min(by: { (events[$0].at, events[$0].number) < (events[$1].at, events[$1].number) }),
@@ -80,7 +80,7 @@ private struct TransferRun {
         life += 1
         fetch = SnapshotFetch(supportedLevel: .newest, isWitness: false)
         handed = kept.upTo
-        perform(fetch.wanted(need, others: nodes, leader: nodes[1], at: now))
+        perform(fetch.start(need, others: nodes, leader: nodes[1], at: now))
     }
 
     private mutating func add(_ event: Event, within milliseconds: Int64 = 40) {
@@ -91,10 +91,10 @@ private struct TransferRun {
     private mutating func handle(_ event: Event) {
         switch event {
         case .toServer(let node, let request):
-            let actions = servers[node]?.wanted(request, by: NodeID(rawValue: 1), isLeader: node == nodes[1], at: now) ?? []
+            let actions = servers[node]?.handleRequest(request, by: NodeID(rawValue: 1), isLeader: node == nodes[1], at: now) ?? []
             serve(actions, at: node)
         case .toReceiver(.snapshotChunk(let chunk), let node): perform(fetch.received(chunk, from: node, at: now))
-        case .toReceiver(_, let node): perform(fetch.unavailable(from: node, at: now))
+        case .toReceiver(_, let node): perform(fetch.peerHasNoSnapshot(from: node, at: now))
         case .read(let node, let piece):
             let offer = snapshots[node].flatMap { $0.slot == piece.slot ? $0 : nil }
             let chunk = offer.map { offer in
@@ -103,12 +103,12 @@ private struct TransferRun {
                     slot: offer.slot.rawValue, byteCount: offer.byteCount, hash: offer.hash, offset: piece.offset,
                     bytes: Array(Self.piece[..<count]))
             }
-            serve(servers[node]?.read(piece, chunk, isLeader: node == nodes[1]) ?? [], at: node)
-        case .offer(let node): serve(servers[node]?.offered(snapshots[node], isLeader: node == nodes[1]) ?? [], at: node)
+            serve(servers[node]?.chunkWasRead(piece, chunk, isLeader: node == nodes[1]) ?? [], at: node)
+        case .offer(let node): serve(servers[node]?.snapshotOffered(snapshots[node], isLeader: node == nodes[1]) ?? [], at: node)
         case .stored(let life, let slot, let upTo):
             // The disk completes every write that was handed to it, even for an earlier process.
             if slot == kept.slot { kept.upTo = max(kept.upTo, upTo) }
-            if life == self.life { perform(fetch.stored(slot: Slot(slot), upTo: slot == kept.slot ? kept.upTo : 0, at: now)) }
+            if life == self.life { perform(fetch.chunksStored(slot: Slot(slot), upTo: slot == kept.slot ? kept.upTo : 0, at: now)) }
         }
     }
 

@@ -76,7 +76,7 @@ struct StorageLifeTests {
         shard.run()
         let request = SnapshotRequest(atLeast: 100, slot: 0, offset: 0, supportedLevel: FeatureLevel.newest.rawValue)
         #expect(shard.sent.last { $0.message == .snapshotWanted(request) } != nil)
-        #expect(shard.server.report.fetching?.byteCount == 0)
+        #expect(shard.server.report.snapshotFetchProgress?.byteCount == 0)
         let asked = try #require(shard.sent.last).to.rawValue
         let chunk = SnapshotChunk(slot: 120, byteCount: 3, hash: 7, offset: 0, bytes: [1, 2, 3])
         shard.hear(.snapshotChunk(chunk), from: asked)
@@ -90,7 +90,7 @@ struct StorageLifeTests {
                     membership: Membership(stage: .bootstrapped, genesis: []))))
         #expect(shard.server.report.appliedUpTo == Slot(120))
         #expect(shard.server.report.compactedUpTo == Slot(120), "the log begins behind it")
-        #expect(shard.server.report.fetching == nil)
+        #expect(shard.server.report.snapshotFetchProgress == nil)
         let calls = shard.snapshotCalls.count
         shard.run(for: .milliseconds(20_000))
         #expect(shard.snapshotCalls.count == calls, "nothing is asked where nothing is wanted")
@@ -185,7 +185,7 @@ struct StorageLifeTests {
         shard.run()
         _ = shard.ask(set("a"))
         let slots = shard.server.report.chosenUpTo
-        shard.tell(.hashed(TableHash(slot: slots, value: 5)))
+        shard.tell(.tableHashed(TableHash(slot: slots, value: 5)))
         #expect(shard.server.report.tableHash == TableHash(slot: slots, value: 5))
         #expect(shard.server.report.chosenUpTo > slots, "the agreement is an entry")
         #expect(shard.problems == [])

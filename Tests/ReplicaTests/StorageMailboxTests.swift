@@ -7,7 +7,7 @@ import Testing
 struct StorageMailboxTests {
     private let mailbox = StorageMailbox()
     private let notified = Notified()
-    private let onlyCommits = AwaitedCompletions(commits: true, applied: false)
+    private let onlyCommits = AwaitedCompletions(includesLedgerCommits: true, includesAppliedEntries: false)
     private let committed = StorageEvent.ledgerCommitted(SyncReceipt(committed: LedgerWrite(number: 1)))
 
     private final class Notified: Sendable {
@@ -40,7 +40,7 @@ struct StorageMailboxTests {
     }
 
     @Test func aReplicaInheritsNothingFromARemovedOne() {
-        #expect(!mailbox.expect(onlyCommits, of: 0))
+        #expect(!mailbox.setAwaited(onlyCommits, of: 0))
         mailbox.post(applied(1), from: 0)
         mailbox.discard(0)
         #expect(mailbox.take().isEmpty)
@@ -49,7 +49,7 @@ struct StorageMailboxTests {
     }
 
     @Test func anUnawaitedCompletionComesInOrderWithTheNext() {
-        #expect(!mailbox.expect(onlyCommits, of: 0))
+        #expect(!mailbox.setAwaited(onlyCommits, of: 0))
         mailbox.post(applied(1), from: 0)
         #expect(count == 0)
         mailbox.post(committed, from: 0)
@@ -62,7 +62,7 @@ struct StorageMailboxTests {
     }
 
     @Test func whatOneShardWaitsForIsNotWhatAnotherDoes() {
-        #expect(!mailbox.expect(onlyCommits, of: 1))
+        #expect(!mailbox.setAwaited(onlyCommits, of: 1))
         mailbox.post(applied(1), from: 1)
         #expect(count == 0)
         mailbox.post(applied(1), from: 0)
@@ -70,12 +70,12 @@ struct StorageMailboxTests {
     }
 
     @Test func whatIsThereWhenItBecomesAwaitedIsSaid() {
-        #expect(!mailbox.expect(onlyCommits, of: 0))
+        #expect(!mailbox.setAwaited(onlyCommits, of: 0))
         mailbox.post(applied(1), from: 0)
-        #expect(!mailbox.expect(AwaitedCompletions(commits: false, applied: false), of: 0))
-        #expect(mailbox.expect(.all, of: 0))
+        #expect(!mailbox.setAwaited(AwaitedCompletions(includesLedgerCommits: false, includesAppliedEntries: false), of: 0))
+        #expect(mailbox.setAwaited(.all, of: 0))
         #expect(mailbox.take().count == 1)
-        #expect(!mailbox.expect(onlyCommits, of: 0))
+        #expect(!mailbox.setAwaited(onlyCommits, of: 0))
     }
 }
 
@@ -94,7 +94,7 @@ struct TableFeedTests {
         feed.add(entries(3...3), at: start + .milliseconds(9))
         #expect(!feed.isDue(at: start + .milliseconds(9)))
         #expect(feed.isDue(at: start + .milliseconds(10)))
-        #expect(feed.take().map(\.slot) == [Slot(1), Slot(2), Slot(3)])
+        #expect(feed.takeEntries().map(\.slot) == [Slot(1), Slot(2), Slot(3)])
         #expect(!feed.isDue(at: start + .milliseconds(20)), "nothing is left")
         feed.add(entries(4...4), at: start + .milliseconds(20))
         #expect(!feed.isDue(at: start + .milliseconds(29)), "its own time counts")

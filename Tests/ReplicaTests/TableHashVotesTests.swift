@@ -27,10 +27,10 @@ struct TableHashVotesTests {
     @Test mutating func aDifferingNodeIsNamedWheneverItVotes() {
         #expect(vote(1, 8, 6) == .init())
         #expect(vote(2, 8, 5) == .init())
-        #expect(vote(3, 8, 5) == .init(agreement: TableHash(slot: Slot(8), value: 5), differing: [nodes[0]]))
+        #expect(vote(3, 8, 5) == .init(agreement: TableHash(slot: Slot(8), value: 5), differingNodes: [nodes[0]]))
         #expect(vote(1, 16, 5, at: 2_000) == .init())
         #expect(vote(2, 16, 5, at: 2_000).agreement != nil)
-        #expect(vote(3, 16, 7, at: 2_000) == .init(agreement: nil, differing: [nodes[2]]))
+        #expect(vote(3, 16, 7, at: 2_000) == .init(agreement: nil, differingNodes: [nodes[2]]))
     }
 
     @Test mutating func atMostOneASecondUnlessATableDiffers() {
@@ -38,7 +38,7 @@ struct TableHashVotesTests {
         #expect(vote(2, 8, 5).agreement != nil)
         _ = vote(1, 16, 5, at: 10)
         #expect(vote(2, 16, 5, at: 10).agreement == nil)
-        #expect(vote(3, 16, 9, at: 20) == .init(agreement: TableHash(slot: Slot(16), value: 5), differing: [nodes[2]]))
+        #expect(vote(3, 16, 9, at: 20) == .init(agreement: TableHash(slot: Slot(16), value: 5), differingNodes: [nodes[2]]))
     }
 
     @Test mutating func aWrongTableAndItsCopyDoNotOutvoteTheRightOne() {
@@ -65,7 +65,7 @@ struct TableHashVotesTests {
         _ = vote(2, 16, 8, at: 3_000)
         #expect(votes.tick(at: Self.instant(5_000)) == nil, "it is known already")
         #expect(votes.dispute?.slot == Slot(16), "replicas know their hashes of the last slots only")
-        #expect(vote(3, 16, 8, at: 6_000).differing == [nodes[0]], "the third is back, and settles it")
+        #expect(vote(3, 16, 8, at: 6_000).differingNodes == [nodes[0]], "the third is back, and settles it")
         #expect(votes.dispute == nil && votes.deadline == .distantFuture)
     }
 

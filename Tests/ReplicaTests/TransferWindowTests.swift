@@ -12,21 +12,21 @@ struct TransferWindowTests {
         var window = TransferWindow(at: now)
         var stored: UInt64 = 0
         for _ in 0..<10 {
-            let asked = stored + UInt64(window.chunks * Self.size)
-            window.stored(upTo: stored + 1, asked: asked, at: now)
-            now = now + time(window.chunks)
+            let asked = stored + UInt64(window.chunkCount * Self.size)
+            window.recordStored(upTo: stored + 1, asked: asked, at: now)
+            now = now + time(window.chunkCount)
             stored = asked
-            window.stored(upTo: stored, asked: stored + UInt64(window.chunks * Self.size), at: now)
+            window.recordStored(upTo: stored, asked: stored + UInt64(window.chunkCount * Self.size), at: now)
         }
-        return window.chunks
+        return window.chunkCount
     }
 
     @Test func overALongWayMoreIsAskedForAtOnce() {
-        #expect(window { _ in .milliseconds(200) } == TransferWindow.most)
+        #expect(window { _ in .milliseconds(200) } == TransferWindow.chunkCountMax)
     }
 
     @Test func whereBandwidthIsShortMoreAtOnceWouldBeNoFaster() {
-        #expect(window { chunks in .milliseconds(1 + 50 * Int64(chunks)) } <= 2 * TransferWindow.least)
+        #expect(window { chunks in .milliseconds(1 + 50 * Int64(chunks)) } <= 2 * TransferWindow.chunkCountMin)
     }
 
     @Test func aPeerThatDropsRequestsIsAskedForFewer() {
@@ -34,10 +34,10 @@ struct TransferWindowTests {
         var window = TransferWindow(at: now)
         for round in 1...9 as ClosedRange<UInt64> {
             now = now + .milliseconds(200)
-            window.stored(upTo: round * 100, asked: round * 100 + 50, at: now)
+            window.recordStored(upTo: round * 100, asked: round * 100 + 50, at: now)
         }
-        let before = window.chunks
-        window.missed()
-        #expect(window.chunks == max(TransferWindow.least, before / 2))
+        let before = window.chunkCount
+        window.shrinkAfterLoss()
+        #expect(window.chunkCount == max(TransferWindow.chunkCountMin, before / 2))
     }
 }

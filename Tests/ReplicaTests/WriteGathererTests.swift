@@ -21,7 +21,7 @@ private final class Writer {
             if case .propose(_, _, _, let bytes) = message, let command = try? SessionCommand(bytes: bytes) { sent.append(command) }
         }
         clients.raiseLevel(to: level)
-        clients.leaderIs(NodeID(rawValue: 2), isNotMember: false)
+        clients.updateLeader(NodeID(rawValue: 2), isNotMember: false)
         clients.execute(.mutation(.request("INCR first")), of: .node) { _ in }
         for _ in 1...2 { answer(.done) }
     }
@@ -71,7 +71,7 @@ private final class Writer {
         let writer = try Writer()
         let own = writer.clock.server.settings
         let receiver = ShardDescription(id: ShardID(name: "z"), name: "z", keys: try KeyRange(text: "m.."), preferredLeader: nil)
-        writer.clients.use(
+        writer.clients.updateSettings(
             ShardServer.Settings(shard: own.shard, node: own.node, nodes: [own.node], cluster: own.cluster, receivers: [receiver]))
         writer.send(["INCR a", "INCR b", "INCR x", "INCR y", "INCR c"])
         #expect(writer.counts == [2, 2, 1])
@@ -82,7 +82,7 @@ private final class Writer {
         writer.send(["INCR a", "INCR b"])
         writer.send(["INCR c"])
         let first = writer.sent
-        writer.clients.leaderIs(NodeID(rawValue: 3), isNotMember: false)
+        writer.clients.updateLeader(NodeID(rawValue: 3), isNotMember: false)
         #expect(writer.sent == first + first)
     }
 
@@ -98,7 +98,7 @@ private final class Writer {
             session: .none, sequence: 0, answeredBelow: 0, mutation: .shared(Array(repeating: "INCR a", count: 20)))
         let entry = Entry(ballot: .zero, stamp: .zero, content: .command(command.bytes))
         for slot: UInt64 in 1...500 { policy.record([SlottedEntry(slot: Slot(slot), entry: entry)]) }
-        #expect(policy.upTo(durable: Slot(500), chosen: Slot(500), needed: []) == Slot(495))
+        #expect(policy.lastDeletableSlot(durable: Slot(500), chosen: Slot(500), needed: []) == Slot(495))
     }
 
     @Test func aSharedEntryWithoutWritesCountsAsOne() {

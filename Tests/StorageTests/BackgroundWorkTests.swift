@@ -23,7 +23,7 @@ import Testing
             table.replica.table.findExpired(at: table.time, fromStart: false, onlyDebt: true)
             let found = try #require(table.recorder.seen.expiries.last)
             #expect(Array(found.fieldCounts.values) == (hasFields ? [400] : []))
-            table.apply(.removeExpired(keys: found.expired ?? []), session: .none)
+            table.apply(.removeExpired(keys: found.expiredKeys ?? []), session: .none)
         }
         #expect(table.read(.count) == .integer(hasFields ? 1 : 400))
     }
@@ -34,7 +34,7 @@ import Testing
         table.replica.table.findExpired(at: table.time, fromStart: true)
         table.write("MSETEX 400 \(pairs(400, "k")) PX 5")
         table.replica.table.findExpired(at: table.time + 10, fromStart: false)
-        #expect(table.recorder.seen.expiries.last?.expired?.count == ExpiryWork.keysOfEntry)
+        #expect(table.recorder.seen.expiries.last?.expiredKeys?.count == ExpiryWork.keysPerEntryMax)
     }
 
     /// Each mention becomes an entry, and all of them enter the log ahead of the clients' writes.
@@ -49,14 +49,14 @@ import Testing
         var skipCount = 0
         for _ in 0..<100 where table.outcome(of: slot) == .failed(.deferred) {
             table.replica.table.findExpired(at: table.time, fromStart: false)
-            let expired = table.recorder.seen.expiries.last?.expired ?? []
+            let expired = table.recorder.seen.expiries.last?.expiredKeys ?? []
             table.apply(.removeExpired(keys: expired, skipsUsed: true), session: .none)
             skipCount += expired.count
             table.step()
         }
         try #require(skipCount > 10)
         table.replica.table.findExpired(at: table.time, fromStart: false)
-        #expect(table.recorder.seen.expiries.last?.expired == [bytes("h"), bytes("h")], "due after its last step, and freed")
+        #expect(table.recorder.seen.expiries.last?.expiredKeys == [bytes("h"), bytes("h")], "due after its last step, and freed")
     }
 
     /// Each restart writes a batch, and no timer runs in between.
@@ -93,7 +93,7 @@ import Testing
 
     @Test(arguments: [(100, true), (2000, false)]) func aShortPauseWritesOnlyASmallBatch(count: UInt64, isWritten: Bool) throws {
         var replicas = Replicas()
-        replicas.limits.looksPerInterval = 5
+        replicas.limits.pauseChecksPerInterval = 5
         let replica = try replicas.open()
         let entries = [opening] + (2...count).map { set($0, "a", "\($0)") }
         replica.ledger.commit(LedgerWrite(number: 1, entries: entries, chosenUpTo: Slot(count)))
@@ -175,7 +175,7 @@ import Testing
         var refusals = RefusalTable()
         var observer = BackupTable.Observer()
         observer.onRefusal = { refusals.add($1, at: $0) }
-        try copies[1].repeatSettling(copies[0].settle(committing: [:]), observer)
+        try copies[1].applySettlingEntries(copies[0].settle(committing: [:]), observer)
         #expect(refusals[Slot(table.slot)] == .commands([1, 2]))
     }
 

@@ -10,11 +10,11 @@ import Testing
         let all = ElementRange(from: [2], to: [3])
         var looks = 0
         for number in 0..<100 {
-            guard let part = ends.removed(place(number), of: 7) else { continue }
+            guard let part = ends.recordRemoval(place(number), of: 7) else { continue }
             looks += 1
-            ends.found((place(number + 1), place(200)), in: part)
+            ends.setEnds((place(number + 1), place(200)), in: part)
         }
-        #expect(looks == 100 / ElementEnds.removalsBetweenLooks)
+        #expect(looks == 100 / ElementEnds.removalsPerRefresh)
         #expect(ends.narrowed(all, of: 7) == ElementRange(from: place(96), to: place(200) + [0]))
         #expect(ends.narrowed(all, of: 8) == all)
         // A range over other elements too ends where it did.
@@ -24,7 +24,7 @@ import Testing
         ends.willPut(place(3), of: 7)
         ends.willPut(place(201), of: 7)
         #expect(ends.narrowed(all, of: 7) == ElementRange(from: place(3), to: place(201) + [0]))
-        ends.keep { $0 != 7 }
+        ends.keepCollections { $0 != 7 }
         #expect(ends.narrowed(all, of: 7) == all)
     }
 }

@@ -44,7 +44,7 @@ import Testing
         first.table.apply(entries)
         first.close()
         var limits = StorageLimits()
-        limits.inlinePagesMax = 0
+        limits.inlineReadPagesMax = 0
         change(&limits)
         let other = replicas.executor
         let replica = try ReplicaDirectory(nodeDirectory: replicas.directory.path, owner: replicas.owner).open(
@@ -117,7 +117,7 @@ import Testing
 
     @Test(arguments: ["ZRANGE ranking 0 -1", "ZINTERCARD 2 ranking ranking"])
     func entriesPassTheReadsThatWaitBehindALongOne(line: String) throws {
-        let table = try open(requests: Self.collections) { $0.readWorkMax = 1000 }
+        let table = try open(requests: Self.collections) { $0.elementsPerReadTurnMax = 1000 }
         table.read([.request(line), .request(line)])
         for _ in 0..<3 { table.read([.request(line)]) }
         table.read([.get(key: bytes("key2"))])
@@ -129,7 +129,7 @@ import Testing
     }
 
     @Test func readsGetAsMuchTimeAsTheEntriesThatHavePassedThem() throws {
-        let table = try open(requests: Self.collections) { $0.readWorkMax = 1000 }
+        let table = try open(requests: Self.collections) { $0.elementsPerReadTurnMax = 1000 }
         table.read(Array(repeating: .request("ZRANGE ranking 0 -1"), count: 40))
         table.apply([entry(104, .request("RPUSH list" + String(repeating: " x", count: 600)))])
         thread.runFirst(3)
@@ -138,7 +138,7 @@ import Testing
     }
 
     @Test func droppedReadsDoNotRun() throws {
-        let table = try open(requests: Self.collections) { $0.readWorkMax = 1000 }
+        let table = try open(requests: Self.collections) { $0.elementsPerReadTurnMax = 1000 }
         table.read(Array(repeating: .request("ZRANGE ranking 0 -1"), count: 5) + [.get(key: bytes("key2"))])
         table.dropReads(keeping: 1)
         table.read([.get(key: bytes("key3"))])
@@ -172,8 +172,10 @@ import Testing
     func whatExpiresAfterTheLogsTimeIsLeftToTheThread(line: String) throws {
         let table = try open(requests: ["SET short 1 PXAT 5000", "HSET hash a 1 b 2", "HPEXPIREAT hash 5000 FIELDS 1 a"])
         #expect(!isAnsweredAtOnce(line, by: table))
-        #expect(table.answerInline(.request(line), at: ReadPoint(time: ReadTime(time: 4999, followsLog: true))) == recorder.lastAnswer)
-        #expect(table.answerInline(.request(line), at: ReadPoint(time: ReadTime(time: 5000, followsLog: true))) == nil)
+        #expect(
+            table.answerInline(.request(line), at: ReadPoint(time: ReadTime(time: 4999, requiresLoggedExpiry: true))) == recorder.lastAnswer
+        )
+        #expect(table.answerInline(.request(line), at: ReadPoint(time: ReadTime(time: 5000, requiresLoggedExpiry: true))) == nil)
     }
 
     @Test func aTableThatLacksAChosenSlotDoesNotAnswer() throws {
@@ -276,7 +278,7 @@ import Testing
 
     @Test func anInlineReadDuringABatchDoesNotHoldUpItsCheckpoint() throws {
         let table = try open {
-            $0.inlinePagesMax = 16
+            $0.inlineReadPagesMax = 16
             $0.tableCheckpointFrames = 1
             $0.unwrittenEntriesMax = 2
         }
@@ -306,7 +308,7 @@ import Testing
     /// Whether the kernel gives the pages up depends on the file system. The answers don't.
     @Test func rowsAreFoundInAFileThatTheKernelHasEvicted() throws {
         let value = String(repeating: "x", count: 2000)
-        let table = try open(requests: (101...600).map { "SET key\($0) \(value)" }) { $0.inlinePagesMax = 16 }
+        let table = try open(requests: (101...600).map { "SET key\($0) \(value)" }) { $0.inlineReadPagesMax = 16 }
         let file = try #require(FileHandle(forReadingAtPath: replicas.tablePath()))
         for number in stride(from: 600, to: 100, by: -20) {
             #expect(posix_fadvise(file.fileDescriptor, 0, 0, POSIX_FADV_DONTNEED) == 0)

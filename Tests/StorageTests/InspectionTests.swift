@@ -94,6 +94,6 @@ import Testing
         try fill().close()
         _ = try shell(replicas.ledgerPath, "UPDATE log_rows SET stamp = 0 WHERE slot = 19")
         let found = try StoredReplica(directory: replicas.path)
-        #expect(try found.log.scan().open == [Slot(19)...Slot(19)])
+        #expect(try found.log.scan().openSlots == [Slot(19)...Slot(19)])
     }
 }

@@ -36,7 +36,7 @@ import Testing
     func eachDamageIsSaid(damage: String, severity: Finding.Severity, line: String) throws {
         let found = try findings(after: damage)
         #expect(found.map(\.severity) == [severity], "\(found)")
-        #expect(found.first?.line.contains(line) == true, "\(found)")
+        #expect(found.first?.message.contains(line) == true, "\(found)")
         #expect(found.allSatisfy { !$0.description.contains("\n") && $0.path == replicas.ledgerPath })
     }
 
@@ -60,6 +60,6 @@ import Testing
         try bytes.write(to: log)
         let found = LedgerVerification.findings(inReplica: crashed.path)
         #expect(found.first?.severity == .damaged)
-        #expect(found.first?.line.contains("damaged at frame 2: synced commits stand behind it") == true)
+        #expect(found.first?.message.contains("damaged at frame 2: synced commits stand behind it") == true)
     }
 }

@@ -6,9 +6,9 @@ import Testing
     private func grantedCount(wastingEvery period: Int) -> Int {
         var retries = LockRetries()
         return (0..<100_000).count { read in
-            let granted = retries.grant()
+            let granted = retries.grantRetries()
             if read.isMultiple(of: period) { retries.recordWasted(granted) }
-            return granted == LockRetries.perRead
+            return granted == LockRetries.retriesPerRead
         }
     }
 

@@ -15,14 +15,14 @@ import Testing
             8: OFDLCK ADVISORY  READ -1 08:01:131090 123 123
             9: POSIX  ADVISORY  READ what 08:01:131090 123 123
             """
-        let file = FileNumber(device: FileNumber.device(major: 8, minor: 1), number: 131_090)
+        let file = FileIdentity(device: FileIdentity.device(major: 8, minor: 1), inode: 131_090)
         #expect(LockTable.holders(of: file, in: table, excluding: 99) == [4711, 4712, 4717])
     }
 
     /// In a layered file system, a file's device number may differ from the one in the lock table.
     @Test func aDeviceThatNoLockHasIsNotLookedFor() {
         let table = "1: POSIX  ADVISORY  READ 4711 00:30:77 123 123\n"
-        #expect(LockTable.holders(of: FileNumber(device: 5, number: 77), in: table, excluding: 1) == [4711])
-        #expect(LockTable.holders(of: FileNumber(device: 5, number: 78), in: table, excluding: 1) == [])
+        #expect(LockTable.holders(of: FileIdentity(device: 5, inode: 77), in: table, excluding: 1) == [4711])
+        #expect(LockTable.holders(of: FileIdentity(device: 5, inode: 78), in: table, excluding: 1) == [])
     }
 }

@@ -22,12 +22,12 @@ import Testing
         for index in bytes.indices {
             let expected: Slot? = index < bytes.count / 2 ? nil : Slot(2)
             try bytes.prefix(index).write(to: file)
-            let found = try log(directory.path, through: 4).lastStored()
+            let found = try log(directory.path, through: 4).lastReadableEntry()
             #expect(found.row?.slot == expected && found.damage == nil)
             var changed = bytes
             changed[index] ^= 0x80
             try changed.write(to: file)
-            #expect(try log(directory.path, through: 4).lastStored().row?.slot == expected)
+            #expect(try log(directory.path, through: 4).lastReadableEntry().row?.slot == expected)
         }
     }
 
@@ -37,12 +37,12 @@ import Testing
         try written.append(all)
         try written.add(EntryTimes.Correction(slots: Slot(3)...Slot(3), time: 89_000))
         try written.add(EntryTimes.Correction(slots: Slot(4)...Slot(4), time: 8_000))
-        var times = try written.times()
+        var times = try written.entryTimes()
         #expect(all.map(times.upperBound) == [nil, 8_000, 8_000, nil])
         // The same notes come of clocks that were behind for a moment.
-        #expect(all.map(times.of) == [5_000, 90_000, 89_000, 8_000])
-        times.endsAhead = true
-        #expect(all.map(times.of) == [5_000, 8_000, 8_000, 8_000])
+        #expect(all.map(times.time) == [5_000, 90_000, 89_000, 8_000])
+        times.isLastStampInFuture = true
+        #expect(all.map(times.time) == [5_000, 8_000, 8_000, 8_000])
     }
 
     @Test func aFollowerThatStartsAgainReplacesWhatDidNotCount() throws {
@@ -55,7 +55,7 @@ import Testing
         var found: [SlottedEntry] = []
         try log(directory.path, through: 8).forEachPage(through: Slot(8)) { found += $0 }
         #expect(found == entries(1...2) + entries(3...8, stamp: 2))
-        let times = try log(directory.path, through: 8).times()
-        #expect(found.map(times.of) == [1, 1, 7, 7, 7, 7, 7, 7])
+        let times = try log(directory.path, through: 8).entryTimes()
+        #expect(found.map(times.time) == [1, 1, 7, 7, 7, 7, 7, 7])
     }
 }

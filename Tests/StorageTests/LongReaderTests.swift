@@ -16,9 +16,9 @@ import Testing
     init() {
         var limits = StorageLimits()
         limits.ledgerCheckpointFrames = 4
-        limits.ledgerFramesMax = 40
+        limits.ledgerWALFramesMax = 40
         limits.tableCheckpointFrames = 4
-        limits.tableFramesMax = 40
+        limits.tableWALFramesMax = 40
         roomy = Replicas(limits: limits)
         limits.readerFreeBytesMin = .max
         replicas = Replicas(limits: limits)

@@ -22,7 +22,7 @@ import Testing
         try table.restart()
         table.time += 1000
         table.write("LPOP list")
-        table.replica.table.check(missing)
+        table.replica.table.checkForDamage(missing)
         #expect(table.recorder.seen.failures == [])
     }
 
@@ -36,7 +36,7 @@ import Testing
             try bytes.write(to: URL(fileURLWithPath: path))
             try blessPages(of: path)
         }
-        table.replica.table.check(Self.key)
+        table.replica.table.checkForDamage(Self.key)
         #expect(try failure.contains("is damaged: the index of keys lacks"))
     }
 
@@ -45,7 +45,7 @@ import Testing
             _ = try shell(path, "DELETE FROM element_rows WHERE place = (SELECT max(place) FROM elements)")
             try blessPages(of: path)
         }
-        table.replica.table.check(Self.elements)
+        table.replica.table.checkForDamage(Self.elements)
         #expect(try failure.contains("is damaged: the elements of collection"))
     }
 }

@@ -213,7 +213,7 @@ import Testing
         try blessPages(of: table)
         let replica = try replicas.open(recorder)
         replica.snapshots.offer(atLeast: Slot(1), isFresh: true)
-        replica.snapshots.judge(try #require(recorder.seen.offers.last??.slot), .isDoubted)
+        replica.snapshots.recordJudgement(try #require(recorder.seen.offers.last??.slot), .damageSuspected)
         replica.close()
         #expect(recorder.seen.damages.count == (isDamaged ? 1 : 0))
         #expect(isMadeAgain(try expectAll("new", in: replicas)) == isDamaged)

@@ -160,7 +160,7 @@ import Testing
         _ = try sql(damage)
         let findings = LedgerVerification.findings(inReplica: replicas.path)
         #expect(findings.map(\.severity) == [.damaged])
-        #expect(findings.first?.line.contains("the index of the log's segments") == true)
+        #expect(findings.first?.message.contains("the index of the log's segments") == true)
         try expectRefusal("the index of the log's segments is not what this program wrote")
     }
 
@@ -169,7 +169,7 @@ import Testing
         _ = try sql("DELETE FROM log_rows WHERE slot = 2; UPDATE log_rows SET place = 2 WHERE slot = 21")
         let findings = LedgerVerification.findings(inReplica: replicas.path)
         #expect(findings.map(\.severity) == [.damaged])
-        #expect(findings.first?.line.contains("may have been accepted are not what was written: 22") == true, "\(findings)")
+        #expect(findings.first?.message.contains("may have been accepted are not what was written: 22") == true, "\(findings)")
     }
 
     /// A changed row that is chosen is dropped like any other damaged one, together with all rows before it.

@@ -36,7 +36,7 @@ struct RandomReads {
     ) throws {
         for _ in 0..<80 {
             let query = query()
-            let later = ReadTime(time: slot * 10 + UInt64(random.number(below: 500)), followsLog: random.number(below: 2) == 0)
+            let later = ReadTime(time: slot * 10 + UInt64(random.number(below: 500)), requiresLoggedExpiry: random.number(below: 2) == 0)
             for time in [later, ReadTime()] {
                 executor.allowsReads.store(true, ordering: .relaxed)
                 let brief = table.answerInline(query, at: ReadPoint(time: time))

@@ -82,7 +82,7 @@ import Testing
         #expect(try files.contentsOfDirectory(atPath: node + "/shard1").count == 2)
         try second.remove()
         try first.remove()
-        #expect(!RestoreMark.stands(in: node))
+        #expect(!RestoreMark.exists(in: node))
     }
 
     @Test func aSpoiledBackupIsRefused() throws {
@@ -113,7 +113,7 @@ import Testing
         _ = try shell(source.tablePath(), damage)
         let found = TableVerification.findings(inReplica: source.path)
         #expect(found.first?.severity == .repairable)
-        #expect(found.contains { $0.line.contains(line) }, "\(found)")
+        #expect(found.contains { $0.message.contains(line) }, "\(found)")
     }
 
     @Test func aWitnessHasNoRowsAndItsTableIsNoSnapshot() throws {

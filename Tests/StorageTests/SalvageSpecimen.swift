@@ -25,8 +25,8 @@ struct SalvageSpecimen: Sendable {
         let table = BackupTable(path: directory.path + "/table.sqlite", environment: .operatingSystem())
         let entries = BackupLog(path: directory.path + "/log", after: .none, environment: .operatingSystem())
         func apply(_ mutations: [Mutation]) throws -> Data {
-            try entries.append(zip((entries.last.rawValue + 1)..., mutations).map { entry($0, $1, answeredBelow: $0) })
-            try table.rollForward(entries, through: entries.last)
+            try entries.append(zip((entries.lastSlot.rawValue + 1)..., mutations).map { entry($0, $1, answeredBelow: $0) })
+            try table.rollForward(entries, through: entries.lastSlot)
             return try Data(contentsOf: URL(fileURLWithPath: table.path))
         }
         func strings(_ prefix: String, _ count: Int, _ value: String) -> Mutation {
@@ -44,7 +44,7 @@ struct SalvageSpecimen: Sendable {
             .request("DEL ?", (0..<200).map { bytes("gone:\($0)") }), strings("key", 400, "new"), .request("DEL key:101"),
             .request("SET last 1"),
         ])
-        slot = entries.last
+        slot = entries.lastSlot
         rows = try Self.rows(of: table.path)
         // The shell writes each page of the later file into the log of the earlier one.
         let path = directory.path + "/logged.sqlite"

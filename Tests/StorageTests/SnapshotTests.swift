@@ -78,7 +78,7 @@ import Testing
         let configuration = ChosenConfiguration(slot: Slot(9), configuration: Configuration(number: 2, members: [learner]))
         replica.ledger.commit(LedgerWrite(number: 2, configurations: [configuration]))
         replica.snapshots.offer(atLeast: Slot(20), isFresh: false)
-        replica.snapshots.judge(Slot(20), .isRight)
+        replica.snapshots.recordJudgement(Slot(20), .confirmedByQuorum)
         replica.ledger.commit(LedgerWrite(number: 3, membership: Membership(stage: .notMember, genesis: Self.members)))
         replica.close()
         try FileManager.default.removeItem(atPath: source.tablePath())
@@ -238,7 +238,7 @@ import Testing
         let recorder = Recorder()
         let replica = try filled(source, through: 20, recorder)
         replica.snapshots.offer(atLeast: Slot(1), isFresh: false)
-        replica.snapshots.judge(Slot(20), .isRight)
+        replica.snapshots.recordJudgement(Slot(20), .confirmedByQuorum)
         replica.close()
         let path = source.path + "/snapshots/20.sqlite"
         let file = try FileHandle(forUpdating: URL(fileURLWithPath: path))
@@ -268,7 +268,7 @@ import Testing
         let replica = try filled(source, through: 20, recorder)
         defer { replica.close() }
         replica.snapshots.offer(atLeast: Slot(1), isFresh: false)
-        replica.snapshots.judge(Slot(20), .isRight)
+        replica.snapshots.recordJudgement(Slot(20), .confirmedByQuorum)
         try spoil(source.path + "/snapshots/20.sqlite")
         replica.snapshots.offer(atLeast: Slot(1), isFresh: isFresh)
         let offer = try #require(recorder.seen.offers.last.flatMap { $0 })

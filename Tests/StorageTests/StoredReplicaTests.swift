@@ -19,7 +19,7 @@ import Testing
         let log = try ReplicaCopy(of: replicas[0]).write(
             to: table, logPath: scratch.path + "/log", with: Array(replicas.dropFirst()))
         var entries: [SlottedEntry] = []
-        try log.forEachPage(through: log.last) { entries += $0 }
+        try log.forEachPage(through: log.lastSlot) { entries += $0 }
         withExtendedLifetime(scratch) {}
         return entries
     }

@@ -49,7 +49,7 @@ struct TableComparisonTests {
 
     @Test func aSnapshotThatContradictsAQuorumTakesItsTableWithIt() throws {
         let replica = try filled { $0 }
-        replica.snapshots.judge(Slot(1024), .isWrong)
+        replica.snapshots.recordJudgement(Slot(1024), .contradictedByQuorum)
         #expect(recorder.seen.damages.first?.contains("a snapshot of it has other rows") == true)
         replica.close()
         let later = Recorder()
@@ -60,7 +60,7 @@ struct TableComparisonTests {
     @Test func theRowsHashIsKnownAtEachOfTheLastSlots() throws {
         let replica = try filled { $0 }
         replica.snapshots.offer(atLeast: Slot(1), isFresh: true)
-        let rows = try #require(recorder.seen.offers.last.flatMap { $0 }?.rows)
+        let rows = try #require(recorder.seen.offers.last.flatMap { $0 }?.unconfirmedRowsHash)
         for slot: UInt64 in [rows.slot.rawValue, 1, 500, 501, 1026] { replica.table.hashRows(at: Slot(slot)) }
         let hashes = recorder.seen.rowsHashes
         #expect(hashes[0] == rows)
@@ -73,7 +73,7 @@ struct TableComparisonTests {
         let replica = try filled { $0 }
         replica.snapshots.offer(atLeast: Slot(1), isFresh: true)
         let offer = try #require(recorder.seen.offers.last.flatMap { $0 })
-        #expect(offer.rows?.isCopy == false)
+        #expect(offer.unconfirmedRowsHash?.isCopy == false)
         let (receiver, received) = (Replicas(owner: Replicas.owner(node: "dc2", id: 2)), Recorder())
         let copy = try receiver.open(received)
         for offset in stride(from: 0, to: offer.byteCount, by: SnapshotChunk.bytesMax) {
@@ -82,7 +82,9 @@ struct TableComparisonTests {
         }
         copy.snapshots.install(slot: offer.slot, replayThrough: offer.slot)
         copy.table.hashRows(at: offer.slot)
-        #expect(received.seen.rowsHashes.last == TableHash(slot: offer.slot, value: try #require(offer.rows?.value), isCopy: true))
+        #expect(
+            received.seen.rowsHashes.last
+                == TableHash(slot: offer.slot, value: try #require(offer.unconfirmedRowsHash?.value), isCopy: true))
         let first = offer.slot.rawValue + 1
         copy.table.apply((first...2048).map { set($0, "more", "\($0)") })
         let hash = try #require(received.seen.hashes.last)

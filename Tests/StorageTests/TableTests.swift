@@ -358,30 +358,30 @@ import Testing
         // Slot s is at 10 s ms. So the keys expire at 100, 110, …
         replica.table.apply([opening] + (2...700).map { expiring($0, "key\($0)", after: 80) })
         replica.table.findExpired(at: 95, fromStart: true)
-        #expect(recorder.seen.expiries.last == TableExpiry(time: 7000, next: 100, expired: []))
+        #expect(recorder.seen.expiries.last == TableExpiry(time: 7000, nextExpiry: 100, expiredKeys: []))
         func allExpired(at time: UInt64) -> [[UInt8]] {
             var found: [[UInt8]] = []
             repeat {
                 replica.table.findExpired(at: time, fromStart: false)
-                found += recorder.seen.expiries.last?.expired ?? []
-            } while recorder.seen.expiries.last?.expired != []
+                found += recorder.seen.expiries.last?.expiredKeys ?? []
+            } while recorder.seen.expiries.last?.expiredKeys != []
             return found
         }
         let found = allExpired(at: 6000)
         #expect(found == (2...592).map { bytes("key\($0)") })
-        #expect(recorder.seen.expiries.last?.next == 6010)
+        #expect(recorder.seen.expiries.last?.nextExpiry == 6010)
         replica.table.apply([entry(701, .removeExpired(keys: found)), expiring(702, "soon", after: 1)])
         #expect(answer(.count, replica, recorder) == .integer(109))
         #expect(allExpired(at: 7021).last == bytes("soon"))
         replica.table.apply([entry(703, .write(Flush())), expiring(704, "last", after: 100)])
         replica.table.findExpired(at: 7100, fromStart: false)
-        #expect(recorder.seen.expiries.last == TableExpiry(time: 7040, next: 7140, expired: []))
+        #expect(recorder.seen.expiries.last == TableExpiry(time: 7040, nextExpiry: 7140, expiredKeys: []))
         replica.table.apply([expiring(705, "sooner", after: 10)])
-        #expect(recorder.seen.expiries.last == TableExpiry(time: 7050, next: 7060, expired: nil))
+        #expect(recorder.seen.expiries.last == TableExpiry(time: 7050, nextExpiry: 7060, expiredKeys: nil))
         #expect(answer(.count, replica, recorder) == .integer(2))
         // The entry that deletes the key is still on its way.
         #expect(allExpired(at: 7070) == [bytes("sooner")])
-        replica.table.read([.get(key: bytes("sooner"))], at: ReadTime(time: 7070, followsLog: true))
+        replica.table.read([.get(key: bytes("sooner"))], at: ReadTime(time: 7070, requiresLoggedExpiry: true))
         #expect(recorder.seen.answers.last == .failed(.expiryPending))
     }
 
@@ -392,7 +392,7 @@ import Testing
         let short = Mutation.write(SetString(key: bytes("k"), value: [], timeToLive: .milliseconds(10)))
         replica.table.apply([opening, entry(2, short)] + (3...10).map { set($0, "other", "value") })
         for isNew in [true, false, true] { replica.table.findExpired(at: 100, fromStart: isNew) }
-        #expect(recorder.seen.expiries.suffix(3).map(\.expired) == [[bytes("k")], [], [bytes("k")]])
+        #expect(recorder.seen.expiries.suffix(3).map(\.expiredKeys) == [[bytes("k")], [], [bytes("k")]])
     }
 
     /// The shard that serves a key may have renewed its time.
@@ -402,14 +402,14 @@ import Testing
         let row = TransferredRow.string(key: bytes("k"), value: [], expiresAt: 15)
         replica.table.apply([opening, entry(2, .transfer(.prepare(attempt: 1, .all))), entry(3, .transfer(.put(attempt: 1, [row])))])
         replica.table.findExpired(at: 100, fromStart: true)
-        #expect(recorder.seen.expiries.last?.expired == [])
+        #expect(recorder.seen.expiries.last?.expiredKeys == [])
         replica.table.apply([entry(4, .transfer(.open(attempt: 1, time: 100, slotsBefore: 0)))])
-        #expect(recorder.seen.expiries.last == TableExpiry(time: 100, next: 100, expired: nil), "the leader has to ask again")
+        #expect(recorder.seen.expiries.last == TableExpiry(time: 100, nextExpiry: 100, expiredKeys: nil), "the leader has to ask again")
         replica.table.findExpired(at: 100, fromStart: false)
-        #expect(recorder.seen.expiries.last?.expired == [bytes("k")])
+        #expect(recorder.seen.expiries.last?.expiredKeys == [bytes("k")])
         replica.table.apply([entry(5, .transfer(.begin(receiver: 1, .all))), entry(6, .transfer(.handOver(receiver: 1, attempt: 5)))])
         replica.table.findExpired(at: 100, fromStart: true)
-        #expect(recorder.seen.expiries.last?.expired == [])
+        #expect(recorder.seen.expiries.last?.expiredKeys == [])
     }
 
     /// The hash lives on, and is no string. Its row is in the file alone.
@@ -435,14 +435,14 @@ import Testing
                 key: bytes("a"), value: bytes("1"), timeToLive: .milliseconds(50)))
         replica.table.apply([opening, entry(2, expiring), set(3, "b", "value")])
         let queries = [Query.get(key: bytes("a")), .get(key: bytes("b"))]
-        replica.table.read(queries, at: ReadTime(time: 69, followsLog: true))
+        replica.table.read(queries, at: ReadTime(time: 69, requiresLoggedExpiry: true))
         #expect(recorder.seen.answers == [.value(bytes("1")), .value(bytes("value"))])
-        replica.table.read(queries, at: ReadTime(time: 70, followsLog: true))
+        replica.table.read(queries, at: ReadTime(time: 70, requiresLoggedExpiry: true))
         #expect(recorder.seen.answers.suffix(2) == [.failed(.expiryPending), .value(bytes("value"))])
         replica.table.read(queries, at: ReadTime(time: 70))
         #expect(recorder.seen.answers.suffix(2) == [.value(nil), .value(bytes("value"))])
         replica.table.apply([entry(7, .removeExpired(keys: []))].map { SlottedEntry(slot: Slot(4), entry: $0.entry) })
-        replica.table.read(queries, at: ReadTime(time: 70, followsLog: true))
+        replica.table.read(queries, at: ReadTime(time: 70, requiresLoggedExpiry: true))
         #expect(recorder.seen.answers.suffix(2) == [.value(nil), .value(bytes("value"))])
     }
 

@@ -15,7 +15,7 @@ import Testing
         replica.ledger.commit(LedgerWrite(number: 1, promise: ballot(3), entries: log(through: 30), chosenUpTo: Slot(30)))
         replica.table.apply(log(through: 20))
         replica.snapshots.offer(atLeast: Slot(20), isFresh: true)
-        if agreesOnSnapshot { replica.snapshots.judge(Slot(20), .isRight) }
+        if agreesOnSnapshot { replica.snapshots.recordJudgement(Slot(20), .confirmedByQuorum) }
         replica.close()
         _ = try shell(replicas.ledgerPath, "DELETE FROM log_rows WHERE slot = 7")
     }
@@ -37,7 +37,7 @@ import Testing
 
     @Test func anEmptyReplicaInPlaceOfALostOneIsNoCopyOfItsShard() throws {
         var directory = try ReplicaDirectory(nodeDirectory: replicas.directory.path, owner: replicas.owner)
-        directory.replacesLost = true
+        directory.replacesLostReplica = true
         let executor = replicas.executor
         try directory.open(
             ledgerExecutor: executor, tableExecutor: executor, writerExecutor: executor, snapshotExecutor: executor,

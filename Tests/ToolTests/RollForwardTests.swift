@@ -160,7 +160,7 @@ private func keys(_ a: Copied, _ b: Copied) throws -> [String] {
             #expect(try fetched.append(page: damaged) == nil)
         }
         #expect(try fetched.append(page: LogPage([set(2, "k", "v"), set(4, "k", "w")], availableUpTo: Slot(9)).bytes) == nil)
-        #expect(try fetched.append(page: page) == Slot(9) && fetched.last == Slot(3))
+        #expect(try fetched.append(page: page) == Slot(9) && fetched.lastSlot == Slot(3))
         #expect(try fetched.append(page: page) == nil)
     }
 }

@@ -29,7 +29,7 @@ final class Replica {
     /// Whether this replica only votes and keeps the log. The role comes from the ledger, even if the cluster file says otherwise.
     let isWitness: Bool
     /// Whether the table starts without knowing which keys it serves: the shard has a key range, and was not restored from a backup.
-    private let beginsWithoutRange: Bool
+    private let startsWithoutKeyRange: Bool
     private let shard: ShardDescription
     private let stalenessMax: TimeSpan
     /// How long a read may wait for the table. It is dropped after that, since its answer would come after its client's timeout.
@@ -42,26 +42,26 @@ final class Replica {
     let readLease: ReadLease
     private(set) var horizon = ReadHorizon()
     /// Whether read leases were enabled at any time since this replica opened, so that a follower may have answered linearizable reads.
-    private var mayHaveHadHolders: Bool
+    private var mayHaveGrantedReadLeases: Bool
     /// The terms that `readLease` was last given. They are kept so that only changes are published.
-    private var leaseTerms: ReadLease.Terms?
+    private var publishedLeaseTerms: ReadLease.Terms?
     /// The number of machine pauses that the group has been told of.
     private var pauseCount: Int = 0
-    private var elections: ElectionGate
+    private var electionGate: ElectionGate
     private(set) var recentElections = RecentElections()
     /// Once this is set, the replica sends no message, writes nothing and grants no lease, since a new replica may already use its files.
     private(set) var isClosed = false
 
     let proposals: ProposalQueue
-    var sessions = SessionOrder()
-    private var pacing = ProposalPacing()
-    private var steps: StepPacing
+    var sessionOrder = SessionOrder()
+    private var proposalPacing = ProposalPacing()
+    private var stepPacing: StepPacing
     let log: ReplicaLog
-    private var feed: TableFeed
+    private var tableFeed: TableFeed
     private(set) var reads = ReadQueue()
     let expiry: KeyExpiry
 
-    private var requests: [ReplicaRequest] = []
+    private var pendingRequests: [ReplicaRequest] = []
     private var viewCompletions: [((any RowsView)?, StateMachine) -> Void] = []
     /// When the table last applied a step of a long command.
     private(set) var stepAppliedAt: Instant = .zero
@@ -77,24 +77,24 @@ final class Replica {
         self.timing = timing
         self.leases = leases
         readLease = ReadLease(leases)
-        self.elections = ElectionGate(elections, at: timing.now)
+        self.electionGate = ElectionGate(elections, at: timing.now)
         status = group.status
         isWitness = group.isWitness
-        beginsWithoutRange = settings.firstRange != nil && recovered.origin == .empty
-        mayHaveHadHolders = group.settings.reads == .everywhere
+        startsWithoutKeyRange = settings.initialKeyRange != nil && recovered.origin == .empty
+        mayHaveGrantedReadLeases = group.settings.reads == .everywhere
         shard = settings.shard
         stalenessMax = settings.cluster.stalenessMax
         readWaitMax = settings.cluster.requestTimeout / 10 * 9
         limits = settings.limits
         proposals = ProposalQueue(waiting: WaitQueue(timing: timing, requestTimeout: settings.cluster.requestTimeout))
-        steps = StepPacing(usualWork: limits.stepWorkMax)
+        stepPacing = StepPacing(usualWork: limits.stepWorkMax)
         log = ReplicaLog(ledger, recovered: recovered, tailSlots: limits.logTailSlots, readBytesMax: group.settings.messageBytesMax)
-        feed = TableFeed(handedUpTo: group.handedUpTo)
+        tableFeed = TableFeed(handedUpTo: group.handedUpTo)
         expiry = KeyExpiry(
             node: group.identity.node, limits: limits, proposals: proposals, table: table, timing: timing, readLease: readLease)
         proposals.renewTime = { [unowned expiry] in expiry.renewTime(of: &$0) }
         proposals.waiting.onWait = { [unowned self] id in
-            sessions.waits(id)
+            sessionOrder.recordWaiting(id)
             expiry.forgetLoggedTime()
         }
     }
@@ -102,22 +102,22 @@ final class Replica {
     /// Stops the replica. It gives up its lease, and leaves the node's shared heartbeats and election counts.
     func close() {
         if status.isQuiescent { leases.remove(&group) }
-        elections.close()
+        electionGate.close()
         isClosed = true
         readLease.publish(nil)
     }
 
     /// Removes and returns the requests for `ShardServer`, oldest first. Any step of the group may add some, so the server collects them
     /// after each call that may step it.
-    func takeRequests() -> [ReplicaRequest] { requests.isEmpty ? [] : exchange(&requests, with: []) }
+    func takeRequests() -> [ReplicaRequest] { pendingRequests.isEmpty ? [] : exchange(&pendingRequests, with: []) }
 
     /// The refusal that redirects a client to the leader. If this replica is the leader, the refusal names no node: a client would not
     /// retry if it were redirected to the node that it has just asked.
-    var notLeader: Refusal { .notLeader(status.leads == nil ? status.leader?.rawValue : nil) }
+    var notLeaderRefusal: Refusal { .notLeader(status.leads == nil ? status.leader?.rawValue : nil) }
 
     /// Whether the group started empty, and its log does not say yet which keys it serves. The replica answers nothing meanwhile. The group
     /// may replace a lost one, and would then report keys as absent that have moved to other shards.
-    var awaitsRange: Bool { beginsWithoutRange && status.firstLevel >= .v7 && !table.hasRange }
+    var awaitsKeyRange: Bool { startsWithoutKeyRange && status.firstLevel >= .v7 && !table.hasKeyRange }
 
     /// Whether this replica applies the log.
     var hasTable: Bool { status.isMember && !isWitness }
@@ -129,7 +129,7 @@ final class Replica {
 
     func received(_ envelope: Envelope) {
         switch envelope.message {
-        case .heartbeat: watchClocks()
+        case .heartbeat: checkForMachinePause()
         case .heartbeatReply(let message): record(roundTrip: timing.now - message.sentAt, to: envelope.from.node)
         default: break
         }
@@ -138,18 +138,18 @@ final class Replica {
     }
 
     /// Whether this node leads so many active groups that their heartbeats are a heavy load.
-    private var isCrowded: Bool { elections.limiter.isCrowded(backoff: leases.backoff) }
+    private var hasManyActiveLeaders: Bool { electionGate.limiter.hasManyActiveLeaders(backoff: leases.backoff) }
 
     /// Records a heartbeat's round trip. If a node with many active leaders gets replies too late to keep its lease, its own heartbeats may
     /// be the load that delays them. So the delay is then reported to the node's back-off, which slows the heartbeats down.
     private func record(roundTrip: TimeSpan, to node: NodeID) {
-        pacing.recordRoundTrip(roundTrip, to: node)
-        guard isCrowded, status.isReadable, !readStatus.leaseHolds(at: timing.now) else { return }
-        leases.record(delay: pacing.queueingTime(in: roundTrip, to: node) / 2)
+        proposalPacing.recordRoundTrip(roundTrip, to: node)
+        guard hasManyActiveLeaders, status.isReadable, !readStatus.leaseHolds(at: timing.now) else { return }
+        leases.record(delay: proposalPacing.queueingTime(in: roundTrip, to: node) / 2)
     }
 
-    func use(firstMembers: [NodeID], otherNodes: [NodeID], preferredLeader: NodeID?, reads: ReadMode) {
-        if reads == .everywhere { mayHaveHadHolders = true }
+    func updateSettings(firstMembers: [NodeID], otherNodes: [NodeID], preferredLeader: NodeID?, reads: ReadMode) {
+        if reads == .everywhere { mayHaveGrantedReadLeases = true }
         if reads != group.settings.reads { step(.readsChanged(reads)) }
         let isLeaderNew = preferredLeader != group.preferredLeader
         group.use(firstMembers: firstMembers, otherNodes: otherNodes, preferredLeader: preferredLeader)
@@ -169,20 +169,20 @@ final class Replica {
     /// or its clock and before any message leaves, so that no loop reads under a lease that a message has given up.
     private func publishLease() {
         var terms: ReadLease.Terms?
-        let hasTime: Bool = status.leads == nil ? expiry.clockLead != nil : expiry.hasTimeForReads(at: status.level)
-        if !isClosed, status.readsUnder != nil, hasTime, !awaitsRange, let endsAt = readStatus.leaseEnd {
+        let hasTime: Bool = status.leads == nil ? expiry.clockLead != nil : expiry.knowsTimeForReads(at: status.level)
+        if !isClosed, status.readsUnder != nil, hasTime, !awaitsKeyRange, let endsAt = readStatus.leaseEnd {
             terms = ReadLease.Terms(
                 endsAt: endsAt, chosenUpTo: status.chosenUpTo, horizon: status.horizon, level: status.level,
                 clockLead: status.level >= .v2 ? expiry.clockLead : nil,
                 pauseCount: pauseCount)
         }
-        if exchange(&leaseTerms, with: terms) != terms { readLease.publish(terms, below: horizon) }
+        if exchange(&publishedLeaseTerms, with: terms) != terms { readLease.publish(terms, below: horizon) }
     }
 
     // MARK: Writes
 
     /// Whether the table has been given all chosen entries.
-    var isTableCurrent: Bool { status.chosenUpTo <= feed.handedUpTo }
+    var isTableCurrent: Bool { status.chosenUpTo <= tableFeed.handedUpTo }
 
     var hasProposalCapacity: Bool { proposals.count < limits.proposalsMax }
 
@@ -192,30 +192,30 @@ final class Replica {
     {
         func refuse(_ refusal: Refusal) { onAnswer(.refused(origin, session, sequence, refusal)) }
         guard let ballot = status.leads else { return refuse(.notLeader(status.leader?.rawValue)) }
-        expiry.clientRequested(at: timing.now)
-        sessions.follow(ballot)
+        expiry.recordClientRequest(at: timing.now)
+        sessionOrder.resetIfBallotChanged(ballot)
         // Ignore a retry of a command in flight: the first copy's outcome answers both. Otherwise retries would use up the open slots of a
         // leader that can't reach its followers.
-        if sessions.isInFlight(sequence, of: session) { return }
-        guard sessions.follows(previous, of: session), !awaitsRange else { return refuse(.notLeader(nil)) }
+        if sessionOrder.isInFlight(sequence, of: session) { return }
+        guard sessionOrder.mayPropose(after: previous, in: session), !awaitsKeyRange else { return refuse(.notLeader(nil)) }
         guard hasProposalCapacity else { return refuse(.busy) }
         if let refusal = refusal(of: command, isProcedure: call != nil) { return refuse(refusal) }
-        announce(commandOf: command.count)
+        extendLeaseIfLong(commandByteCount: command.count)
         if status.isQuiescent, SessionCommand.isClockReset(command) { step(.wakeWanted) }
         var command = command
         if call == nil {
             guard expiry.addTime(to: &command, at: status.level) else { return refuse(.notLeader(nil)) }
             if status.level >= .v3, SessionCommand.needsLimits(command) {
-                limits.add(to: &command, of: origin, in: group.configuration, at: status.level)
+                limits.addLimits(to: &command, of: origin, in: group.configuration, at: status.level)
             }
         }
-        sessions.proposed(sequence, of: session)
+        sessionOrder.recordProposed(sequence, of: session)
         proposals.add(Proposal(origin: origin, session: session, sequence: sequence, command: command, call: call))
         timing.requestIteration()
     }
 
     /// Asks the followers for a longer lease if the command is so large that replicating it could outlast the usual lease.
-    func announce(commandOf byteCount: Int) {
+    func extendLeaseIfLong(commandByteCount byteCount: Int) {
         guard byteCount >= Settings.longEntryBytes else { return }
         step(.longCommandComes(byteCount: byteCount))
         network.flush()
@@ -236,66 +236,68 @@ final class Replica {
     }
 
     /// Proposes a command that comes from the leader itself, and from no client's session.
-    func proposeOwn(_ mutation: Mutation) {
-        proposals.addOwn(SessionCommand(session: .none, sequence: 0, answeredBelow: 0, mutation: mutation).bytes, of: group.identity.node)
+    func proposeLeaderCommand(_ mutation: Mutation) {
+        proposals.addLeaderCommand(
+            SessionCommand(session: .none, sequence: 0, answeredBelow: 0, mutation: mutation).bytes, of: group.identity.node)
         timing.requestIteration()
     }
 
-    private func proposeGathered() {
+    private func proposeQueuedCommands() {
         invariant(!log.isCommitting, "commands gather while the ledger commits")
-        guard proposals.hasWork else { return }
+        guard proposals.hasProposableCommand else { return }
         if status.leads == nil { return refuse(proposals.removeAll()) }
         let isNear = isQuorumNear
         guard !status.hasOpenProposals || !isNear else { return }
-        let commands = proposals.take(
-            atMost: status.proposalCapacity, commandCapacity: isNear ? ProposalPacing.batchMax : .max,
+        let commands = proposals.takeBatch(
+            atMost: status.proposalCapacity, commandCapacity: isNear ? ProposalPacing.nearBatchCommandsMax : .max,
             byteCapacity: status.proposalByteCapacity)
         guard !commands.isEmpty else { return }
         // `origins` are the nodes that may learn these slots early (docs/internals/distance.md). With a near quorum none is named: the
         // leader's answer is just as fast, and the leader's reads then need not wait for those slots.
-        step(.proposed(commands, stamp: timing.stamp, origins: isNear ? [] : proposals.takenOrigins))
+        step(.proposed(commands, stamp: timing.stamp, origins: isNear ? [] : proposals.batchOrigins))
     }
 
     /// Whether all replicas that a write waits for, a quorum and every holder of a read lease, have a short round trip.
     var isQuorumNear: Bool {
         let now: Instant = timing.now
-        let (heard, needed): ([NodeID], Int) = group.lend {
+        let (heard, needed): ([NodeID], Int) = group.withoutCopying {
             ($0.followers(heardSince: now - $0.settings.electionTimeout * 2), $0.otherVotesNeeded)
         }
-        let holders: [NodeID] = group.lend { $0.holders }
-        return pacing.areNear(heard, atLeast: needed) && pacing.areNear(holders, atLeast: holders.count)
+        let holders: [NodeID] = group.withoutCopying { $0.holders }
+        return proposalPacing.areNear(heard, atLeast: needed) && proposalPacing.areNear(holders, atLeast: holders.count)
     }
 
     /// The round trip to the nearest peer if the quorum is far away, and nil if the quorum is near.
-    private var farRoundTrip: TimeSpan? { isQuorumNear ? nil : pacing.shortestRoundTrip }
+    private var farRoundTrip: TimeSpan? { isQuorumNear ? nil : proposalPacing.shortestRoundTrip }
 
     /// Tells the clients of these commands that this replica does not lead. The commands never got a slot, so a retry is safe.
     private func refuse(_ refused: [Proposal]) {
         for proposal in refused where proposal.session != .none {
-            onAnswer(.refused(proposal.origin, proposal.session, proposal.sequence, notLeader))
+            onAnswer(.refused(proposal.origin, proposal.session, proposal.sequence, notLeaderRefusal))
         }
     }
 
     // MARK: Reads
 
     /// Whether this replica is a follower that was granted a read lease. This does not check whether the lease has run out.
-    var isHolder: Bool { status.readsUnder != nil && status.leads == nil }
+    var isReadLeaseHolder: Bool { status.readsUnder != nil && status.leads == nil }
 
     /// Starts a linearizable read. The leader takes such reads from any node, and a follower with a read lease only from its own node.
     func read(_ query: Query, for id: QueryID, in pipeline: ReadPipeline.ID? = nil) {
-        let mayRead: Bool = !isHolder || id.node == group.identity.node && !query.needsLeader && holdsLeaseAndTime
-        guard mayRead, let ballot = status.readsUnder else { return onAnswer(.readRefused(id, notLeader)) }
-        guard expiry.hasTime(for: query, at: status.level), !awaitsRange else { return onAnswer(.readRefused(id, .notLeader(nil))) }
-        var read = Read(query: query, reader: .client(id), arrivedAt: timing.now, ballot: ballot, leastTime: horizon.time)
-        read.needs = continuesOwnScan(query) ? horizon.slot(for: EmptyCollection()) : horizon.slot(for: query)
-        expiry.clientRequested(at: read.arrivedAt)
+        let mayRead: Bool = !isReadLeaseHolder || id.node == group.identity.node && !query.needsLeader && holdsLeaseAndTime
+        guard mayRead, let ballot = status.readsUnder else { return onAnswer(.readRefused(id, notLeaderRefusal)) }
+        guard expiry.knowsTime(for: query, at: status.level), !awaitsKeyRange else { return onAnswer(.readRefused(id, .notLeader(nil))) }
+        var read = Read(query: query, reader: .client(id), arrivedAt: timing.now, ballot: ballot, timeMin: horizon.time)
+        read.requiredSlot =
+            isScanContinuationOnSameTable(query) ? horizon.requiredSlot(for: EmptyCollection()) : horizon.requiredSlot(for: query)
+        expiry.recordClientRequest(at: read.arrivedAt)
         add(read, to: pipeline)
     }
 
     /// Whether the query is a later page of a `SCAN` that this leader's table can answer without waiting for open slots. A `SCAN` has to
     /// show only the writes from before its first page. This table has those, unless a follower with a read lease has served that page.
-    private func continuesOwnScan(_ query: Query) -> Bool {
-        if case .scan(after: 1..., _, _, _, _) = query { !isHolder && !mayHaveHadHolders } else { false }
+    private func isScanContinuationOnSameTable(_ query: Query) -> Bool {
+        if case .scan(after: 1..., _, _, _, _) = query { !isReadLeaseHolder && !mayHaveGrantedReadLeases } else { false }
     }
 
     /// The table for linearizable reads that are answered inline, without the read queue. Nil unless the published lease holds. For a
@@ -305,7 +307,7 @@ final class Replica {
     /// Whether this replica holds the leader's lease or a read lease, and knows the group's time.
     var holdsLeaseAndTime: Bool {
         guard !isClosed else { return false }
-        watchClocks()
+        checkForMachinePause()
         let now = timing.now
         // Refresh the lease only if it seems to have run out: a refresh can only extend it, and costs more than a read.
         if !readStatus.leaseHolds(at: now) { updateLease() }
@@ -332,38 +334,38 @@ final class Replica {
         guard reads.count < limits.readsMax else { return refuse(read, .busy) }
         let pipeline = reads.add(read, to: id)
         timing.requestIteration()
-        guard read.needs <= feed.handedUpTo else { return reads.awaitSlot(of: read, in: pipeline) }
-        guard id != nil, pipeline.reads.count == 1, let outcome = answerPastTable(read) else { return advance(pipeline) }
+        guard read.requiredSlot <= tableFeed.handedUpTo else { return reads.awaitSlot(of: read, in: pipeline) }
+        guard id != nil, pipeline.reads.count == 1, let outcome = answerInlineIfTableIsBusy(read) else { return advance(pipeline) }
         finishReads { record(.outcome(outcome), for: pipeline.startNext()) }
     }
 
     /// Tries to answer a read inline, so that it does not queue behind other connections' reads, which may be waiting for the disk. Returns
     /// nil if the table has no such reads, or can't answer inline.
-    private func answerPastTable(_ read: Read) -> Outcome? {
+    private func answerInlineIfTableIsBusy(_ read: Read) -> Outcome? {
         guard reads.tableBusySince != nil, read.query.isOfClient, status.level >= .v4 else { return nil }
-        return table.answerInline(read.query, at: ReadPoint(slot: feed.handedUpTo, time: arrivalTime(of: read)))
+        return table.answerInline(read.query, at: ReadPoint(slot: tableFeed.handedUpTo, time: arrivalTime(of: read)))
     }
 
     /// The time by which keys expire for this read: the group's time at its arrival, or the newest time in an open entry if that is later.
     private func arrivalTime(of read: Read) -> ReadTime {
-        ReadTime(time: max(expiry.time(at: read.arrivedAt) ?? 0, read.leastTime), followsLog: true)
+        ReadTime(time: max(expiry.time(at: read.arrivedAt) ?? 0, read.timeMin), requiresLoggedExpiry: true)
     }
 
     /// Starts the reads that the table can answer, and sends the answers that are next in order.
     private func advance(_ pipeline: ReadPipeline) {
         while let read = pipeline.nextToStart {
             if let ballot = read.ballot, ballot != status.readsUnder {
-                pipeline.startNext().record(.refusal(notLeader))
+                pipeline.startNext().record(.refusal(notLeaderRefusal))
                 continue
             }
-            guard read.needs <= feed.handedUpTo else { break }
+            guard read.requiredSlot <= tableFeed.handedUpTo else { break }
             start(read, as: pipeline.startNext())
         }
         while let read = pipeline.reads.first, let result = read.result {
             if case .outcome(.failed(let failure)) = result, pauseIfNeeded(pipeline, after: failure, of: read) { return }
             reads.removeFirst(of: pipeline)
             switch result {
-            case .outcome(.failed(.expiryPending)): refuse(read, notLeader)
+            case .outcome(.failed(.expiryPending)): refuse(read, notLeaderRefusal)
             case .outcome(let outcome): finish(read, outcome)
             case .refusal(let refusal): refuse(read, refusal)
             }
@@ -380,11 +382,11 @@ final class Replica {
             resume([pipeline]) { _ in ReadTime(time: expiry.time ?? 0) }
         case .expiryPending where status.leads != nil:
             pipeline.pause()
-            reads.postponed.append(pipeline)
+            reads.awaitingLogTime.append(pipeline)
             expiry.logTimeForRead()
-        case .locked where read.waitsForLocks && isFresh:
+        case .locked where read.waitsForLocks && isWithinStalenessBound:
             pipeline.pause()
-            reads.locked.append(pipeline)
+            reads.awaitingLocks.append(pipeline)
         default: return false
         }
         return true
@@ -398,24 +400,24 @@ final class Replica {
     }
 
     private func start(_ read: Read, as ticket: ReadPipeline.Ticket) {
-        if read.time != nil { handOverReads() }
-        reads.gather(read, as: ticket)
-        if let time = read.time { reads.handOver(to: table, at: time, now: timing.now) }
+        if read.time != nil { sendReadsToTable() }
+        reads.addToBatch(read, as: ticket)
+        if let time = read.time { reads.sendBatch(to: table, at: time, now: timing.now) }
         // Send a full batch now, so that the table's thread reads while the event loop goes on taking requests.
-        if reads.gathered.count >= ReadQueue.batchSize { handOverReads() }
+        if reads.unsentQueries.count >= ReadQueue.batchSize { sendReadsToTable() }
     }
 
-    private func handOverReads() {
-        guard !reads.gathered.isEmpty else { return }
+    private func sendReadsToTable() {
+        guard !reads.unsentQueries.isEmpty else { return }
         feedTable()
         let now: Instant = timing.now
-        reads.handOver(to: table, at: readTime(at: now), now: now)
+        reads.sendBatch(to: table, at: readTime(at: now), now: now)
     }
 
     private func readTime(at now: Instant) -> ReadTime {
-        let time: UInt64 = max(expiry.time(at: now) ?? 0, reads.leastTime ?? 0)
+        let time: UInt64 = max(expiry.time(at: now) ?? 0, reads.unsentTimeMin ?? 0)
         guard status.level >= .v2, time > 0 else { return ReadTime() }
-        return ReadTime(time: time, followsLog: status.leads != nil || reads.leastTime != nil)
+        return ReadTime(time: time, requiresLoggedExpiry: status.leads != nil || reads.unsentTimeMin != nil)
     }
 
     private func deliver(_ outcome: Outcome, to reader: Reader) {
@@ -438,7 +440,7 @@ final class Replica {
     /// read lease was checked when the read arrived.
     private func finish(_ read: Read, _ outcome: Outcome) {
         guard let ballot = read.ballot else {
-            if isFresh {
+            if isWithinStalenessBound {
                 deliver(outcome, to: read.reader)
             } else if case .local(let completion) = read.reader {
                 completion(.failed(.stale(shard.name, age: group.staleness(at: timing.now), bound: stalenessMax)))
@@ -448,60 +450,60 @@ final class Replica {
         if ballot.node != group.identity.node || (status.leads == ballot && readStatus.leaseHolds(at: timing.now)) {
             deliver(outcome, to: read.reader)
         } else {
-            reads.confirming.append((read, outcome))
+            reads.awaitingConfirmation.append((read, outcome))
             reads.isConfirmationWanted = true
         }
     }
 
     private func finishConfirmedReads() {
-        while let (read, outcome) = reads.confirming.first {
+        while let (read, outcome) = reads.awaitingConfirmation.first {
             let leads = status.leads == read.ballot
             guard !leads || group.confirmedAt.map({ $0 >= read.arrivedAt }) == true else { return }
-            reads.confirming.removeFirst()
-            if leads { deliver(outcome, to: read.reader) } else { refuse(read, notLeader) }
+            reads.awaitingConfirmation.removeFirst()
+            if leads { deliver(outcome, to: read.reader) } else { refuse(read, notLeaderRefusal) }
         }
     }
 
     private var readStatus: ReadStatus {
         if let cachedReadStatus { return cachedReadStatus }
-        let status: ReadStatus = group.lend { $0.readStatus }
+        let status: ReadStatus = group.withoutCopying { $0.readStatus }
         cachedReadStatus = status
         return status
     }
 
     /// Repeats the reads that have waited for the log's time. Each one expires keys as of its own arrival, and not as of now. Otherwise a
     /// pipeline would wait again for each key that has expired meanwhile.
-    private func retryPostponed() { resume(exchange(&reads.postponed, with: []), at: arrivalTime) }
+    private func retryReadsAwaitingLogTime() { resume(exchange(&reads.awaitingLogTime, with: []), at: arrivalTime) }
 
     /// Repeats the local reads that have met locked keys, since the locks may have ended. These reads need not be fresher than the table,
     /// so they wait only for deferred commands that are already running.
-    private func retryLocked() {
-        resume(exchange(&reads.locked, with: [])) { _ in ReadTime(time: expiry.time ?? 0, wait: .runningWriters) }
+    private func retryLockedReads() {
+        resume(exchange(&reads.awaitingLocks, with: [])) { _ in ReadTime(time: expiry.time ?? 0, wait: .runningWriters) }
     }
 
     private func record(_ result: Read.Result, for ticket: ReadPipeline.Ticket) {
-        if case .outcome(.failed(.takesLong)) = result { return reads.long.append(ticket) }
+        if case .outcome(.failed(.takesLong)) = result { return reads.longReads.append(ticket) }
         ticket.record(result)
         advance(ticket.pipeline)
     }
 
     /// Whether the table is within the staleness bound for local reads.
-    var isFresh: Bool { !awaitsRange && readStatus.staleness(at: timing.now).map { $0 <= stalenessMax } ?? false }
+    var isWithinStalenessBound: Bool { !awaitsKeyRange && readStatus.staleness(at: timing.now).map { $0 <= stalenessMax } ?? false }
 
     /// Refreshes the lease, and runs `body`, which records the results of reads. Then asks a quorum to confirm leadership if one of those
     /// reads needs that, and drops the reads that have waited too long.
     private func finishReads(_ body: () -> Void) {
         updateLease()
-        watchClocks()
+        checkForMachinePause()
         body()
         if exchange(&reads.isConfirmationWanted, with: false) { step(.confirmationWanted) }
-        reads.drop(arrivedBefore: timing.now - readWaitMax, at: table)
+        reads.dropOverdueReads(arrivedBefore: timing.now - readWaitMax, at: table)
     }
 
-    private func answeredLong(_ number: UInt64, _ outcome: Outcome?) {
-        invariant(!reads.long.isEmpty, "each long answer belongs to a read that was answered takesLong")
-        record(outcome.map { .outcome($0) } ?? .refusal(.busy), for: reads.long.removeFirst())
-        let overdue = reads.long.prefix { $0.arrivedAt < timing.now - readWaitMax }
+    private func recordLongReadAnswer(_ number: UInt64, _ outcome: Outcome?) {
+        invariant(!reads.longReads.isEmpty, "each long answer belongs to a read that was answered takesLong")
+        record(outcome.map { .outcome($0) } ?? .refusal(.busy), for: reads.longReads.removeFirst())
+        let overdue = reads.longReads.prefix { $0.arrivedAt < timing.now - readWaitMax }
         table.dropLongReads(through: number + UInt64(overdue.count))
     }
 
@@ -518,16 +520,16 @@ final class Replica {
             // The rows are gone although this replica has not asked to compact them. So the ledger has dropped them for lack of space,
             // which the operator should know.
             if rows.entries.isEmpty, request.from > log.compactedUpTo, rows.compactedUpTo >= request.from {
-                requests.append(.notice(.logTooLarge(for: request.peer, needs: request.from)))
+                pendingRequests.append(.notice(.logTooLarge(for: request.peer, needs: request.from)))
             }
             step(.ledgerRead(request, rows))
-        case .applied(let slot, let commands): applied(commands, upTo: slot)
+        case .applied(let slot, let commands): handleAppliedCommands(commands, upTo: slot)
         case .freeSpaceChanged(let hasFreeSpace): step(.freeSpaceChanged(hasFreeSpace: hasFreeSpace))
         case .snapshotInstalled(let snapshot):
-            requests.append(.keysChanged(nil))
-            feed.advance(to: snapshot.appliedUpTo)
+            pendingRequests.append(.keysChanged(nil))
+            tableFeed.advance(to: snapshot.appliedUpTo)
             step(.snapshotInstalled(snapshot))
-            retryLocked()
+            retryLockedReads()
         case .readsDropped(let count):
             finishReads { for _ in 0..<count { record(.refusal(.busy), for: reads.takeAnswered(at: timing.now)) } }
         case .expiry(let report):
@@ -537,41 +539,42 @@ final class Replica {
         case .answers(let outcomes):
             let now: Instant = timing.now
             finishReads { for outcome in outcomes { record(.outcome(outcome), for: reads.takeAnswered(at: now)) } }
-        case .longAnswer(let number, let outcome): finishReads { answeredLong(number, outcome) }
-        case .answeredLate(let command): onAnswer(.applied(command, isLeader: status.leads != nil))
-        case .wantsStep(let isWanted):
-            steps.isWanted = isWanted
+        case .longAnswer(let number, let outcome): finishReads { recordLongReadAnswer(number, outcome) }
+        case .loggedReadAnswered(let command): onAnswer(.applied(command, isLeader: status.leads != nil))
+        case .stepWantedChanged(let isWanted):
+            stepPacing.isStepWanted = isWanted
             timing.requestIteration()
-        case .parts: retryLocked()
+        case .transactionRecordsChanged: retryLockedReads()
         case .viewOpened(let view, let machine): viewCompletions.removeFirst()(view, machine)
-        case .hashed, .rowsHashed, .tableDurable, .snapshotSealed, .snapshotLacksSpace, .snapshotOffered, .snapshotRead, .snapshotStored,
+        case .tableHashed, .rowsHashed, .tableDurable, .snapshotSealed, .snapshotLacksSpace, .snapshotOffered, .snapshotRead,
+            .snapshotStored,
             .snapshotRefused, .jobDone, .tableWaitsForReader, .tableDamaged:
             break
         }
     }
 
-    private func applied(_ commands: [AppliedCommand], upTo slot: Slot) {
-        steps.tableApplied(commands, hasMore: slot < feed.handedUpTo, timing)
+    private func handleAppliedCommands(_ commands: [AppliedCommand], upTo slot: Slot) {
+        stepPacing.tableApplied(commands, hasMore: slot < tableFeed.handedUpTo, timing)
         // Read this before the step, which may complete a handover and so end the leadership.
         let isLeader = status.leads != nil
         step(.applied(upTo: slot))
         for command in commands {
-            if let changes = command.changes { requests.append(.keysChanged(changes)) }
+            if let changes = command.changes { pendingRequests.append(.keysChanged(changes)) }
             switch command.kind {
             case .step:
-                steps.stepApplied()
+                stepPacing.stepApplied()
                 stepAppliedAt = timing.now
-                retryLocked()
+                retryLockedReads()
                 timing.requestIteration()
             case .changes: break
-            case .late: onAnswer(.applied(command, isLeader: isLeader))
+            case .deferredOutcome: onAnswer(.applied(command, isLeader: isLeader))
             case .entry where command.session == .none:
                 // An entry without a session is a leader's own, and has advanced the log's time. Reads may be waiting for that.
                 if command.outcome != .done { expiry.removalApplied() }
-                retryPostponed()
+                retryReadsAwaitingLogTime()
                 timing.requestIteration()
             case .entry:
-                sessions.applied(command)
+                sessionOrder.recordApplied(command)
                 onAnswer(.applied(command, isLeader: isLeader))
             }
         }
@@ -582,43 +585,46 @@ final class Replica {
     /// Whether a message has left work for `endIteration`. False if only a deadline has changed since `earlier`, as after most heartbeats.
     /// Pending requests count as work, since they may set deadlines too. So the result is valid only before `takeRequests` removes them.
     func needsIteration(since earlier: GroupStatus) -> Bool {
-        status.differs(from: earlier) || !requests.isEmpty || !feed.isEmpty || log.hasBatch || proposals.hasWork || reads.hasWaiting
-            || !reads.gathered.isEmpty || !reads.locked.isEmpty
+        status.differs(from: earlier) || !pendingRequests.isEmpty || !tableFeed.isEmpty || log.hasBatch || proposals.hasProposableCommand
+            || reads.hasReadsAwaitingSlot
+            || !reads.unsentQueries.isEmpty || !reads.awaitingLocks.isEmpty
     }
 
     func endIteration() {
-        if status.leads == nil { retryPostponed() }
-        if !reads.locked.isEmpty {
+        if status.leads == nil { retryReadsAwaitingLogTime() }
+        if !reads.awaitingLocks.isEmpty {
             updateLease()
-            if !isFresh { retryLocked() }
+            if !isWithinStalenessBound { retryLockedReads() }
         }
-        if let ballot = status.leads, steps.isWanted, steps.takeStep(under: ballot, behind: proposals, farRoundTrip: farRoundTrip) {
-            proposeOwn(.step(workMax: steps.work.max, unlocksFlushes: status.level >= .v4))
+        if let ballot = status.leads, stepPacing.isStepWanted,
+            stepPacing.reserveStep(under: ballot, behind: proposals, farRoundTrip: farRoundTrip)
+        {
+            proposeLeaderCommand(.step(workMax: stepPacing.work.workLimit, unlocksFlushes: status.level >= .v4))
         }
         if let ballot = status.leads, status.level >= .v2 {
             expiry.tick(under: ballot, at: status.level, farRoundTrip: farRoundTrip) { group.configuration.map { Electorate($0.members) } }
             publishLease()
         }
-        if !log.isCommitting { proposeGathered() }
+        if !log.isCommitting { proposeQueuedCommands() }
         if timing.now >= status.deadline {
-            watchClocks()
-            if status.owesChosenIndex { group.stretchChosenDelay(waitingLedgers: elections.limiter.owingLedgers.value) }
-            step(.ticked(random: timing.random(), mayCampaign: mayStand, isCrowded: isCrowded))
+            checkForMachinePause()
+            if status.owesChosenIndex { group.stretchChosenDelay(waitingLedgers: electionGate.limiter.ledgersLackingChosenIndex.value) }
+            step(.ticked(random: timing.random(), mayCampaign: mayCampaign, isCrowded: hasManyActiveLeaders))
         }
-        while let pipeline = reads.takeReady(handedUpTo: feed.handedUpTo, under: status.readsUnder) { advance(pipeline) }
-        if feed.isDue(at: timing.now) || status.hasApplyBacklog { feedTable() }
-        handOverReads()
+        while let pipeline = reads.takeReady(handedUpTo: tableFeed.handedUpTo, under: status.readsUnder) { advance(pipeline) }
+        if tableFeed.isDue(at: timing.now) || status.hasApplyBacklog { feedTable() }
+        sendReadsToTable()
         log.commit(afterFlushing: network, timing)
     }
 
-    private var mayStand: Bool {
+    private var mayCampaign: Bool {
         let preferredPeer = group.preferredLeader == group.identity.node ? nil : group.preferredLeader
-        return elections.mayStand(status, preferredPeer: preferredPeer, at: timing.now)
+        return electionGate.mayCampaign(status, preferredPeer: preferredPeer, at: timing.now)
     }
 
     /// Tells the group if the machine has been paused since the last check. The monotonic clock stands still during a pause, so leases and
     /// the table's staleness can be trusted only after this check.
-    private func watchClocks() {
+    private func checkForMachinePause() {
         let count = leases.pauseCount(timing)
         guard count != pauseCount else { return }
         pauseCount = count
@@ -631,62 +637,64 @@ final class Replica {
         guard !isClosed else { return [] }
         if status.isQuiescent { leases.remove(&group) }
         let now = timing.now
-        leases.absences.noteActivity(at: now)
+        leases.absences.recordActivity(at: now)
         let output = group.step(input, at: now, nodeBackoff: leases.backoff, nodeStarvation: leases.starvation)
         if output.status.isQuiescent { leases.add(group) }
-        elections.changed(from: status, to: output.status, timing)
+        electionGate.recordStatusChange(from: status, to: output.status, timing)
         let hasLostBallot = status.leads != nil && status.leads != output.status.leads
         status = output.status
-        horizon.follow(status) { slot in group.lend { $0.openEntries(after: slot) } }
+        horizon.update(status) { slot in group.withoutCopying { $0.openEntries(after: slot) } }
         cachedReadStatus = nil
         publishLease()
         if hasLostBallot { refuse(proposals.removeAll()) }
         if let write = output.write {
-            if case .proposed = input { proposals.assign(write.entries) }
+            if case .proposed = input { proposals.assignSlots(write.entries) }
             log.add(write)
             timing.requestIteration()
         }
         for envelope in output.messages { network.send(expiry.addingClock(to: envelope), shard: shard.id) }
-        if !output.apply.isEmpty { feed.add(output.apply, at: timing.now) }
+        if !output.apply.isEmpty { tableFeed.add(output.apply, at: timing.now) }
         if status.isTableAwaited { feedTable() }
-        for request in output.reads { serve(request) }
-        if let need = output.snapshotWanted { requests.append(.snapshot(need)) }
+        for request in output.reads { serveLogRequest(request) }
+        if let need = output.snapshotWanted { pendingRequests.append(.snapshot(need)) }
         for notice in output.notices { report(notice) }
-        if proposals.hasWork || reads.hasWaiting { timing.requestIteration() }
+        if proposals.hasProposableCommand || reads.hasReadsAwaitingSlot { timing.requestIteration() }
         finishConfirmedReads()
         return output.notices
     }
 
     private func report(_ notice: Notice) {
         switch notice {
-        case .handsOver: elections.limiter.handsOver(at: timing.now, backoff: leases.backoff, isStarving: leases.starvation > 1)
+        case .handsOver: electionGate.limiter.recordHandover(at: timing.now, backoff: leases.backoff, isStarving: leases.starvation > 1)
         case .leads(let ballot), .follows(_, let ballot):
             recentElections.record(ballot, configuration: group.configuration?.number, at: timing.now)
         default: break
         }
-        requests.append(.notice(notice))
+        pendingRequests.append(.notice(notice))
     }
 
     private func feedTable() {
-        let entries = feed.take()
+        let entries = tableFeed.takeEntries()
         guard !entries.isEmpty else { return }
-        proposals.tableWasGiven(upTo: feed.handedUpTo)
-        steps.tableWasGivenEntries(timing)
+        proposals.removeProposed(upTo: tableFeed.handedUpTo)
+        stepPacing.tableWasGivenEntries(timing)
         table.apply(entries)
     }
 
-    var awaited: AwaitedCompletions { AwaitedCompletions(status, hasNextWrite: log.hasBatch || proposals.hasWork, isTableCurrent) }
+    var awaitedCompletions: AwaitedCompletions {
+        AwaitedCompletions(status, hasNextWrite: log.hasBatch || proposals.hasProposableCommand, isTableCurrent)
+    }
 
     /// Reads log rows for a peer that is behind. If a snapshot is cheaper, the peer is told that the rows have been compacted, so that it
     /// asks for a snapshot.
-    private func serve(_ request: LogRequest) {
+    private func serveLogRequest(_ request: LogRequest) {
         // Always send the log in a group with witnesses. If this replica failed, a peer that awaits a snapshot would not take the log from
         // a witness, and a witness has no snapshot.
         guard !group.hasWitnesses else { return log.read(request) }
         switch log.catchUpCost.choice(from: request.from, through: status.chosenUpTo, tableBytes: table.byteCount) {
         case .log: log.read(request)
         case .logUntilSizeIsKnown:
-            requests.append(.snapshotSize(atLeast: request.from))
+            pendingRequests.append(.snapshotSize(atLeast: request.from))
             log.read(request)
         case .snapshot: step(.ledgerRead(request, LogRows(entries: [], compactedUpTo: request.from)))
         }
@@ -696,5 +704,5 @@ final class Replica {
 extension Group {
     /// Calls `body` with the group in place. This is `mutating` only for speed: for a call that does not mutate, the compiler would copy
     /// the whole group out of its owner.
-    @inline(never) fileprivate mutating func lend<Value>(_ body: (inout Group) -> Value) -> Value { body(&self) }
+    @inline(never) fileprivate mutating func withoutCopying<Value>(_ body: (inout Group) -> Value) -> Value { body(&self) }
 }

@@ -9,9 +9,9 @@ import DecreeSharding
 package final class ShardServer: CommandExecutor {
     /// The smallest staleness bound that lets an idle leader send fewer heartbeats. With a tighter bound, followers need the full rate to
     /// stay fresh.
-    private static let stalenessOfIdle = TimeSpan.milliseconds(1000)
+    private static let idleStalenessBoundMin = TimeSpan.milliseconds(1000)
     /// The most steps of a script that runs inline, about 50 µs. The limit is low because the event loop serves nobody else meanwhile.
-    private static let inlineStepsMax = 5000
+    private static let inlineScriptStepsMax = 5000
 
     package private(set) var settings: Settings
     private let replica: Replica
@@ -25,15 +25,15 @@ package final class ShardServer: CommandExecutor {
     private let procedurePort: (any ProcedurePort)?
     private let proposals: ClientProposals
     private let queries: ClientQueries
-    private let scriptReads = ScriptReadMeter()
+    private let scriptReadMeter = ScriptReadMeter()
     private let changes: ChangeReporting
     private let operatorTasks: OperatorTasks
     private var replacement = AutomaticReplacement()
-    private lazy var senders: KeySenders = makeSenders()
-    private var claim: RangeClaim?
+    private lazy var keySenders: KeySenders = makeSenders()
+    private var rangeClaim: RangeClaim?
     private let snapshots: SnapshotExchange
     private let backups: BackupRequests
-    private let hashes: TableHashExchange
+    private let tableHashes: TableHashExchange
     private let transactions: TransactionRecovery
 
     /// Called with the group's notices, such as an election or the reason why the replica waits.
@@ -78,11 +78,11 @@ package final class ShardServer: CommandExecutor {
         self.loopback = loopback
         var groupSettings = settings.group
         groupSettings.reads = settings.cluster.reads
-        if settings.cluster.stalenessMax < Self.stalenessOfIdle { groupSettings.idleAfter = TimeSpan(nanoseconds: .max) }
+        if settings.cluster.stalenessMax < Self.idleStalenessBoundMin { groupSettings.idleAfter = TimeSpan(nanoseconds: .max) }
         replica = Replica(
             Group(
                 state: recovered, appliedUpTo: appliedUpTo, rolledUpTo: rolledUpTo, firstMembers: settings.firstMembers,
-                otherNodes: settings.otherNodes, preferredLeader: settings.shard.preferredLeader, settings: groupSettings,
+                otherNodes: settings.nodesWithoutReplica, preferredLeader: settings.shard.preferredLeader, settings: groupSettings,
                 ticket: leases?.ticket(ofShard: ordinal), random: timing.random(), aloneSince: aloneSince,
                 at: timing.now),
             settings: settings, recovered: recovered, ledger: ledger, table: table, network: network, timing: timing,
@@ -91,62 +91,62 @@ package final class ShardServer: CommandExecutor {
         let publisher = ChangePublisher(
             replica, stalenessMax: settings.cluster.stalenessMax, table: table, loopback: loopback)
         changes = ChangeReporting(publisher, replica, clients: clients, timing: timing)
-        hashes = TableHashExchange(replica, table: table, client: clients, loopback: loopback)
+        tableHashes = TableHashExchange(replica, table: table, client: clients, loopback: loopback)
         self.snapshots = SnapshotExchange(replica, peers: settings.peers, port: snapshots, loopback: loopback)
         backups = BackupRequests(shard: settings.shard.name, replica, self.snapshots)
         transactions = TransactionRecovery(shard: settings.shard.name, timing: timing, requestTimeout: settings.cluster.requestTimeout)
         proposals = ClientProposals(settings, replica, transactions, procedures: procedures, table: table, loopback: loopback)
         queries = ClientQueries(settings, replica, transactions, backups, changes, clients: clients, loopback: loopback)
         operatorTasks = OperatorTasks(
-            shard: settings.shard.name, replica, hashes, backups, transactions, changes, clients: clients, timing: timing)
-        connectParts()
-        clients.follow(replica.status)
-        if let range = settings.firstRange {
-            claim = RangeClaim(range, settings, replica, procedures: procedurePort) { [weak self] in
+            shard: settings.shard.name, replica, tableHashes, backups, transactions, changes, clients: clients, timing: timing)
+        connectComponents()
+        clients.followReplicaStatus(replica.status)
+        if let range = settings.initialKeyRange {
+            rangeClaim = RangeClaim(range, settings, replica, procedures: procedurePort) { [weak self] in
                 self?.execute(.query(.transfers), isLocal: false, completion: $0)
             }
-            claim?.shard = { [weak self] in self?.shard($0) }
+            rangeClaim?.executorOfShard = { [weak self] in self?.shard($0) }
         }
         timing.requestIteration()
     }
 
-    private func connectParts() {
+    private func connectComponents() {
         snapshots.onProblem = { [unowned self] in onProblem($0) }
         if settings.shard.id != ClusterDescription.mapID { replica.expiry.onProblem = snapshots.onProblem }
-        replica.onAnswer = { [unowned self] in if !queries.takes($0) { answer($0) } }
+        replica.onAnswer = { [unowned self] in if !queries.consumeAnswer($0) { answer($0) } }
         replica.proposals.waiting.hasLocks = { [unowned self] in transactions.state(of: $0) != nil }
         clients.onChanges = { [unowned self] in onChanges($0) }
-        changes.isNeededByShard = { [unowned self] in queries.blockedClients?.isNeeded ?? false || senders.needsChanges }
+        changes.isNeededByShard = { [unowned self] in queries.blockedClients?.needsKeyChanges ?? false || keySenders.needsChanges }
         transactions.executor = { [weak self] id in id == self?.settings.shard.id ? self : self?.shard(id) }
         queries.executor = self
-        operatorTasks.onStep = { [unowned self] in carryOutRequests() }
+        operatorTasks.onGroupStepped = { [unowned self] in handleReplicaRequests() }
     }
 
     /// The storage completions that must wake the event loop. The shard may receive the others later: before its next input, or at its next
     /// deadline.
-    package var awaited: AwaitedCompletions { replica.awaited }
+    package var awaitedCompletions: AwaitedCompletions { replica.awaitedCompletions }
 
     // MARK: Input
 
     /// Adopts changed settings: the nodes, the placement of replicas, the shards that receive keys, or the read mode. Limits and timing
     /// must not change.
-    package func use(_ next: Settings) {
+    package func updateSettings(_ next: Settings) {
         let areReceiversNew =
             next.receivers.map(\.id) != settings.receivers.map(\.id) || next.receivers.map(\.keys) != settings.receivers.map(\.keys)
-            || next.target?.id != settings.target?.id
+            || next.mergeTarget?.id != settings.mergeTarget?.id
         settings = next
-        if let existing = claim { existing.use(next) } else { procedurePort?.use(keys: next.possibleKeys) }
-        clients.use(next)
+        if let existing = rangeClaim { existing.applySettings(next) } else { procedurePort?.setServedRanges(keys: next.possibleKeys) }
+        clients.updateSettings(next)
         snapshots.peers = next.peers
-        replica.use(
-            firstMembers: next.firstMembers, otherNodes: next.otherNodes, preferredLeader: next.shard.preferredLeader,
+        replica.updateSettings(
+            firstMembers: next.firstMembers, otherNodes: next.nodesWithoutReplica, preferredLeader: next.shard.preferredLeader,
             reads: next.cluster.reads)
         if areReceiversNew {
             // The new senders resume from the log, like those of a new leader.
-            senders.followLeader(nil)
-            senders = makeSenders()
+            keySenders.updateLeadership(nil)
+            keySenders = makeSenders()
         }
-        carryOutRequests()
+        handleReplicaRequests()
         timing.requestIteration()
     }
 
@@ -156,10 +156,10 @@ package final class ShardServer: CommandExecutor {
         let earlier = replica.status
         replica.received(envelope)
         let needsIteration = replica.needsIteration(since: earlier) || timer.wouldMiss(replica.status.deadline)
-        carryOutRequests()
+        handleReplicaRequests()
         if needsIteration { timing.requestIteration() }
         guard settings.cluster.replacement == .automatic, case .introduction(let message) = envelope.message else { return }
-        switch AutomaticReplacement.step(after: message, in: envelope, replica.group) {
+        switch AutomaticReplacement.action(after: message, in: envelope, replica.group) {
         case .replace(let node)?: step(.replacementWanted(node))
         case .changeRole(let isWitness)?: onWrongRole(isWitness)
         case .setAside?: onReplaced()
@@ -169,12 +169,12 @@ package final class ShardServer: CommandExecutor {
 
     /// Tells the replica to which `nodes` this node now has streams in both directions. The owner calls this at each change.
     package func streamsChanged(with nodes: [NodeID]) {
-        claim?.connectedNodes = nodes
+        rangeClaim?.connectedNodes = nodes
         step(.streamsChanged(with: nodes))
     }
 
     /// Tells the server that its settings now come from the map that the cluster has agreed on, and not only from this node's cluster file.
-    package func mapIsKnown() { claim?.mapIsKnown() }
+    package func mapIsKnown() { rangeClaim?.mapBecameKnown() }
 
     package func streamClosed(to node: NodeID) { if replica.status.leader == node { step(.streamClosed(node)) } }
 
@@ -183,7 +183,7 @@ package final class ShardServer: CommandExecutor {
 
     private func step(_ input: Input) {
         replica.step(input)
-        carryOutRequests()
+        handleReplicaRequests()
         timing.requestIteration()
     }
 
@@ -193,23 +193,23 @@ package final class ShardServer: CommandExecutor {
         defer { isHandlingInput = wasHandlingInput }
         switch message {
         case .propose(let session, let sequence, let previous, let command):
-            proposals.take(
+            proposals.receiveProposal(
                 from: node, session: session, sequence: sequence, previous: previous, command: command,
-                holdsScripts: claim?.holdsScripts == true, barredKeys: senders.barredKeys)
+                holdsScripts: rangeClaim?.holdsScripts == true, barredKeys: keySenders.keysRefusingNewLocks)
         case .query(let token, var query, let connection):
             if case .script(let sent) = query, let procedure = procedurePort?.addingTexts(to: sent.procedure) {
-                query = .script(scriptReads.limit(makeRead(of: procedure, stepsMax: .max)))
+                query = .script(scriptReadMeter.limitingWait(makeScriptRead(of: procedure, stepsMax: .max)))
             }
-            if settings.otherNodes.contains(node) { queries.tellLevel(to: node) }
-            queries.take(query, token: token, from: node, connection: connection)
+            if settings.nodesWithoutReplica.contains(node) { queries.sendFeatureLevel(to: node) }
+            queries.handleQuery(query, token: token, from: node, connection: connection)
         case .outcome, .refused, .waiting, .level, .answer, .queryRefused, .answerTooLarge, .changes: clients.received(message, from: node)
         case .noReplica: replica.step(.hasNoReplica(node))
         case .leads: break
         case .changesWanted: changes.subscribe(node, readingFrom: self)
         case .snapshotWanted, .snapshotChunk, .snapshotUnavailable, .rowsHash: snapshots.received(message, from: node)
         case .tableHash(let slot, let hash, let isCopy):
-            hashes.received(TableHash(slot: Slot(slot), value: hash, isCopy: isCopy), from: node, report: onProblem)
-        case .rowsHashWanted(let slot): hashes.hashRows(at: Slot(slot), for: node)
+            tableHashes.received(TableHash(slot: Slot(slot), value: hash, isCopy: isCopy), from: node, report: onProblem)
+        case .rowsHashWanted(let slot): tableHashes.hashRows(at: Slot(slot), for: node)
         }
     }
 
@@ -219,30 +219,30 @@ package final class ShardServer: CommandExecutor {
         // End the fetch before the group learns of the installed snapshot, since the group may immediately ask for another one.
         if case .snapshotInstalled = event { snapshots.endFetch() }
         replica.completed(event)
-        carryOutRequests()
+        handleReplicaRequests()
         switch event {
         case .snapshotSealed, .snapshotLacksSpace, .snapshotOffered, .snapshotRead, .snapshotStored, .snapshotRefused:
-            snapshots.completed(event)
+            snapshots.handleStorageEvent(event)
         case .jobDone:
             proposals.procedures?.jobDone()
-            carryOutRequests()
-        case .parts(let changes):
-            transactions.changed(changes)
-            queries.partsChanged()
+            handleReplicaRequests()
+        case .transactionRecordsChanged(let changes):
+            transactions.applyChanges(changes)
+            queries.openTransactionsChanged()
             proposals.procedures?.keysWereFreed()
-        case .tableWaitsForReader: proposals.procedures?.giveViewUp()
+        case .tableWaitsForReader: proposals.procedures?.abandonView()
         case .tableDamaged(let reason): onTableDamaged(reason)
         case .applied(let slot, _): changes.recordApplied(upTo: slot)
-        case .hashed(let hash): hashes.hashed(hash)
-        case .rowsHashed(let hash): hashes.rowsHashed(hash)
+        case .tableHashed(let hash): tableHashes.tableWasHashed(hash)
+        case .rowsHashed(let hash): tableHashes.sendRowsHash(hash)
         case .tableDurable(let slot): compactLog(durable: slot)
         // Compact as soon as the disk is full. An idle table sends no further `tableDurable`, so the log would otherwise keep its tail.
         case .freeSpaceChanged(let hasFreeSpace): if !hasFreeSpace { compactLog(durable: replica.log.durableUpTo) }
-        case .ledgerCommitted, .ledgerEntries, .answers, .readsDropped, .longAnswer, .answeredLate, .wantsStep,
+        case .ledgerCommitted, .ledgerEntries, .answers, .readsDropped, .longAnswer, .loggedReadAnswered, .stepWantedChanged,
             .expiry, .snapshotInstalled, .viewOpened:
             break
         }
-        deliverLocal()
+        deliverLocalMessages()
         timing.requestIteration()
     }
 
@@ -257,66 +257,66 @@ package final class ShardServer: CommandExecutor {
         isHandlingInput = true
         clients.tick()
         queries.blockedClients?.tick()
-        senders.tick()
+        keySenders.tick()
         snapshots.tick()
-        hashes.tick(report: onProblem)
+        tableHashes.tick(report: onProblem)
         endIteration()
     }
 
     package func endIteration() {
         isHandlingInput = true
         defer { isHandlingInput = false }
-        shareLevel()
-        clients.follow(replica.status)
-        senders.followLeader(replica.status.leads)
-        replica.proposals.waiting.throttle(senders.throttledKeys)
-        queries.blockedClients?.followLeader()
-        claim?.tick()
+        publishFeatureLevel()
+        clients.followReplicaStatus(replica.status)
+        keySenders.updateLeadership(replica.status.leads)
+        replica.proposals.waiting.throttleWrites(keySenders.throttledKeys)
+        queries.blockedClients?.refuseAllUnlessLeader()
+        rangeClaim?.tick()
         transactions.tick(isLeader: replica.status.leads != nil)
         changes.tick()
-        snapshots.leads(replica.status.leads != nil)
+        snapshots.setIsLeader(replica.status.leads != nil)
         clients.flush()
-        deliverLocal()
+        deliverLocalMessages()
         proposals.advanceWaits()
         replica.endIteration()
-        carryOutRequests()
-        deliverLocal()
+        handleReplicaRequests()
+        deliverLocalMessages()
         operatorTasks.finishHandovers()
-        arm()
+        armTimer()
     }
 
     /// Passes a raised feature level on to this node's client. A leader also tells the nodes that have no replica.
-    private func shareLevel() {
+    private func publishFeatureLevel() {
         guard clients.featureLevel < replica.status.level else { return }
         clients.raiseLevel(to: replica.status.level)
         guard replica.status.leads != nil else { return }
-        for node in settings.otherNodes { loopback.send(.level(featureLevel), to: node) }
+        for node in settings.nodesWithoutReplica { loopback.send(.level(featureLevel), to: node) }
     }
 
-    private func carryOutRequests() {
+    private func handleReplicaRequests() {
         for request in replica.takeRequests() {
             switch request {
             case .notice(let notice):
-                if case .leads = notice { for node in settings.otherNodes { loopback.send(.leads, to: node) } }
-                if case .logTooLarge(let node, _) = notice { snapshots.logOvertook(node) }
-                if !replacement.isRepeated(notice) { onNotice(notice) }
-            case .snapshot(let need): snapshots.wanted(need)
+                if case .leads = notice { for node in settings.nodesWithoutReplica { loopback.send(.leads, to: node) } }
+                if case .logTooLarge(let node, _) = notice { snapshots.recordPeerBehindTruncatedLog(node) }
+                if !replacement.suppressIfRepeated(notice) { onNotice(notice) }
+            case .snapshot(let need): snapshots.startFetch(need)
             case .snapshotSize(let slot): snapshots.requestSize(atLeast: slot)
             case .keysChanged(let keys):
-                queries.blockedClients?.changed(keys)
-                senders.changed(keys)
-                changes.changed(keys)
+                queries.blockedClients?.keysChanged(keys)
+                keySenders.keysChanged(keys)
+                changes.publish(keys)
             }
         }
     }
 
     /// Delivers the queued messages between this node's client and its own replica. They are queued so that neither is called while it is
     /// still handling other input.
-    private func deliverLocal() {
-        while let message = loopback.next() { received(message, from: settings.node) }
+    private func deliverLocalMessages() {
+        while let message = loopback.takeNextMessage() { received(message, from: settings.node) }
     }
 
-    private func arm() {
+    private func armTimer() {
         // Find the earliest deadline one by one, since `min` of many arguments would allocate an array in each iteration.
         var deadline: Instant = replica.status.deadline
         func include(_ other: Instant?) { if let other, other < deadline { deadline = other } }
@@ -325,10 +325,10 @@ package final class ShardServer: CommandExecutor {
         include(clients.deadline)
         include(queries.blockedClients?.deadline)
         include(changes.deadline)
-        include(senders.deadline)
-        include(claim?.deadline)
+        include(keySenders.deadline)
+        include(rangeClaim?.deadline)
         include(snapshots.deadline)
-        include(hashes.deadline)
+        include(tableHashes.deadline)
         include(operatorTasks.deadline)
         include(transactions.deadline)
         timer.arm(at: deadline, timing)
@@ -346,7 +346,7 @@ package final class ShardServer: CommandExecutor {
     /// Whether the table is known to be within the bound on staleness.
     package func checkFreshness() -> Bool {
         replica.updateLease()
-        return replica.isFresh
+        return replica.isWithinStalenessBound
     }
 
     package var featureLevel: UInt16 { replica.status.level.rawValue }
@@ -354,19 +354,19 @@ package final class ShardServer: CommandExecutor {
 
     package func execute(_ command: Command, isLocal: Bool, connection: ConnectionID, completion: @escaping (ServiceReply) -> Void) {
         guard !replica.isClosed else { return completion(.failed(.replicaRemoved)) }
-        shareLevel()
+        publishFeatureLevel()
         if case .query(let query) = command, isLocal, !forwardsLocalReads, replica.status.level >= .v4 || !command.awaitsFourthLevel {
             replica.readLocally(query, waitsForLocks: !query.isOfClient) { [weak self] reply in
                 // A read of locked keys goes to the leader, since the keys may never be free here. In the log it gets its turn among the
                 // deferred commands.
                 guard case .outcome(.failed(.locked)) = reply else { return completion(reply) }
-                self?.passOnLocalRead(query, of: connection, completion: completion)
+                self?.forwardLockedLocalRead(query, of: connection, completion: completion)
             }
         } else {
             clients.execute(command, of: connection, completion: completion)
         }
         // Deliver a full batch now, so that the table's thread reads while the event loop takes other clients' requests.
-        if loopback.count >= ReadQueue.batchSize, !isHandlingInput { deliverLocal() }
+        if loopback.count >= ReadQueue.batchSize, !isHandlingInput { deliverLocalMessages() }
         // The iteration sets the timer for the command's deadline, which applies even if the command could not be sent.
         timing.requestIteration()
     }
@@ -374,7 +374,7 @@ package final class ShardServer: CommandExecutor {
     /// Sends a local read of locked keys to the leader. If the leader answers that the keys have moved to another shard, this replica is
     /// only behind, and its lock will end. The router would ask this replica where the keys are, learn nothing new, and give up. So the
     /// read then waits here until the lock ends.
-    private func passOnLocalRead(_ query: Query, of connection: ConnectionID, completion: @escaping (ServiceReply) -> Void) {
+    private func forwardLockedLocalRead(_ query: Query, of connection: ConnectionID, completion: @escaping (ServiceReply) -> Void) {
         clients.execute(.query(query), of: connection) { [weak self] reply in
             guard case .outcome(.failed(.keysElsewhere)) = reply, let self, !replica.isClosed, !forwardsLocalReads else {
                 return completion(reply)
@@ -391,8 +391,8 @@ package final class ShardServer: CommandExecutor {
 
     package func answerInline(_ procedure: Procedure) -> Outcome? {
         guard replica.status.level >= .v4, let point = replica.leasedTable?.point, point.time.time > 0 else { return nil }
-        let read = makeRead(of: procedure, stepsMax: Self.inlineStepsMax)
-        let needed = ReadPoint(slot: replica.horizon.slot(for: procedure.keys), time: point.time)
+        let read = makeScriptRead(of: procedure, stepsMax: Self.inlineScriptStepsMax)
+        let needed = ReadPoint(slot: replica.horizon.requiredSlot(for: procedure.keys), time: point.time)
         let outcome = replica.table.readInline(at: needed) { rows, machine in
             let time = machine.clockOffset.shardTime(of: max(point.time.time, replica.horizon.time))
             return try? read.run(rows, machine, time).outcome
@@ -400,8 +400,8 @@ package final class ShardServer: CommandExecutor {
         return outcome == ScriptRead.needsEntry ? nil : outcome
     }
 
-    private func makeRead(of procedure: Procedure, stepsMax: Int) -> ScriptRead {
-        guard let port = procedurePort?.budgeted, claim?.holdsScripts != true, replica.expiry.clockLead != nil else {
+    private func makeScriptRead(of procedure: Procedure, stepsMax: Int) -> ScriptRead {
+        guard let port = procedurePort?.budgetedPort, rangeClaim?.holdsScripts != true, replica.expiry.clockLead != nil else {
             return ScriptRead(procedure)
         }
         let stepsMax = min(stepsMax, replica.limits.procedureStepsMax)
@@ -411,8 +411,8 @@ package final class ShardServer: CommandExecutor {
     private func answer(_ answer: ReplicaAnswer) {
         switch answer {
         case .applied(let command, let isLeader):
-            if command.kind == .late { senders.longCommandHasEnded() }
-            proposals.applied(command, isLeader: isLeader)
+            if command.kind == .deferredOutcome { keySenders.longCommandHasEnded() }
+            proposals.sendOutcome(command, isLeader: isLeader)
         case .refused(let origin, let session, let sequence, let refusal):
             proposals.refuse(session: session, sequence: sequence, refusal, to: origin)
         case .read(let id, let outcome): queries.answer(id, with: outcome)
@@ -430,7 +430,7 @@ package final class ShardServer: CommandExecutor {
 
     /// Suppresses keyspace notifications up to `slot`. An earlier server of this shard in this process has sent them, and this one may
     /// apply the same entries again.
-    package func skipEvents(through slot: Slot) { if report.appliedUpTo < slot { changes.lastRepeated = slot } }
+    package func suppressKeyspaceEvents(through slot: Slot) { if report.appliedUpTo < slot { changes.suppressesEventsUpTo = slot } }
 
     // MARK: Moving keys
 
@@ -438,20 +438,20 @@ package final class ShardServer: CommandExecutor {
         let host = KeySenders.Host(
             execute: { [unowned self] command, isLocal, completion in
                 // Turn on the table's change reports before a sender's first read, or the sender would miss writes after that read.
-                if isLocal { changes.update() }
+                if isLocal { changes.updateReporting() }
                 execute(command, isLocal: isLocal, completion: completion)
             }, shard: { [unowned self] in shard($0) }, time: { [unowned self] in replica.expiry.shardTime ?? 0 },
             // Wake all blocked clients, so that they follow their keys to the new shard. No change of a key would wake them here.
-            keysHaveLeft: { [weak self] in self?.queries.blockedClients?.changed(nil) }, transactions: transactions,
-            check: { [unowned self] in replica.table.check($0) },
-            hasLongScript: { [unowned self] in replica.proposals.waiting.running?.overtime?.isLong == true })
+            keysHaveLeft: { [weak self] in self?.queries.blockedClients?.keysChanged(nil) }, transactions: transactions,
+            checkMissingRows: { [unowned self] in replica.table.checkForDamage($0) },
+            hasLongScript: { [unowned self] in replica.proposals.waiting.runningScript?.overtime?.hasEarnedOneSecond == true })
         return KeySenders(settings, host, timing)
     }
 
     // MARK: Administration
 
     package func administer(_ task: ShardTask, completion: @escaping (AdministrationReply) -> Void) {
-        operatorTasks.perform(task, senders: senders, dispute: report.dispute, completion: completion)
+        operatorTasks.perform(task, senders: keySenders, dispute: report.dispute, completion: completion)
         timing.requestIteration()
     }
 
@@ -464,7 +464,7 @@ package final class ShardServer: CommandExecutor {
     /// Stops the replica abruptly, as a crash would. Local reads and operators' tasks that still wait get an error.
     package func close() {
         replica.close()
-        senders.followLeader(nil)
+        keySenders.updateLeadership(nil)
         for completion in replica.reads.localCompletions { completion(.failed(.replicaRemoved)) }
         operatorTasks.close()
     }
@@ -476,8 +476,9 @@ package final class ShardServer: CommandExecutor {
 
     package var report: ShardReport {
         ShardReport(
-            replica, snapshots, hashes, senders.progress, transactions.overdue, forwardedReadCount: clients.forwardedReadCount,
-            rangeWait: claim?.wait, at: timing.now)
+            replica, snapshots, tableHashes, keySenders.progress, transactions.overdueTransactions,
+            forwardedReadCount: clients.forwardedReadCount,
+            keyRangeWaitTime: rangeClaim?.rangeWaitTime, at: timing.now)
     }
 
     package var waits: [Wait] { replica.proposals.waiting.waits + clients.waits }
@@ -487,6 +488,7 @@ package final class ShardServer: CommandExecutor {
             proposals: replica.proposals.count, proposalBytes: replica.proposals.byteCount, reads: replica.reads.count,
             ledgerReads: replica.log.readCount, writes: clients.writeCount, queries: clients.queryCount,
             localReads: replica.reads.localCompletions.count, awaitingLevel: clients.awaitingLevelCount,
-            handovers: operatorTasks.handoverCount, snapshots: snapshots.load, loopback: loopback.count, group: replica.group.load)
+            handovers: operatorTasks.handoverCount, snapshots: snapshots.pendingRequestCount, loopback: loopback.count,
+            group: replica.group.load)
     }
 }

@@ -107,7 +107,7 @@ final class ProcedureRun {
         }
         let elapsed: TimeAmount = engine.thread.now - startedAt
         if writes.isEmpty {
-            source.budgeted?.chargeFinished(stepsDue(0, after: elapsed))
+            source.budgeted?.chargeWithoutFailing(stepsDue(0, after: elapsed))
         } else {
             guard charge(0, after: elapsed) else { return nil }
         }
@@ -123,7 +123,8 @@ final class ProcedureRun {
         answer.reply = reply
         let effects = Transaction(conditions: procedure.watched, commands: writes, reply: answer.bytes)
         let result = ProcedureResult(
-            transaction: effects, found: (found.all, source.featureLevel), written: isBudgeted || deletesAll ? [] : rows.changedRows,
+            transaction: effects, foundRows: (found.all, source.featureLevel),
+            writtenRows: isBudgeted || deletesAll ? [] : rows.changedRows,
             changes: isBudgeted && !writes.isEmpty ? rows.changes : nil)
         let bound = engine.parser.commandBytesMax
         // The exact size needs the hashes of long values.
@@ -270,9 +271,9 @@ final class ProcedureRun {
 
     /// `UNAVAILABLE` tells a client to send the script again. That would repeat the effects which it keeps.
     private func refusal(below level: FeatureLevel) -> RequestError {
-        let failure = ServiceFailure.below(level)
+        let failure = ServiceFailure.featureLevelNotReached(level)
         let hasEffects = !writes.isEmpty || !answer.publications.isEmpty
-        return RequestError(hasEffects ? "ERR \(failure.parts.text)" : failure.errorText)
+        return RequestError(hasEffects ? "ERR \(failure.codeAndText.text)" : failure.errorText)
     }
 
     /// A leader runs further scripts on the staged rows, and those would still find the keys. Across shards, locks keep them waiting.
@@ -456,7 +457,7 @@ extension ProcedureRun: ScriptCaller {
     }
 
     private func checkOvertime(_ excess: TimeSpan) {
-        let overtime = source.overtime?.earned ?? .zero
+        let overtime = source.overtime?.earnedTime ?? .zero
         guard excess > overtime else { return }
         let more = overtime < .milliseconds(1) ? "" : ", and \(Int(overtime.milliseconds)) ms more for its data"
         stopReason = "the script has run for \(Int(engine.timeMax.milliseconds)) ms, half of request-timeout\(more)"

@@ -126,11 +126,11 @@ private final class ShardScripts: ProcedurePort, BudgetedProcedurePort {
         self.keys = Mutex(keys)
     }
 
-    var budgeted: (any BudgetedProcedurePort)? { self }
+    var budgetedPort: (any BudgetedProcedurePort)? { self }
     var history: ScriptHistory { engine.history }
     var killCount: Int { engine.killCount.load(ordering: .relaxed) }
 
-    func use(keys next: [KeyRange]) { keys.withLock { $0 = next } }
+    func setServedRanges(keys next: [KeyRange]) { keys.withLock { $0 = next } }
 
     func text(of source: Procedure.Source) -> Bytes? {
         guard let text = source.text else { return engine.cache.source(of: source.hash) ?? engine.unlisted.source(of: source.hash) }

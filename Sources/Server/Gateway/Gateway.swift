@@ -32,10 +32,10 @@ package final class Gateway: LoopMember {
     private(set) var options: SharedGateway.Options
     package private(set) var hasMonitors = false
     /// Whether this node can't serve, so that its Sentinel emulation sends clients to another node.
-    private(set) var namesOtherNode: Bool = false
+    private(set) var sendsClientsToOtherNode: Bool = false
     /// Whether commands may be paused or refused at present. This is cached, since deriving it for each read would copy `options`.
-    private(set) var holdsBackClients: Bool = false
-    var rate = RecentRate()
+    private(set) var mayHoldBackCommands: Bool = false
+    var commandRate = RecentRate()
     /// The address of the client port. If port 0 was configured, this has the assigned port once the server is bound.
     package internal(set) var address: Address
     package internal(set) var counters = GatewayCounters()
@@ -45,7 +45,7 @@ package final class Gateway: LoopMember {
     /// The estimated size of a reply on this loop. A new connection starts with it, until it has had replies of its own.
     var replyEstimate: ReplyEstimate
     let admission: Admission
-    package internal(set) var users = Users.everybody
+    package internal(set) var users = Users.unrestricted
     /// The text of the cluster file with which the node runs, for nodes that join.
     package var clusterFile = ""
     /// The cluster's `reads`, for `CONFIG GET`. Unlike `settings`, it follows `decree apply`.
@@ -62,7 +62,7 @@ package final class Gateway: LoopMember {
     /// older releases do.
     package var pubSub: PubSubExchange?
     /// Completes `stop` if no connection is left, and so is called each time one closes. Nil until `stop` has been called.
-    private var finishStop: (() -> Void)?
+    private var finishStopIfNoConnections: (() -> Void)?
     let parser: CommandParser
     let wallClockMicroseconds: @Sendable () -> UInt64
     private(set) var handlers: [UInt64: ClientHandler] = [:]
@@ -87,13 +87,13 @@ package final class Gateway: LoopMember {
         clock = CommandClock(
             eventLoop: eventLoop, shared: shared, shardCount: service.shardCount, wallClockMicroseconds: wallClockMicroseconds)
         self.address = address
-        scheduler = ConnectionScheduler(eventLoop: eventLoop, clock: clock, throttleTime: limits.refusedTime)
+        scheduler = ConnectionScheduler(eventLoop: eventLoop, clock: clock, throttleTime: limits.throttleTimeAfterRefusal)
         admission = Admission(limits, loopCount: loop.all.count)
         info = ServerInfo(version: version, startedAt: eventLoop.now)
         scripts = ScriptRegistry(engine: scriptEngine, shared: shared, eventLoop: eventLoop, broadcast: broadcast)
         self.broadcast = broadcast
         self.wallClockMicroseconds = wallClockMicroseconds
-        holdsBackClients = options.holdsBackClients
+        mayHoldBackCommands = options.mayHoldBackCommands
         shared.gateways.add(self, on: loop)
         if !options.keyspaceEvents.isOff { service.reportChanges(true) }
     }
@@ -113,13 +113,13 @@ package final class Gateway: LoopMember {
 
     /// Makes every loop reload its copy of the options, and of whether there are tracking clients or monitors. A change of these takes
     /// effect only through this. Each loop reads the newest state, so all loops agree in whichever order they learn of two changes.
-    func sharedStateChanged() { onEveryLoop { $0.followSharedState() } }
+    func sharedStateChanged() { onEveryLoop { $0.reloadSharedState() } }
 
-    private func followSharedState() {
+    private func reloadSharedState() {
         options = shared.options.withLock { $0 }
-        clock.slowLog = options.slowLog
-        namesOtherNode = options.sentinel?.sendsClientsAway ?? false
-        holdsBackClients = namesOtherNode || options.holdsBackClients
+        clock.slowLogSettings = options.slowLog
+        sendsClientsToOtherNode = options.sentinel?.sendsClientsAway ?? false
+        mayHoldBackCommands = sendsClientsToOtherNode || options.mayHoldBackCommands
         let (isMonitored, isTracked) = shared.clients.withLock { (!$0.monitors.isEmpty, !$0.tracking.modes.isEmpty) }
         hasMonitors = isMonitored
         // Tables report the keys that commands change only while keyspace notifications or a tracking client need them.
@@ -137,14 +137,15 @@ package final class Gateway: LoopMember {
             return nil
         }
         // The client's end of a Unix socket has no name, so Redis shows the server's for both.
-        let remote: SocketAddress? = handler.entrance == .socket ? channel.localAddress : channel.remoteAddress
+        let remote: SocketAddress? = handler.listenerKind == .socket ? channel.localAddress : channel.remoteAddress
         let client = ClientState(
-            id: id, entrance: handler.entrance, remoteAddress: Self.text(remote), localAddress: Self.text(channel.localAddress),
-            connectedAt: eventLoop.now, user: users.unnamed)
+            id: id, listenerKind: handler.listenerKind, remoteAddress: Self.addressText(remote),
+            localAddress: Self.addressText(channel.localAddress),
+            connectedAt: eventLoop.now, user: users.anonymousUser)
         shared.clientCount.add(1, ordering: .relaxed)
         handlers[client.id] = handler
         // Another loop may have accepted this connection just before the gateway began to stop, so `stop` has not seen it.
-        if finishStop != nil { handler.stop() }
+        if finishStopIfNoConnections != nil { handler.stop() }
         return client
     }
 
@@ -154,25 +155,25 @@ package final class Gateway: LoopMember {
         shared.clientCount.subtract(1, ordering: .relaxed)
         stopMonitoring(client)
         unsubscribeFromAll(client)
-        if client.tracking != nil { track(client, nil) }
+        if client.tracking != nil { setTracking(client, nil) }
         scheduler.remove(client.id)
-        finishStop?()
+        finishStopIfNoConnections?()
     }
 
     /// Takes no more requests, sends the outstanding replies (for at most `limits.stopTimeout`), and closes this loop's connections.
     func stop(completion: @escaping (()) -> Void) {
         eventLoop.assertInEventLoop()
-        let deadline = eventLoop.assumeIsolated().scheduleTask(in: limits.stopTime) { [self] in
+        let deadline = eventLoop.assumeIsolated().scheduleTask(in: limits.stopTimeout) { [self] in
             for handler in connections { handler.closeNow() }
         }
-        finishStop = { [unowned self] in
+        finishStopIfNoConnections = { [unowned self] in
             guard handlers.isEmpty else { return }
-            finishStop = {}
+            finishStopIfNoConnections = {}
             deadline.cancel()
             completion(())
         }
         for handler in connections { handler.stop() }
-        finishStop?()
+        finishStopIfNoConnections?()
     }
 
     /// Whether the client with this id is connected to this node, on any of its event loops.
@@ -183,8 +184,8 @@ package final class Gateway: LoopMember {
 
     /// Returns the time, in microseconds, under which a blocking client is queued at the leader. It is `time`, raised if necessary to be
     /// unique on this node, since leaders tell the clients apart by it.
-    func arrival(at time: Int64) -> Int64 {
-        shared.lastArrival.withLock { last in
+    func takeUniqueArrivalTime(at time: Int64) -> Int64 {
+        shared.lastBlockedArrivalTime.withLock { last in
             last = max(time, last + 1)
             return last
         }
@@ -206,14 +207,14 @@ package final class Gateway: LoopMember {
         sharedStateChanged()
     }
 
-    func pauses(_ action: Action) -> Bool {
-        guard holdsBackClients else { return false }
+    func isPaused(_ action: Action) -> Bool {
+        guard mayHoldBackCommands else { return false }
         if options.awaitsUsers, action.concernsKeys { return true }
         guard let pause = options.pause else { return false }
         return pause.onlyWrites ? action.mayWrite : action.concernsKeys
     }
 
-    private static func text(_ address: SocketAddress?) -> String {
+    private static func addressText(_ address: SocketAddress?) -> String {
         guard let address else { return "" }
         return Address(host: address.ipAddress ?? address.pathname ?? "", port: address.port ?? 0).description
     }
@@ -240,7 +241,7 @@ extension Gateway {
 }
 
 extension SharedGateway.Options {
-    fileprivate var holdsBackClients: Bool { pause != nil || awaitsUsers }
+    fileprivate var mayHoldBackCommands: Bool { pause != nil || awaitsUsers }
 }
 
 extension CommandParser {

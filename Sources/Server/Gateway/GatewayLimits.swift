@@ -24,14 +24,14 @@ package struct GatewayLimits: Hashable, Sendable {
     package var waitingInputBytesMax = 64 << 10
     /// The total size of all clients' partly received requests, in bytes. Small ones are not counted. The client that exceeds the limit
     /// gets `-BUSY` and is closed.
-    package var unfinishedBytesMax = 1 << 30
+    package var incompleteRequestBytesMax = 1 << 30
     /// Unanswered commands of one client. At this number, no further request is taken.
     package var outstandingMax = 1024
     /// How much work a node's clients may have in flight at one shard, in the units of `Admission` (a short `SET` is 1). At this limit
     /// pipelines wait, so that a leader can apply all of it well within `request-timeout`.
-    package var workMax: Int = 4096
+    package var workInFlightMax: Int = 4096
     /// How many bytes of replies a client's channel may buffer before the gateway stops writing to it. A longer reply is sent in chunks.
-    package var heldOutputBytes = 1 << 20
+    package var channelBufferBytes = 1 << 20
     /// The total size of the replies that clients have not read yet, in bytes. From a third of this limit on, the requests of the clients
     /// with the largest backlog have to wait; from two thirds on, those of nearly all clients. A query is answered `-BUSY` if its reply
     /// exceeds the remaining capacity. If the reply to a mutation does not fit, the client is closed.
@@ -51,22 +51,22 @@ package struct GatewayLimits: Hashable, Sendable {
     package var waitingRequestBytesMax = 64 << 20
     /// A client that reads none of its replies for this long is closed, unless it sends something meanwhile and the gateway still reads
     /// from it.
-    package var stalledOutputTime = TimeAmount.seconds(60)
+    package var stalledOutputTimeout = TimeAmount.seconds(60)
     /// If all commands from one socket read were refused immediately with `-BUSY`, the gateway does not read from that client for at most
     /// this long. It then handles in one batch what the client has sent meanwhile, so that refusals take less time from other commands.
-    package var refusedTime = TimeAmount.milliseconds(50)
+    package var throttleTimeAfterRefusal = TimeAmount.milliseconds(50)
     /// More keys than this make `KEYS` fail with an error that names `SCAN`.
     package var keysReplyMax = 1_000_000
     /// More bytes than this make `KEYS` fail with an error that names `SCAN`.
     package var keysReplyBytesMax = 32 << 20
     /// How long a stop waits for outstanding replies to go out.
-    package var stopTime = TimeAmount.seconds(5)
+    package var stopTimeout = TimeAmount.seconds(5)
 
     package init() {}
 
     /// Raises the size limits so that a command can hold two values of the largest size (`SET … IFEQ`), as far as a message between nodes
     /// can carry them.
-    package mutating func fit(_ settings: ClusterSettings) {
+    package mutating func raiseToFit(_ settings: ClusterSettings) {
         commandBytesMax = max(commandBytesMax, min(2 * (settings.valueBytesMax + settings.keyBytesMax) + 1024, largestCommandBytes))
         request.requestBytesMax = max(request.requestBytesMax, 2 * (settings.valueBytesMax + settings.keyBytesMax))
     }

@@ -15,11 +15,11 @@ package final class GatewayServer {
     private let group: any EventLoopGroup
     private let encryption: Encryption?
     private let log: (String) -> Void
-    private var channels: [Entrance: [any Channel]] = [:]
+    private var channels: [ListenerKind: [any Channel]] = [:]
     /// The configured address of each open port. It keeps port 0 as configured, so that it can be compared with a new configuration.
-    private var addresses: [Entrance: Address] = [:]
+    private var addresses: [ListenerKind: Address] = [:]
     private var socket: (settings: UnixSocket, file: SocketFile)?
-    private var stopped: EventLoopPromise<Void>?
+    private var stopPromise: EventLoopPromise<Void>?
 
     /// `group` has the loops of all gateways, if there are several.
     package init(
@@ -39,7 +39,7 @@ package final class GatewayServer {
         eventLoop.preconditionInEventLoop()
         let client: Address = node.listening(for: node.client)
         let sentinel: Address? = node.sentinel.map(node.listening)
-        var outdated: [Entrance] = []
+        var outdated: [ListenerKind] = []
         if addresses[.client] != client { outdated.append(.client) }
         if addresses[.sentinel] != sentinel { outdated.append(.sentinel) }
         if socket?.settings != node.socket { outdated.append(.socket) }
@@ -51,7 +51,7 @@ package final class GatewayServer {
             .nonisolated()
     }
 
-    private func open(_ listener: Entrance, at address: Address?) -> EventLoopFuture<Void> {
+    private func open(_ listener: ListenerKind, at address: Address?) -> EventLoopFuture<Void> {
         guard let address, addresses[listener] == nil else { return eventLoop.makeSucceededVoidFuture() }
         // Accepted sockets inherit these options. To set them for each would be a fifth of what a new connection costs.
         let bootstrap = makeBootstrap(listener, encryption: encryption)
@@ -87,14 +87,14 @@ package final class GatewayServer {
             .nonisolated()
     }
 
-    private func close(_ listeners: [Entrance]) -> EventLoopFuture<Void> {
+    private func close(_ listeners: [ListenerKind]) -> EventLoopFuture<Void> {
         if listeners.contains(.socket) { socket.take()?.file.remove() }
         for listener in listeners { addresses[listener] = nil }
         let closing: [any Channel] = listeners.flatMap { channels.removeValue(forKey: $0) ?? [] }
         return EventLoopFuture.andAllComplete(closing.map { $0.close() }, on: eventLoop)
     }
 
-    private func makeBootstrap(_ listener: Entrance, encryption: Encryption?) -> ServerBootstrap {
+    private func makeBootstrap(_ listener: ListenerKind, encryption: Encryption?) -> ServerBootstrap {
         let gateways = gateway.members
         let log = NIOLoopBound(log, eventLoop: eventLoop)
         return ServerBootstrap(group: eventLoop, childGroup: group)
@@ -112,7 +112,7 @@ package final class GatewayServer {
             .childChannelOption(.allowRemoteHalfClosure, value: true)
             .childChannelOption(
                 .writeBufferWaterMark,
-                value: .init(low: gateway.limits.heldOutputBytes / 2, high: gateway.limits.heldOutputBytes)
+                value: .init(low: gateway.limits.channelBufferBytes / 2, high: gateway.limits.channelBufferBytes)
             )
             // The gateway reads a little from each client at a time, so that one client's backlog does not delay the others for long. The
             // event loop reports the socket as readable again while input is left.
@@ -121,19 +121,19 @@ package final class GatewayServer {
             .childChannelInitializer { channel in
                 channel.eventLoop.makeCompletedFuture {
                     if let encryption {
-                        try channel.pipeline.syncOperations.addHandler(Self.detector(encryption, gateways.current))
+                        try channel.pipeline.syncOperations.addHandler(Self.makeEncryptionDetector(encryption, gateways.current))
                     }
                     try channel.pipeline.syncOperations.addHandler(
-                        ClientHandler(gateway: gateways.current, entrance: listener, isOnlyHandler: encryption == nil))
+                        ClientHandler(gateway: gateways.current, listenerKind: listener, isOnlyHandler: encryption == nil))
                 }
             }
     }
 
     private static let readByteCount = 4096
 
-    private static func detector(_ encryption: Encryption, _ gateway: Gateway) -> EncryptionDetector {
+    private static func makeEncryptionDetector(_ encryption: Encryption, _ gateway: Gateway) -> EncryptionDetector {
         EncryptionDetector(acceptsPlain: encryption.settings.acceptsPlain, makeHandler: encryption.handlerForClient) { channel in
-            gateway.counters.refusedPlain += 1
+            gateway.counters.refusedPlaintextConnections += 1
             let line = "-ERR this node takes only encrypted connections: connect with TLS, as redis-cli --tls does\r\n"
             channel.writeAndFlush(ByteBuffer(string: line)).whenComplete { _ in channel.close(promise: nil) }
         }
@@ -142,11 +142,11 @@ package final class GatewayServer {
     /// Accepts no more clients and requests, sends the outstanding replies (for at most `limits.stopTimeout`), and closes.
     package func stop() -> EventLoopFuture<Void> {
         eventLoop.preconditionInEventLoop()
-        if let promise = stopped { return promise.futureResult }
+        if let promise = stopPromise { return promise.futureResult }
         let promise = eventLoop.makePromise(of: Void.self)
-        stopped = promise
+        stopPromise = promise
         let gateway = gateway
-        let accepting = close(Entrance.allCases)
+        let accepting = close(ListenerKind.allCases)
         accepting.assumeIsolated().whenComplete { _ in
             gateway.askEveryLoop({ $0.stop(completion: $1) }, completion: { _ in promise.succeed() })
         }

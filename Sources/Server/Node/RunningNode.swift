@@ -81,7 +81,7 @@ package final class RunningNode: Sendable {
         log.notice("serving clients on \(node.client), peers on \(node.peer)")
         if let sentinel = node.sentinel { log.notice("answering as a Sentinel on \(sentinel)") }
         if let socket = node.socket { log.notice("accepting clients at \(socket.path), mode \(socket.modeText)") }
-        if users.isOpen { log.notice("no users are defined: \(AccessFiles.openText(node))") }
+        if users.isUnconfigured { log.notice("no users are defined: \(AccessFiles.openText(node))") }
         settings = cluster.settings
         self.storage = storage
         self.log = log

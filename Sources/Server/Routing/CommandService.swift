@@ -34,7 +34,7 @@ package protocol CommandService: AnyObject {
     func hasTable(for key: [UInt8]) -> Bool
     var shardCount: Int { get }
     /// How many nodes besides the leader are guaranteed to have an acknowledged write on disk, in any shard.
-    var replicasOfEachWrite: Int { get }
+    var guaranteedReplicaCount: Int { get }
     /// Turns the shards' reports of changed keys on or off.
     func reportChanges(_ isWanted: Bool)
     /// A JSON document that describes the node, its replicas and its peers, as the node sees them.

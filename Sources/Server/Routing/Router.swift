@@ -13,17 +13,17 @@ package struct RouterClock {
 
     let now: () -> Instant
     /// Calls the closure after the given delay.
-    let later: (TimeSpan, @escaping () -> Void) -> Void
+    let runAfter: (TimeSpan, @escaping () -> Void) -> Void
     /// Returns the wall clock's time, in milliseconds since 1970.
     let wallMilliseconds: () -> UInt64
 
     package init(
         wallMilliseconds: @escaping () -> UInt64, now: @escaping () -> Instant,
-        later: @escaping (TimeSpan, @escaping () -> Void) -> Void
+        runAfter: @escaping (TimeSpan, @escaping () -> Void) -> Void
     ) {
         self.wallMilliseconds = wallMilliseconds
         self.now = now
-        self.later = later
+        self.runAfter = runAfter
     }
 }
 
@@ -56,59 +56,61 @@ extension NodeDescriber {
 /// - `Administration`: the requests of operators.
 package final class Router: CommandService {
     private(set) var cluster: ClusterDescription
-    private var owners: KeyOwners
+    private var keyOwners: KeyOwners
     private let routes: KeyRoutes
     /// The executor of the Paxos group that stores the cluster's map. That group owns no keys, so only operators' requests reach it.
-    package var map: (any CommandExecutor)?
+    package var mapGroupExecutor: (any CommandExecutor)?
     private let clock: RouterClock
     /// Carries out the operators' requests that change this node, such as adding a replica. Nil if the node does not support them.
     package weak var host: (any NodeHost)?
     private var reportsChanges = false
     private let random: () -> UInt64
-    private let describer: any NodeDescriber
+    private let nodeDescriber: any NodeDescriber
     /// Runs the commands whose keys lie in several shards. Nil until `enableCoordinator` is called.
     private var coordinator: Coordinator?
     /// The largest number of shards that a flush empties in one transaction, which has to lock them one after the other. In a larger
     /// cluster a flush is atomic only within each shard.
-    private static let flushedTogetherMax: Int = 64
+    private static let atomicFlushShardsMax: Int = 64
     /// How many shards `RANDOMKEY` tries before it answers nil.
-    private static let drawsMax: Int = 8
+    private static let randomKeyDrawsMax: Int = 8
 
     package init(
-        cluster: ClusterDescription, shards: [any CommandExecutor], describer: any NodeDescriber, random: @escaping () -> UInt64,
+        cluster: ClusterDescription, shards: [any CommandExecutor], nodeDescriber: any NodeDescriber, random: @escaping () -> UInt64,
         clock: RouterClock
     ) {
         self.cluster = cluster
-        owners = cluster.keyOwners
-        self.describer = describer
+        keyOwners = cluster.keyOwners
+        self.nodeDescriber = nodeDescriber
         self.random = random
         self.clock = clock
         routes = KeyRoutes(clock: clock)
-        use(cluster, shards: shards)
+        switchMap(cluster, shards: shards)
     }
 
     /// Switches to a new map of the cluster. `executors` are in the order of its shards. Commands in flight keep their order.
-    package func use(_ next: ClusterDescription, shards executors: [any CommandExecutor]) {
+    package func switchMap(_ next: ClusterDescription, shards executors: [any CommandExecutor]) {
         invariant(next.shards.count == executors.count && !executors.isEmpty, "every shard of the cluster has an executor")
         if reportsChanges {
             for (shard, executor) in zip(next.shards, executors) where routes.shards[shard.id] == nil { executor.reportChanges(true) }
             for shard in next.removedShards { routes.shards[shard.id]?.reportChanges(false) }
         }
         cluster = next
-        owners = next.keyOwners
-        routes.use(next, executors: executors, timeMax: handOverMax)
-        replicasOfEachWrite = (next.shards.map { next.nodes(of: $0).count }.min() ?? 1) / 2
+        keyOwners = next.keyOwners
+        routes.switchMap(next, executors: executors, timeMax: handOverWaitMax)
+        guaranteedReplicaCount = (next.shards.map { next.nodes(of: $0).count }.min() ?? 1) / 2
     }
 
     /// The executors to which commands are sent: one for each shard, by ordinal, and then those for keys that are being merged.
-    private var lanes: [any CommandExecutor] { routes.lanes }
+    private var laneExecutors: [any CommandExecutor] { routes.laneExecutors }
 
-    private func lane(of key: Key, isLocal: Bool = false) -> Int? {
-        owners.ordinal(of: key).map { routes.lane(of: key, ordinal: $0, isLocal: isLocal) }
+    private func laneIndex(of key: Key, isLocal: Bool = false) -> Int? {
+        keyOwners.ordinal(of: key).map { routes.laneIndex(of: key, ordinal: $0, isLocal: isLocal) }
     }
 
     /// Creates the coordinator, so that commands with keys in several shards can run atomically.
-    package func coordinate(with port: any CrossShardPort) { coordinator = Coordinator(self, port: port, clock: clock, identity: random()) }
+    package func enableCoordinator(with port: any CrossShardPort) {
+        coordinator = Coordinator(self, port: port, clock: clock, identity: random())
+    }
 
     package var transactionCounts: TransactionCounts { coordinator?.counts ?? TransactionCounts() }
 
@@ -126,7 +128,7 @@ package final class Router: CommandService {
     func layout() -> ShardLayout { ShardLayout(cluster, routes: routes.routes) }
 
     /// How long a command waits for keys that are being handed over.
-    var handOverMax: TimeSpan { cluster.settings.requestTimeout / 2 }
+    var handOverWaitMax: TimeSpan { cluster.settings.requestTimeout / 2 }
 
     /// Sends test reads to the named shards. `completion` gets the names of those whose keys could not be read within `timeout`.
     package func probe(shards names: Set<String>, within timeout: TimeSpan, completion: @escaping ([String]) -> Void) {
@@ -143,16 +145,18 @@ package final class Router: CommandService {
     }
 
     /// Returns the executor of the shard itself. It does not redirect commands to a shard that still serves the keys during a move.
-    package func plainShard(_ id: ShardID) -> (any CommandExecutor)? { routes.shards[id] }
+    package func directExecutor(_ id: ShardID) -> (any CommandExecutor)? { routes.shards[id] }
 
     /// Returns the Paxos group with this ordinal: a shard, or the map's group for the ordinal after the last shard.
     package func group(_ ordinal: Int) -> ShardDescription { ordinal < shardCount ? cluster.shards[ordinal] : cluster.map }
 
     func ordinal(ofGroup name: String) -> Int? {
-        map != nil && name == ClusterDescription.mapName ? shardCount : cluster.shards.firstIndex { $0.name == name }
+        mapGroupExecutor != nil && name == ClusterDescription.mapName ? shardCount : cluster.shards.firstIndex { $0.name == name }
     }
 
-    func executor(ofGroup ordinal: Int) -> any CommandExecutor { (ordinal == shardCount ? map : nil) ?? lanes[ordinal] }
+    func executor(ofGroup ordinal: Int) -> any CommandExecutor {
+        (ordinal == shardCount ? mapGroupExecutor : nil) ?? laneExecutors[ordinal]
+    }
 
     @discardableResult package func execute(
         _ request: ServiceRequest, connection: ConnectionID, completion: @escaping (ServiceReply) -> Void
@@ -164,15 +168,17 @@ package final class Router: CommandService {
         case .localQuery(let query): return route(.query(query), isLocal: true, connection, completion: completion)
         case .scan(let cursor, let count, let pattern, let isLocal, let kind, let database):
             func read(_ step: ScanStep, count: Int, completion: @escaping (ServiceReply) -> Void) {
-                let query: Query = .scan(after: step.after, count: count, pattern: pattern, kind: kind, in: database)
+                let query: Query = .scan(after: step.afterRowID, count: count, pattern: pattern, kind: kind, in: database)
                 execute(.query(query), at: step.ordinal, isLocal: isLocal, connection: connection, completion: completion)
             }
             ScanPage(count: count, begunAt: clock.now(), now: clock.now, cluster: { self.cluster }, read: read, completion: completion)
                 .fill(from: cursor)
         case .count(let isLocal, let database):
-            counts(isLocal: isLocal, in: database, connection, failure: completion) { completion(.outcome(.integer($0.reduce(0, &+)))) }
-        case .keyCounts: keyCounts(completion: completion)
-        case .randomKey(let isLocal, let database): randomKey(isLocal: isLocal, in: database, completion: completion)
+            countKeysPerShard(isLocal: isLocal, in: database, connection, failure: completion) {
+                completion(.outcome(.integer($0.reduce(0, &+))))
+            }
+        case .keyCounts: gatherKeyCounts(completion: completion)
+        case .randomKey(let isLocal, let database): drawRandomKey(isLocal: isLocal, in: database, completion: completion)
         }
         return nil
     }
@@ -186,64 +192,64 @@ package final class Router: CommandService {
         var first: Int? = nil
         var placement: KeyPlacement = .oneShard
         for key in keys {
-            guard let lane = lane(of: key) else { return .unowned(noShard(key)) }
+            guard let lane = laneIndex(of: key) else { return .unowned(noShardFailure(key)) }
             if lane != first ?? lane { placement = .severalShards }
             first = lane
         }
         // A `SORT` pattern appears in `keys` as the two ends of its key range, and other shards may lie between those. Ordinary keys can
         // look like such ends, but a needless `severalShards` only costs time.
-        let isDivided: Bool = keys.count > 2 && KeyPattern.bounds(shardBounds, beyond: keys).contains { lane(of: $0) != first }
+        let isDivided: Bool = keys.count > 2 && KeyPattern.bounds(shardBounds, beyond: keys).contains { laneIndex(of: $0) != first }
         return isDivided ? .severalShards : placement
     }
 
     private var shardBounds: [Key] { cluster.shards.map(\.keys.lower) + cluster.shards.compactMap(\.keys.upper) }
 
     package func featureLevel(of key: [UInt8]?) -> UInt16 {
-        guard let key else { return lanes[0].featureLevel }
-        return lane(of: key).map { lanes[$0].featureLevel } ?? 0
+        guard let key else { return laneExecutors[0].featureLevel }
+        return laneIndex(of: key).map { laneExecutors[$0].featureLevel } ?? 0
     }
 
-    package func hasTable(for key: [UInt8]) -> Bool { lane(of: key).map { lanes[$0].hasTable } ?? false }
+    package func hasTable(for key: [UInt8]) -> Bool { laneIndex(of: key).map { laneExecutors[$0].hasTable } ?? false }
 
     package func checkLease(of key: Key, _ checked: inout CheckedLease?) {
-        guard let ordinal = owners.ordinal(of: key) else { return checked = nil }
-        let lane: Int = routes.lane(of: key, ordinal: ordinal)
-        if checked?.lane != lane { checked = CheckedLease(lane: lane, shard: ordinal, table: lanes[lane].leasedTable()) }
+        guard let ordinal = keyOwners.ordinal(of: key) else { return checked = nil }
+        let lane: Int = routes.laneIndex(of: key, ordinal: ordinal)
+        if checked?.lane != lane { checked = CheckedLease(lane: lane, shard: ordinal, table: laneExecutors[lane].leasedTable()) }
     }
 
     package func answerInline(_ procedure: Procedure) -> (outcome: Outcome, shard: Int)? {
         guard let key = procedure.keys.first, procedure.keys.count == 1 || placement(of: procedure.keys) == .oneShard,
-            let ordinal = owners.ordinal(of: key)
+            let ordinal = keyOwners.ordinal(of: key)
         else { return nil }
-        return lanes[routes.lane(of: key, ordinal: ordinal)].answerInline(procedure).map { ($0, ordinal) }
+        return laneExecutors[routes.laneIndex(of: key, ordinal: ordinal)].answerInline(procedure).map { ($0, ordinal) }
     }
 
     package var shardCount: Int { cluster.shards.count }
-    package private(set) var replicasOfEachWrite = 0
+    package private(set) var guaranteedReplicaCount = 0
 
-    package func statusJSON(completion: @escaping (String) -> Void) { describer.statusJSON(completion: completion) }
+    package func statusJSON(completion: @escaping (String) -> Void) { nodeDescriber.statusJSON(completion: completion) }
 
     package func reportChanges(_ isWanted: Bool) {
         guard isWanted != reportsChanges else { return }
         reportsChanges = isWanted
-        for shard in lanes.prefix(shardCount) { shard.reportChanges(isWanted) }
+        for shard in laneExecutors.prefix(shardCount) { shard.reportChanges(isWanted) }
     }
 
     package func info(completion: @escaping ([(section: String, fields: [(String, String)])]) -> Void) {
-        describer.info(completion: completion)
+        nodeDescriber.info(completion: completion)
     }
 
-    package func resetStatistics() { describer.resetStatistics() }
+    package func resetStatistics() { nodeDescriber.resetStatistics() }
 
     private func route(_ command: Command, isLocal: Bool, _ connection: ConnectionID, completion: @escaping (ServiceReply) -> Void) -> Int?
     {
         switch command.keys {
         case .one(let key):
-            guard let ordinal = owners.ordinal(of: key) else {
-                completion(.failed(noShard(key)))
+            guard let ordinal = keyOwners.ordinal(of: key) else {
+                completion(.failed(noShardFailure(key)))
                 return nil
             }
-            lanes[routes.lane(of: key, ordinal: ordinal, isLocal: isLocal)].execute(
+            laneExecutors[routes.laneIndex(of: key, ordinal: ordinal, isLocal: isLocal)].execute(
                 command, isLocal: isLocal, connection: connection, completion: completion)
             return ordinal
         case .several(var keys):
@@ -251,7 +257,7 @@ package final class Router: CommandService {
             return route(command, keys: keys, isLocal: isLocal, connection, completion: completion)
         case .none:
             if case .mutation(let mutation) = command, mutation.isClusterWide {
-                change(mutation, connection, completion: completion)
+                executeClusterWide(mutation, connection, completion: completion)
             } else if shardCount > 1, command.flushesInTransaction {
                 coordinate(command, connection, completion) { completion(.failed(.allKeysBelowLevel)) }
             } else {
@@ -262,16 +268,18 @@ package final class Router: CommandService {
         return nil
     }
 
-    private func change(_ mutation: Mutation, _ connection: ConnectionID, completion: @escaping (ServiceReply) -> Void) {
+    private func executeClusterWide(_ mutation: Mutation, _ connection: ConnectionID, completion: @escaping (ServiceReply) -> Void) {
         let inEachShard: (@escaping (ServiceReply) -> Void) -> Void = { [self] done in
-            ClusterWideChange(mutation, cluster: cluster, timeMax: handOverMax, clock: clock, executor: routes.known, completion: done)
-                .begin()
+            ClusterWideChange(
+                mutation, cluster: cluster, timeMax: handOverWaitMax, clock: clock, executor: routes.shardExecutor, completion: done
+            )
+            .begin()
         }
         guard shardCount > 1, let coordinator else { return inEachShard(completion) }
         if case .changeLibraries(let change) = mutation {
-            return coordinator.change(change, of: connection, by: inEachShard, completion: completion)
+            return coordinator.changeLibraries(change, of: connection, by: inEachShard, completion: completion)
         }
-        guard shardCount <= Self.flushedTogetherMax else { return inEachShard(completion) }
+        guard shardCount <= Self.atomicFlushShardsMax else { return inEachShard(completion) }
         coordinate(.mutation(mutation), connection, completion) { inEachShard(completion) }
     }
 
@@ -279,7 +287,9 @@ package final class Router: CommandService {
         _ command: Command, _ connection: ConnectionID, _ completion: @escaping (ServiceReply) -> Void, orBelowLevel: @escaping () -> Void
     ) {
         guard let coordinator else { return orBelowLevel() }
-        coordinator.execute(command, of: connection) { reply in if reply == .belowLevel { orBelowLevel() } else { completion(reply) } }
+        coordinator.execute(command, of: connection) { reply in
+            if reply == .belowTransactionLevel { orBelowLevel() } else { completion(reply) }
+        }
     }
 
     private func route(
@@ -288,8 +298,8 @@ package final class Router: CommandService {
         var ordinals: [Int] = []
         ordinals.reserveCapacity(keys.count)
         for key in keys {
-            guard let lane = lane(of: key, isLocal: isLocal) else {
-                completion(.failed(noShard(key)))
+            guard let lane = laneIndex(of: key, isLocal: isLocal) else {
+                completion(.failed(noShardFailure(key)))
                 return nil
             }
             ordinals.append(lane)
@@ -297,7 +307,7 @@ package final class Router: CommandService {
         if shardCount > 1, command.flushesInTransaction {
             coordinate(command, connection, completion) { completion(.failed(.allKeysBelowLevel)) }
         } else if let other = ordinals.firstIndex(where: { $0 != ordinals[0] }) {
-            span(command, keys, ordinals, other: other, isLocal: isLocal, connection, completion: completion)
+            executeAcrossShards(command, keys, ordinals, other: other, isLocal: isLocal, connection, completion: completion)
         } else {
             execute(command, at: ordinals.first ?? 0, isLocal: isLocal, connection: connection, completion: completion)
             return ordinals.first.flatMap { $0 < shardCount ? $0 : nil }
@@ -307,13 +317,13 @@ package final class Router: CommandService {
 
     /// Executes a command whose keys lie in several shards. `other` is the index of a key that is not in the first key's shard, for the
     /// error message.
-    private func span(
+    private func executeAcrossShards(
         _ command: Command, _ keys: [Key], _ ordinals: [Int], other: Int, isLocal: Bool, _ connection: ConnectionID,
         completion: @escaping (ServiceReply) -> Void
     ) {
         if case .query(.script) = command { return completion(.outcome(ScriptRead.needsEntry)) }
         let cluster: ClusterDescription = cluster
-        let executors: [any CommandExecutor] = lanes
+        let executors: [any CommandExecutor] = laneExecutors
         if let wait = FanOutWait(command, ordinals: ordinals) { return wait.execute(at: executors, clock: clock, completion: completion) }
         let split: () -> FanOutCommand? = { FanOutCommand(command, keys: keys, ordinals: ordinals) }
         // Two kinds of read need no transaction, and are split by shard: `WATCH`, which need not begin at the same instant for all keys,
@@ -329,9 +339,9 @@ package final class Router: CommandService {
     private func execute(
         _ command: Command, at ordinal: Int, isLocal: Bool, connection: ConnectionID = .node, completion: @escaping (ServiceReply) -> Void
     ) {
-        let executor = lanes[ordinal]
+        let executor = laneExecutors[ordinal]
         if case .mutation(.procedure(let procedure)) = command {
-            return run(command, naming: procedure.keys, at: ordinal, connection, completion: completion)
+            return executeProcedure(command, naming: procedure.keys, at: ordinal, connection, completion: completion)
         }
         guard command.concernsAllKeys else {
             return executor.execute(command, isLocal: isLocal, connection: connection, completion: completion)
@@ -353,7 +363,7 @@ package final class Router: CommandService {
     private func execute(
         onAllKeys command: Command, at ordinal: Int, isLocal: Bool, _ connection: ConnectionID, completion: @escaping (ServiceReply) -> Void
     ) {
-        let executor: any CommandExecutor = lanes[ordinal]
+        let executor: any CommandExecutor = laneExecutors[ordinal]
         executor.execute(command, isLocal: isLocal, connection: connection) { [shard = cluster.shards[ordinal]] reply in
             if case .outcome(.page(next: 1..., _)) = reply { return completion(reply) }
             guard case .outcome = reply, !reply.isDefiniteFailure else { return completion(reply) }
@@ -367,23 +377,23 @@ package final class Router: CommandService {
 
     /// Executes a procedure in one shard, which refuses it if it uses any key that has moved away. A retry helps only if the declared keys
     /// (`named`) are the ones that move. Otherwise the reply becomes `needsOtherShard`, so that the coordinator runs the procedure.
-    private func run(
+    private func executeProcedure(
         _ script: Command, naming named: [Key], at ordinal: Int, _ connection: ConnectionID, completion: @escaping (ServiceReply) -> Void
     ) {
-        let executor = lanes[ordinal]
+        let executor = laneExecutors[ordinal]
         executor.execute(script, isLocal: false, connection: connection) {
             [hasMerges = cluster.history.hasMerges] reply in
             guard case .outcome(.failed(.keysElsewhere)) = reply else { return completion(reply) }
             // A cluster that has merged shards is at a feature level at which the coordinator finds any key, so no check is needed.
             guard !hasMerges else { return completion(.needsOtherShard) }
             executor.execute(.query(.transfers), isLocal: false) { answer in
-                guard answer.transfers?.keepsApart(named) == true else { return completion(reply) }
+                guard answer.transfers?.leavesInPlace(named) == true else { return completion(reply) }
                 completion(.needsOtherShard)
             }
         }
     }
 
-    private func noShard(_ key: [UInt8]) -> ServiceFailure { .noShard(key, in: cluster) }
+    private func noShardFailure(_ key: [UInt8]) -> ServiceFailure { .noShard(key, in: cluster) }
 }
 
 extension Command {
@@ -401,9 +411,9 @@ extension Router {
     private typealias Completion = (ServiceReply) -> Void
 
     /// Adds up the `KeyCounts` of all shards, by local reads of this datacenter's replicas.
-    private func keyCounts(completion: @escaping Completion) {
+    private func gatherKeyCounts(completion: @escaping Completion) {
         gather(shardCount) {
-            lanes[$0].execute(.query(.keyCounts), isLocal: true, completion: $1)
+            laneExecutors[$0].execute(.query(.keyCounts), isLocal: true, completion: $1)
         } then: { replies in
             var sum = KeyCounts()
             for reply in replies {
@@ -416,19 +426,21 @@ extension Router {
 
     /// Draws a shard, weighted by its number of keys so that every key is equally likely, and asks it for a random key. If the shard has
     /// none, it may just have handed its keys over, so the draw is repeated without it. `empty` holds the shards that were tried.
-    private func randomKey(isLocal: Bool, in database: Database, empty: Set<ShardID> = [], completion: @escaping Completion) {
-        counts(isLocal: isLocal, in: database, .node, failure: completion) { [self] numbers in
+    private func drawRandomKey(isLocal: Bool, in database: Database, empty: Set<ShardID> = [], completion: @escaping Completion) {
+        countKeysPerShard(isLocal: isLocal, in: database, .node, failure: completion) { [self] numbers in
             let weights: [Int64] = zip(cluster.shards, numbers).map { empty.contains($0.id) ? 0 : $1 }
-            guard let ordinal = Self.drawn(from: weights, by: random()) else { return completion(.outcome(.value(nil))) }
+            guard let ordinal = Self.weightedRandomIndex(from: weights, by: random()) else { return completion(.outcome(.value(nil))) }
             let tried: Set<ShardID> = empty.union([cluster.shards[ordinal].id])
-            lanes[ordinal].execute(.query(.randomKey(seed: random(), in: database)), isLocal: isLocal) { [self] reply in
-                guard reply == .outcome(.value(nil)), tried.count < min(shardCount, Self.drawsMax) else { return completion(reply) }
-                randomKey(isLocal: isLocal, in: database, empty: tried, completion: completion)
+            laneExecutors[ordinal].execute(.query(.randomKey(seed: random(), in: database)), isLocal: isLocal) { [self] reply in
+                guard reply == .outcome(.value(nil)), tried.count < min(shardCount, Self.randomKeyDrawsMax) else {
+                    return completion(reply)
+                }
+                drawRandomKey(isLocal: isLocal, in: database, empty: tried, completion: completion)
             }
         }
     }
 
-    private func counts(
+    private func countKeysPerShard(
         isLocal: Bool, in database: Database, _ connection: ConnectionID, failure: @escaping Completion,
         success: @escaping ([Int64]) -> Void
     ) {
@@ -440,7 +452,7 @@ extension Router {
         // would be counted by neither.
         func ask(_ stages: ArraySlice<[Int]>) {
             guard cluster.shards == shards else {
-                return counts(isLocal: isLocal, in: database, connection, failure: failure, success: success)
+                return countKeysPerShard(isLocal: isLocal, in: database, connection, failure: failure, success: success)
             }
             guard let ordinals = stages.first else { return success(numbers) }
             gather(ordinals.count) {
@@ -458,10 +470,10 @@ extension Router {
                 ask(stages.dropFirst())
             }
         }
-        ask(routes.stages(of: cluster, isLocal: isLocal)[...])
+        ask(routes.stagesInMoveOrder(of: cluster, isLocal: isLocal)[...])
     }
 
-    private static func drawn(from counts: [Int64], by random: UInt64) -> Int? {
+    private static func weightedRandomIndex(from counts: [Int64], by random: UInt64) -> Int? {
         let total = counts.reduce(0, &+)
         guard total > 0 else { return nil }
         var rest = Int64(random % UInt64(total))

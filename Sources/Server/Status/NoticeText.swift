@@ -10,12 +10,12 @@ package enum NoticeText {
 
     package static func of(_ problem: ShardProblem, _ cluster: ClusterDescription) -> String {
         switch problem {
-        case .differs(let node, let slot):
+        case .tableDiffers(let node, let slot):
             """
             THE TABLE OF \(cluster.node(node)?.name ?? "\(node)") DIFFERS from those of a quorum at slot \(slot): it went wrong there, \
             takes itself out of service, and is rebuilt
             """
-        case .disputed(let dispute):
+        case .tablesDisputed(let dispute):
             """
             THE TABLES OF \(names(dispute, cluster)) DIFFER at slot \(dispute.slot), and no majority has the same: nobody can tell \
             which is right; compare them with sqlite3, then run decree trust --node with the name of the node whose table is right

@@ -64,14 +64,14 @@ package struct StatusComposer {
                 .init(slot: dispute.slot.rawValue, tables: dispute.tables.map { .init(node: name($0.node), hash: hexadecimal($0.hash)) })
             },
             incarnation: report.incarnation.description, boot: report.boot.count, configuration: report.configurationNumber,
-            voters: report.members.filter(\.isVoter).map { name($0.node) }, waitingFor: report.awaited.map(name),
+            voters: report.members.filter(\.isVoter).map { name($0.node) }, waitingFor: report.awaitedMembers.map(name),
             holdsLease: report.holdsLease, isHandingOver: report.isHandingOver, isQuiescent: report.isQuiescent,
             stalenessMilliseconds: report.staleness?.milliseconds,
             members: report.members.map {
                 .init(node: name($0.node), incarnation: $0.incarnation.description, isVoter: $0.isVoter)
             }, isConfigurationPending: report.isConfigurationPending, compactedUpTo: report.compactedUpTo.rawValue,
             hasRoom: report.hasFreeSpace,
-            fetching: report.fetching.map { progress in
+            fetching: report.snapshotFetchProgress.map { progress in
                 .init(
                     source: progress.source.map(name), slot: progress.slot.rawValue, storedBytes: progress.storedBytes,
                     byteCount: progress.byteCount)
@@ -86,35 +86,38 @@ package struct StatusComposer {
                     node: name(peer.node), acknowledgedUpTo: peer.acknowledged.rawValue, appliedUpTo: peer.appliedUpTo.rawValue,
                     lag: report.chosenUpTo.rawValue - acknowledged.rawValue)
             }, featureLevel: report.level.rawValue, alpha: report.alpha, isDispensable: report.isDispensable,
-            olderCopy: report.olderCopy.map { NoticeText.olderCopy(rememberedBy: $0, cluster) },
+            olderCopy: report.olderCopyReporter.map { NoticeText.olderCopy(rememberedBy: $0, cluster) },
             keyMoves: report.keyMoves.isEmpty ? nil : report.keyMoves.map(keyMove), isWitness: report.incarnation.isWitness ? true : nil,
-            undecidedCount: report.transactions.isEmpty ? nil : report.transactions.count,
-            undecided: report.transactions.isEmpty ? nil : report.transactions.prefix(Self.transactionsMax).map(transaction),
+            undecidedCount: report.overdueTransactions.isEmpty ? nil : report.overdueTransactions.count,
+            undecided: report.overdueTransactions.isEmpty ? nil : report.overdueTransactions.prefix(Self.transactionsMax).map(transaction),
             genesis: report.genesisChecksum == 0 ? nil : hexadecimal(report.genesisChecksum),
             isConfigurationStored: report.isConfigurationStored, slowSyncMilliseconds: report.slowSyncTime.map { Int($0.milliseconds) },
             unsyncedMilliseconds: report.ledgerStall.map { Int($0.milliseconds) },
             tableStallMilliseconds: report.tableStall.map { Int($0.milliseconds) }, holdsReadLease: report.holdsReadLease,
-            readLeaseHolders: report.holders.isEmpty ? nil : report.holders.map(name), forwardedReadCount: report.forwardedReadCount,
-            bootstrapObstacle: report.bootstrapBlocker.map { NoticeText.of($0, name: name) }, recentElections: report.recentElections,
+            readLeaseHolders: report.readLeaseHolders.isEmpty ? nil : report.readLeaseHolders.map(name),
+            forwardedReadCount: report.forwardedReadCount,
+            bootstrapObstacle: report.bootstrapBlocker.map { NoticeText.of($0, name: name) }, recentElections: report.unstableElectionCount,
             timeoutFactor: report.timeoutFactor > 1 ? Int(report.timeoutFactor) : nil,
             handoverDelaySeconds: report.handoverDelay.map { Int(($0.milliseconds / 1000).rounded(.up)) },
-            slowsWritesFor: report.slowsWritesFor.map(name), rangeWaitMilliseconds: report.rangeWait.map { Int($0.milliseconds) })
+            slowsWritesFor: report.slowsWritesFor.map(name), rangeWaitMilliseconds: report.keyRangeWaitTime.map { Int($0.milliseconds) })
     }
 
     private static let transactionsMax: Int = 16
 
     private func transaction(_ overdue: OverdueTransaction) -> StatusDocument.Transaction {
         StatusDocument.Transaction(
-            id: overdue.open.id.description, participants: overdue.open.participants.map(\.shard), waitingFor: overdue.awaited,
-            keys: overdue.open.locks.locks.prefix(4).map { $0.key.map { KeyText.quoted(Database.name(of: $0)) } ?? "all keys" },
+            id: overdue.transaction.id.description, participants: overdue.transaction.participants.map(\.shard),
+            waitingFor: overdue.awaitedShards,
+            keys: overdue.transaction.locks.locks.prefix(4).map { $0.key.map { KeyText.quoted(Database.name(of: $0)) } ?? "all keys" },
             ageSeconds: Int(overdue.age.milliseconds / 1000))
     }
 
     private func keyMove(_ progress: KeyMoveProgress) -> StatusDocument.KeyMove {
         let shard = cluster.shards.first { $0.id == progress.receiver }
         return StatusDocument.KeyMove(
-            shard: shard?.name ?? "", stage: "\(progress.stage)", copiedCount: progress.copiedCount, isMerge: progress.isMerge ? true : nil,
-            hasParts: progress.hasParts ? true : nil)
+            shard: shard?.name ?? "", stage: "\(progress.stage)", copiedCount: progress.copiedKeyCount,
+            isMerge: progress.isMerge ? true : nil,
+            hasParts: progress.hasOpenTransactions ? true : nil)
     }
 
     /// The status of a shard that has no replica here.

@@ -33,7 +33,7 @@ package enum DataPath: Hashable {
 
     private static func directory(_ path: String) throws -> DataPath {
         let names = try FileLookup.names(in: path)
-        if names.contains(ClusterDescription.mapName) || RestoreMark.stands(in: path) { return .node(path) }
+        if names.contains(ClusterDescription.mapName) || RestoreMark.exists(in: path) { return .node(path) }
         if names.contains(where: { $0 == FollowManifest.name || FollowManifest.isGeneration($0) }) { return .followed(path) }
         if names.contains(BackupManifest.name) { return .backup(path) }
         if ReplicaPaths.isReplica(path) { return .replica(path) }

@@ -63,7 +63,7 @@ final class CurrentTable {
     var path: String { copy?.path ?? original }
 
     /// The prepared transactions across shards that may have been acknowledged before the call.
-    var undecided: [OpenTransaction] { mayChange ? progress.parts.filter { $0.isUndecided && Slot($0.slot) <= tail.end } : [] }
+    var undecided: [OpenTransaction] { mayChange ? progress.openTransactions.filter { $0.isUndecided && Slot($0.slot) <= tail.end } : [] }
 
     /// Whether a split or a merge has reached another stage in the file since `progress` was read.
     var haveKeysMoved: Bool {
@@ -77,7 +77,7 @@ final class CurrentTable {
     private var isCurrent: Bool { isDecided && !hasUnfinishedCommand }
 
     private var hasUnfinishedCommand: Bool {
-        guard mayChange, let slot = progress.firstDeferred else { return false }
+        guard mayChange, let slot = progress.firstDeferredSlot else { return false }
         return slot <= decidedAt ?? slot || progress.hasFlushedRows
     }
 
@@ -136,7 +136,7 @@ final class CurrentTable {
         guard hasUnfinishedCommand || !decided.isEmpty || !progress.hasCurrentSchema else { return }
         try changeCopy { table in
             loggedUpTo = try table.position().slot
-            try table.finish(committing: decided)
+            try table.settleKeepingUndecided(committing: decided)
             commits = decided
             progress = try StoredTable(path: table.path)
         }
@@ -147,11 +147,11 @@ final class CurrentTable {
         guard let replica, loggedUpTo < end else { return }
         try changeCopy { table in
             let log = BackupLog(path: table.path + "-log", after: try table.position().slot, environment: Self.environment)
-            try replica.log.forEachPage(after: log.start) { (entries) throws(StorageError) in
-                let next: Slot = log.last.next
+            try replica.log.forEachPage(after: log.baseSlot) { (entries) throws(StorageError) in
+                let next: Slot = log.lastSlot.next
                 try log.append(entries.enumerated().prefix { $1.slot == next.advanced(by: $0) && $1.slot <= end }.map(\.element))
             }
-            try table.rollForward(log, through: log.last)
+            try table.rollForward(log, through: log.lastSlot)
             try readProgress()
         }
     }
@@ -203,7 +203,7 @@ final class CurrentTable {
     func caveats() throws -> [String] {
         var lines: [String] = []
         let uncertain: Int = tail.writes.count { $0.slot > chosenUpTo && $0.slot <= loggedUpTo }
-        if uncertain > 0, try replica?.meetsEveryQuorum(with: []) == false {
+        if uncertain > 0, try replica?.intersectsEveryQuorum(with: []) == false {
             lines.append(
                 "\(name) shows \(counted(uncertain, "write")) after slot \(chosenUpTo) that the cluster may not have chosen: this node stopped before it recorded that"
             )

@@ -17,7 +17,7 @@ package struct DirectoryVerification {
     package init(of path: String, isReplica: Bool) throws(ExitFailure) {
         let nodeDirectory = isReplica ? DataPath.node(ofReplica: path) : path
         let map = Self.unreadableMap(in: path).isEmpty ? ["\(path)/\(ReplicaPaths.mapFolder)"].filter(ReplicaPaths.isReplica) : []
-        guard !RestoreMark.stands(in: nodeDirectory) else { throw .inputOutput(RestoreMark.problem(nodeDirectory)) }
+        guard !RestoreMark.exists(in: nodeDirectory) else { throw .inputOutput(RestoreMark.unfinishedRestoreMessage(nodeDirectory)) }
         let replicas = isReplica ? [path] : try DataPath.replicas(ofNode: path)
         var lock: NodeLock?
         do throws(StorageError) { lock = try NodeLock(reading: nodeDirectory) } catch {

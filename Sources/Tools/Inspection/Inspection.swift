@@ -80,8 +80,10 @@ package enum Inspection {
             page in
             for row in page { rows[row.slot] = cells(row.entry, names) }
         }
-        for slots in damage.chosen + damage.open { rows[slots.lowerBound] = [["DAMAGED: is missing, or does not match its checksum"]] }
-        if !(damage.chosen + damage.open).isEmpty {
+        for slots in damage.chosenSlots + damage.openSlots {
+            rows[slots.lowerBound] = [["DAMAGED: is missing, or does not match its checksum"]]
+        }
+        if !(damage.chosenSlots + damage.openSlots).isEmpty {
             failures.append(.inputOutput("\(replica.ledgerPath) has damaged rows: see decree verify"))
         }
         var entries = TextTable()

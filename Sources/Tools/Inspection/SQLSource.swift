@@ -68,7 +68,7 @@ struct SQLSource {
     }
 
     private mutating func readNode(_ path: String, isReplica: Bool) throws {
-        guard !RestoreMark.stands(in: path) else { throw ExitFailure.configuration(RestoreMark.problem(path)) }
+        guard !RestoreMark.exists(in: path) else { throw ExitFailure.configuration(RestoreMark.unfinishedRestoreMessage(path)) }
         do throws(StorageError) { try NodeLock(reading: isReplica ? DataPath.node(ofReplica: path) : path).release() } catch {
             isRunning = error.kind == .inUse
         }

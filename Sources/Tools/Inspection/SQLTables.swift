@@ -65,7 +65,7 @@ struct SQLTables {
         var voters: [CurrentTable] = key == nil ? tables : []
         let others = Set<String>(tables.flatMap(\.undecided).flatMap(\.participants).map(\.shard)).subtracting(voters.map(\.name))
         if !others.isEmpty { voters += try caughtUp(source.shards().withKeys.filter { others.contains($0.name) }, key: nil) }
-        let parts: [String: [OpenTransaction]] = Dictionary(voters.map { ($0.name, $0.progress.parts) }) { $1 }
+        let parts: [String: [OpenTransaction]] = Dictionary(voters.map { ($0.name, $0.progress.openTransactions) }) { $1 }
         for table in tables {
             let committed: [OpenTransaction] = table.undecided.filter { Self.isCommitted($0, parts) }
             try table.finish(committing: Dictionary(committed.map { ($0.id, $0.participants) }) { $1 })

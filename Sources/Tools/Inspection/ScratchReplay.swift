@@ -24,7 +24,7 @@ final class ScratchReplay {
     func run(_ log: BackupLog, through end: Slot, of shard: String, _ observer: BackupTable.Observer) throws {
         var observer = observer
         observer.onProgress = { [self] slot in
-            progress.print("\(shard): has replayed \(log.start.distance(to: slot)) of \(log.start.distance(to: end)) entries")
+            progress.print("\(shard): has replayed \(log.baseSlot.distance(to: slot)) of \(log.baseSlot.distance(to: end)) entries")
         }
         try table.rollForward(log, through: end, observer)
     }
@@ -35,7 +35,7 @@ final class ScratchReplay {
         var observer = BackupTable.Observer()
         observer.onRefusal = { refusals.add($1, at: $0) }
         try run(log, through: end, of: shard, observer)
-        try table.repeatSettling(settling, observer)
+        try table.applySettlingEntries(settling, observer)
         try StoredTable(path: table.path).addUnreportedRefusals(to: &refusals)
         return refusals
     }

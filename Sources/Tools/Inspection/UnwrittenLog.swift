@@ -16,7 +16,7 @@ struct UnwrittenLog {
     /// A backup has no `replica`. With `key`, only the writes of that key count, in any database.
     init(of replica: StoredReplica?, after table: StoredTable, key: Key?) throws(StorageError) {
         end = table.appliedUpTo
-        let tableMayExpire: Bool = table.mayExpireKeys || !table.parts.isEmpty || table.firstDeferred != nil
+        let tableMayExpire: Bool = table.mayExpireKeys || !table.openTransactions.isEmpty || table.firstDeferredSlot != nil
         try replica?.log.forEachPage(after: table.appliedUpTo) { entries in
             for row in entries {
                 end = max(end, row.slot)

@@ -63,7 +63,7 @@ final class WritesView {
             // Slots from before a gap may be those of another cluster.
             let firstToCut = own.lastIndex { $0.0.repeatedUpTo == nil } ?? 0
             for (index, (stretch, names)) in own.enumerated() {
-                let end = min(stretch.log.last, Slot(index < firstToCut ? .max : rewind.cut[shard] ?? .max))
+                let end = min(stretch.log.lastSlot, Slot(index < firstToCut ? .max : rewind.cut[shard] ?? .max))
                 try stretch.copySnapshot(replay.table)
                 let settling = index < firstToCut ? [] : rewind.added[shard] ?? []
                 writes.refusals = try replay.refusals(in: stretch.log, through: end, settling: settling, of: shard)

@@ -22,7 +22,7 @@ package struct SimulatedFiles: StorageFileSystem {
         try storing("list directory", directory) { () throws(DiskError) in try process.names(in: directory) }
     }
 
-    package func renew(_ path: String, _ chunk: ([UInt8]) -> Void) throws(StorageError) -> Bool {
+    package func rewriteInPlace(_ path: String, _ chunk: ([UInt8]) -> Void) throws(StorageError) -> Bool {
         try storing("renew", path) { () throws(DiskError) in
             do throws(DiskError) { try process.renew(path, chunk) } catch {
                 guard error == .missing else { throw error }
@@ -53,7 +53,7 @@ package struct SimulatedFiles: StorageFileSystem {
     }
 
     /// Links are only for other programs, and a simulated disk has none.
-    package func link(_ path: String, to target: String) {}
+    package func linkDatabase(_ path: String, to target: String) {}
 
     package func delete(_ path: String) throws(StorageError) {
         try storing("delete", path) { () throws(DiskError) in
@@ -65,7 +65,7 @@ package struct SimulatedFiles: StorageFileSystem {
         try storing("sync directory", path) { () throws(DiskError) in try process.syncDirectory(path) }
     }
 
-    package func fileNumber(of path: String) -> FileNumber? { process.fileNumber(of: path).map { FileNumber(device: 1, number: $0) } }
+    package func fileIdentity(of path: String) -> FileIdentity? { process.fileNumber(of: path).map { FileIdentity(device: 1, inode: $0) } }
 
     /// A disk without a capacity reports more free space than any replica needs.
     package func freeBytes(in directory: String) -> UInt64? { UInt64(process.freeBytes ?? 1 << 40) }

@@ -50,7 +50,7 @@ package final class Recorder: Sendable {
 
     package var handlers: StorageHandlers {
         StorageHandlers(
-            completed: { event in
+            onCompletion: { event in
                 self.state.withLock { seen in
                     switch event {
                     case .ledgerCommitted(let receipt): seen.receipts.append(receipt.upTo)
@@ -61,7 +61,7 @@ package final class Recorder: Sendable {
                     case .applied(let upTo, let outcomes):
                         seen.appliedUpTo.append(upTo)
                         seen.outcomes += outcomes
-                    case .hashed(let hash): seen.hashes.append(hash)
+                    case .tableHashed(let hash): seen.hashes.append(hash)
                     case .rowsHashed(let hash): seen.rowsHashes.append(hash)
                     case .answers(let answers): seen.answers += answers
                     case .readsDropped(let count): seen.droppedReadCount += count
@@ -79,16 +79,16 @@ package final class Recorder: Sendable {
                     case .tableDamaged(let line):
                         seen.damages.append(line)
                         seen.failures.append(StorageError(.damaged, line))
-                    case .answeredLate(let command): seen.longAnswers.append(command.outcome)
-                    case .jobDone, .viewOpened, .wantsStep, .parts: break
+                    case .loggedReadAnswered(let command): seen.longAnswers.append(command.outcome)
+                    case .jobDone, .viewOpened, .stepWantedChanged, .transactionRecordsChanged: break
                     }
                 }
                 if case .ledgerCommitted = event { self.receipt.signal() }
-            }, failed: { failure in self.state.withLock { $0.failures.append(failure) } },
-            stalled: { stall in
+            }, onFailure: { failure in self.state.withLock { $0.failures.append(failure) } },
+            onStall: { stall in
                 self.state.withLock { $0.stalls.append(stall) }
                 self.stall.signal()
-            }, noticed: { notice in self.state.withLock { $0.notices.append(notice) } })
+            }, onNotice: { notice in self.state.withLock { $0.notices.append(notice) } })
     }
 
     // Only a failing test reaches the time limit.

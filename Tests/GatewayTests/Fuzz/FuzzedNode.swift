@@ -93,7 +93,7 @@ final class EncodingService: CommandService {
     private var hasGrantedTurn: Bool = false
 
     let shardCount: Int = 1
-    let replicasOfEachWrite: Int = 1
+    let guaranteedReplicaCount: Int = 1
 
     init() { _ = reply(to: .mutation(.openSession(timeToLive: .max))) }
 

@@ -54,7 +54,7 @@ struct ClusterPubSubTests {
         network.reportStreams()
         network.run(milliseconds: 1200)
         #expect(try network.count(of: "news", at: 0) == 2)
-        network[0].gateway.pubSub?.use(nodes: [0, 3].map(PubSubNetwork.id))
+        network[0].gateway.pubSub?.setPeers(nodes: [0, 3].map(PubSubNetwork.id))
         #expect(try network.count(of: "news", at: 0) == 1)
         #expect(try clients[0].payloads() == [])
     }
@@ -152,7 +152,7 @@ struct ClusterPubSubTests {
             for index in bytes.indices {
                 var damaged = bytes
                 for place in index..<min(index + 8, bytes.count) { damaged[place] = 0xFF }
-                for packet in [damaged, Array(bytes[..<index])] { network[node].gateway.received(.pubSub(packet)) }
+                for packet in [damaged, Array(bytes[..<index])] { network[node].gateway.handleBroadcast(.pubSub(packet)) }
             }
         }
         network.run(milliseconds: 200)

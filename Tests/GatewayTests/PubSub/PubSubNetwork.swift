@@ -49,12 +49,12 @@ final class PubSubNetwork {
         let client = try TestClient()
         client.channel.embeddedEventLoop.advanceTime(by: .seconds(Int64(1 + random.number(below: 1000 as Int))))
         client.gateway.pubSub = PubSubExchange(
-            client.gateway, node: Self.id(node), process: random.next(), limits: limits,
-            isOlder: { [unowned self] in olderNodes.contains(Int($0.rawValue) - 1) },
+            client.gateway, node: Self.id(node), processID: random.next(), limits: limits,
+            runsOlderRelease: { [unowned self] in olderNodes.contains(Int($0.rawValue) - 1) },
             send: { [unowned self] in send($0, from: node, to: Int($1.rawValue) - 1) })
-        client.gateway.pubSub?.use(nodes: nodes.indices.map(Self.id))
+        client.gateway.pubSub?.setPeers(nodes: nodes.indices.map(Self.id))
         nodes[node] = client
-        for other in neighbours(of: node) { self[other].gateway.pubSub?.connected() }
+        for other in neighbours(of: node) { self[other].gateway.pubSub?.peerConnected() }
     }
 
     /// The transports notice the present cuts and dead nodes.
@@ -84,7 +84,7 @@ final class PubSubNetwork {
             for node in nodes { node?.channel.embeddedEventLoop.advanceTime(by: .milliseconds(20)) }
             let due = inFlight.filter { $0.due <= milliseconds }
             inFlight.removeAll { $0.due <= milliseconds }
-            for packet in due where !cuts.contains([packet.from, packet.to]) { nodes[packet.to]?.gateway.received(packet.message) }
+            for packet in due where !cuts.contains([packet.from, packet.to]) { nodes[packet.to]?.gateway.handleBroadcast(packet.message) }
         }
     }
 

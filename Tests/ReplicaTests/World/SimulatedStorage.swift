@@ -83,12 +83,12 @@ final class NoSnapshots: SnapshotPort {
     func read(_ request: ChunkRequest) {}
     func store(_ chunk: SnapshotChunk) {}
     func install(slot: Slot, replayThrough: Slot) {}
-    func judge(_ slot: Slot, _ judgement: SnapshotJudgement) {}
+    func recordJudgement(_ slot: Slot, _ judgement: SnapshotJudgement) {}
 }
 
 /// These simulations have no slow scripts.
 final class QuickScripts: ProcedurePort {
-    var budgeted: (any BudgetedProcedurePort)? { Scripts() }
+    var budgetedPort: (any BudgetedProcedurePort)? { Scripts() }
     func text(of source: Procedure.Source) -> Bytes? { source.text }
     func run(_ procedure: Procedure, at time: UInt64, rows: any ProcedureRows, completion: @escaping (ProcedureResult?) -> Void) {}
 }
@@ -99,7 +99,7 @@ extension SimulatedLedger {
 
 final class SimulatedTable: TablePort {
     /// The shards of this world serve any key.
-    let hasRange = false
+    let hasKeyRange = false
     private unowned let life: Life
     private let worker: Worker
 
@@ -125,7 +125,7 @@ final class SimulatedTable: TablePort {
     func findExpired(at time: UInt64, fromStart: Bool, onlyDebt: Bool) {
         worker.add { [unowned life] in
             let time = life.machine.disk.table.reference.rows.time
-            life.perform { life.server.completed(.expiry(TableExpiry(time: time, next: nil, expired: []))) }
+            life.perform { life.server.completed(.expiry(TableExpiry(time: time, nextExpiry: nil, expiredKeys: []))) }
         }
     }
 
@@ -136,7 +136,7 @@ final class SimulatedTable: TablePort {
                 let keys = query.keys.all
                 if keys.contains(where: { $0 == life.machine.lockedKey }) { return .failed(.locked) }
                 let hasExpired = keys.contains { isDue(table.rows.state(of: $0)?.expiresAt, at: time.time) }
-                let outcome = time.followsLog && hasExpired ? .failed(.expiryPending) : (try? table.answer(query)) ?? .value(nil)
+                let outcome = time.requiresLoggedExpiry && hasExpired ? .failed(.expiryPending) : (try? table.answer(query)) ?? .value(nil)
                 guard keys.contains(where: { $0 == life.machine.longKey }) else { return outcome }
                 life.machine.world.after(.milliseconds(100)) { [life] in
                     life.perform { life.server.completed(.longAnswer(number: 0, outcome)) }
@@ -161,6 +161,6 @@ final class SimulatedTable: TablePort {
 
     func openView() { life.perform { [life] in life.server.completed(.viewOpened(nil, StateMachine())) } }
 
-    func check(_ missing: MissingRows) {}
+    func checkForDamage(_ missing: MissingRows) {}
     func hashRows(at slot: Slot) {}
 }

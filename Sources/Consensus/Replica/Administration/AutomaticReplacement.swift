@@ -3,7 +3,7 @@ import DecreePaxos
 /// Detects from peers' introductions that a member has come back with an empty directory, and decides how to replace it
 /// (docs/internals/membership.md, "Automatic replacement"). No retry needs a timer, since a non-member keeps repeating its introduction.
 struct AutomaticReplacement {
-    enum Step {
+    enum Action {
         /// This replica leads, and should replace the node's lost member with its empty replica, as `decree replace` would.
         case replace(NodeID)
         /// This empty replica has to be created again in the lost member's role. An outdated cluster file has given it the other role.
@@ -14,7 +14,7 @@ struct AutomaticReplacement {
 
     private var lastAnswers: [NodeID: ReplacementAnswer] = [:]
 
-    static func step(after message: Introduction, in envelope: Envelope, _ group: Group) -> Step? {
+    static func action(after message: Introduction, in envelope: Envelope, _ group: Group) -> Action? {
         if group.stage == .notMember, group.lastSlot == .none, group.configuration == nil, message.stage == .bootstrapped {
             guard let lost = message.members.first(where: { $0.node == group.identity.node }) else { return nil }
             return lost.incarnation.isWitness == group.identity.incarnation.isWitness
@@ -39,7 +39,7 @@ struct AutomaticReplacement {
 
     /// Remembers the answer to a replacement, and returns true if the notice only repeats the last one. Otherwise a lasting refusal would
     /// flood the server's log.
-    mutating func isRepeated(_ notice: Notice) -> Bool {
+    mutating func suppressIfRepeated(_ notice: Notice) -> Bool {
         guard case .replacement(let node, let answer) = notice else { return false }
         // This refusal is no news: the newcomer goes on introducing itself while its own replacement is in flight.
         if case .proposed? = lastAnswers[node], answer == .refused(.changeInFlight) { return true }

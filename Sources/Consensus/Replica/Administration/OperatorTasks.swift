@@ -3,11 +3,11 @@ import DecreePaxos
 /// Carries out what operators ask of one replica: backups, changes of members, moves of keys, repairs, and hand-overs of leadership.
 final class OperatorTasks {
     /// Called after a task has stepped the group, so that the server carries out the replica's requests before the task goes on.
-    var onStep: () -> Void = {}
+    var onGroupStepped: () -> Void = {}
     private var handovers = Handovers()
     /// The completions of the tasks that have no answer yet, by task number. `close` answers those that are left.
-    private var open: [UInt64: (AdministrationReply) -> Void] = [:]
-    private var lastNumber: UInt64 = 0
+    private var openTasks: [UInt64: (AdministrationReply) -> Void] = [:]
+    private var lastTaskNumber: UInt64 = 0
     private let shardName: String
     private let replica: Replica
     private let hashes: TableHashExchange
@@ -40,42 +40,44 @@ final class OperatorTasks {
         _ task: ShardTask, senders: KeySenders, dispute: @autoclosure () -> TableDispute?,
         completion answer: @escaping (AdministrationReply) -> Void
     ) {
-        lastNumber += 1
-        open[lastNumber] = answer
-        let completion: (AdministrationReply) -> Void = { [weak self, number = lastNumber] in self?.open.removeValue(forKey: number)?($0) }
+        lastTaskNumber += 1
+        openTasks[lastTaskNumber] = answer
+        let completion: (AdministrationReply) -> Void = { [weak self, number = lastTaskNumber] in
+            self?.openTasks.removeValue(forKey: number)?($0)
+        }
         switch task {
         case .checkSnapshot(let slot): backups.checkSnapshot(slot: slot, completion: completion)
         case .makeSnapshot: backups.makeSnapshot(completion: completion)
         case .readSnapshot(let slot, let offset): backups.readSnapshot(slot: slot, offset: offset, completion: completion)
-        case .findLogEnd: backups.findEnd(through: clients, completion: completion)
+        case .findLogEnd: backups.findLogEnd(through: clients, completion: completion)
         case .readLog(let slot): backups.readLog(from: slot, completion: completion)
         case .replace(let node): completion(changeMembers(.replacementWanted(node)))
         case .setMembers(let nodes): completion(changeMembers(.membersWanted(nodes)))
-        case .trust(let node):
+        case .trustTable(let node):
             if let dispute = dispute() {
                 hashes.trust(node, in: dispute, completion: completion)
             } else {
                 completion(.error("this node knows of no tables of \(shardName) that differ: look with decree status"))
             }
-        case .giveKeys(let link):
-            completion(refusalOfTransfers ?? senders.start(link))
-            changes.update()
-        case .callOff(let receiver):
-            if let refusal = refusalOfTransfers { completion(refusal) } else { senders.callOff(receiver, completion: completion) }
-        case .decide(let id, let commits): transactions.decide(id, commits: commits, completion: completion)
+        case .startKeyMove(let link):
+            completion(keyMoveRefusal ?? senders.start(link))
+            changes.updateReporting()
+        case .cancelSplit(let receiver):
+            if let refusal = keyMoveRefusal { completion(refusal) } else { senders.callOff(receiver, completion: completion) }
+        case .decideTransaction(let id, let commits): transactions.decide(id, commits: commits, completion: completion)
         }
     }
 
     func handOver(completion: @escaping () -> Void) {
         replica.step(.handoverWanted)
-        onStep()
+        onGroupStepped()
         handovers.add(until: timing.now + replica.group.settings.handoverTimeout, completion: completion)
     }
 
     /// Completes all waiting handovers and fails all open tasks, since the replica is closing.
     func close() {
         while let done = handovers.takeFinished(isLeader: false, at: timing.now) { done() }
-        while let answer = open.keys.min().flatMap({ open.removeValue(forKey: $0) }) {
+        while let answer = openTasks.keys.min().flatMap({ openTasks.removeValue(forKey: $0) }) {
             answer(.unavailable("this node's replica of \(shardName) was closed meanwhile: see its log and decree status"))
         }
     }
@@ -84,7 +86,7 @@ final class OperatorTasks {
         while let done = handovers.takeFinished(isLeader: replica.status.leads != nil, at: timing.now) { done() }
     }
 
-    private var refusalOfTransfers: AdministrationReply? {
+    private var keyMoveRefusal: AdministrationReply? {
         guard replica.group.leads != nil else { return .notLeader(replica.group.leader) }
         return replica.status.level >= .v3 ? nil : AdministrationReply(.levelIsTooLow)
     }
@@ -93,8 +95,8 @@ final class OperatorTasks {
         guard replica.group.leads != nil else { return .notLeader(replica.group.leader) }
         // Change no members until the log has the shard's range. Only the first members know that the group started empty, so a later
         // member would lead and serve keys without a range.
-        guard !replica.awaitsRange else { return .notLeader(nil) }
-        defer { onStep() }
+        guard !replica.awaitsKeyRange else { return .notLeader(nil) }
+        defer { onGroupStepped() }
         for notice in replica.step(input) {
             switch notice {
             case .replacement(_, .refused(let refusal)), .membersWanted(_, let refusal?): return AdministrationReply(refusal)

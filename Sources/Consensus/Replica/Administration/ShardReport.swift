@@ -17,7 +17,7 @@ package struct ShardReport: Hashable, Sendable {
     package let boot: Boot
     /// The peer that remembers a newer state of this replica than its directory holds. Set only if the directory was put back to an older
     /// copy.
-    package let olderCopy: NodeID?
+    package let olderCopyReporter: NodeID?
     package let chosenUpTo: Slot
     package let horizon: Slot
     package let appliedUpTo: Slot
@@ -35,10 +35,10 @@ package struct ShardReport: Hashable, Sendable {
     /// Whether the ledger has recorded that the newest configuration governs all open slots.
     package let isConfigurationStored: Bool
     /// First members that have not made contact yet.
-    package let awaited: [NodeID]
+    package let awaitedMembers: [NodeID]
     package let bootstrapBlocker: BootstrapBlocker?
     /// The number of elections in the last two minutes. Nil unless the leader keeps changing.
-    package let recentElections: Int?
+    package let unstableElectionCount: Int?
     /// How many times longer than usual the replica waits for its peers.
     package let timeoutFactor: Int64
     /// How long this leader still waits before it hands over to the preferred leader. Nil unless it has backed off.
@@ -49,7 +49,7 @@ package struct ShardReport: Hashable, Sendable {
     /// Whether this follower answers linearizable reads.
     package let holdsReadLease: Bool
     /// The followers that this leader has granted read leases.
-    package let holders: [NodeID]
+    package let readLeaseHolders: [NodeID]
     /// How many reads of this node's connections have gone to a leader on another node.
     package let forwardedReadCount: Int
     package let isQuiescent: Bool
@@ -69,9 +69,9 @@ package struct ShardReport: Hashable, Sendable {
     /// How long the table has had entries or reads pending without progress. Nil unless that has reached `tableStallLimit`.
     package let tableStall: TimeSpan?
     /// How long the leader of a group that started empty has waited to learn which keys it serves. Nil unless the replica awaits that.
-    package let rangeWait: TimeSpan?
+    package let keyRangeWaitTime: TimeSpan?
     /// The progress of the snapshot that this replica fetches. Nil if it awaits none.
-    package let fetching: SnapshotFetch.Progress?
+    package let snapshotFetchProgress: SnapshotFetch.Progress?
     /// The last snapshot that was made or offered here since the process started.
     package let newestSnapshot: SnapshotOffer?
     /// The disk space that was recently lacking to make or receive a snapshot, if any.
@@ -82,7 +82,7 @@ package struct ShardReport: Hashable, Sendable {
     package let alpha: Int
     /// The progress of this leader's moves of keys to other shards.
     package let keyMoves: [KeyMoveProgress]
-    package let transactions: [OverdueTransaction]
+    package let overdueTransactions: [OverdueTransaction]
     /// How far the shard's time is ahead of this node's wall clock. Nil unless the table is recent, since an outdated one may have missed a
     /// clock reset.
     package let clockLeadMilliseconds: Int64?
@@ -92,12 +92,12 @@ package struct ShardReport: Hashable, Sendable {
 
     init(
         _ replica: Replica, _ snapshots: SnapshotExchange, _ hashes: TableHashExchange, _ keyMoves: [KeyMoveProgress],
-        _ transactions: [OverdueTransaction], forwardedReadCount: Int, rangeWait: TimeSpan?, at now: Instant
+        _ transactions: [OverdueTransaction], forwardedReadCount: Int, keyRangeWaitTime: TimeSpan?, at now: Instant
     ) {
         self.forwardedReadCount = forwardedReadCount
-        self.rangeWait = rangeWait
+        self.keyRangeWaitTime = keyRangeWaitTime
         self.keyMoves = keyMoves
-        self.transactions = transactions
+        self.overdueTransactions = transactions
         replica.updateLease()
         let group = replica.group
         role =
@@ -110,27 +110,27 @@ package struct ShardReport: Hashable, Sendable {
         promised = group.promised
         incarnation = group.identity.incarnation
         boot = group.identity.boot
-        olderCopy = group.olderCopyReporter
+        olderCopyReporter = group.olderCopyReporter
         chosenUpTo = group.chosenUpTo
         horizon = group.horizon
         appliedUpTo = group.appliedUpTo
         lastSlot = group.lastSlot
-        tableHash = hashes.newest
+        tableHash = hashes.newestHash
         dispute = hashes.dispute ?? snapshots.dispute
         genesisChecksum = group.genesisChecksum
         configurationNumber = group.configuration?.number ?? 0
         members = group.configuration?.members ?? []
         isConfigurationPending = group.isConfigurationPending
         isConfigurationStored = group.isConfigurationInForce(after: replica.log.syncedChosenUpTo)
-        awaited = group.awaitedMembers
+        awaitedMembers = group.awaitedMembers
         bootstrapBlocker = group.bootstrapBlocker
-        recentElections = replica.recentElections.worryingCount(at: now)
+        unstableElectionCount = replica.recentElections.countIfUnstable(at: now)
         timeoutFactor = max(replica.leases.backoff, group.ownBackoff(at: now))
         handoverDelay = group.handoverDelay(at: now)
         slowsWritesFor = group.slowsWritesFor
         holdsLease = group.leaseHolds(at: now)
-        holdsReadLease = replica.isHolder && group.readStatus.leaseHolds(at: now)
-        holders = group.holders
+        holdsReadLease = replica.isReadLeaseHolder && group.readStatus.leaseHolds(at: now)
+        readLeaseHolders = group.holders
         isQuiescent = replica.status.isQuiescent
         isHandingOver = group.isHandingOver
         isDispensable = group.isDispensable
@@ -140,13 +140,13 @@ package struct ShardReport: Hashable, Sendable {
         slowSyncTime = group.isBootstrapped ? group.slowSyncTime : nil
         ledgerStall = group.ledgerStall(at: now)
         let isAwaiting = group.awaitsSnapshot != nil
-        fetching = snapshots.progress ?? (isAwaiting ? SnapshotFetch.Progress.none : nil)
+        snapshotFetchProgress = snapshots.progress ?? (isAwaiting ? SnapshotFetch.Progress.none : nil)
         // Report no stall during the replay after a start or while a snapshot is fetched and installed, since both take long for a large
         // table.
-        let isServing: Bool = replica.status.isRolledForward && fetching == nil
+        let isServing: Bool = replica.status.isRolledForward && snapshotFetchProgress == nil
         let busyTime: TimeSpan = now - min(group.tableBusySince ?? now, replica.reads.tableBusySince ?? now)
         tableStall = isServing && busyTime >= Self.tableStallLimit ? busyTime : nil
-        newestSnapshot = snapshots.newest
+        newestSnapshot = snapshots.newestOffer
         snapshotShortage = snapshots.shortage
         let isRecent: Bool = role == .leader || staleness.map { $0 < .milliseconds(10_000) } ?? false
         clockLeadMilliseconds = isRecent && !replica.isWitness && !isAwaiting ? replica.expiry.leadMilliseconds : nil
@@ -159,9 +159,9 @@ package struct ShardReport: Hashable, Sendable {
 /// A problem with tables, snapshots or time that an operator should know of. The group's own notices are separate.
 package enum ShardProblem: Hashable, Sendable {
     /// A node's table differs from those of a quorum.
-    case differs(NodeID, at: Slot)
+    case tableDiffers(NodeID, at: Slot)
     /// Tables differ, and no hash has a quorum.
-    case disputed(TableDispute)
+    case tablesDisputed(TableDispute)
     /// Other replicas had other rows at the slot of a snapshot of this replica's table.
     case snapshotContradicted(Slot, byQuorum: Bool)
     case snapshotRefused(Slot, String)

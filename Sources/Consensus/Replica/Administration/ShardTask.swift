@@ -9,11 +9,11 @@ package enum ShardTask: Hashable, Sendable {
     case findLogEnd
     case readLog(from: Slot)
     case replace(NodeID)
-    case trust(NodeID)
+    case trustTable(NodeID)
     case setMembers([NodeID])
-    case giveKeys(KeyTransfer.Link)
-    case callOff(split: ShardID)
-    case decide(TransactionID, commits: Bool)
+    case startKeyMove(KeyTransfer.Link)
+    case cancelSplit(split: ShardID)
+    case decideTransaction(TransactionID, commits: Bool)
 }
 
 package enum AdministrationReply: Hashable, Sendable {

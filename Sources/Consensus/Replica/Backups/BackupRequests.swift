@@ -9,16 +9,16 @@ final class BackupRequests {
     /// The most requests of each kind that may wait.
     private static let requestsMax: Int = 8
     /// The node ID under which this type reads. No real node has it, so its query IDs never collide with a client's.
-    private static let reader = NodeID(rawValue: 0)
+    private static let readerNodeID = NodeID(rawValue: 0)
 
     private let shard: String
     private let replica: Replica
     private let snapshots: SnapshotExchange
-    private var holds = LogHolds()
+    private var logHolds = LogHolds()
     /// For each snapshot that is being made, the first slot that it may lack. The log is kept from there without a time limit, since a
     /// large snapshot takes longer than an entry of `LogHolds` lasts.
-    private var making: [UInt64: Slot] = [:]
-    private var ends: [QueryID: (AdministrationReply) -> Void] = [:]
+    private var slotsHeldForPendingSnapshots: [UInt64: Slot] = [:]
+    private var logEndCompletions: [QueryID: (AdministrationReply) -> Void] = [:]
     private var logReadCount: Int = 0
     private var lastToken: UInt64 = 0
 
@@ -29,22 +29,22 @@ final class BackupRequests {
     }
 
     /// Slots from which a backup will need the log.
-    var neededSlots: [Slot] { holds.neededSlots(at: replica.timing.now) + making.values }
+    var neededSlots: [Slot] { logHolds.neededSlots(at: replica.timing.now) + slotsHeldForPendingSnapshots.values }
 
-    private var tooMany: AdministrationReply { .busy("\(shard) is making or reading other snapshots; try again") }
-    private var logIsBusy: AdministrationReply { .busy("other backups are reading the log of \(shard); try again") }
+    private var snapshotsBusyReply: AdministrationReply { .busy("\(shard) is making or reading other snapshots; try again") }
+    private var logBusyReply: AdministrationReply { .busy("other backups are reading the log of \(shard); try again") }
 
     func makeSnapshot(completion: @escaping (AdministrationReply) -> Void) {
         lastToken += 1
         let token: UInt64 = lastToken
-        making[token] = replica.group.appliedUpTo.next
+        slotsHeldForPendingSnapshots[token] = replica.group.appliedUpTo.next
         let isTaken: Bool = snapshots.makeSnapshot { [weak self, shard] offer in
-            self?.made(offer, token)
+            self?.snapshotFinished(offer, token)
             completion(offer.map(AdministrationReply.snapshot) ?? Self.refusal(of: shard, self?.snapshots.shortage))
         }
         guard !isTaken else { return }
-        made(nil, token)
-        completion(tooMany)
+        snapshotFinished(nil, token)
+        completion(snapshotsBusyReply)
     }
 
     private static func refusal(of shard: String, _ shortage: DiskShortage?) -> AdministrationReply {
@@ -54,29 +54,29 @@ final class BackupRequests {
         )
     }
 
-    private func made(_ offer: SnapshotOffer?, _ token: UInt64) {
-        making[token] = nil
-        if let offer { holds.keep(from: offer.slot.next, at: replica.timing.now) }
+    private func snapshotFinished(_ offer: SnapshotOffer?, _ token: UInt64) {
+        slotsHeldForPendingSnapshots[token] = nil
+        if let offer { logHolds.holdLog(from: offer.slot.next, at: replica.timing.now) }
     }
 
     func readSnapshot(slot: Slot, offset: UInt64, completion: @escaping (AdministrationReply) -> Void) {
         let gone: AdministrationReply = .error("the snapshot at slot \(slot) is not kept any more: make a new one")
         let isTaken: Bool = snapshots.readSnapshot(slot: slot, offset: offset) { completion($0.map { .bytes($0.bytes) } ?? gone) }
-        if !isTaken { completion(tooMany) }
+        if !isTaken { completion(snapshotsBusyReply) }
     }
 
     /// Has storage check a snapshot for damage, and answers 1 if it still exists afterwards, or else 0. The check is followed by a read:
     /// storage works in order, so the read's answer shows that the check is over, and the limit on reads also limits checks.
     func checkSnapshot(slot: Slot, completion: @escaping (AdministrationReply) -> Void) {
         let isTaken = snapshots.readSnapshot(slot: slot, offset: 0, isDoubted: true) { completion(.count($0 == nil ? 0 : 1)) }
-        if !isTaken { completion(tooMany) }
+        if !isTaken { completion(snapshotsBusyReply) }
     }
 
     /// Finds the slot at which the log ends. A follower asks its leader on the backup's behalf, since the leader's port for clients may be
     /// full or out of the backup's reach.
-    func findEnd(through clients: any ClientPort, completion: @escaping (AdministrationReply) -> Void) {
+    func findLogEnd(through clients: any ClientPort, completion: @escaping (AdministrationReply) -> Void) {
         guard replica.status.leads == nil, replica.status.leader != nil, replica.status.level >= .v3 else {
-            return findEnd(completion: completion)
+            return findLogEnd(completion: completion)
         }
         clients.execute(.query(.logEnd), of: .node) { reply in
             if case .outcome(.integer(let slot)) = reply { completion(.count(Int(clamping: slot))) } else { completion(.notLeader(nil)) }
@@ -84,27 +84,27 @@ final class BackupRequests {
     }
 
     /// Answers a follower's query for the slot at which the log ends.
-    func findEnd(for token: UInt64, send: @escaping (ServiceMessage) -> Void) {
-        findEnd { [replica] reply in
+    func findLogEnd(for token: UInt64, send: @escaping (ServiceMessage) -> Void) {
+        findLogEnd { [replica] reply in
             guard case .count(let slot) = reply else {
-                return send(.queryRefused(token: token, replica.status.leads == nil ? replica.notLeader : .busy))
+                return send(.queryRefused(token: token, replica.status.leads == nil ? replica.notLeaderRefusal : .busy))
             }
             send(.answer(token: token, .integer(Int64(slot))))
         }
     }
 
     /// Answers with the chosen index after a linearizable read has confirmed the leadership. A deposed leader would name too early a slot.
-    private func findEnd(completion: @escaping (AdministrationReply) -> Void) {
-        guard ends.count < Self.requestsMax else { return completion(logIsBusy) }
+    private func findLogEnd(completion: @escaping (AdministrationReply) -> Void) {
+        guard logEndCompletions.count < Self.requestsMax else { return completion(logBusyReply) }
         lastToken += 1
-        let id = QueryID(node: Self.reader, token: lastToken)
-        ends[id] = completion
+        let id = QueryID(node: Self.readerNodeID, token: lastToken)
+        logEndCompletions[id] = completion
         replica.read(.transfers, for: id)
     }
 
     /// Completes the `findLogEnd` request whose read this answer belongs to. Returns false if there is none.
-    func takes(_ answer: ReplicaAnswer) -> Bool {
-        guard !ends.isEmpty else { return false }
+    func consumeAnswer(_ answer: ReplicaAnswer) -> Bool {
+        guard !logEndCompletions.isEmpty else { return false }
         let id: QueryID
         let reply: AdministrationReply
         switch answer {
@@ -112,14 +112,14 @@ final class BackupRequests {
         case .readRefused(let read, _): (id, reply) = (read, .notLeader(replica.status.leads == nil ? replica.status.leader : nil))
         case .applied, .refused: return false
         }
-        guard let completion = ends.removeValue(forKey: id) else { return false }
+        guard let completion = logEndCompletions.removeValue(forKey: id) else { return false }
         completion(reply)
         return true
     }
 
     func readLog(from slot: Slot, completion: @escaping (AdministrationReply) -> Void) {
-        guard logReadCount < Self.requestsMax else { return completion(logIsBusy) }
-        holds.keep(from: slot, at: replica.timing.now)
+        guard logReadCount < Self.requestsMax else { return completion(logBusyReply) }
+        logHolds.holdLog(from: slot, at: replica.timing.now)
         // Return nothing beyond this slot, where the ledger may still have a value that was not chosen.
         let last: Slot = replica.group.handedUpTo
         guard slot <= last else { return completion(.bytes(LogPage([], availableUpTo: last).bytes)) }

@@ -4,20 +4,22 @@ package import DecreePaxos
 /// hold expires.
 package struct LogHolds: Sendable {
     /// Requests that come within this time share a hold, which bounds the number of holds.
-    private static let grain: TimeSpan = .milliseconds(2_000)
+    private static let coalescingInterval: TimeSpan = .milliseconds(2_000)
 
     /// Oldest first.
     private var holds: [(slot: Slot, since: Instant)] = []
 
     package init() {}
 
-    package mutating func keep(from slot: Slot, at now: Instant) {
-        holds.removeAll { !Self.lasts(since: $0.since, at: now) }
-        guard let last = holds.last, now < last.since + Self.grain else { return holds.append((slot, now)) }
+    package mutating func holdLog(from slot: Slot, at now: Instant) {
+        holds.removeAll { !Self.isHoldActive(since: $0.since, at: now) }
+        guard let last = holds.last, now < last.since + Self.coalescingInterval else { return holds.append((slot, now)) }
         holds[holds.count - 1].slot = min(last.slot, slot)
     }
 
-    package func neededSlots(at now: Instant) -> [Slot] { holds.filter { Self.lasts(since: $0.since, at: now) }.map(\.slot) }
+    package func neededSlots(at now: Instant) -> [Slot] { holds.filter { Self.isHoldActive(since: $0.since, at: now) }.map(\.slot) }
 
-    private static func lasts(since: Instant, at now: Instant) -> Bool { now < since + grain + SnapshotServing.logRetention }
+    private static func isHoldActive(since: Instant, at now: Instant) -> Bool {
+        now < since + coalescingInterval + SnapshotServing.logRetention
+    }
 }

@@ -8,7 +8,7 @@ import DecreeShardState
 ///
 /// Nothing is lost with the leader: the nodes retry at its successor, with their clients' arrival times.
 final class BlockedClients {
-    private static let questionsMax: Int = 256
+    private static let questionsPerCheckMax: Int = 256
     static let retryDelay: TimeSpan = .milliseconds(50)
 
     /// Unowned to avoid a cycle: the replica retains the completions of `read`, which retain this object.
@@ -16,7 +16,7 @@ final class BlockedClients {
     private let loopback: Loopback
     private let read: (Query, @escaping (Outcome?) -> Void) -> Void
 
-    private var lines = WaitingLines()
+    private var queues = WaiterQueues()
     private var reservations = Reservations()
     private(set) lazy var typeChecks = TypeChecks(replica) { [unowned self] in answer($0, isWoken: true) }
     /// When to check the keys again, after the table has failed to answer a check. Nil otherwise.
@@ -30,94 +30,94 @@ final class BlockedClients {
     }
 
     /// Whether the table has to report changed keys: clients are waiting, or a reserved element has not been taken yet.
-    var isNeeded: Bool { !lines.isEmpty || !reservations.isEmpty }
+    var needsKeyChanges: Bool { !queues.isEmpty || !reservations.isEmpty }
 
-    func take(_ token: UInt64, from node: NodeID, _ command: AwaitElements) {
+    func addWaiter(_ token: UInt64, from node: NodeID, _ command: AwaitElements) {
         let id = QueryID(node: node, token: token)
         guard replica.status.leads != nil else { return refuse(id) }
-        let waiter = Waiter(id, command, until: replica.timing.now + ShardLimits.longPollTime)
-        for earlier in lines.waiters(of: waiter.client) where earlier.id == id { lines.remove(earlier) }
+        let waiter = Waiter(id, command, expiresAt: replica.timing.now + ShardLimits.longPollTime)
+        for earlier in queues.waiters(of: waiter.client) where earlier.id == id { queues.remove(earlier) }
         // A client that asks again has not got the element that was reserved for it, so release that.
-        release(command.keys, of: waiter.client)
-        lines.insert(waiter)
-        check()
-        if waiter.isNew { typeChecks.add(waiter) }
+        releaseReservations(command.keys, of: waiter.client)
+        queues.insert(waiter)
+        checkForElements()
+        if waiter.needsTypeCheck { typeChecks.add(waiter) }
     }
 
     /// Removes a client that has timed out or disconnected. Another client can then have the element that was reserved for it.
-    func leave(_ node: NodeID, _ command: StopAwaiting) {
+    func removeClient(_ node: NodeID, _ command: StopAwaiting) {
         let client = Waiter.Client(node: node, arrival: command.arrival)
-        for waiter in lines.waiters(of: client) { answer(waiter, isWoken: false) }
-        release(command.keys, of: client)
-        check()
+        for waiter in queues.waiters(of: client) { answer(waiter, isWoken: false) }
+        releaseReservations(command.keys, of: client)
+        checkForElements()
     }
 
-    private func release(_ keys: [Key], of client: Waiter.Client) {
-        for key in keys where reservations.end(key, for: client) { lines.recheck(key: key) }
+    private func releaseReservations(_ keys: [Key], of client: Waiter.Client) {
+        for key in keys where reservations.end(key, for: client) { queues.recheck(key: key) }
     }
 
     /// Ends the request with 1 if the client is woken. Otherwise its node asks again: after 0 as a client that has waited, and ignores keys
     /// of another type, and after -1 as one whose keys still need the type check.
     private func answer(_ waiter: Waiter, isWoken: Bool) {
-        guard !waiter.isGone else { return }
-        lines.remove(waiter)
-        loopback.send(.answer(token: waiter.id.token, .integer(isWoken ? 1 : waiter.isNew ? -1 : 0)), to: waiter.id.node)
+        guard !waiter.isRemoved else { return }
+        queues.remove(waiter)
+        loopback.send(.answer(token: waiter.id.token, .integer(isWoken ? 1 : waiter.needsTypeCheck ? -1 : 0)), to: waiter.id.node)
     }
 
-    private func refuse(_ id: QueryID) { loopback.send(.queryRefused(token: id.token, replica.notLeader), to: id.node) }
+    private func refuse(_ id: QueryID) { loopback.send(.queryRefused(token: id.token, replica.notLeaderRefusal), to: id.node) }
 
     // MARK: Events
 
     /// Refuses all waiting requests if this replica no longer leads, so that their nodes retry at the new leader. Only a leader wakes
     /// clients.
-    func followLeader() {
-        guard isNeeded, replica.status.leads == nil else { return }
+    func refuseAllUnlessLeader() {
+        guard needsKeyChanges, replica.status.leads == nil else { return }
         reservations = Reservations()
-        for waiter in lines.all {
-            lines.remove(waiter)
+        for waiter in queues.allWaiters {
+            queues.remove(waiter)
             refuse(waiter.id)
         }
     }
 
-    private static let takingEvents: Set<String> = ["lpop", "rpop", "zpopmin", "zpopmax"]
+    private static let popEventNames: Set<String> = ["lpop", "rpop", "zpopmin", "zpopmax"]
 
     /// Ends the reservations of elements that were taken, and rechecks the changed keys. `changes` is nil if any key may have changed.
-    func changed(_ changes: KeyChanges?) {
-        guard isNeeded else { return }
+    func keysChanged(_ changes: KeyChanges?) {
+        guard needsKeyChanges else { return }
         guard let changes, !changes.isFlushed else {
-            lines.recheckAll()
-            return check()
+            queues.recheckAll()
+            return checkForElements()
         }
         for change in changes.changes {
-            if change.events.isEmpty || change.events.contains(where: { Self.takingEvents.contains($0.name) }) {
-                reservations.endFirst(of: change.key)
+            if change.events.isEmpty || change.events.contains(where: { Self.popEventNames.contains($0.name) }) {
+                reservations.endOldest(of: change.key)
             }
-            lines.recheck(key: change.key)
+            queues.recheck(key: change.key)
         }
-        check()
+        checkForElements()
     }
 
     var deadline: Instant {
-        min(lines.firstDue?.until ?? .distantFuture, reservations.deadline, retryAt ?? .distantFuture, typeChecks.deadline)
+        min(queues.nextToExpire?.expiresAt ?? .distantFuture, reservations.deadline, retryAt ?? .distantFuture, typeChecks.deadline)
     }
 
     func tick() {
         let now = replica.timing.now
-        while let waiter = lines.firstDue, waiter.until <= now { answer(waiter, isWoken: false) }
-        while let key = reservations.endOneDue(at: now) { lines.recheck(key: key) }
+        while let waiter = queues.nextToExpire, waiter.expiresAt <= now { answer(waiter, isWoken: false) }
+        while let key = reservations.endOneExpired(at: now) { queues.recheck(key: key) }
         if now >= retryAt ?? .distantFuture { retryAt = nil }
-        check()
+        checkForElements()
         typeChecks.tick()
     }
 
     // MARK: Waking
 
     /// For each question, how many elements are available. Nil means that the client's command would fail.
-    private typealias Answers = [AwaitElements: Int64?]
+    private typealias ElementCounts = [AwaitElements: Int64?]
 
-    private func check() {
+    private func checkForElements() {
         guard !isChecking, retryAt == nil else { return }
-        let questions: [AwaitElements] = lines.takeUnchecked(atMost: Self.questionsMax)
+        let questions: [AwaitElements] = queues.takeQuestionsToCheck(atMost: Self.questionsPerCheckMax)
         guard !questions.isEmpty else { return }
         isChecking = true
         read(.transaction(Transaction(conditions: [], commands: questions.map { .query(.read($0)) }))) { [weak self] outcome in
@@ -126,30 +126,30 @@ final class BlockedClients {
             isChecking = false
             if outcome == .failed(.keysElsewhere) {
                 // Another shard has some of the keys. The nodes ask again, and find it.
-                for waiter in questions.flatMap(lines.waiters(asking:)) { answer(waiter, isWoken: false) }
-                return check()
+                for waiter in questions.flatMap(queues.waiters(asking:)) { answer(waiter, isWoken: false) }
+                return checkForElements()
             }
             guard case .transaction(let outcomes?) = outcome, outcomes.count == questions.count else {
-                for question in questions { lines.recheck(question) }
+                for question in questions { queues.recheck(question) }
                 retryAt = replica.timing.now + Self.retryDelay
                 return replica.timing.requestIteration()
             }
-            var answers: Answers = [:]
+            var answers: ElementCounts = [:]
             for case (let question, .integers(let counts)) in zip(questions, outcomes) { answers[question] = counts.first }
             wake(asking: questions, answers)
-            check()
+            checkForElements()
         }
     }
 
     /// Wakes one client for each element, and those first that have waited longest.
-    private func wake(asking questions: [AwaitElements], _ answers: Answers) {
+    private func wake(asking questions: [AwaitElements], _ answers: ElementCounts) {
         // Wake all clients that will get an error, or only read a stream. They take no element from the others.
         for question in questions where answers[question] == .some(nil) || !question.takesElement && answers[question] != 0 {
-            for waiter in lines.waiters(asking: question) { answer(waiter, isWoken: true) }
+            for waiter in queues.waiters(asking: question) { answer(waiter, isWoken: true) }
         }
         func hasElement(_ question: AwaitElements) -> Bool { (answers[question] ?? 0) ?? 0 > reservations.count(of: question.keys[0]) }
         var open = questions.filter(hasElement)
-        while let waiter = open.compactMap(lines.first(asking:)).min(by: { $0.client.arrival < $1.client.arrival }),
+        while let waiter = open.compactMap(queues.first(asking:)).min(by: { $0.client.arrival < $1.client.arrival }),
             let question = waiter.questions.first(where: hasElement)
         {
             reservations.add(question.keys[0], for: waiter.client, at: replica.timing.now)

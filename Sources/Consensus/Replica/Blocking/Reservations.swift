@@ -9,13 +9,13 @@ struct Reservations {
     private final class Reservation {
         let key: Key
         let client: Waiter.Client
-        let until: Instant
-        var isOver: Bool = false
+        let expiresAt: Instant
+        var hasEnded: Bool = false
 
-        init(key: Key, client: Waiter.Client, until: Instant) {
+        init(key: Key, client: Waiter.Client, expiresAt: Instant) {
             self.key = key
             self.client = client
-            self.until = until
+            self.expiresAt = expiresAt
         }
     }
 
@@ -27,18 +27,18 @@ struct Reservations {
     private var byDeadline: Deque<Reservation> = []
 
     var isEmpty: Bool { byDeadline.isEmpty }
-    var deadline: Instant { byDeadline.first?.until ?? .distantFuture }
+    var deadline: Instant { byDeadline.first?.expiresAt ?? .distantFuture }
 
     func count(of key: Key) -> Int64 { Int64(byKey[key]?.count ?? 0) }
 
     mutating func add(_ key: Key, for client: Waiter.Client, at now: Instant) {
-        let reservation = Reservation(key: key, client: client, until: now + Self.timeout)
+        let reservation = Reservation(key: key, client: client, expiresAt: now + Self.timeout)
         byKey[key, default: []].append(reservation)
         byDeadline.append(reservation)
     }
 
     /// Ends the key's oldest reservation, if it has one.
-    mutating func endFirst(of key: Key) { if byKey[key] != nil { end(at: 0, of: key) } }
+    mutating func endOldest(of key: Key) { if byKey[key] != nil { end(at: 0, of: key) } }
 
     /// Ends the client's reservation on the key. Returns whether it had one.
     mutating func end(_ key: Key, for client: Waiter.Client) -> Bool {
@@ -48,16 +48,16 @@ struct Reservations {
     }
 
     /// Ends one reservation that has timed out, and returns its key. Nil if none has timed out.
-    mutating func endOneDue(at now: Instant) -> Key? {
-        guard let first = byDeadline.first, first.until <= now else { return nil }
-        endFirst(of: first.key)
+    mutating func endOneExpired(at now: Instant) -> Key? {
+        guard let first = byDeadline.first, first.expiresAt <= now else { return nil }
+        endOldest(of: first.key)
         return first.key
     }
 
     private mutating func end(at index: Int, of key: Key) {
-        byKey[key]?.remove(at: index).isOver = true
+        byKey[key]?.remove(at: index).hasEnded = true
         if byKey[key]?.isEmpty == true { byKey[key] = nil }
-        while byDeadline.first?.isOver == true { byDeadline.removeFirst() }
+        while byDeadline.first?.hasEnded == true { byDeadline.removeFirst() }
         invariant(byKey.isEmpty == byDeadline.isEmpty, "both indexes are empty once the last reservation has ended")
     }
 }

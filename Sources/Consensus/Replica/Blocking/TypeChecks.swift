@@ -9,7 +9,7 @@ import DequeModule
 ///
 /// Only a linearizable read rules the error out, since the table may lack a write that has been acknowledged.
 final class TypeChecks {
-    private enum Read: Equatable {
+    private enum ReadKind: Equatable {
         case exact
         /// A read that ignores locks, since those may never end. It can find a wrong type, but not rule one out. With `retries`, an exact
         /// read follows later.
@@ -20,11 +20,11 @@ final class TypeChecks {
 
     private unowned let replica: Replica
     private let onWrongType: (Waiter) -> Void
-    private var ready: Deque<(waiter: Waiter, read: Read)> = []
+    private var queuedChecks: Deque<(waiter: Waiter, read: ReadKind)> = []
     /// The reads in flight. Each uses the ID of its waiter's request.
-    private var reading: [QueryID: (waiter: Waiter, read: Read)] = [:]
+    private var readsInFlight: [QueryID: (waiter: Waiter, read: ReadKind)] = [:]
     /// The waiters whose check is repeated at `retryAt`, because their keys were locked or their reads were refused.
-    private var failed: Deque<Waiter> = []
+    private var waitersToRetry: Deque<Waiter> = []
     private var retryAt: Instant = .distantFuture
 
     init(_ replica: Replica, onWrongType: @escaping (Waiter) -> Void) {
@@ -33,28 +33,30 @@ final class TypeChecks {
     }
 
     func add(_ waiter: Waiter) {
-        ready.append((waiter, .exact))
+        queuedChecks.append((waiter, .exact))
         startReads()
     }
 
-    var deadline: Instant { !ready.isEmpty && reading.count < Self.readsMax ? replica.timing.now : retryAt }
+    var deadline: Instant { !queuedChecks.isEmpty && readsInFlight.count < Self.readsMax ? replica.timing.now : retryAt }
 
     func tick() {
         if replica.timing.now >= retryAt {
-            while ready.count < Self.readsMax, let waiter = failed.popFirst() { if !waiter.isGone { ready.append((waiter, .exact)) } }
-            retryAt = failed.isEmpty ? .distantFuture : replica.timing.now + BlockedClients.retryDelay
+            while queuedChecks.count < Self.readsMax, let waiter = waitersToRetry.popFirst() {
+                if !waiter.isRemoved { queuedChecks.append((waiter, .exact)) }
+            }
+            retryAt = waitersToRetry.isEmpty ? .distantFuture : replica.timing.now + BlockedClients.retryDelay
         }
         startReads()
     }
 
     private func startReads() {
-        invariant(reading.count <= Self.readsMax, "the type checks in flight are bounded")
-        while let (waiter, read) = ready.first, waiter.isGone || reading.count < Self.readsMax {
-            ready.removeFirst()
-            guard !waiter.isGone else { continue }
+        invariant(readsInFlight.count <= Self.readsMax, "the type checks in flight are bounded")
+        while let (waiter, read) = queuedChecks.first, waiter.isRemoved || readsInFlight.count < Self.readsMax {
+            queuedChecks.removeFirst()
+            guard !waiter.isRemoved else { continue }
             // A node repeats an overdue request. One read serves both copies.
-            let earlier: Read? = reading[waiter.id]?.read
-            reading[waiter.id] = (waiter, earlier ?? read)
+            let earlier: ReadKind? = readsInFlight[waiter.id]?.read
+            readsInFlight[waiter.id] = (waiter, earlier ?? read)
             guard earlier == nil else { continue }
             let questions: [Command] = waiter.questions.map {
                 .query(.read(AwaitElements(keys: $0.keys, arrival: read == .exact ? waiter.client.arrival : 0, awaited: $0.awaited)))
@@ -64,25 +66,25 @@ final class TypeChecks {
     }
 
     /// Handles the answer if it belongs to a type check. Returns whether it does.
-    func takes(_ answer: ReplicaAnswer) -> Bool {
+    func consumeAnswer(_ answer: ReplicaAnswer) -> Bool {
         switch answer {
-        case .read(let id, let outcome): takes(outcome, of: id)
-        case .readRefused(let id, _): takes(nil, of: id)
+        case .read(let id, let outcome): consumeOutcome(outcome, of: id)
+        case .readRefused(let id, _): consumeOutcome(nil, of: id)
         default: false
         }
     }
 
-    private func takes(_ outcome: Outcome?, of id: QueryID) -> Bool {
-        guard let (waiter, read) = reading.removeValue(forKey: id) else { return false }
+    private func consumeOutcome(_ outcome: Outcome?, of id: QueryID) -> Bool {
+        guard let (waiter, read) = readsInFlight.removeValue(forKey: id) else { return false }
         switch (read, outcome) {
         case (_, .transaction(let outcomes?)?) where outcomes.contains(.integers([nil])): onWrongType(waiter)
-        case (.exact, .transaction?): waiter.isNew = false
-        case (.exact, .failed(.locked)?): ready.append((waiter, .hint(retries: true)))
+        case (.exact, .transaction?): waiter.needsTypeCheck = false
+        case (.exact, .failed(.locked)?): queuedChecks.append((waiter, .hint(retries: true)))
         // Do not retry, since an overdue decision may take hours. The client's next request is soon enough for another read.
-        case (.exact, .failed(.undecided)?): ready.append((waiter, .hint(retries: false)))
+        case (.exact, .failed(.undecided)?): queuedChecks.append((waiter, .hint(retries: false)))
         case (.hint(retries: false), _): break
         default:
-            failed.append(waiter)
+            waitersToRetry.append(waiter)
             retryAt = min(retryAt, replica.timing.now + BlockedClients.retryDelay)
         }
         replica.timing.requestIteration()

@@ -14,26 +14,26 @@ extension KeyChanges {
 final class ChangePublisher {
     private static let subscriptionTimeout: TimeSpan = .milliseconds(10_000)
     /// The lower limit for `stalenessMax`. A healthy replica would exceed a shorter bound now and then, and empty the caches for nothing.
-    private static let ageMin: TimeSpan = .milliseconds(1000)
+    private static let stalenessBoundMin: TimeSpan = .milliseconds(1000)
 
     private let replica: Replica
-    private let ageMax: TimeSpan
+    private let stalenessBound: TimeSpan
     private let table: any TablePort
     private let loopback: Loopback
     /// The subscribed nodes. `number` is that of the last message to the node, by which it detects a gap. The subscription ends at `until`.
     private var subscribers: [NodeID: (number: UInt64, until: Instant)] = [:]
     private var isTableReporting: Bool = false
     /// When caches have to be emptied unless the table proves fresh. Nil while no client and no node relies on this table's changes.
-    private var caches: CacheDeadline?
+    private var cacheDeadline: CacheDeadline?
 
     init(_ replica: Replica, stalenessMax: TimeSpan, table: any TablePort, loopback: Loopback) {
         self.replica = replica
-        ageMax = max(stalenessMax, Self.ageMin)
+        stalenessBound = max(stalenessMax, Self.stalenessBoundMin)
         self.table = table
         self.loopback = loopback
     }
 
-    func updateTable(isNeededLocally: Bool) {
+    func updateTableReporting(isNeededLocally: Bool) {
         let isWanted = isNeededLocally || !subscribers.isEmpty
         guard isWanted != isTableReporting else { return }
         isTableReporting = isWanted
@@ -47,16 +47,16 @@ final class ChangePublisher {
         return number == nil
     }
 
-    var deadline: Instant { caches?.instant ?? .distantFuture }
+    var deadline: Instant { cacheDeadline?.instant ?? .distantFuture }
 
     /// Returns true if the table has been stale for so long that this node's clients have to empty their caches. In that case it also tells
     /// the subscribers to empty theirs.
     func expireCaches(hasClients: Bool, at now: Instant) -> Bool {
-        caches = hasClients || !subscribers.isEmpty ? caches ?? CacheDeadline(ageMax: ageMax, at: now) : nil
+        cacheDeadline = hasClients || !subscribers.isEmpty ? cacheDeadline ?? CacheDeadline(stalenessBound: stalenessBound, at: now) : nil
         guard now >= deadline else { return false }
         subscribers = subscribers.filter { $0.value.until > now }
-        if let age = staleness(at: now) { caches?.extend(from: now - age) }
-        guard caches?.expire(at: now) == true else { return false }
+        if let age = staleness(at: now) { cacheDeadline?.extend(from: now - age) }
+        guard cacheDeadline?.expire(at: now) == true else { return false }
         publish(nil, at: now)
         return hasClients
     }
@@ -68,7 +68,7 @@ final class ChangePublisher {
 
     /// Confirms a subscription with an empty message. A stale replica sends none, so that the subscriber moves on to another replica.
     func confirmSubscription(of node: NodeID) {
-        guard let age = staleness(at: replica.timing.now), age <= ageMax else { return }
+        guard let age = staleness(at: replica.timing.now), age <= stalenessBound else { return }
         if let number = subscribers[node]?.number { loopback.send(.changes(number: number, KeyChanges()), to: node) }
     }
 

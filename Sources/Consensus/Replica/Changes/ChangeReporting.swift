@@ -12,7 +12,7 @@ final class ChangeReporting {
     var isNeededByShard: () -> Bool = { false }
     /// The last slot whose keyspace notifications this node's clients have already had, so that they are not sent again. Nil once it is
     /// applied.
-    var lastRepeated: Slot?
+    var suppressesEventsUpTo: Slot?
     private var isWantedByClients: Bool = false
     private let publisher: ChangePublisher
     private let replica: Replica
@@ -30,7 +30,7 @@ final class ChangeReporting {
 
     func reportToClients(_ isWanted: Bool) {
         isWantedByClients = isWanted
-        update()
+        updateReporting()
     }
 
     /// Adds or renews another node's subscription. A new one is confirmed only after an empty read of the table, which shows that the table
@@ -38,27 +38,27 @@ final class ChangeReporting {
     func subscribe(_ node: NodeID, readingFrom shard: some CommandExecutor) {
         guard replica.hasTable else { return }
         let isNew: Bool = publisher.subscribe(node, firstNumber: timing.random(), at: timing.now)
-        update()
+        updateReporting()
         guard isNew else { return publisher.confirmSubscription(of: node) }
         shard.execute(.query(.read(CountExisting(keys: []))), isLocal: true) { [publisher] _ in publisher.confirmSubscription(of: node) }
     }
 
     /// Turns the change reports of the table and of the peer on or off, as they are needed now. A change of `isNeededByShard` takes effect
     /// only here.
-    func update() {
+    func updateReporting() {
         clients.watchChanges(isWantedByClients && !replica.hasTable)
-        publisher.updateTable(isNeededLocally: isWantedByClients || isNeededByShard())
+        publisher.updateTableReporting(isNeededLocally: isWantedByClients || isNeededByShard())
     }
 
     func tick() {
-        update()
+        updateReporting()
         if publisher.expireCaches(hasClients: isWantedByClients && replica.hasTable, at: timing.now) { onChanges(nil) }
     }
 
-    func changed(_ changes: KeyChanges?) {
+    func publish(_ changes: KeyChanges?) {
         publisher.publish(changes, at: timing.now)
-        onChanges(lastRepeated == nil ? changes : changes?.withoutEvents)
+        onChanges(suppressesEventsUpTo == nil ? changes : changes?.withoutEvents)
     }
 
-    func recordApplied(upTo slot: Slot) { if let last = lastRepeated, slot >= last { lastRepeated = nil } }
+    func recordApplied(upTo slot: Slot) { if let last = suppressesEventsUpTo, slot >= last { suppressesEventsUpTo = nil } }
 }

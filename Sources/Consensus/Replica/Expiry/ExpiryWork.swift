@@ -6,15 +6,15 @@ package import DecreeRows
 /// the log ahead of later writes. So clients can't create expiring keys faster than they are removed, however far away the quorum is.
 package enum ExpiryWork {
     /// The most keys that one entry removes. This many delay other commands by a few milliseconds.
-    package static let keysOfEntry: Int = 128
+    package static let keysPerEntryMax: Int = 128
     /// The most hash fields that one entry removes. This many fit into an entry's usual work limit.
-    package static let fieldsOfEntry: Int = 300
-    package static let ofField: Int = 4
+    package static let fieldsPerEntryMax: Int = 300
+    package static let unitsPerField: Int = 4
     /// A write's debt is this multiple of the work of its own removal. It is above 1, so that a backlog shrinks.
     package static let debtFactor: Int = 2
-    private static let keyBytesOfUnit: Int = 256
+    private static let keyBytesPerUnit: Int = 256
 
-    package static func of(_ key: Key) -> Int { 1 + key.count / keyBytesOfUnit }
+    package static func units(toRemove key: Key) -> Int { 1 + key.count / keyBytesPerUnit }
 
     /// Divides expired keys among entries. A hash with many expired fields appears in several entries.
     static func entries(of keys: [Key], fieldCounts: [Key: Int]) -> [[Key]] {
@@ -23,10 +23,10 @@ package enum ExpiryWork {
         for key in keys {
             var fieldsLeft: Int = fieldCounts[key] ?? 0
             repeat {
-                let count: Int = min(fieldsLeft, fieldsOfEntry)
-                if count > fieldBudget || entries.last?.count ?? keysOfEntry == keysOfEntry {
+                let count: Int = min(fieldsLeft, fieldsPerEntryMax)
+                if count > fieldBudget || entries.last?.count ?? keysPerEntryMax == keysPerEntryMax {
                     entries.append([])
-                    fieldBudget = fieldsOfEntry
+                    fieldBudget = fieldsPerEntryMax
                 }
                 entries[entries.count - 1].append(key)
                 fieldBudget -= count

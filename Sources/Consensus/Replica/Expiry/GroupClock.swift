@@ -11,15 +11,15 @@ package struct GroupClock {
     private var lead: Int64?
     private var correctedAt = Instant.zero
     /// How many nanoseconds each node's wall clock is ahead of this node's monotonic clock.
-    private var wallLeads: [NodeID: Int64] = [:]
-    private var notedAt: [NodeID: Instant] = [:]
+    private var wallClockLeads: [NodeID: Int64] = [:]
+    private var lastReadingAt: [NodeID: Instant] = [:]
     /// The group's time is meant to be this far ahead of the wall clocks.
     var offset: ClockOffset = .zero
     /// The nodes whose last clock reading came with a Paxos promise. Such a reading is less reliable than one from a heartbeat reply, since
     /// a promise may have been delayed for long.
-    private var promisers: Set<NodeID> = []
+    private var nodesLastHeardByPromise: Set<NodeID> = []
     /// The deadline at which a leader that does not know the time stops waiting for better readings of wall clocks, and uses those it has.
-    private var beginsAt: Instant?
+    private var readingsDeadline: Instant?
 
     /// A correction makes the time run faster or slower by at most this.
     private static let correctionPerMille: Int64 = 1
@@ -29,8 +29,8 @@ package struct GroupClock {
     private static let correctionInterval = TimeSpan.milliseconds(1000)
     private static let firstCorrectionInterval = TimeSpan.milliseconds(10)
     /// If wall clocks differ by more than this, one of them is taken to be wrong.
-    private static let agreement: TimeSpan = .milliseconds(100)
-    private static let waitForClocks: TimeSpan = .milliseconds(500)
+    private static let wallClockSpreadMax: TimeSpan = .milliseconds(100)
+    private static let readingsWaitMax: TimeSpan = .milliseconds(500)
     /// A clock reset uses only wall clock readings that are at most this old, and that agree within this span.
     private static let resetPrecision: TimeSpan = .milliseconds(1000)
 
@@ -56,31 +56,35 @@ package struct GroupClock {
         return Instant(nanoseconds: Int64(time) * 1_000_000 - lead)
     }
 
-    private static func lead(of stamp: Stamp, at now: Instant) -> Int64 {
+    private static func leadOverMonotonicClock(of stamp: Stamp, at now: Instant) -> Int64 {
         Int64(min(stamp.rawValue, UInt64(Int64.max / 2_000_000))) * 1_000_000 - now.nanoseconds
     }
 
     /// Takes the time from a leader's heartbeat. A delayed heartbeat carries an old time, and must not set the clock back: TTLs
     /// that begin afterwards would expire early under another leader.
-    package mutating func follow(_ time: Stamp, at now: Instant) {
+    package mutating func adoptLeaderTime(_ time: Stamp, at now: Instant) {
         guard time > .zero else { return }
-        let received = Self.lead(of: time, at: now)
+        let received = Self.leadOverMonotonicClock(of: time, at: now)
         let drift = (now - correctedAt).nanoseconds / 1000 * Self.driftPerMille
         lead = lead.map { max($0 - drift, received) } ?? received
         correctedAt = now
     }
 
-    package mutating func note(wallClock: Stamp, of node: NodeID, at now: Instant, inPromise: Bool = false) {
+    package mutating func record(wallClock: Stamp, of node: NodeID, at now: Instant, inPromise: Bool = false) {
         guard wallClock > .zero else { return }
-        wallLeads[node] = Self.lead(of: wallClock, at: now)
-        notedAt[node] = now
-        if inPromise { promisers.insert(node) } else if !promisers.isEmpty { promisers.remove(node) }
+        wallClockLeads[node] = Self.leadOverMonotonicClock(of: wallClock, at: now)
+        lastReadingAt[node] = now
+        if inPromise {
+            nodesLastHeardByPromise.insert(node)
+        } else if !nodesLastHeardByPromise.isEmpty {
+            nodesLastHeardByPromise.remove(node)
+        }
     }
 
     /// Moves the group's time forward to `time` if it is behind, as when the log has a later time. Does nothing while the time is unknown.
-    package mutating func reaches(_ time: UInt64, at now: Instant) {
+    package mutating func advance(toAtLeast time: UInt64, at now: Instant) {
         guard let lead else { return }
-        self.lead = max(lead, Self.lead(of: Stamp(rawValue: time), at: now))
+        self.lead = max(lead, Self.leadOverMonotonicClock(of: Stamp(rawValue: time), at: now))
     }
 
     var correctionDueAt: Instant { correctedAt + (lead == nil ? Self.firstCorrectionInterval : Self.correctionInterval) }
@@ -102,14 +106,17 @@ package struct GroupClock {
             // If the clocks disagree, wait for more readings: the slowest clock of a bare quorum may be wrong, or its reading delayed. The
             // group's time would then lag for long, and keys would lose that much of their TTLs when they move to a shard that does not
             // lag.
-            if leads[0] - reached > Self.agreement.nanoseconds {
+            if leads[0] - reached > Self.wallClockSpreadMax.nanoseconds {
                 // First wait for a quorum's heartbeat replies, whose readings are fresh. That costs nothing, since a leader without those
                 // replies could not get anything chosen either.
-                guard electorate.voters.count(where: { wallLeads[$0] != nil && !promisers.contains($0) }) >= electorate.quorum else {
+                guard
+                    electorate.voters.count(where: { wallClockLeads[$0] != nil && !nodesLastHeardByPromise.contains($0) })
+                        >= electorate.quorum
+                else {
                     return
                 }
-                let deadline = beginsAt ?? now + Self.waitForClocks
-                beginsAt = deadline
+                let deadline = readingsDeadline ?? now + Self.readingsWaitMax
+                readingsDeadline = deadline
                 guard now >= deadline else { return }
             }
             lead = reached
@@ -118,7 +125,7 @@ package struct GroupClock {
 
     /// The value that `lead` should have according to one node's wall clock. Nil without a reading from that node.
     private func targetLead(by node: NodeID) -> Int64? {
-        wallLeads[node].map { $0 + Int64(min(offset.milliseconds, UInt64(Int64.max / 4_000_000))) * 1_000_000 }
+        wallClockLeads[node].map { $0 + Int64(min(offset.milliseconds, UInt64(Int64.max / 4_000_000))) * 1_000_000 }
     }
 
     enum WallTime {
@@ -130,8 +137,8 @@ package struct GroupClock {
 
     /// The time that the wall clocks of a quorum show now.
     func wallTime(by electorate: Electorate, at now: Instant) -> WallTime {
-        let recent: [NodeID] = electorate.voters.filter { node in notedAt[node].map { now - $0 <= Self.resetPrecision } ?? false }
-        let leads: [Int64] = recent.compactMap { wallLeads[$0] }.sorted(by: >)
+        let recent: [NodeID] = electorate.voters.filter { node in lastReadingAt[node].map { now - $0 <= Self.resetPrecision } ?? false }
+        let leads: [Int64] = recent.compactMap { wallClockLeads[$0] }.sorted(by: >)
         guard leads.count >= electorate.quorum, electorate.quorum > 0 else { return .unknown }
         for (latest, reached) in zip(leads, leads.dropFirst(electorate.quorum - 1))
         where latest - reached <= Self.resetPrecision.nanoseconds {
@@ -142,7 +149,7 @@ package struct GroupClock {
 
     /// Forgets the time and all clock readings, and keeps only `offset`. They are wrong after a pause of the machine, which stops the
     /// monotonic clock.
-    package mutating func forget() {
+    package mutating func resetAfterPause() {
         let kept: ClockOffset = offset
         self = GroupClock()
         offset = kept

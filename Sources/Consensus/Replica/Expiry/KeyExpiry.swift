@@ -18,7 +18,7 @@ final class KeyExpiry {
     }
 
     /// The leader's expiry state, which starts afresh with each ballot.
-    private struct Term {
+    private struct BallotState {
         var ballot: Ballot?
         /// When the next key expires, or somewhat earlier. 0 until the table has answered, and nil if no key has a TTL.
         var nextExpiry: UInt64? = 0
@@ -35,17 +35,17 @@ final class KeyExpiry {
         /// The next search also has to report the keys that earlier ones have reported.
         var searchesFromStart: Bool = true
         /// For each proposal with expired keys that is not applied yet: whether it is the last one of a paced search.
-        var removals: Deque<Bool> = []
-        var pacedInFlight: Int = 0
+        var removalsInFlight: Deque<Bool> = []
+        var pacedSearchesInFlight: Int = 0
     }
 
     /// How many paced searches may have removals in flight while no client is active. With active clients and a near quorum only one may,
     /// so that their commands run between two removals.
     private static let idleInFlightMax: Int = 8
     /// With a far quorum, one paced search may have removals in flight for each span of this length in the round trip.
-    private static let spacing: TimeSpan = .milliseconds(5)
+    private static let roundTripPerSearch: TimeSpan = .milliseconds(5)
     private static let farInFlightMax: Int = 32
-    private static let clientActivity: TimeSpan = .milliseconds(50)
+    private static let clientIdleAfter: TimeSpan = .milliseconds(50)
 
     private let node: NodeID
     private let limits: ShardLimits
@@ -54,11 +54,11 @@ final class KeyExpiry {
     private let timing: any TimingPort
     private let readLease: ReadLease
     private var clock = GroupClock()
-    private var term = Term()
+    private var ballotState = BallotState()
     private var lastRequestAt: Instant = .zero
     /// The group's feature level as of the last `tick`.
     private var level: FeatureLevel = .v2
-    private var isAheadReported: Bool = false
+    private var hasReportedClockAhead: Bool = false
     var onProblem: (ShardProblem) -> Void = { _ in }
 
     init(node: NodeID, limits: ShardLimits, proposals: ProposalQueue, table: any TablePort, timing: any TimingPort, readLease: ReadLease) {
@@ -87,16 +87,16 @@ final class KeyExpiry {
     var leadMilliseconds: Int64? { shardTime.map { Int64(clamping: $0) - Int64(clamping: timing.stamp.rawValue) } }
 
     private func wallTime() -> GroupClock.WallTime {
-        clock.note(wallClock: timing.stamp, of: node, at: timing.now)
-        return term.electorate.map { clock.wallTime(by: $0, at: timing.now) } ?? .unknown
+        clock.record(wallClock: timing.stamp, of: node, at: timing.now)
+        return ballotState.electorate.map { clock.wallTime(by: $0, at: timing.now) } ?? .unknown
     }
 
-    private func reportLead() {
+    private func reportIfClockIsAhead() {
         guard let shardTime, case .agreed(let wall) = wallTime() else { return }
         let lead = Int64(clamping: shardTime) - Int64(clamping: wall)
-        if lead < ClockReset.toleratedMilliseconds / 2 { isAheadReported = false }
-        guard lead > ClockReset.toleratedMilliseconds, !isAheadReported else { return }
-        isAheadReported = true
+        if lead < ClockReset.toleratedMilliseconds / 2 { hasReportedClockAhead = false }
+        guard lead > ClockReset.toleratedMilliseconds, !hasReportedClockAhead else { return }
+        hasReportedClockAhead = true
         onProblem(.clockAhead(milliseconds: lead))
     }
 
@@ -116,64 +116,65 @@ final class KeyExpiry {
 
     func readClock(of envelope: Envelope, isLeader: Bool) {
         switch envelope.message {
-        case .heartbeat where !isLeader: clock.follow(envelope.clock, at: timing.now)
-        case .heartbeatReply: clock.note(wallClock: envelope.clock, of: envelope.from.node, at: timing.now)
-        case .promise: clock.note(wallClock: envelope.clock, of: envelope.from.node, at: timing.now, inPromise: true)
+        case .heartbeat where !isLeader: clock.adoptLeaderTime(envelope.clock, at: timing.now)
+        case .heartbeatReply: clock.record(wallClock: envelope.clock, of: envelope.from.node, at: timing.now)
+        case .promise: clock.record(wallClock: envelope.clock, of: envelope.from.node, at: timing.now, inPromise: true)
         default: break
         }
     }
 
-    func pauseNoticed() { clock.forget() }
+    func pauseNoticed() { clock.resetAfterPause() }
 
     // MARK: Deleting expired keys
 
-    func clientRequested(at now: Instant) { lastRequestAt = now }
+    func recordClientRequest(at now: Instant) { lastRequestAt = now }
 
     /// The group's time at which the next search is due. Nil if no key has a TTL, or while a search or too many removals are in flight.
     private var searchDueAt: UInt64? {
-        guard term.search == nil, term.hasDebt || hasPacingBudget else { return nil }
-        return term.searchesFromStart ? 0 : term.nextExpiry
+        guard ballotState.search == nil, ballotState.hasDebt || mayStartPacedSearch else { return nil }
+        return ballotState.searchesFromStart ? 0 : ballotState.nextExpiry
     }
 
-    private var hasPacingBudget: Bool {
-        guard term.pacedInFlight > 0 else { return true }
-        let nearCount: Int = timing.now - max(lastRequestAt, readLease.checkedAt) < Self.clientActivity ? 1 : Self.idleInFlightMax
-        if term.pacedInFlight < nearCount { return true }
+    private var mayStartPacedSearch: Bool {
+        guard ballotState.pacedSearchesInFlight > 0 else { return true }
+        let nearCount: Int = timing.now - max(lastRequestAt, readLease.checkedAt) < Self.clientIdleAfter ? 1 : Self.idleInFlightMax
+        if ballotState.pacedSearchesInFlight < nearCount { return true }
         // Allow more only for a far quorum, and while no proposal is queued. Otherwise they would only pile up in the queue.
-        guard let roundTrip = term.farRoundTrip, proposals.count == 0 else { return false }
-        return term.pacedInFlight < min(Int(roundTrip.nanoseconds / Self.spacing.nanoseconds), Self.farInFlightMax)
+        guard let roundTrip = ballotState.farRoundTrip, proposals.count == 0 else { return false }
+        return ballotState.pacedSearchesInFlight
+            < min(Int(roundTrip.nanoseconds / Self.roundTripPerSearch.nanoseconds), Self.farInFlightMax)
     }
 
     /// Corrects the leader's time and asks the table for expired keys, as far as either is due.
     func tick(under ballot: Ballot, at level: FeatureLevel, farRoundTrip: @autoclosure () -> TimeSpan?, electorate: () -> Electorate?) {
         self.level = level
-        let isNew = term.ballot != ballot
-        if isNew { term = Term(ballot: ballot) }
+        let isNew = ballotState.ballot != ballot
+        if isNew { ballotState = BallotState(ballot: ballot) }
         let now = timing.now
         // Search from the start once the time is known again. Keys that the table has already reported may be left over: without a time the
         // leader can't propose their removal, and the next time may be earlier.
         if clock.time(at: now) == nil {
-            term.searchesFromStart = true
-            term.removals = []
-            term.pacedInFlight = 0
+            ballotState.searchesFromStart = true
+            ballotState.removalsInFlight = []
+            ballotState.pacedSearchesInFlight = 0
         }
         if isNew || clock.isCorrectionDue(at: now), let electorate = electorate() {
-            clock.note(wallClock: timing.stamp, of: node, at: now)
+            clock.record(wallClock: timing.stamp, of: node, at: now)
             clock.correct(by: electorate, at: now)
-            (term.electorate, term.farRoundTrip) = (electorate, farRoundTrip())
-            reportLead()
+            (ballotState.electorate, ballotState.farRoundTrip) = (electorate, farRoundTrip())
+            reportIfClockIsAhead()
         }
         guard let time = clock.time(at: now), let dueAt = searchDueAt, dueAt <= time else { return }
-        let search: Search = hasPacingBudget ? .paced : .debt
-        table.findExpired(at: time, fromStart: term.searchesFromStart, onlyDebt: search == .debt)
-        term.search = search
-        term.searchesFromStart = false
-        term.searchedAt = time
+        let search: Search = mayStartPacedSearch ? .paced : .debt
+        table.findExpired(at: time, fromStart: ballotState.searchesFromStart, onlyDebt: search == .debt)
+        ballotState.search = search
+        ballotState.searchesFromStart = false
+        ballotState.searchedAt = time
     }
 
     /// The next moment at which `tick` has something to do.
     func deadline(under ballot: Ballot?) -> Instant {
-        guard ballot != nil, term.ballot == ballot, let dueAt = searchDueAt else { return .distantFuture }
+        guard ballot != nil, ballotState.ballot == ballot, let dueAt = searchDueAt else { return .distantFuture }
         // Wake up for the next correction: after a machine pause the leader has to find the time again, and nothing else would wake a
         // quiescent group.
         if time == nil { return clock.correctionDueAt }
@@ -185,15 +186,15 @@ final class KeyExpiry {
             clock.offset = report.clockOffset
             // The offset has grown, so jump ahead to match it. After a restart, the leader may have set its time before its table applied
             // the clock reset.
-            if isLeader, case .agreed(let wall) = wallTime() { clock.reaches(clock.offset.groupTime(of: wall), at: timing.now) }
+            if isLeader, case .agreed(let wall) = wallTime() { clock.advance(toAtLeast: clock.offset.groupTime(of: wall), at: timing.now) }
         }
         let isLogAhead: Bool = report.time > time ?? .max
-        clock.reaches(report.time, at: timing.now)
-        if isLeader, isLogAhead { reportLead() }
-        term.nextExpiry = report.next
-        term.hasDebt = report.hasDebt
-        guard let expired = report.expired else { return }
-        let search: Search? = term.search.take()
+        clock.advance(toAtLeast: report.time, at: timing.now)
+        if isLeader, isLogAhead { reportIfClockIsAhead() }
+        ballotState.nextExpiry = report.nextExpiry
+        ballotState.hasDebt = report.hasDebt
+        guard let expired = report.expiredKeys else { return }
+        let search: Search? = ballotState.search.take()
         guard isLeader, !expired.isEmpty else { return }
         propose(removals: ExpiryWork.entries(of: expired, fieldCounts: report.fieldCounts), isPaced: search == .paced)
     }
@@ -201,17 +202,17 @@ final class KeyExpiry {
     private func propose(removals: [[Key]], isPaced: Bool) {
         // Use no earlier time than the search did, although a correction may have set the clock back. Otherwise the entry would not delete
         // the keys, and the table reports each key only once.
-        guard let time = time.map({ max($0, term.searchedAt) }) else { return }
+        guard let time = time.map({ max($0, ballotState.searchedAt) }) else { return }
         let count: Int = removals.reduce(0) { $0 + propose(removing: $1, at: time) }
         invariant(count > 0, "a search that finds keys leads to an entry")
-        term.removals += repeatElement(false, count: count - 1)
-        term.removals.append(isPaced)
-        if isPaced { term.pacedInFlight += 1 }
+        ballotState.removalsInFlight += repeatElement(false, count: count - 1)
+        ballotState.removalsInFlight.append(isPaced)
+        if isPaced { ballotState.pacedSearchesInFlight += 1 }
     }
 
     func removalApplied() {
-        if term.removals.popFirst() == true { term.pacedInFlight -= 1 }
-        invariant(term.pacedInFlight >= 0, "each paced search ends once")
+        if ballotState.removalsInFlight.popFirst() == true { ballotState.pacedSearchesInFlight -= 1 }
+        invariant(ballotState.pacedSearchesInFlight >= 0, "each paced search ends once")
     }
 
     // MARK: Logging the time
@@ -220,7 +221,7 @@ final class KeyExpiry {
     func addTime(to command: inout [UInt8], at level: FeatureLevel) -> Bool {
         guard level >= .v2 else { return true }
         let needsTime = SessionCommand.needsTime(command)
-        guard needsTime || term.nextExpiry != nil else { return true }
+        guard needsTime || ballotState.nextExpiry != nil else { return true }
         guard let time else { return !needsTime }
         if SessionCommand.isClockReset(command), !addWallTime(to: &command) { return false }
         if needsTime { Corrections.apply(to: &command, atLevel: level.rawValue) }
@@ -231,36 +232,36 @@ final class KeyExpiry {
     /// Writes the current time into a command that has waited, so that the wait does not use up its TTL. A clock reset keeps its time,
     /// which has to match the wall time in it.
     func renewTime(of command: inout [UInt8]) {
-        if let time, !SessionCommand.isClockReset(command), term.ballot != nil { write(time, into: &command) }
+        if let time, !SessionCommand.isClockReset(command), ballotState.ballot != nil { write(time, into: &command) }
     }
 
     /// Forgets which time has been logged, so that it is logged again when needed. This runs when a command begins to wait, since the time
     /// in that command does not reach the log meanwhile.
-    func forgetLoggedTime() { term.loggedTime = 0 }
+    func forgetLoggedTime() { ballotState.loggedTime = 0 }
 
     private func write(_ time: UInt64, into command: inout [UInt8]) {
         // Log the time first if a key has expired since the last logged time, because the command may depend on that key.
-        if let next = term.nextExpiry, term.loggedTime < max(next, 1), next <= time { log(time) }
+        if let next = ballotState.nextExpiry, ballotState.loggedTime < max(next, 1), next <= time { logTime(time) }
         guard SessionCommand.needsTime(command) else { return }
         SessionCommand.write(time: time, into: &command)
-        term.loggedTime = max(term.loggedTime, time)
+        ballotState.loggedTime = max(ballotState.loggedTime, time)
     }
 
     /// Whether this replica knows enough about the time to answer reads: it knows the group's time, or no key can expire. The log's time is
     /// no substitute, since a read at it could find a key that expired while all nodes were down. A new leader soon learns the group's
     /// time.
-    func hasTimeForReads(at level: FeatureLevel) -> Bool { clock.isKnown || level < .v2 || term.nextExpiry == nil }
+    func knowsTimeForReads(at level: FeatureLevel) -> Bool { clock.isKnown || level < .v2 || ballotState.nextExpiry == nil }
 
     /// Whether this replica knows enough about the time to answer this query. A read of rows for a transaction across shards always needs
     /// the group's time, even if no key has a TTL yet: the coordinator counts new TTLs from it.
-    func hasTime(for query: Query, at level: FeatureLevel) -> Bool {
-        guard case .part(let part) = query, part.wantsRows else { return hasTimeForReads(at: level) }
+    func knowsTime(for query: Query, at level: FeatureLevel) -> Bool {
+        guard case .part(let part) = query, part.wantsRows else { return knowsTimeForReads(at: level) }
         return clock.isKnown
     }
 
     /// Proposes an entry with the group's time, for a read that waits until the log has reached that time. This is needed even if a write
     /// carries the time, since only the leader's own entry wakes the read.
-    func logTimeForRead() { if let time { log(time) } }
+    func logTimeForRead() { if let time { logTime(time) } }
 
     /// Writes the quorum's wall time into a clock reset, or 0 if the clocks disagree. Returns false until the leader knows the log's time,
     /// and has recent readings of the wall clocks.
@@ -270,18 +271,22 @@ final class KeyExpiry {
         case .disputed: SessionCommand.write(wallTime: 0, into: &command)
         case .agreed(let wall): SessionCommand.write(wallTime: wall, into: &command)
         }
-        return term.nextExpiry != 0
+        return ballotState.nextExpiry != 0
     }
 
-    private func log(_ time: UInt64) {
-        if proposals.updateTimeOfLast(to: time) { term.loggedTime = max(term.loggedTime, time) } else { propose(removing: [], at: time) }
+    private func logTime(_ time: UInt64) {
+        if proposals.updateTimeOfLast(to: time) {
+            ballotState.loggedTime = max(ballotState.loggedTime, time)
+        } else {
+            propose(removing: [], at: time)
+        }
     }
 
     /// Proposes the removal of these keys, and returns how many entries that takes.
     @discardableResult private func propose(removing keys: [Key], at time: UInt64) -> Int {
-        term.loggedTime = max(term.loggedTime, time)
-        let commands: [[UInt8]] = limits.removals(of: keys, at: time, level: level)
-        for command in commands { proposals.addOwn(command, of: node) }
+        ballotState.loggedTime = max(ballotState.loggedTime, time)
+        let commands: [[UInt8]] = limits.removalCommands(of: keys, at: time, level: level)
+        for command in commands { proposals.addLeaderCommand(command, of: node) }
         timing.requestIteration()
         return commands.count
     }

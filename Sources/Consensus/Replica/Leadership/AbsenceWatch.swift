@@ -9,18 +9,20 @@ package final class AbsenceWatch: Sendable {
     /// never absent.
     private let gapMin: TimeSpan
     /// When the node was last active. Zero before the first activity.
-    private let activeAt = Atomic<Int64>(0)
-    private let absence = Atomic<Int64>(0)
+    private let lastActiveAtNanoseconds = Atomic<Int64>(0)
+    private let absenceNanoseconds = Atomic<Int64>(0)
 
     package init(timerInterval: TimeSpan) { gapMin = timerInterval * 3 / 2 }
 
-    package func noteActivity(at now: Instant) {
+    package func recordActivity(at now: Instant) {
         // Skip the write if the last one is recent, since every step of every replica calls this.
-        guard now.nanoseconds - activeAt.load(ordering: .relaxed) > gapMin.nanoseconds / 16 else { return }
-        let former = activeAt.exchange(now.nanoseconds, ordering: .relaxed)
-        if former != 0, now.nanoseconds - former > gapMin.nanoseconds { absence.add(now.nanoseconds - former, ordering: .relaxed) }
+        guard now.nanoseconds - lastActiveAtNanoseconds.load(ordering: .relaxed) > gapMin.nanoseconds / 16 else { return }
+        let former = lastActiveAtNanoseconds.exchange(now.nanoseconds, ordering: .relaxed)
+        if former != 0, now.nanoseconds - former > gapMin.nanoseconds {
+            absenceNanoseconds.add(now.nanoseconds - former, ordering: .relaxed)
+        }
     }
 
     /// Returns how long the node has been absent since the last call.
-    package func takeAbsence() -> TimeSpan { TimeSpan(nanoseconds: absence.exchange(0, ordering: .relaxed)) }
+    package func takeAbsence() -> TimeSpan { TimeSpan(nanoseconds: absenceNanoseconds.exchange(0, ordering: .relaxed)) }
 }

@@ -7,32 +7,32 @@ struct PauseWatch {
     private struct Sample {
         let now: Instant
         /// How far the wall clock is ahead of the clock that leases use, in nanoseconds.
-        let lead: Int64
+        let wallClockLeadNanoseconds: Int64
     }
 
-    private var last: Sample?
+    private var lastSample: Sample?
     /// The shortest pause that is detected: the wall clock's resolution, and a margin. Grants outlast leases by about as much.
-    private static let leastPause: Int64 = 5_000_000
+    private static let pauseNanosecondsMin: Int64 = 5_000_000
     /// How far the two clocks may drift apart without a pause, relative to the time between two samples.
     private static let driftPerMille: Int64 = 20
 
-    mutating func hasNoticed(_ timing: any Clocks) -> Bool {
+    mutating func detectPause(_ timing: any Clocks) -> Bool {
         var sample = Self.sample(timing)
-        defer { last = sample }
-        guard let previous = last else { return false }
+        defer { lastSample = sample }
+        guard let previous = lastSample else { return false }
         // Sample again before reporting a pause. If this thread was preempted between the two clock readings, the lead only looks too
         // large, and that hardly happens twice in a row.
-        if isTooFar(sample, since: previous) { sample = Self.sample(timing) }
-        return isTooFar(sample, since: previous)
+        if hasWallClockJumped(sample, since: previous) { sample = Self.sample(timing) }
+        return hasWallClockJumped(sample, since: previous)
     }
 
-    private func isTooFar(_ sample: Sample, since last: Sample) -> Bool {
+    private func hasWallClockJumped(_ sample: Sample, since last: Sample) -> Bool {
         let drift = (sample.now - last.now).nanoseconds / 1000 * Self.driftPerMille
-        return sample.lead - last.lead > Self.leastPause + drift
+        return sample.wallClockLeadNanoseconds - last.wallClockLeadNanoseconds > Self.pauseNanosecondsMin + drift
     }
 
     private static func sample(_ timing: any Clocks) -> Sample {
         let now = timing.now
-        return Sample(now: now, lead: Int64(clamping: timing.stamp.rawValue) &* 1_000_000 &- now.nanoseconds)
+        return Sample(now: now, wallClockLeadNanoseconds: Int64(clamping: timing.stamp.rawValue) &* 1_000_000 &- now.nanoseconds)
     }
 }

@@ -4,11 +4,11 @@ import DecreePaxos
 struct RecentElections {
     private static let window = TimeSpan.milliseconds(120_000)
     /// This many elections within `window` count as trouble. A rolling restart causes fewer.
-    private static let countMin = 6
+    private static let unstableCountMin = 6
     /// The leadership counts as stable again once one leader has stayed for this long.
-    private static let calmTime = TimeSpan.milliseconds(30_000)
+    private static let stableAfter = TimeSpan.milliseconds(30_000)
 
-    private var times: [Instant] = []
+    private var electionTimes: [Instant] = []
     private var ballot = Ballot.zero
     private var configuration: UInt64?
 
@@ -16,16 +16,16 @@ struct RecentElections {
     /// configuration, which is no sign of trouble.
     mutating func record(_ elected: Ballot, configuration number: UInt64?, at now: Instant) {
         guard exchange(&ballot, with: elected) != elected else { return }
-        guard exchange(&configuration, with: number) == number else { return times = [] }
-        times.removeAll { now - $0 > Self.window }
-        times.append(now)
+        guard exchange(&configuration, with: number) == number else { return electionTimes = [] }
+        electionTimes.removeAll { now - $0 > Self.window }
+        electionTimes.append(now)
     }
 
     /// Returns the number of elections in the last two minutes if the leadership is unstable: there were many, and the last one is recent.
     /// Otherwise returns nil.
-    func worryingCount(at now: Instant) -> Int? {
-        let count: Int = times.count { now - $0 <= Self.window }
-        guard count >= Self.countMin, let last = times.last, now - last < Self.calmTime else { return nil }
+    func countIfUnstable(at now: Instant) -> Int? {
+        let count: Int = electionTimes.count { now - $0 <= Self.window }
+        guard count >= Self.unstableCountMin, let last = electionTimes.last, now - last < Self.stableAfter else { return nil }
         return count
     }
 }

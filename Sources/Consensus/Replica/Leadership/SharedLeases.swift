@@ -12,39 +12,39 @@ package final class SharedLeases: Sendable {
         var starvation = BackoffFactor.timeouts
         var tickedAt: Instant?
         /// The ordinals of the groups that have had a replica in this process.
-        var groups: Set<Int> = []
+        var groupOrdinals: Set<Int> = []
         /// The longest delay that replicas have reported since the last tick.
-        var delay = TimeSpan.zero
+        var longestDelay = TimeSpan.zero
 
-        mutating func watch(_ clocks: any Clocks) {
-            guard pauses.hasNoticed(clocks) else { return }
+        mutating func checkForPause(_ clocks: any Clocks) {
+            guard pauses.detectPause(clocks) else { return }
             pauseCount += 1
             leases.pauseNoticed(at: clocks.now)
         }
     }
 
     /// How often `tick` is due.
-    package let interval: TimeSpan
+    package let tickInterval: TimeSpan
     package let absences: AbsenceWatch
     private let state: Mutex<State>
     /// A copy of the current back-off factor, which every step of a replica can read without the lock.
     private let backoffFactor = Atomic<Int64>(1)
     private let starvationFactor = Atomic<Int64>(1)
     /// A node that does not run for longer than this is starving: with the usual timeouts, its groups would elect other leaders.
-    private let starvingDelay: TimeSpan
+    private let starvationThreshold: TimeSpan
     /// The longest delay that the usual timeouts tolerate. Longer delays raise the back-off.
-    private let harmlessDelay: TimeSpan
+    private let toleratedDelayMax: TimeSpan
     /// A node with at most this many groups does not back off. So few elections are no load, and may move leadership to a node that is on
     /// time.
-    private let fewGroups: Int
+    private let groupsWithoutBackoffMax: Int
 
     /// `process` is a random number that no other start of this node has.
-    package init(process: UInt64, settings: Settings = Settings(), fewGroups: Int = 16) {
-        self.fewGroups = fewGroups
-        interval = settings.heartbeatInterval
+    package init(process: UInt64, settings: Settings = Settings(), groupsWithoutBackoffMax: Int = 16) {
+        self.groupsWithoutBackoffMax = groupsWithoutBackoffMax
+        tickInterval = settings.heartbeatInterval
         absences = AbsenceWatch(timerInterval: settings.heartbeatInterval)
-        starvingDelay = settings.electionTimeout
-        harmlessDelay = settings.electionTimeout / 3
+        starvationThreshold = settings.electionTimeout
+        toleratedDelayMax = settings.electionTimeout / 3
         state = Mutex(State(leases: NodeLeases(process: process, settings: settings)))
     }
 
@@ -52,16 +52,16 @@ package final class SharedLeases: Sendable {
     /// ordinals.
     package func tick(_ clocks: any Clocks) -> NodeLeases.Output {
         state.withLock { state in
-            state.watch(clocks)
+            state.checkForPause(clocks)
             let now: Instant = clocks.now
-            let lateness: TimeSpan = now - (exchange(&state.tickedAt, with: now) ?? now) - interval
-            let delay: TimeSpan = max(lateness, exchange(&state.delay, with: .zero))
-            let needed: Int64 = 1 + delay.nanoseconds / harmlessDelay.nanoseconds
-            absences.noteActivity(at: now)
+            let lateness: TimeSpan = now - (exchange(&state.tickedAt, with: now) ?? now) - tickInterval
+            let delay: TimeSpan = max(lateness, exchange(&state.longestDelay, with: .zero))
+            let needed: Int64 = 1 + delay.nanoseconds / toleratedDelayMax.nanoseconds
+            absences.recordActivity(at: now)
             let absence = absences.takeAbsence()
-            if state.groups.count > fewGroups {
+            if state.groupOrdinals.count > groupsWithoutBackoffMax {
                 state.backoff.recordFailure(needing: needed, at: now)
-                if absence > starvingDelay { state.starvation.recordFailure(at: now) }
+                if absence > starvationThreshold { state.starvation.recordFailure(at: now) }
             }
             starvationFactor.store(state.starvation.value(at: now), ordering: .relaxed)
             backoffFactor.store(state.backoff.value(at: now), ordering: .relaxed)
@@ -76,7 +76,7 @@ package final class SharedLeases: Sendable {
     package var starvation: Int64 { starvationFactor.load(ordering: .relaxed) }
 
     /// Records a delay for the back-off that the node's own timer may not show: one on another event loop, or at its peers.
-    func record(delay: TimeSpan) { state.withLock { $0.delay = max($0.delay, delay) } }
+    func record(delay: TimeSpan) { state.withLock { $0.longestDelay = max($0.longestDelay, delay) } }
 
     package func received(_ message: NodeMessage, from node: NodeID, _ clocks: any Clocks) -> NodeLeases.Output {
         state.withLock { $0.leases.received(message, from: node, at: clocks.now) }
@@ -84,7 +84,7 @@ package final class SharedLeases: Sendable {
 
     package func ticket(ofShard ordinal: Int) -> GroupTicket {
         state.withLock { state in
-            state.groups.insert(ordinal)
+            state.groupOrdinals.insert(ordinal)
             return state.leases.ticket(UInt16(ordinal))
         }
     }
@@ -97,7 +97,7 @@ package final class SharedLeases: Sendable {
     /// quiescent replica reads the clocks too rarely to tell a pause from drift.
     func pauseCount(_ clocks: any Clocks) -> Int {
         state.withLock { state in
-            state.watch(clocks)
+            state.checkForPause(clocks)
             return state.pauseCount
         }
     }

@@ -7,7 +7,7 @@ import DecreeShardState
 extension ShardLimits {
     /// Writes limits on its answer's size and on its work into the command. If the `origin` node has a table, the answer may be larger:
     /// that node gets it from its own table, so no message has to carry it.
-    func add(to command: inout [UInt8], of origin: NodeID, in configuration: Configuration?, at level: FeatureLevel) {
+    func addLimits(to command: inout [UInt8], of origin: NodeID, in configuration: Configuration?, at level: FeatureLevel) {
         let hasTable = configuration?.members.contains { $0.node == origin && !$0.isWitness } ?? false
         // Reads that go through the log, as in a pipeline, may have answers as large as other reads. For a node without a table, the limit
         // is one byte less than a table's: that tells the leader to compute a long answer, since the node can't.
@@ -26,12 +26,12 @@ extension ShardLimits {
     /// proposals of older nodes have passed no such check at a client.
     func admits(proposal: [UInt8], at level: FeatureLevel) -> Bool {
         admits(encodedByteCount: proposal.count)
-            && (level >= .v3 || proposal.count <= Self.earlierEncodedBytesMax && !SessionCommand.hasLongKey(proposal))
+            && (level >= .v3 || proposal.count <= Self.legacyEncodedBytesMax && !SessionCommand.hasLongKey(proposal))
     }
 
     /// Returns the commands that remove these expired keys, several if one would be too large. Without keys it returns one command, which
     /// only logs the time.
-    func removals(of keys: [[UInt8]], at time: UInt64, level: FeatureLevel) -> [[UInt8]] {
+    func removalCommands(of keys: [[UInt8]], at time: UInt64, level: FeatureLevel) -> [[UInt8]] {
         // Put the empty key before a long first key, which would need feature level 3. That is harmless, since the command removes only
         // keys that have expired.
         let isFirstLong = keys.first.map { $0.count > SessionCommand.keyBytesMax } ?? false
@@ -40,7 +40,7 @@ extension ShardLimits {
             session: .none, sequence: 0, answeredBelow: 0, mutation: mutation, time: time, workMax: level >= .v3 ? stepWorkMax : nil
         ).bytes
         guard keys.count > 1, !admits(proposal: command, at: level) else { return [command] }
-        return removals(of: Array(keys[..<(keys.count / 2)]), at: time, level: level)
-            + removals(of: Array(keys[(keys.count / 2)...]), at: time, level: level)
+        return removalCommands(of: Array(keys[..<(keys.count / 2)]), at: time, level: level)
+            + removalCommands(of: Array(keys[(keys.count / 2)...]), at: time, level: level)
     }
 }

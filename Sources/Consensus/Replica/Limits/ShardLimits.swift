@@ -11,7 +11,7 @@ package struct ShardLimits: Hashable, Sendable {
     /// The largest encoded command. Together with the fields around it, it fits into a message of release 0.3.0 or later.
     package var encodedBytesMax: Int = (65 << 20) - (64 << 10)
     /// The largest encoded command that fits into a message of every release. This limit applies below feature level 3.
-    package static let earlierEncodedBytesMax: Int = (16 << 20) - 1024
+    package static let legacyEncodedBytesMax: Int = (16 << 20) - 1024
     /// The most reads that may wait for the table, or for a quorum to confirm leadership.
     package var readsMax = 32768
     /// The largest answer that one node sends another, in bytes. It is smaller than a message between nodes may be.

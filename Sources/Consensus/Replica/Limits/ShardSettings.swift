@@ -13,9 +13,9 @@ extension ShardServer {
         /// The shards that get keys from this one.
         package let receivers: [ShardDescription]
         /// The shard into which this one is being merged, with the keys that it gets. Nil unless there is such a merge.
-        package let target: ShardDescription?
+        package let mergeTarget: ShardDescription?
         /// The keys that the shard has before it is split. Nil for a group that serves any key.
-        package let firstRange: KeyRange?
+        package let initialKeyRange: KeyRange?
         /// The cluster's past splits and merges, from which a group that replaces a lost one learns which keys have left. Nil for a group
         /// that can't be such a replacement.
         package let history: ShardHistory?
@@ -23,13 +23,13 @@ extension ShardServer {
         package init(
             shard: ShardDescription, node: NodeID, nodes: [NodeID], cluster: ClusterSettings,
             group: DecreePaxos.Settings = DecreePaxos.Settings(),
-            limits: ShardLimits = ShardLimits(), receivers: [ShardDescription] = [], target: ShardDescription? = nil,
-            firstRange: KeyRange? = nil, history: ShardHistory? = nil
+            limits: ShardLimits = ShardLimits(), receivers: [ShardDescription] = [], mergeTarget: ShardDescription? = nil,
+            initialKeyRange: KeyRange? = nil, history: ShardHistory? = nil
         ) {
             self.history = history
-            self.firstRange = firstRange
+            self.initialKeyRange = initialKeyRange
             self.receivers = receivers
-            self.target = target
+            self.mergeTarget = mergeTarget
             self.shard = shard
             self.node = node
             self.nodes = nodes
@@ -44,9 +44,9 @@ extension ShardServer {
         var firstMembers: [NodeID] { shard.nodes ?? nodes }
         /// All nodes but this one. Those that should have full replicas come first, then the witnesses, then the rest.
         package var peers: [NodeID] {
-            (firstMembers.filter { !shard.witnesses.contains($0) } + shard.witnesses + otherNodes).filter { $0 != node }
+            (firstMembers.filter { !shard.witnesses.contains($0) } + shard.witnesses + nodesWithoutReplica).filter { $0 != node }
         }
         /// The nodes that should have no replica.
-        var otherNodes: [NodeID] { shard.nodes.map { members in nodes.filter { !members.contains($0) } } ?? [] }
+        var nodesWithoutReplica: [NodeID] { shard.nodes.map { members in nodes.filter { !members.contains($0) } } ?? [] }
     }
 }

@@ -1,7 +1,7 @@
 /// Counts the replicas of an event loop that are in some state, such as being a candidate. A replica is counted while it holds a `Token`,
 /// so one that is deallocated can't stay in the count.
 package final class SharedCount {
-    package final class Place {
+    package final class Token {
         private let count: SharedCount
 
         fileprivate init(in count: SharedCount) {
@@ -14,10 +14,10 @@ package final class SharedCount {
 
     private(set) var value = 0
 
-    package func takePlace() -> Place { Place(in: self) }
+    package func makeToken() -> Token { Token(in: self) }
 
     /// Creates or releases a replica's token, so that it has one exactly if `isCounted`.
-    func update(_ token: inout Place?, isCounted: Bool) {
-        if isCounted != (token != nil) { token = isCounted ? takePlace() : nil }
+    func update(_ token: inout Token?, isCounted: Bool) {
+        if isCounted != (token != nil) { token = isCounted ? makeToken() : nil }
     }
 }

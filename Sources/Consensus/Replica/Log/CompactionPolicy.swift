@@ -8,30 +8,32 @@ package struct CompactionPolicy {
     /// each.
     private let tailSlots: Int
     /// The number of commands minus the number of entries that have been recorded. It grows with each entry that has several commands.
-    private var extraCount: UInt64 = 0
+    private var extraCommandCount: UInt64 = 0
     /// Recent slots whose batches had shared entries. `position` is the slot counted in commands: its number plus `extraCommandCount` at
     /// that time.
-    private var marks: Deque<(slot: Slot, position: UInt64)> = []
+    private var commandPositions: Deque<(slot: Slot, position: UInt64)> = []
     /// A slot that is followed by at least `tailSlots` commands. The tail need not reach back any further.
-    private var tailFloor = Slot.none
+    private var slotBeforeFullTail = Slot.none
 
     package init(tailSlots: Int) { self.tailSlots = tailSlots }
 
     package mutating func record(_ entries: [SlottedEntry]) {
-        guard let last = entries.last?.slot, last > marks.last?.slot ?? .none else { return }
+        guard let last = entries.last?.slot, last > commandPositions.last?.slot ?? .none else { return }
         let extra = UInt64(entries.commandCount - entries.count)
-        extraCount += extra
-        let position = last.rawValue + extraCount
-        if extra > 0 { marks.append((last, position)) }
-        while let first = marks.first, position - first.position >= tailSlots { tailFloor = marks.removeFirst().slot }
+        extraCommandCount += extra
+        let position = last.rawValue + extraCommandCount
+        if extra > 0 { commandPositions.append((last, position)) }
+        while let first = commandPositions.first, position - first.position >= tailSlots {
+            slotBeforeFullTail = commandPositions.removeFirst().slot
+        }
     }
 
     /// Returns the last slot that may be deleted. `needed` holds the first slots that known peers will soon want from this log: rows from
     /// there on stay until storage finds the log too large. On a full disk, these peers get at most the tail, and no tail is kept for
     /// others.
-    package func upTo(durable: Slot, chosen: Slot, needed: [Slot], hasFreeSpace: Bool = true) -> Slot {
-        let beforeTail = max(chosen.earlier(by: tailSlots), min(tailFloor, chosen))
-        let wanted = needed.min().map { hasFreeSpace ? $0.before : max($0.before, beforeTail) } ?? chosen
+    package func lastDeletableSlot(durable: Slot, chosen: Slot, needed: [Slot], hasFreeSpace: Bool = true) -> Slot {
+        let beforeTail = max(chosen.earlier(by: tailSlots), min(slotBeforeFullTail, chosen))
+        let wanted = needed.min().map { hasFreeSpace ? $0.previousSlot : max($0.previousSlot, beforeTail) } ?? chosen
         return min(durable, hasFreeSpace ? beforeTail : chosen, wanted)
     }
 }
@@ -40,5 +42,5 @@ extension Slot {
     /// The slot `count` slots before this one, or `Slot.none` if there are not that many.
     fileprivate func earlier(by count: Int) -> Slot { Slot(rawValue - min(rawValue, UInt64(max(0, count)))) }
 
-    fileprivate var before: Slot { earlier(by: 1) }
+    fileprivate var previousSlot: Slot { earlier(by: 1) }
 }

@@ -16,7 +16,7 @@ final class ReplicaLog {
     /// write.
     private(set) var hasBatch: Bool = false
     private(set) var isCommitting: Bool = false
-    private var reads: [UInt64: LogRequest] = [:]
+    private var peerReads: [UInt64: LogRequest] = [:]
     private var localReads: [UInt64: ([SlottedEntry]) -> Void] = [:]
     private var lastToken: UInt64 = 0
     /// The slot up to which the table is durable, as it last reported.
@@ -37,7 +37,7 @@ final class ReplicaLog {
         compaction = CompactionPolicy(tailSlots: tailSlots)
     }
 
-    var readCount: Int { reads.count }
+    var readCount: Int { peerReads.count }
 
     func add(_ write: LedgerWrite) {
         if hasBatch { batch?.merge(write) } else { batch = write }
@@ -61,7 +61,7 @@ final class ReplicaLog {
 
     func read(_ request: LogRequest) {
         lastToken += 1
-        reads[lastToken] = request
+        peerReads[lastToken] = request
         ledger.read(LedgerRead(token: lastToken, from: request.from, through: request.through, byteLimit: readBytesMax))
     }
 
@@ -73,7 +73,7 @@ final class ReplicaLog {
     }
 
     /// Returns the request that a completed read belongs to.
-    func takeRequest(of read: LedgerRead) -> LogRequest? { reads.removeValue(forKey: read.token) }
+    func takeRequest(of read: LedgerRead) -> LogRequest? { peerReads.removeValue(forKey: read.token) }
 
     func completed(_ event: StorageEvent) {
         switch event {
@@ -82,9 +82,9 @@ final class ReplicaLog {
             isCommitting = false
             syncedChosenUpTo = max(syncedChosenUpTo, receipt.chosenUpTo ?? .none)
         case .ledgerEntries(let read, let rows):
-            catchUpCost.read(rows.entries)
+            catchUpCost.recordRowSizes(rows.entries)
             localReads.removeValue(forKey: read.token)?(rows.entries)
-        case .snapshotOffered(let offer): catchUpCost.made(offer)
+        case .snapshotOffered(let offer): catchUpCost.recordSnapshot(offer)
         case .snapshotInstalled(let snapshot):
             compactedUpTo = max(compactedUpTo, snapshot.slot)
             syncedChosenUpTo = max(syncedChosenUpTo, snapshot.appliedUpTo)
@@ -100,7 +100,7 @@ final class ReplicaLog {
         // Keep the log after the lower of each follower's acknowledged and applied slots. A follower that waits for a snapshot has
         // acknowledged nothing to a new leader, so it keeps the whole log.
         let needed = followers.map { min($0.acknowledged, $0.appliedUpTo).next } + neededSlots
-        let upTo = compaction.upTo(durable: slot, chosen: group.chosenUpTo, needed: needed, hasFreeSpace: hasFreeSpace)
+        let upTo = compaction.lastDeletableSlot(durable: slot, chosen: group.chosenUpTo, needed: needed, hasFreeSpace: hasFreeSpace)
         invariant(upTo <= min(slot, group.chosenUpTo), "the log keeps what the table's file lacks, and what is not chosen")
         // Let the log grow to twice the table's size while a peer is behind. The log has to cover the time of a snapshot's transfer, which
         // grows with the table. An even longer log would cost the peer more than another snapshot (`CatchUpCost`).

@@ -58,11 +58,11 @@ package protocol ClientPort: AnyObject {
     func execute(_ command: Command, of connection: ConnectionID, completion: @escaping (ServiceReply) -> Void)
     func received(_ message: ServiceMessage, from node: NodeID)
     /// Adopts changed settings: the peers, or the key ranges that move to other shards.
-    func use(_ settings: ShardServer.Settings)
+    func updateSettings(_ settings: ShardServer.Settings)
     func raiseLevel(to level: FeatureLevel)
     /// Learns the leader and the read lease from the status of this node's replica. If the node has no replica, or one that is not a
     /// member, the client also asks the peers.
-    func follow(_ status: GroupStatus?)
+    func followReplicaStatus(_ status: GroupStatus?)
     /// Sets whether the client subscribes to a peer's reports of changed keys. A node needs that if it does not apply the shard's log.
     func watchChanges(_ isWanted: Bool)
     func tick()

@@ -44,12 +44,12 @@ package struct ReadTime: Hashable, Sendable {
     package let time: UInt64
     /// If set, a read fails with `expiryPending` when its answer depends on a key that has expired by `time`, but not yet by the log's
     /// time. Another leader might still find that key.
-    package let followsLog: Bool
+    package let requiresLoggedExpiry: Bool
     package let wait: DeferredCommands.Wait
 
-    package init(time: UInt64 = 0, followsLog: Bool = false, wait: DeferredCommands.Wait = .writers) {
+    package init(time: UInt64 = 0, requiresLoggedExpiry: Bool = false, wait: DeferredCommands.Wait = .writers) {
         self.wait = wait
         self.time = time
-        self.followsLog = followsLog
+        self.requiresLoggedExpiry = requiresLoggedExpiry
     }
 }

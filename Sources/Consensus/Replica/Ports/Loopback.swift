@@ -28,5 +28,5 @@ final class Loopback {
 
     var count: Int { queue.count }
 
-    func next() -> ServiceMessage? { queue.popFirst() }
+    func takeNextMessage() -> ServiceMessage? { queue.popFirst() }
 }

@@ -11,7 +11,7 @@ package enum ServiceReply: Hashable, Sendable {
 
     /// This reply, adjusted for a read that went through the log. A read changes nothing even if it was applied, so `indeterminate` becomes
     /// `unavailable`, which is safe to retry.
-    package var ofLoggedRead: ServiceReply {
+    package var adjustedForLoggedRead: ServiceReply {
         if case .failed(.indeterminate) = self {
             .failed(.unavailable("no answer to this read came from its shard; try again"))
         } else {
@@ -25,7 +25,7 @@ package enum ServiceReply: Hashable, Sendable {
         switch self {
         case .outcome(.values(let found)): KeyTransfers(found.compactMap { $0.flatMap { try? KeyTransfer(bytes: $0) } })
         case .outcome: KeyTransfers()
-        case .failed(let failure): failure == .below(.v2) || failure == .beginning ? KeyTransfers() : nil
+        case .failed(let failure): failure == .featureLevelNotReached(.v2) || failure == .shardIsStarting ? KeyTransfers() : nil
         }
     }
 }
@@ -55,7 +55,7 @@ package enum ServiceFailure: Hashable, Sendable {
 
     package static let replicaRemoved: ServiceFailure = .unavailable("this node's replica has just been removed: nothing happened")
 
-    package static let beginning: ServiceFailure = .unavailable(
+    package static let shardIsStarting: ServiceFailure = .unavailable(
         "a new shard takes this command once all its replicas have answered its leader: nothing happened")
 
     package static func leaderBusy(in shard: String) -> ServiceFailure { .busy("shard \(shard)'s leader has its hands full; try again") }
@@ -70,15 +70,15 @@ package enum ServiceFailure: Hashable, Sendable {
     }
 
     /// The failure of a command that needs a feature level which the group has not reached.
-    package static func below(_ level: FeatureLevel) -> ServiceFailure {
+    package static func featureLevelNotReached(_ level: FeatureLevel) -> ServiceFailure {
         .unavailable("this command can be used once every node runs decree \(level.release) or newer: decree status says which do not")
     }
 }
 
 extension ServiceFailure {
-    package var errorText: String { "\(parts.code) \(parts.text)" }
+    package var errorText: String { "\(codeAndText.code) \(codeAndText.text)" }
 
-    package var parts: (code: StaticString, text: String) {
+    package var codeAndText: (code: StaticString, text: String) {
         switch self {
         case .noShard(let text): ("NOSHARD", text)
         case .crossShard(let text): ("CROSSSHARD", text)

@@ -16,18 +16,18 @@ package protocol SnapshotPort: AnyObject {
     /// Answered by `snapshotInstalled`, or by `snapshotRefused` if the snapshot was invalid and has been deleted.
     func install(slot: Slot, replayThrough: Slot)
     /// Tells storage whether the rows of an offered snapshot match the other replicas' tables. Never answered.
-    func judge(_ slot: Slot, _ judgement: SnapshotJudgement)
+    func recordJudgement(_ slot: Slot, _ judgement: SnapshotJudgement)
 }
 
 package enum SnapshotJudgement: Hashable, Sendable {
     /// A quorum had the same rows at the snapshot's slot. The snapshot may replace this replica's own table.
-    case isRight
+    case confirmedByQuorum
     /// Other replicas' tables contradict the snapshot, or each other, and no quorum agrees. The snapshot is deleted.
-    case isDisputed
+    case disputed
     /// A quorum had other rows. The snapshot is deleted, and the table that it was made from is discarded.
-    case isWrong
+    case contradictedByQuorum
     /// A backup has found damaged rows in the snapshot. The replica reads them itself, and if they are damaged, checks its table.
-    case isDoubted
+    case damageSuspected
 }
 
 package struct ChunkRequest: Hashable, Sendable {
@@ -47,12 +47,12 @@ package struct SnapshotOffer: Hashable, Sendable {
     package let byteCount: UInt64
     package let hash: UInt64
     /// The hash of the snapshot's rows, which still has to be compared with other replicas. Nil once a quorum has confirmed it.
-    package let rows: TableHash?
+    package let unconfirmedRowsHash: TableHash?
 
-    package init(slot: Slot, byteCount: UInt64, hash: UInt64, rows: TableHash? = nil) {
+    package init(slot: Slot, byteCount: UInt64, hash: UInt64, unconfirmedRowsHash: TableHash? = nil) {
         self.slot = slot
         self.byteCount = byteCount
         self.hash = hash
-        self.rows = rows
+        self.unconfirmedRowsHash = unconfirmedRowsHash
     }
 }

@@ -10,7 +10,7 @@ package enum StorageEvent: Sendable {
     case ledgerEntries(LedgerRead, LogRows)
     case applied(upTo: Slot, [AppliedCommand])
     /// The table has computed one of its periodic hashes while it applied entries.
-    case hashed(TableHash)
+    case tableHashed(TableHash)
     /// Answers `hashRows`. The hash is nil if the slot has not been applied yet, or was applied too long ago.
     case rowsHashed(TableHash?)
     case answers([Outcome])
@@ -20,12 +20,12 @@ package enum StorageEvent: Sendable {
     /// consecutively. The outcome is nil if the read was dropped.
     case longAnswer(number: UInt64, Outcome?)
     /// The outcome of a long read that went through the log. It comes after the `applied` event for its entry.
-    case answeredLate(AppliedCommand)
+    case loggedReadAnswered(AppliedCommand)
     /// Whether the leader should propose a `Mutation.step`: the table has deferred commands, and capacity for their next step. The event
     /// comes whenever the value changes.
-    case wantsStep(Bool)
+    case stepWantedChanged(Bool)
     /// The table's records of transactions across shards have changed. The event comes before the answers to any later read.
-    case parts(PartChanges)
+    case transactionRecordsChanged(TransactionRecordChanges)
     case expiry(TableExpiry)
     case jobDone
     /// Answers `openView`. The view is nil if the table's file can't be opened a second time.
@@ -60,7 +60,7 @@ package struct AppliedCommand: Hashable, Sendable {
         /// The entry was a `Mutation.step`.
         case step
         /// A deferred command has finished, later than its own entry was applied.
-        case late
+        case deferredOutcome
         /// Not an outcome: it only carries the keys that a deferred command has changed.
         case changes
     }
@@ -83,7 +83,7 @@ package struct AppliedCommand: Hashable, Sendable {
     }
 
     package init(_ id: CommandID, late outcome: Outcome) {
-        self.init(session: id.session, sequence: id.sequence, outcome: outcome, kind: .late)
+        self.init(session: id.session, sequence: id.sequence, outcome: outcome, kind: .deferredOutcome)
     }
     package init(_ changes: KeyChanges) { self.init(session: .none, sequence: 0, outcome: .done, changes: changes, kind: .changes) }
 }
@@ -93,19 +93,19 @@ package struct TableExpiry: Hashable, Sendable {
     /// The log's time: the newest time in an applied entry.
     package let time: UInt64
     /// When the next key expires, or somewhat earlier. Nil if no key has a TTL.
-    package let next: UInt64?
+    package let nextExpiry: UInt64?
     /// The expired keys that `findExpired` has found. Nil if the table sends this report unasked.
-    package let expired: [[UInt8]]?
+    package let expiredKeys: [[UInt8]]?
     /// For the hashes among `expiredKeys`: how many of their fields are to be removed.
     package var fieldCounts: [Key: Int] = [:]
     /// Whether recent writes of TTLs owe removals (`ExpiryWork`). The next search finds keys for those.
     package var hasDebt: Bool = false
     package var clockOffset: ClockOffset = .zero
 
-    package init(time: UInt64, next: UInt64?, expired: [[UInt8]]?) {
+    package init(time: UInt64, nextExpiry: UInt64?, expiredKeys: [[UInt8]]?) {
         self.time = time
-        self.next = next
-        self.expired = expired
+        self.nextExpiry = nextExpiry
+        self.expiredKeys = expiredKeys
     }
 }
 
@@ -124,19 +124,19 @@ package struct TableHash: Hashable, Sendable {
 }
 
 /// Changes to the records that a table keeps as a participant in transactions across shards.
-package struct PartChanges: Sendable {
+package struct TransactionRecordChanges: Sendable {
     /// The new record of each changed transaction. The value is nil if the record has been removed.
-    let parts: [TransactionID: OpenTransaction?]
+    let records: [TransactionID: OpenTransaction?]
     /// Whether `records` lists all open transactions, so that any other one has ended.
     let isComplete: Bool
 
     package init(_ parts: [TransactionID: OpenTransaction?]) {
-        self.parts = parts
+        self.records = parts
         isComplete = false
     }
 
     package init(all: [OpenTransaction]) {
-        parts = Dictionary(uniqueKeysWithValues: all.map { ($0.id, $0) })
+        records = Dictionary(uniqueKeysWithValues: all.map { ($0.id, $0) })
         isComplete = true
     }
 }

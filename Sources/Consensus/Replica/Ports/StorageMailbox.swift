@@ -73,7 +73,7 @@ package final class StorageMailbox: Sendable {
 
     /// Sets the completions that a shard waits for. Returns true if one of them has already arrived: the caller then has to take it
     /// immediately, since no notification may follow.
-    package func expect(_ awaited: AwaitedCompletions, of ordinal: Int) -> Bool {
+    package func setAwaited(_ awaited: AwaitedCompletions, of ordinal: Int) -> Bool {
         state.withLock { state in
             while state.awaited.count <= ordinal { state.awaited.append(.all) }
             guard state.awaited[ordinal] != awaited else { return false }
@@ -85,10 +85,10 @@ package final class StorageMailbox: Sendable {
 
 /// The storage completions that a replica waits for. Others do not wake the event loop.
 package struct AwaitedCompletions: Hashable, Sendable {
-    private let commits: Bool
-    private let applied: Bool
+    private let includesLedgerCommits: Bool
+    private let includesAppliedEntries: Bool
 
-    package static let all = AwaitedCompletions(commits: true, applied: true)
+    package static let all = AwaitedCompletions(includesLedgerCommits: true, includesAppliedEntries: true)
 
     /// A follower always waits for its own commit, since it acknowledges only after that. It waits for the table in three cases: while
     /// clients may wait for the table, while the table replays the log after a start (the replica can't be a candidate before), and while
@@ -97,20 +97,21 @@ package struct AwaitedCompletions: Hashable, Sendable {
     /// A leader always waits for the table, whose outcomes its clients get. It waits for its own commit only if that may choose or mark a
     /// slot, or if the next apply or write has to wait for the commit.
     init(_ status: GroupStatus, hasNextWrite: Bool, _ isTableCurrent: Bool) {
-        commits = status.leads == nil || hasNextWrite || status.awaitsOwnWrite || !isTableCurrent
-        applied = status.isTableAwaited || !status.isRolledForward || status.hasApplyBacklog
+        includesLedgerCommits = status.leads == nil || hasNextWrite || status.awaitsOwnWrite || !isTableCurrent
+        includesAppliedEntries = status.isTableAwaited || !status.isRolledForward || status.hasApplyBacklog
     }
 
-    package init(commits: Bool, applied: Bool) {
-        self.commits = commits
-        self.applied = applied
+    package init(includesLedgerCommits: Bool, includesAppliedEntries: Bool) {
+        self.includesLedgerCommits = includesLedgerCommits
+        self.includesAppliedEntries = includesAppliedEntries
     }
 
     package func contains(_ event: StorageEvent) -> Bool {
         switch event {
-        case .ledgerCommitted: commits
-        case .applied: applied
-        case .ledgerEntries, .hashed, .rowsHashed, .answers, .readsDropped, .longAnswer, .answeredLate, .wantsStep, .parts,
+        case .ledgerCommitted: includesLedgerCommits
+        case .applied: includesAppliedEntries
+        case .ledgerEntries, .tableHashed, .rowsHashed, .answers, .readsDropped, .longAnswer, .loggedReadAnswered, .stepWantedChanged,
+            .transactionRecordsChanged,
             .expiry, .tableDurable, .tableWaitsForReader, .freeSpaceChanged,
             .snapshotSealed, .snapshotLacksSpace, .snapshotOffered,
             .snapshotRead, .snapshotStored, .snapshotInstalled, .snapshotRefused, .jobDone, .viewOpened, .tableDamaged:

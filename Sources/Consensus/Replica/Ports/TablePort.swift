@@ -9,7 +9,7 @@ package protocol TablePort: InlineTable {
     var byteCount: Int { get }
     /// Whether an applied entry has recorded which keys the shard serves. This turns true before the `applied` event for that entry
     /// arrives.
-    var hasRange: Bool { get }
+    var hasKeyRange: Bool { get }
     /// Applies chosen entries; answered by `applied`.
     func apply(_ entries: [SlottedEntry])
     /// Runs the queries; answered by `answers`, in the same order. While reads wait behind a long one, the table may apply later entries
@@ -36,7 +36,7 @@ package protocol TablePort: InlineTable {
     func hashRows(at slot: Slot)
     /// Checks whether rows that a reader has missed were lost to damage. If so, the table reports `tableDamaged`, and answers no later
     /// read.
-    func check(_ missing: MissingRows)
+    func checkForDamage(_ missing: MissingRows)
 }
 
 extension TablePort {

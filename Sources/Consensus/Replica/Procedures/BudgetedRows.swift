@@ -15,7 +15,7 @@ package final class BudgetedRows {
     package let time: UInt64
     private(set) var preconditions: Preconditions
     /// Whether an unapplied command names a key that the procedure has used.
-    private(set) var usesUnapplied: Bool = false
+    private(set) var usesUnappliedKeys: Bool = false
     /// Called for each key that the procedure uses.
     var onRow: ((Key, FoundRow?) -> Void)?
     /// The feature level under which the procedure's writes enter the log.
@@ -42,11 +42,11 @@ package final class BudgetedRows {
     }
 
     /// Takes steps from the budget, and throws once it is used up. A step is about one instruction of Lua.
-    package func charge(_ steps: Int) throws { try noting { try tail.table.charge(steps) } }
+    package func charge(_ steps: Int) throws { try recordingFailure { try tail.table.charge(steps) } }
 
     /// Charges for a read that has already finished, and does not throw if that exceeds the budget. To run the read again would cost more
     /// than to keep its result.
-    package func chargeFinished(_ steps: Int) { try? tail.table.charge(steps) }
+    package func chargeWithoutFailing(_ steps: Int) { try? tail.table.charge(steps) }
 
     var stepsLeft: Int { tail.table.stepsLeft }
 
@@ -62,13 +62,13 @@ package final class BudgetedRows {
 
     /// Returns the key's row after all unapplied commands, or nil if it has none. The caller has to check whether it has expired by `time`.
     package func row(of key: Key) throws -> FoundRow? {
-        try noting {
+        try recordingFailure {
             guard tail.areAllKeysFree || tail.machine.transfers.serves(key) else { throw NeedsOwnThread() }
             guard tail.areAllKeysFree || !tail.machine.deferred.write(key) else {
                 throw KeysLocked(keys: ReadWriteSet([key], isExclusive: true))
             }
-            if case let hashed = HashedKey(key), tail.concerns(hashed) {
-                usesUnapplied = true
+            if case let hashed = HashedKey(key), tail.mayChange(hashed) {
+                usesUnappliedKeys = true
                 try tail.stage(hashed)
             }
             let row = try tail.table.row(of: key)
@@ -79,31 +79,31 @@ package final class BudgetedRows {
 
     /// Returns the value of one element. `collection` is the number of a collection that `row(of:)` has returned.
     package func element(at subkey: Bytes, of collection: UInt64) throws -> Bytes? {
-        try noting { try tail.table.element(at: subkey, of: collection) }
+        try recordingFailure { try tail.table.element(at: subkey, of: collection) }
     }
 
     package func elements(in range: ElementRange, of collection: UInt64, limit: Int) throws -> [Element] {
-        try noting { try tail.table.elements(in: range, of: collection, limit: limit) }
+        try recordingFailure { try tail.table.elements(in: range, of: collection, limit: limit) }
     }
 
     /// Answers a query for the function libraries, or for the versions of watched keys that are not locked and that no unapplied command
     /// names. Any other query throws `NeedsOwnThread`.
     package func answer(_ query: Query) throws -> Outcome {
-        try noting {
+        try recordingFailure {
             switch query {
             case .libraries:
                 let outcome = try tail.machine.answer(query, from: tail.table)
                 preconditions.libraries = Preconditions.digest(of: outcome)
                 return outcome
             case .modifiedSlots(let keys)
-            where !keys.map(HashedKey.init).contains(where: tail.concerns) && !tail.machine.deferred.lock(query):
+            where !keys.map(HashedKey.init).contains(where: tail.mayChange) && !tail.machine.deferred.lock(query):
                 return try tail.machine.answer(query, from: tail.table)
             default: throw NeedsOwnThread()
             }
         }
     }
 
-    private func noting<Value>(_ body: () throws -> Value) throws -> Value {
+    private func recordingFailure<Value>(_ body: () throws -> Value) throws -> Value {
         if let failure { throw failure }
         do { return try body() } catch {
             failure = error

@@ -33,18 +33,18 @@ final class LockedRows: ProcedureRows {
     private(set) var preconditions: Preconditions
     private(set) var failure: Failure?
     /// Whether a row has come from an earlier slow script whose effects are not applied, and may yet fail.
-    private(set) var usesUnapplied: Bool = false
+    private(set) var usesUnappliedRows: Bool = false
 
     private weak var replica: Replica?
-    private var found: [ProcedureResult.KeyRow] = []
+    private var foundRows: [ProcedureResult.KeyRow] = []
     /// The key and row of each collection that the script has read, by the collection's number.
     private var collections: [UInt64: (key: Key, row: FoundRow)] = [:]
     private var waitCount: Int = 0
     private var view: ScriptView?
     /// Completes the script's call that is in flight with nil.
-    private var abort: (() -> Void)?
+    private var abortPendingCall: (() -> Void)?
     /// Repeats the call that waits for earlier writes.
-    private var retry: (() -> Void)?
+    private var retryPendingCall: (() -> Void)?
 
     /// `time` is fixed for the whole run, and decides which keys the script sees as expired.
     init(_ replica: Replica, at time: UInt64, overtimeMax: TimeSpan) {
@@ -53,28 +53,28 @@ final class LockedRows: ProcedureRows {
         featureLevel = replica.status.level.rawValue
         // No overtime below feature level 6: older nodes may not wait for an answer beyond their timeout.
         overtime = replica.status.level >= .v6 ? ScriptOvertime(limit: overtimeMax) : nil
-        withdrawOvertimeForAllKeys()
+        withdrawOvertimeIfAllKeysClaimed()
     }
 
     /// Fails the run, closes its view, and ends the call in flight. If the run has failed before, the first reason stays.
     func fail(_ reason: Failure) {
         failure = failure ?? reason
-        retry = nil
+        retryPendingCall = nil
         overtime?.withdraw()
         view.take()?.close()
-        abort.take()?()
+        abortPendingCall.take()?()
     }
 
     /// The rows that the script has read, as conditions for its log entry.
-    var expectedRows: [ExpectedRow] { found.map { ExpectedRow(key: $0.key, content: $0.row?.content, expiresAt: $0.row?.expiresAt) } }
+    var expectedRows: [ExpectedRow] { foundRows.map { ExpectedRow(key: $0.key, content: $0.row?.content, expiresAt: $0.row?.expiresAt) } }
 
-    func tableHasAdvanced() { retry.take()?() }
+    func tableHasAdvanced() { retryPendingCall.take()?() }
 
     // MARK: The view
 
     var hasView: Bool { view != nil }
 
-    private var waiter: WaitQueue.Waiter? { replica?.proposals.waiting.running }
+    private var waiter: WaitQueue.Waiter? { replica?.proposals.waiting.runningScript }
 
     /// After how many reads on the table's thread the script gets a view. It gets none below feature level 3: reads from a view can
     /// conflict, and there no exclusive attempt would follow.
@@ -84,14 +84,14 @@ final class LockedRows: ProcedureRows {
     }
 
     func openView(completion: @escaping (ScriptView?) -> Void) {
-        guard let completion = begin(completion) else { return }
+        guard let completion = beginCall(completion) else { return }
         openView(after: replica?.proposals.lastWriter(of: .allKeys(isExclusive: false)), completion)
     }
 
     private func openView(after writer: ProposalSummary?, _ completion: @escaping (ScriptView?) -> Void) {
         guard let replica else { return fail(.unavailable) }
         if let writer, replica.proposals.contains(writer) {
-            retry = { [self] in openView(after: writer, completion) }
+            retryPendingCall = { [self] in openView(after: writer, completion) }
             return
         }
         replica.openView { [self] rows, machine in
@@ -101,7 +101,7 @@ final class LockedRows: ProcedureRows {
         }
     }
 
-    func runHasEnded() {
+    func adoptViewFailure() {
         guard let reason = view?.failure else { return }
         // Claim all keys for the next run. Otherwise each run could meet a new lock on another of the script's many keys.
         if case .locked = reason { claim(.allKeys(isExclusive: true)) }
@@ -111,7 +111,7 @@ final class LockedRows: ProcedureRows {
     // MARK: Rows
 
     func find(_ keys: [Key], completion: @escaping ([FetchedRow]?) -> Void) {
-        guard let completion = begin(completion) else { return }
+        guard let completion = beginCall(completion) else { return }
         claim(ReadWriteSet(keys, isExclusive: true))
         if !fetch(keys, completion) { waitCount += 1 }
     }
@@ -119,14 +119,14 @@ final class LockedRows: ProcedureRows {
     /// Reads the rows of `keys` and passes them to `completion`. Returns false if the read first has to wait for earlier writes.
     @discardableResult private func fetch(_ keys: [Key], _ completion: @escaping ([FetchedRow]?) -> Void) -> Bool {
         guard let unapplied = unappliedRows(of: keys) else {
-            retry = { [self] in fetch(keys, completion) }
+            retryPendingCall = { [self] in fetch(keys, completion) }
             return false
         }
-        usesUnapplied = usesUnapplied || !unapplied.isEmpty
+        usesUnappliedRows = usesUnappliedRows || !unapplied.isEmpty
         readRows(keys.filter { unapplied[$0] == nil }) { [self] stored in
             var rest: ArraySlice<FoundRow?> = stored[...]
-            let rows: [FoundRow?] = keys.map { existing(unapplied[$0] ?? rest.removeFirst()) }
-            for (key, row) in zip(keys, rows) { remember(row, of: key) }
+            let rows: [FoundRow?] = keys.map { unlessExpired(unapplied[$0] ?? rest.removeFirst()) }
+            for (key, row) in zip(keys, rows) { recordFoundRow(row, of: key) }
             completion(rows.map { FetchedRow(row: $0, time: preconditions.time) })
         }
         return true
@@ -140,7 +140,7 @@ final class LockedRows: ProcedureRows {
         guard keys.count <= Self.keysMax else { return nil }
         for key in keys {
             guard let writer = lastWriter(of: [key]) else { continue }
-            guard let row = writer.written[key], row?.content.kind == nil else { return nil }
+            guard let row = writer.writtenRows[key], row?.content.kind == nil else { return nil }
             rows[key] = .some(row)
         }
         return rows
@@ -151,13 +151,13 @@ final class LockedRows: ProcedureRows {
     }
 
     private func claim(_ readWriteSet: ReadWriteSet) {
-        let takesAllKeys: Bool = waitCount >= Self.waitsMax || found.count >= Self.keysMax
+        let takesAllKeys: Bool = waitCount >= Self.waitsMax || foundRows.count >= Self.keysMax
         replica?.proposals.waiting.claim(takesAllKeys ? .allKeys(isExclusive: true) : readWriteSet)
-        withdrawOvertimeForAllKeys()
+        withdrawOvertimeIfAllKeysClaimed()
     }
 
     /// A script that has claimed all keys blocks every write of the shard, so it may not run beyond its time limit.
-    private func withdrawOvertimeForAllKeys() { if waiter?.summary.readWriteSet.usesWholeDatabase == true { overtime?.withdraw() } }
+    private func withdrawOvertimeIfAllKeysClaimed() { if waiter?.summary.readWriteSet.usesWholeDatabase == true { overtime?.withdraw() } }
 
     private func readRows(_ keys: [Key], then: @escaping ([FoundRow?]) -> Void) {
         guard !keys.isEmpty else { return then([]) }
@@ -167,17 +167,17 @@ final class LockedRows: ProcedureRows {
         }
     }
 
-    private func existing(_ row: FoundRow?) -> FoundRow? { isDue(row?.expiresAt, at: preconditions.time) ? nil : row }
+    private func unlessExpired(_ row: FoundRow?) -> FoundRow? { isDue(row?.expiresAt, at: preconditions.time) ? nil : row }
 
-    private func remember(_ row: FoundRow?, of key: Key) {
-        found.append((key, row))
+    private func recordFoundRow(_ row: FoundRow?, of key: Key) {
+        foundRows.append((key, row))
         if let row, case .collection(let collection) = row.content { collections[collection.id] = (key, row) }
     }
 
     // MARK: Other queries
 
     func answer(_ query: Query, completion: @escaping (Outcome?) -> Void) {
-        guard let completion = begin(completion) else { return }
+        guard let completion = beginCall(completion) else { return }
         switch query {
         case .elements(let collection, _, _): readElements(query, of: collection, completion)
         case .scan, .count, .databaseSizes, .randomKey:
@@ -195,7 +195,7 @@ final class LockedRows: ProcedureRows {
     }
 
     private func afterWrites(to keys: ReadWriteSet, _ body: @escaping () -> Void) {
-        if replica?.proposals.lastWriter(of: keys) == nil { body() } else { retry = { [self] in afterWrites(to: keys, body) } }
+        if replica?.proposals.lastWriter(of: keys) == nil { body() } else { retryPendingCall = { [self] in afterWrites(to: keys, body) } }
     }
 
     /// Stores the digest of `outcome` as a precondition, and fails the run if an earlier read had another digest. Returns whether the run
@@ -221,14 +221,14 @@ final class LockedRows: ProcedureRows {
 
     /// Wraps `completion` so that it runs only once, and so that a failure of the run calls it with nil. If the run has failed already,
     /// calls it with nil now, and returns nil.
-    private func begin<Value>(_ completion: @escaping (Value?) -> Void) -> ((Value?) -> Void)? {
+    private func beginCall<Value>(_ completion: @escaping (Value?) -> Void) -> ((Value?) -> Void)? {
         guard failure == nil else {
             completion(nil)
             return nil
         }
         var open: ((Value?) -> Void)? = completion
         let once: (Value?) -> Void = { value in open.take()?(value) }
-        abort = { once(nil) }
+        abortPendingCall = { once(nil) }
         return once
     }
 

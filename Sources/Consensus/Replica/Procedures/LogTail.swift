@@ -22,17 +22,17 @@ final class LogTail {
         var entries: Deque<Entry> = []
         /// The index of `entries.first`. Indexes count all entries ever appended, so they stay valid when applied entries are removed.
         var firstIndex: Int = 0
-        var restartedAt: Int = 0
-        var byKey: [HashedKey: KeyEntries] = [:]
+        var lastRestartIndex: Int = 0
+        var entriesByKey: [HashedKey: KeyEntries] = [:]
         /// The index of the last entry that counts as a writer of all keys.
-        var lastBarrier = -1
+        var lastBarrierIndex = -1
         /// The IDs of the commands in `entries`.
         var ids: Set<CommandID> = []
         /// The commands that will probably wait for a transaction across shards.
         var lockWaiters: Set<CommandID> = []
         /// For each key, the index of the last lock or prepare that names it.
-        var lastLocks: [Key: Int] = [:]
-        var lastLockOfAllKeys: Int = -1
+        var lastLockIndexByKey: [Key: Int] = [:]
+        var lastAllKeysLockIndex: Int = -1
         var time: UInt64 = 0
     }
 
@@ -54,10 +54,10 @@ final class LogTail {
 
     /// The indexes of the entries that name one key. They are staged in order, so every unstaged index follows `lastStagedIndex`.
     fileprivate struct KeyEntries {
-        var lastStaged: Int = -1
-        var unstaged: Deque<Int> = []
+        var lastStagedIndex: Int = -1
+        var unstagedIndexes: Deque<Int> = []
 
-        mutating func stageFirst() { lastStaged = unstaged.removeFirst() }
+        mutating func markFirstAsStaged() { lastStagedIndex = unstagedIndexes.removeFirst() }
     }
 
     /// All staged rows are discarded once more than this many entries have been applied, and more than are still unapplied, which at most
@@ -89,7 +89,7 @@ final class LogTail {
     var time: UInt64 { log.time }
 
     /// Whether the table will execute this command. It skips a duplicate, and a command whose predecessor in the session is not executed.
-    func isNext(_ id: CommandID, after previous: UInt64, answeredBelow: UInt64) -> Bool {
+    func willExecute(_ id: CommandID, after previous: UInt64, answeredBelow: UInt64) -> Bool {
         guard let kept = machine.sessions.session(id.session)?.kept else { return false }
         let base: UInt64 = max(kept.base, answeredBelow)
         guard id.sequence >= base, kept[id.sequence] == nil, !log.ids.contains(id) else { return false }
@@ -101,26 +101,26 @@ final class LogTail {
         log.time = max(time, command.time)
         guard isCarriedOut else { return }
         if command.session != .none { log.ids.insert(command.id) }
-        if command.isOrdered, !areAllKeysFree || takesLocks, willWaitForLocks(command) { log.lockWaiters.insert(command.id) }
+        if command.isOrdered, !areAllKeysFree || hasUnappliedLocks, willWaitForLocks(command) { log.lockWaiters.insert(command.id) }
         let index = log.firstIndex + log.entries.count
-        if Self.isBarrier(command.mutation) { log.lastBarrier = index }
+        if Self.countsAsWriteOfAllKeys(command.mutation) { log.lastBarrierIndex = index }
         var lockedKeys: [Key] = []
         if case .twoPhase(let step) = command.mutation, case let locks = step.readWriteSet {
-            if locks.usesWholeDatabase { log.lastLockOfAllKeys = index }
+            if locks.usesWholeDatabase { log.lastAllKeysLockIndex = index }
             lockedKeys += locks.keys
-            for key in lockedKeys { log.lastLocks[key] = index }
+            for key in lockedKeys { log.lastLockIndexByKey[key] = index }
         }
         var keys: [HashedKey] = []
         let named: [Key] = Self.keys(of: command.mutation)
         keys.reserveCapacity(named.count)
-        for key in named.lazy.map(HashedKey.init) where log.byKey[key]?.unstaged.last != index {
-            log.byKey[key, default: KeyEntries()].unstaged.append(index)
+        for key in named.lazy.map(HashedKey.init) where log.entriesByKey[key]?.unstagedIndexes.last != index {
+            log.entriesByKey[key, default: KeyEntries()].unstagedIndexes.append(index)
             keys.append(key)
         }
         log.entries.append(Entry(number: number, id: command.id, bytes: bytes, time: time, keys: keys, lockedKeys: lockedKeys))
     }
 
-    private static func isBarrier(_ mutation: Mutation) -> Bool {
+    private static func countsAsWriteOfAllKeys(_ mutation: Mutation) -> Bool {
         guard case .transaction(let effects) = mutation, effects.expected.count > indexedKeysMax else { return mutation.isFlush }
         return !effects.isReadOnly
     }
@@ -129,48 +129,54 @@ final class LogTail {
     private static func keys(of mutation: Mutation) -> [Key] {
         switch mutation {
         case .transaction(let transaction) where transaction.isReadOnly: []
-        case .write, .shared, .transaction, .removeExpired: isBarrier(mutation) ? [] : mutation.keys.all
+        case .write, .shared, .transaction, .removeExpired: countsAsWriteOfAllKeys(mutation) ? [] : mutation.keys.all
         default: []
         }
     }
 
     /// Removes the entries whose proposal numbers are below `number`, since the table has applied them.
-    func forget(below number: UInt64) {
+    func removeAppliedEntries(below number: UInt64) {
         while let entry = log.entries.first, entry.number < number {
             for key in entry.keys { forgetFirstEntry(of: key) }
             log.ids.remove(entry.id)
             if !log.lockWaiters.isEmpty { log.lockWaiters.remove(entry.id) }
-            for key in entry.lockedKeys where log.lastLocks[key] == log.firstIndex { log.lastLocks[key] = nil }
+            for key in entry.lockedKeys where log.lastLockIndexByKey[key] == log.firstIndex { log.lastLockIndexByKey[key] = nil }
             log.entries.removeFirst()
             log.firstIndex += 1
         }
-        if log.firstIndex - log.restartedAt > max(Self.entriesBetweenRestartsMin, log.entries.count) { restart() }
+        if log.firstIndex - log.lastRestartIndex > max(Self.entriesBetweenRestartsMin, log.entries.count) { discardStagedRows() }
     }
 
     private func forgetFirstEntry(of key: HashedKey) {
-        guard let position = log.byKey.index(forKey: key), log.byKey.values[position].lastStaged <= log.firstIndex else { return }
-        table.forget(key)
-        if log.byKey.values[position].unstaged.first == log.firstIndex { log.byKey.values[position].unstaged.removeFirst() }
-        if log.byKey.values[position].unstaged.isEmpty { log.byKey.remove(at: position) }
+        guard let position = log.entriesByKey.index(forKey: key), log.entriesByKey.values[position].lastStagedIndex <= log.firstIndex else {
+            return
+        }
+        table.unstage(key)
+        if log.entriesByKey.values[position].unstagedIndexes.first == log.firstIndex {
+            log.entriesByKey.values[position].unstagedIndexes.removeFirst()
+        }
+        if log.entriesByKey.values[position].unstagedIndexes.isEmpty { log.entriesByKey.remove(at: position) }
     }
 
-    private func restart() {
-        table.forgetAll()
-        log.byKey = [:]
-        log.restartedAt = log.firstIndex
+    private func discardStagedRows() {
+        table.unstageAll()
+        log.entriesByKey = [:]
+        log.lastRestartIndex = log.firstIndex
         for offset in log.entries.indices {
             log.entries[offset].isStaged = false
-            for key in log.entries[offset].keys { log.byKey[key, default: KeyEntries()].unstaged.append(log.firstIndex + offset) }
+            for key in log.entries[offset].keys {
+                log.entriesByKey[key, default: KeyEntries()].unstagedIndexes.append(log.firstIndex + offset)
+            }
         }
     }
 
-    var takesLocks: Bool { !log.lastLocks.isEmpty || log.lastLockOfAllKeys >= log.firstIndex }
+    var hasUnappliedLocks: Bool { !log.lastLockIndexByKey.isEmpty || log.lastAllKeysLockIndex >= log.firstIndex }
 
     /// Whether an unapplied lock or prepare names one of these keys.
     func willLock(_ readWriteSet: ReadWriteSet) -> Bool {
-        guard takesLocks, readWriteSet != ReadWriteSet() else { return false }
-        return log.lastLockOfAllKeys >= log.firstIndex || readWriteSet.usesWholeDatabase
-            || readWriteSet.keys.contains { log.lastLocks[$0] != nil }
+        guard hasUnappliedLocks, readWriteSet != ReadWriteSet() else { return false }
+        return log.lastAllKeysLockIndex >= log.firstIndex || readWriteSet.usesWholeDatabase
+            || readWriteSet.keys.contains { log.lastLockIndexByKey[$0] != nil }
     }
 
     /// Whether the command waits for a transaction across shards, or probably will once it is applied.
@@ -185,18 +191,18 @@ final class LogTail {
     }
 
     /// Whether an unapplied command may change the key.
-    func concerns(_ key: HashedKey) -> Bool { log.lastBarrier >= log.firstIndex || log.byKey[key] != nil }
+    func mayChange(_ key: HashedKey) -> Bool { log.lastBarrierIndex >= log.firstIndex || log.entriesByKey[key] != nil }
 
     /// Stages the entries that name the key, and the earlier ones of the other keys that those name.
     func stage(_ key: HashedKey) throws {
-        guard log.lastBarrier < log.firstIndex else { throw NeedsOwnThread() }
-        guard log.byKey[key]?.unstaged.isEmpty == false else { return }
+        guard log.lastBarrierIndex < log.firstIndex else { throw NeedsOwnThread() }
+        guard log.entriesByKey[key]?.unstagedIndexes.isEmpty == false else { return }
         var machine: StateMachine = machine
         var wanted: [(key: HashedKey, through: Int)] = [(key, .max)]
         var indexes: [Int] = []
-        while let (key, through) = wanted.popLast(), let position = log.byKey.index(forKey: key) {
-            while let index = log.byKey.values[position].unstaged.first, index <= through {
-                log.byKey.values[position].stageFirst()
+        while let (key, through) = wanted.popLast(), let position = log.entriesByKey.index(forKey: key) {
+            while let index = log.entriesByKey.values[position].unstagedIndexes.first, index <= through {
+                log.entriesByKey.values[position].markFirstAsStaged()
                 guard !log.entries[index - log.firstIndex].isStaged else { continue }
                 log.entries[index - log.firstIndex].isStaged = true
                 indexes.append(index)
@@ -214,7 +220,7 @@ final class LogTail {
             guard !indexes.contains(where: { log.entries[$0 - log.firstIndex].isTooLarge }) else { throw NeedsOwnThread() }
             for index in indexes.sorted() { try stage(entryAt: index - log.firstIndex, &machine) }
         } catch {
-            restart()
+            discardStagedRows()
             throw error
         }
     }
@@ -225,9 +231,9 @@ final class LogTail {
         invariant(!log.entries.isEmpty, "a script's effects are appended before they are staged")
         let offset = log.entries.count - 1
         // Skip this if one of the keys has an earlier unstaged entry. That happens when a command names a key that it never reads.
-        guard log.entries[offset].keys.allSatisfy({ log.byKey[$0]?.unstaged.count == 1 }) else { return }
+        guard log.entries[offset].keys.allSatisfy({ log.entriesByKey[$0]?.unstagedIndexes.count == 1 }) else { return }
         log.entries[offset].isStaged = true
-        for key in log.entries[offset].keys { log.byKey[key, default: KeyEntries()].stageFirst() }
+        for key in log.entries[offset].keys { log.entriesByKey[key, default: KeyEntries()].markFirstAsStaged() }
         var rows = table
         rows.stepsLeft = .max / 2
         try changes.commit(to: &rows, slot: 0)

@@ -9,7 +9,7 @@ final class ProcedureCall: Sendable {
     let id: CommandID
     /// The sender has the answers to all sequence numbers below this one. Copied from the `SessionCommand`, like the next two properties.
     let answeredBelow: UInt64
-    let previous: UInt64
+    let previousSequence: UInt64
     let orderedPredecessor: CommandID?
     let procedure: Procedure
     private let isOrdered: Bool
@@ -19,7 +19,7 @@ final class ProcedureCall: Sendable {
         self.workMax = workMax
         id = CommandID(session: command.session, sequence: command.sequence)
         answeredBelow = command.answeredBelow
-        previous = command.previous
+        previousSequence = command.previous
         orderedPredecessor = command.orderedPredecessor
         isOrdered = command.isOrdered
         self.procedure = procedure
@@ -31,7 +31,7 @@ final class ProcedureCall: Sendable {
     /// clock offset under which the script got its time.
     func entry(_ effects: Transaction, _ preconditions: Preconditions, _ offset: ClockOffset, at level: FeatureLevel) -> SessionCommand {
         SessionCommand(
-            session: id.session, sequence: id.sequence, answeredBelow: answeredBelow, previous: previous, isOrdered: isOrdered,
+            session: id.session, sequence: id.sequence, answeredBelow: answeredBelow, previous: previousSequence, isOrdered: isOrdered,
             mutation: .transaction(level >= .v3 ? effects.with(preconditions: preconditions) : effects),
             time: offset.groupTime(of: preconditions.time),
             answerBytesMax: level >= .v3 ? UInt32(Outcome.bytesMax) : nil, workMax: level >= .v3 ? workMax : nil,
@@ -46,7 +46,7 @@ final class ProcedureCall: Sendable {
 
     /// Returns effects that change nothing, because their condition never holds. When they are applied, the client's node gets the outcome
     /// that the session has stored, learns that another shard has one of `keys`, or sends the procedure again.
-    func noEffects(naming keys: [Key]? = nil) -> Transaction {
+    func alwaysFailingEffects(naming keys: [Key]? = nil) -> Transaction {
         let keys = keys ?? [procedure.keys.first ?? []]
         return Transaction(conditions: keys.map { WatchedKey(key: $0, modifiedSlot: .max) }, commands: [])
     }

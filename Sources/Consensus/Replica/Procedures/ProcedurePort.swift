@@ -18,11 +18,11 @@ extension ScriptPort {
 /// The script engine as a shard's leader uses it to run procedures.
 package protocol ProcedurePort: ScriptPort {
     /// Runs procedures on the table's thread, within a budget. Nil if all of them have to go through `run`, on their own thread.
-    var budgeted: (any BudgetedProcedurePort)? { get }
+    var budgetedPort: (any BudgetedProcedurePort)? { get }
     /// Returns the script's text, from `source` or by its hash from this node's cache. Nil if neither has it. A text in `source` is cached.
     func text(of source: Procedure.Source) -> Bytes?
     /// Sets the key ranges that this shard may serve. A procedure that uses a key outside them needs another shard.
-    func use(keys: [KeyRange])
+    func setServedRanges(keys: [KeyRange])
     /// Runs a procedure on a thread of its own, one at a time. `time` is the group's time, in milliseconds since 1970. Calls `completion`
     /// once, on the owner's thread. It gets nil if the rows could not be read, and the procedure has then had no effect.
     func run(_ procedure: Procedure, at time: UInt64, rows: any ProcedureRows, completion: @escaping (ProcedureResult?) -> Void)
@@ -32,7 +32,7 @@ package protocol ProcedurePort: ScriptPort {
 
 extension ProcedurePort {
     package func encode(_ work: @escaping @Sendable () -> Bytes, completion: @escaping (Bytes) -> Void) { completion(work()) }
-    package func use(keys: [KeyRange]) {}
+    package func setServedRanges(keys: [KeyRange]) {}
 
     /// Returns the procedure with the texts of its scripts; nil if this node lacks one.
     func addingTexts(to sent: Procedure) -> Procedure? {
@@ -97,9 +97,9 @@ package final class ProcedureResult: Sendable {
 
     /// The procedure's writes and reply, without the conditions from `foundRows`. `transaction` has both.
     package let effects: Transaction
-    private let found: (rows: [KeyRow], level: UInt16)?
+    private let foundRows: (rows: [KeyRow], level: UInt16)?
     /// The rows that a run on its own thread changes, as they are afterwards. Empty after a flush.
-    package let written: [KeyRow]
+    package let writtenRows: [KeyRow]
     /// The changed rows and elements of a budgeted run. Nil for a run on its own thread.
     let changes: StagedChanges?
     /// Whether the procedure was stopped, such as at its time limit. Its reply rests on nothing that it has read, so it is not run again.
@@ -108,24 +108,25 @@ package final class ProcedureResult: Sendable {
     /// `found` has the rows that the procedure has read, which become further conditions of `transaction`, and the feature level that
     /// decides the form of those conditions.
     package init(
-        transaction: Transaction, found: (rows: [KeyRow], level: UInt16)? = nil, written: [KeyRow] = [], changes: StagedChanges? = nil,
+        transaction: Transaction, foundRows: (rows: [KeyRow], level: UInt16)? = nil, writtenRows: [KeyRow] = [],
+        changes: StagedChanges? = nil,
         isStopped: Bool = false
     ) {
         effects = transaction
-        self.found = found
-        self.written = written
+        self.foundRows = foundRows
+        self.writtenRows = writtenRows
         self.changes = changes
         self.isStopped = isStopped
     }
 
     /// Whether it would take an event loop more than some milliseconds to encode or to summarize the entry.
-    var isLong: Bool { (found?.rows.count ?? 0) + written.count + effects.commands.count > 4096 }
+    var isSlowToEncode: Bool { (foundRows?.rows.count ?? 0) + writtenRows.count + effects.commands.count > 4096 }
 
     /// The transaction for the log, with all conditions and the reply. It is built on demand, since that hashes each long value, and a
     /// procedure that only reads may need no log entry.
     package var transaction: Transaction {
         var expected: [ExpectedRow] = []
-        if let (rows, level) = found {
+        if let (rows, level) = foundRows {
             expected = rows.map { ExpectedRow(key: $0.key, content: $0.row?.content, expiresAt: $0.row?.expiresAt, atLevel: level) }
         }
         expected += effects.expected

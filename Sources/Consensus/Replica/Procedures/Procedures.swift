@@ -32,13 +32,13 @@ final class Procedures {
     private static let conflictsMax: Int = 8192
     /// If the quorum is far away, a job runs only some of the queued procedures, so that their effects replicate while the next ones run.
     /// It takes at least this many, and at least a quarter of the queue, since each job costs a pass over the queue.
-    private static let farJobCountMin: Int = 8
+    private static let farQuorumProceduresPerJobMin: Int = 8
 
     private let port: any ProcedurePort
     private let replica: Replica
     private let table: any TablePort
     private let stepsMax: Int
-    private let slow: SlowProcedures
+    private let slowProcedures: SlowProcedures
 
     private var ballot: Ballot?
     private var tail: TailState = .discarded
@@ -46,19 +46,19 @@ final class Procedures {
     /// its procedures.
     private var job: (job: ProcedureJob, isVoid: Bool)?
     /// Set when locks may have been released, so that the scripts which wait for locks get another try.
-    private var mayRetry: Bool = false
+    private var shouldRetryLockedScripts: Bool = false
     /// The commands that have failed as out of order, until they have an outcome.
-    private var conflicts: Set<CommandID> = []
+    private var conflictedCommands: Set<CommandID> = []
 
     init(port: any ProcedurePort, replica: Replica, table: any TablePort, requestTimeout: TimeSpan) {
         self.port = port
         self.replica = replica
         self.table = table
         stepsMax = replica.limits.procedureStepsMax
-        slow = SlowProcedures(port: port, replica: replica, requestTimeout: requestTimeout)
-        slow.onFinish = { [unowned self] in runNext() }
-        slow.hasConflicted = { [unowned self] in conflicts.contains($0) }
-        slow.onReorder = { [unowned self] in
+        slowProcedures = SlowProcedures(port: port, replica: replica, requestTimeout: requestTimeout)
+        slowProcedures.onFinish = { [unowned self] in runNext() }
+        slowProcedures.hasConflicted = { [unowned self] in conflictedCommands.contains($0) }
+        slowProcedures.onReorder = { [unowned self] in
             tail = .discarded
             job?.isVoid = true
         }
@@ -66,98 +66,101 @@ final class Procedures {
 
     /// Queues a procedure that the node `origin` has sent. Refuses it if `isHeld` is set, this replica does not lead, or the source of a
     /// script is missing. The node then has to send it again.
-    func take(from origin: NodeID, previous: UInt64, _ bytes: [UInt8], isHeld: Bool) {
+    func enqueue(from origin: NodeID, previous: UInt64, _ bytes: [UInt8], isHeld: Bool) {
         guard let command = try? SessionCommand(bytes: bytes), case .procedure(let sent) = command.mutation else { return }
         let session = command.session
         let sequence = command.sequence
         guard let procedure = port.addingTexts(to: sent), replica.status.leads != nil, !isHeld else {
-            return replica.onAnswer(.refused(origin, session, sequence, replica.notLeader))
+            return replica.onAnswer(.refused(origin, session, sequence, replica.notLeaderRefusal))
         }
         let call = ProcedureCall(procedure, of: command, from: origin, workMax: replica.limits.entryWorkMax)
         replica.propose(from: origin, session: session, sequence: sequence, previous: previous, command: bytes, call: call)
     }
 
     func checkDeadlines() {
-        mayRetry = true
-        slow.endOverdueWaits()
+        shouldRetryLockedScripts = true
+        slowProcedures.endOverdueWaits()
     }
 
-    func keysWereFreed() { mayRetry = true }
+    func keysWereFreed() { shouldRetryLockedScripts = true }
 
-    func giveViewUp() { slow.giveViewUp() }
+    func abandonView() { slowProcedures.abandonView() }
 
-    func applied(_ command: AppliedCommand) {
+    func commandWasApplied(_ command: AppliedCommand) {
         guard command.kind == .entry else { return keysWereFreed() }
-        guard replica.status.leads != nil, followLeader() else { return }
+        guard replica.status.leads != nil, resetIfLeaderChanged() else { return }
         let id = CommandID(session: command.session, sequence: command.sequence)
         if case .failed(let failure) = command.outcome {
             // A script may have waited for the locks that a refused prepare would have taken.
             keysWereFreed()
-            if failure == .outOfOrder { return noteConflict(of: id) }
+            if failure == .outOfOrder { return recordConflict(of: id) }
         }
-        if !conflicts.isEmpty { conflicts.remove(id) }
+        if !conflictedCommands.isEmpty { conflictedCommands.remove(id) }
     }
 
     /// Records that a command has failed as out of order. Discards the forecast, which assumed that this command and its successors would
     /// succeed.
-    private func noteConflict(of id: CommandID) {
+    private func recordConflict(of id: CommandID) {
         tail = .discarded
-        if conflicts.count >= Self.conflictsMax { conflicts = [] }
-        conflicts.insert(id)
+        if conflictedCommands.count >= Self.conflictsMax { conflictedCommands = [] }
+        conflictedCommands.insert(id)
     }
 
     /// Discards the forecast, the job's verdicts and the conflicts if the ballot has changed. Returns whether this replica leads.
-    @discardableResult private func followLeader() -> Bool {
+    @discardableResult private func resetIfLeaderChanged() -> Bool {
         if ballot != replica.status.leads {
             ballot = replica.status.leads
             tail = .discarded
             job?.isVoid = true
-            conflicts = []
+            conflictedCommands = []
         }
         return ballot != nil
     }
 
     func runNext() {
-        followLeader()
+        resetIfLeaderChanged()
         if job == nil {
-            if replica.proposals.firstNumber == nil { tail = .discarded }
-            if replica.proposals.waiting.procedureCount > 0, exchange(&mayRetry, with: false) { replica.proposals.retryLockedScripts() }
-            if replica.proposals.runnableCount > 0 { startJob() }
+            if replica.proposals.firstLogTailNumber == nil { tail = .discarded }
+            if replica.proposals.waiting.procedureCount > 0, exchange(&shouldRetryLockedScripts, with: false) {
+                replica.proposals.retryLockedScripts()
+            }
+            if replica.proposals.queuedProcedureCount > 0 { startJob() }
         }
-        slow.advance()
+        slowProcedures.advance()
     }
 
     private func startJob() {
         invariant(job == nil, "at most one job is in flight")
         // Without a budgeted port, a known time or feature level 3, all procedures go to the slow scripts' thread. Below that level the
         // effects are applied as of another time, and can't expect a collection that has no number yet.
-        guard let budgeted = port.budgeted, replica.status.level >= .v3, let time = replica.expiry.time else {
+        guard let budgeted = port.budgetedPort, replica.status.level >= .v3, let time = replica.expiry.time else {
             tail = .discarded
-            return replica.proposals.resolve(reached: 0) { _, _ in .waits(.awaitsThread) }
+            return replica.proposals.resolveProcedures(reached: 0) { _, _ in .waits(.awaitsThread) }
         }
         // Wait until the table has applied what earlier leaders have left in the log. A script would miss those writes.
         guard replica.status.isReadable else { return }
-        let countMax: Int = replica.isQuorumNear ? .max : max(Self.farJobCountMin, replica.proposals.runnableCount / 4)
-        let proposals = replica.proposals.number(all: tail.isDiscarded, proceduresMax: countMax)
-        guard let first = replica.proposals.firstNumber, !proposals.isEmpty else { return }
-        let moment = ProcedureJob.Moment(
-            time: time, level: replica.status.level, appliedBelow: first, refusesWrites: replica.status.refusesWrites, conflicts: conflicts)
+        let countMax: Int = replica.isQuorumNear ? .max : max(Self.farQuorumProceduresPerJobMin, replica.proposals.queuedProcedureCount / 4)
+        let proposals = replica.proposals.numberForLogTail(all: tail.isDiscarded, proceduresMax: countMax)
+        guard let first = replica.proposals.firstLogTailNumber, !proposals.isEmpty else { return }
+        let moment = ProcedureJob.LeaderState(
+            time: time, level: replica.status.level, firstUnappliedNumber: first, refusesWrites: replica.status.refusesWrites,
+            conflicts: conflictedCommands)
         let next = ProcedureJob(proposals, over: tail.lendToJob(), at: moment, port: budgeted, stepsMax: stepsMax)
         job = (next, false)
         table.run(next)
     }
 
     func jobDone() {
-        followLeader()
+        resetIfLeaderChanged()
         guard let (job, isVoid) = job.take(), !isVoid else { return }
         let result: ProcedureJob.Result = job.takeResult()
         if !tail.isDiscarded { tail = .stored(result.tail) }
         var isForecastWrong: Bool = false
-        replica.proposals.resolve(reached: result.reached) { proposal, call in
+        replica.proposals.resolveProcedures(reached: result.lastProcessedNumber) { proposal, call in
             switch isForecastWrong ? nil : result.verdicts[proposal.number] {
-            case nil: return .open
+            case nil: return .unresolved
             case .entry(let entry):
-                guard let resolution = blocker(to: entry, of: call) else { return .entry(entry) }
+                guard let resolution = resolutionIfBlocked(to: entry, of: call) else { return .entry(entry) }
                 isForecastWrong = true
                 return resolution
             case .slow: return .waits(.awaitsThread)
@@ -169,10 +172,10 @@ final class Procedures {
 
     /// Returns what happens to a procedure whose effects can't be proposed: it answers with an error, or waits for the running slow script.
     /// Nil if the effects may enter the log.
-    private func blocker(to entry: [UInt8], of call: ProcedureCall) -> ProposalQueue.Resolution? {
+    private func resolutionIfBlocked(to entry: [UInt8], of call: ProcedureCall) -> ProposalQueue.Resolution? {
         if let refusal = replica.refusal(of: entry) {
             return .entry(call.entry(answering: replica.errorText(of: refusal), at: replica.status.level).bytes)
         }
-        return replica.proposals.waiting.overlapWithRun(of: entry).map { .waits(.behind(.script), met: $0) }
+        return replica.proposals.waiting.keysConflictingWithRunningScript(of: entry).map { .waits(.blocked(.script), met: $0) }
     }
 }

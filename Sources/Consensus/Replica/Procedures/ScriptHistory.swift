@@ -9,16 +9,18 @@ package final class ScriptHistory: Sendable {
         /// commands be sent before it has answered.
         package var staysInShard: Bool?
         /// How many more runs have to write nothing before the script counts as a reader. Nil before the first answer.
-        package private(set) var missingReads: Int?
+        package private(set) var readOnlyRunsNeeded: Int?
 
-        private static let readsAfterWrite = 8
+        private static let readOnlyRunsNeededAfterWrite = 8
 
-        package var isReader: Bool { missingReads == 0 }
+        package var isReader: Bool { readOnlyRunsNeeded == 0 }
 
-        package mutating func addRun(isRead: Bool) { missingReads = isRead ? max((missingReads ?? 0) - 1, 0) : Self.readsAfterWrite }
+        package mutating func addRun(isRead: Bool) {
+            readOnlyRunsNeeded = isRead ? max((readOnlyRunsNeeded ?? 0) - 1, 0) : Self.readOnlyRunsNeededAfterWrite
+        }
     }
 
-    private static let countMax: Int = 4096
+    private static let recordsMax: Int = 4096
 
     private let records = Mutex<[HashedKey: Record]>([:])
 
@@ -29,7 +31,7 @@ package final class ScriptHistory: Sendable {
 
     package func update(_ name: Bytes?, _ change: (inout Record) -> Void) {
         records.withLock { records in
-            if records.count >= Self.countMax { records = [:] }
+            if records.count >= Self.recordsMax { records = [:] }
             change(&records[HashedKey(name ?? []), default: Record()])
         }
     }

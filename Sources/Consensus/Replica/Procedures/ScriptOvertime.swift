@@ -14,11 +14,11 @@ package final class ScriptOvertime: Sendable {
 
         /// The rows that earn overtime. A script fetches each key once, but may read an element again and again, so elements count only up
         /// to the size of their collections.
-        var rowCount: Int64 { Int64(storedKeyCount + min(readElementCount, storedElementCount)) }
+        var earningRowCount: Int64 { Int64(storedKeyCount + min(readElementCount, storedElementCount)) }
     }
 
     /// The overtime that one key or element earns: several times what it costs a script on a busy machine.
-    private static let timeOfRow = TimeSpan(nanoseconds: 250_000)
+    private static let timePerRow = TimeSpan(nanoseconds: 250_000)
     /// A script that reads more keys loses its overtime. The table checks all of a script's keys in one go, and serves nobody else
     /// meanwhile. This many take it about a second.
     private static let keysMax = 250_000
@@ -27,9 +27,9 @@ package final class ScriptOvertime: Sendable {
 
     package init(limit: TimeSpan) { state = Mutex(State(limit: limit)) }
 
-    package var earned: TimeSpan { state.withLock { min(Self.timeOfRow * $0.rowCount, $0.limit) } }
+    package var earnedTime: TimeSpan { state.withLock { min(Self.timePerRow * $0.earningRowCount, $0.limit) } }
 
-    var isLong: Bool { earned >= .milliseconds(1000) }
+    var hasEarnedOneSecond: Bool { earnedTime >= .milliseconds(1000) }
 
     /// Counts one key that the script has read. `row` is nil if the key does not exist.
     package func count(_ row: FoundRow?) {

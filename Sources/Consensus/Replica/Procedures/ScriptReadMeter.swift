@@ -10,7 +10,7 @@ final class ScriptReadMeter: Sendable {
     private let stepCount = Atomic(0)
 
     /// Wraps `read` so that it answers `needsEntry` without running if other scripts have run for too long before its turn.
-    func limit(_ read: ScriptRead) -> ScriptRead {
+    func limitingWait(_ read: ScriptRead) -> ScriptRead {
         let countAtArrival = stepCount.load(ordering: .relaxed)
         return ScriptRead(read.procedure) { [self] rows, machine, time in
             guard stepCount.load(ordering: .relaxed) - countAtArrival < Self.waitStepsMax else { return (ScriptRead.needsEntry, 0) }

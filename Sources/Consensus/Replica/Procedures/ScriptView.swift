@@ -10,7 +10,7 @@ package final class ScriptView: Sendable {
         var rows: (any RowsView)?
         /// The collections that the script has read before it had the view, by their numbers. Each is compared with the view at its first
         /// use.
-        var unchecked: [UInt64: (key: Key, row: FoundRow)]
+        var uncheckedCollections: [UInt64: (key: Key, row: FoundRow)]
         var failure: LockedRows.Failure?
     }
 
@@ -19,7 +19,7 @@ package final class ScriptView: Sendable {
     private let machine: StateMachine?
 
     package init(_ rows: any RowsView, _ machine: StateMachine, collections: [UInt64: (key: Key, row: FoundRow)]) {
-        state = Mutex(State(rows: rows, unchecked: collections))
+        state = Mutex(State(rows: rows, uncheckedCollections: collections))
         self.machine = machine.areAllKeysFree ? nil : machine
     }
 
@@ -28,7 +28,7 @@ package final class ScriptView: Sendable {
     /// Returns the key's row, or nil if it has none. The caller has to check whether it has expired.
     package func row(of key: Key) throws -> FoundRow? {
         try read { rows in
-            if let blocker = blocker(to: key) { throw blocker }
+            if let blocker = accessFailure(to: key) { throw blocker }
             return try rows.row(of: key)
         }
     }
@@ -43,7 +43,7 @@ package final class ScriptView: Sendable {
 
     package func close() { state.withLock { $0.rows = nil } }
 
-    private func blocker(to key: Key) -> LockedRows.Failure? {
+    private func accessFailure(to key: Key) -> LockedRows.Failure? {
         guard let machine else { return nil }
         guard machine.transfers.serves(key) else { return .moved([key]) }
         guard machine.deferred.use(key) else { return nil }
@@ -56,7 +56,9 @@ package final class ScriptView: Sendable {
                 guard let rows = state.rows else { throw LockedRows.Failure.unavailable }
                 // Fail if the collection has changed since the script read its row. The row holds the sum of the elements' checksums, so an
                 // unchanged row means unchanged elements.
-                if let collection, let found = state.unchecked.removeValue(forKey: collection), try rows.row(of: found.key) != found.row {
+                if let collection, let found = state.uncheckedCollections.removeValue(forKey: collection),
+                    try rows.row(of: found.key) != found.row
+                {
                     throw LockedRows.Failure.conflict
                 }
                 return try body(rows)

@@ -28,7 +28,7 @@ final class SlowProcedures {
     private var run: Run?
     /// When a run last finished or was in overtime, which restarts the timeouts of waiting scripts. A stopped run does not count: otherwise
     /// a queue of endless scripts would all get their turns.
-    private var runAdvancedAt: Instant = .zero
+    private var lastProgressAt: Instant = .zero
     /// Called after each run.
     var onFinish: () -> Void = {}
     /// Whether the conditions of this command's last attempt have failed.
@@ -45,48 +45,48 @@ final class SlowProcedures {
     /// A running script may outlive the replica. Fail its reads, so that its thread does not wait for rows forever.
     deinit { run?.rows.fail(.unavailable) }
 
-    private var waiting: WaitQueue { replica.proposals.waiting }
+    private var waitQueue: WaitQueue { replica.proposals.waiting }
 
     func advance() {
         guard let run else { return startNext() }
-        if waiting.running === run.waiter { run.rows.tableHasAdvanced() } else { run.rows.fail(.unavailable) }
+        if waitQueue.runningScript === run.waiter { run.rows.tableHasAdvanced() } else { run.rows.fail(.unavailable) }
     }
 
     /// Fails a run that has a view, so that it runs again without one. The view's open read may be what blocks the table, while the script
     /// waits for that table.
-    func giveViewUp() { if let rows = run?.rows, rows.hasView { rows.fail(.unreadableView) } }
+    func abandonView() { if let rows = run?.rows, rows.hasView { rows.fail(.unreadableView) } }
 
     func endOverdueWaits() {
         let now: Instant = replica.timing.now
-        if let run, waiting.running === run.waiter { checkTime(of: run, at: now) }
-        for waiter in waiting.waiters where waiter.proposal.call != nil {
+        if let run, waitQueue.runningScript === run.waiter { enforceTimeLimit(of: run, at: now) }
+        for waiter in waitQueue.waiters where waiter.proposal.call != nil {
             switch waiter.state {
-            case .running, .behind(.earlierCommand), .behind(.copy): break
+            case .running, .blocked(.earlierCommand), .blocked(.copy): break
             case .retrying where !waiter.isSlow: break
             default:
                 guard isOverdue(waiter, at: now) else { break }
-                refuse(waiter, "BUSY the script has waited too long for \(waiter.state.reason.rawValue): nothing happened")
+                answerWithError(waiter, "BUSY the script has waited too long for \(waiter.state.reason.rawValue): nothing happened")
             }
         }
     }
 
-    private func checkTime(of run: Run, at now: Instant) {
+    private func enforceTimeLimit(of run: Run, at now: Instant) {
         let excess = now - run.startedAt - requestTimeout / 2
-        let overtime = run.rows.overtime?.earned ?? .zero
+        let overtime = run.rows.overtime?.earnedTime ?? .zero
         if excess >= .zero, excess < overtime {
             run.waiter.isInOvertime = true
-            runAdvancedAt = now
+            lastProgressAt = now
         }
         // The engine stops a script at its limit by itself. Answer here only some time later, in case its thread hangs.
         guard excess >= overtime + requestTimeout / 10 else { return }
-        refuse(run.waiter, "ERR the script has run for more than half of request-timeout: nothing was written")
+        answerWithError(run.waiter, "ERR the script has run for more than half of request-timeout: nothing was written")
     }
 
     /// Whether a script has waited too long. The wait counts only from the last progress of the work ahead of it, since a backlog is no
     /// reason to fail.
     private func isOverdue(_ waiter: Waiter, at now: Instant) -> Bool {
-        let progressAt = max(runAdvancedAt, replica.stepAppliedAt)
-        guard let lockedSince = waiter.lockedSince else { return now - max(waiter.since, progressAt) >= requestTimeout / 5 * 4 }
+        let progressAt = max(lastProgressAt, replica.stepAppliedAt)
+        guard let lockedSince = waiter.lockedSince else { return now - max(waiter.waitingSince, progressAt) >= requestTimeout / 5 * 4 }
         // That progress may have nothing to do with the script's locks, so a wait for locks also has an absolute limit.
         return now - max(lockedSince, progressAt) >= requestTimeout / 2 || now - lockedSince >= requestTimeout * 10
     }
@@ -94,42 +94,42 @@ final class SlowProcedures {
     private func startNext() {
         invariant(run == nil, "slow scripts run one at a time")
         // No script starts until the table has applied what earlier leaders have left in the log.
-        guard waiting.procedureCount > 0, replica.status.isReadable, replica.isTableCurrent, let time = replica.expiry.shardTime,
-            let waiter = waiting.waiters.first(where: { $0.isSlow && ($0.state == .awaitsThread || $0.state == .retrying) }),
+        guard waitQueue.procedureCount > 0, replica.status.isReadable, replica.isTableCurrent, let time = replica.expiry.shardTime,
+            let waiter = waitQueue.waiters.first(where: { $0.isSlow && ($0.state == .awaitsThread || $0.state == .retrying) }),
             let call = waiter.proposal.call, !replica.proposals.hasScript(before: waiter)
         else { return }
         waiter.isExclusive = waiter.isExclusive || hasConflicted(call.id)
         waiter.isInOvertime = false
-        waiting.set(.running, of: waiter)
+        waitQueue.set(.running, of: waiter)
         let rows = LockedRows(replica, at: time, overtimeMax: requestTimeout / 2 * 7)
         waiter.overtime = rows.overtime
         run = Run(
             waiter: waiter, call: call, rows: rows, clockOffset: replica.expiry.clockOffset, startedAt: replica.timing.now,
             killCount: port.killCount)
-        port.run(call.procedure, at: time, rows: rows) { [weak self] in self?.finished(with: $0) }
+        port.run(call.procedure, at: time, rows: rows) { [weak self] in self?.runFinished(with: $0) }
     }
 
-    private func finished(with result: ProcedureResult?) {
+    private func runFinished(with result: ProcedureResult?) {
         guard let run else { return }
-        if waiting.running === run.waiter {
-            run.rows.runHasEnded()
-            if let result, result.isLong, run.rows.failure == nil { return proposeLong(result, of: run) }
-            settle(run, run.rows.failure == nil ? result : nil)
+        if waitQueue.runningScript === run.waiter {
+            run.rows.adoptViewFailure()
+            if let result, result.isSlowToEncode, run.rows.failure == nil { return proposeLargeResult(result, of: run) }
+            proposeOrRetry(run, run.rows.failure == nil ? result : nil)
         }
         endRun()
     }
 
     /// Proposes a result with very many keys. The script's thread encodes the entry, which then counts as one that writes all keys. If the
     /// event loop went through the keys, it would miss its heartbeats, and the next leader would run the script again.
-    private func proposeLong(_ result: ProcedureResult, of run: Run) {
+    private func proposeLargeResult(_ result: ProcedureResult, of run: Run) {
         port.encode { [call = run.call, preconditions = run.rows.preconditions, offset = run.clockOffset, level = replica.status.level] in
             call.entry(result.transaction, preconditions, offset, at: level).bytes
         } completion: { [weak self] entry in
             guard let self else { return }
-            replica.announce(commandOf: entry.count)
-            if waiting.running === run.waiter {
-                runAdvancedAt = replica.timing.now
-                propose(entry, of: run.waiter, ProposalSummary(writingAllKeysAfter: run.call.previous))
+            replica.extendLeaseIfLong(commandByteCount: entry.count)
+            if waitQueue.runningScript === run.waiter {
+                lastProgressAt = replica.timing.now
+                propose(entry, of: run.waiter, ProposalSummary(writingAllKeysAfter: run.call.previousSequence))
             }
             endRun()
         }
@@ -142,52 +142,52 @@ final class SlowProcedures {
         replica.timing.requestIteration()
     }
 
-    private func settle(_ run: Run, _ result: ProcedureResult?) {
+    private func proposeOrRetry(_ run: Run, _ result: ProcedureResult?) {
         let onlyTime = Preconditions(time: run.rows.preconditions.time)
         if let result, !result.isStopped {
-            runAdvancedAt = replica.timing.now
-            let written: [Key: FoundRow?] = Dictionary(result.written.map { ($0.key, $0.row) }) { $1 }
+            lastProgressAt = replica.timing.now
+            let written: [Key: FoundRow?] = Dictionary(result.writtenRows.map { ($0.key, $0.row) }) { $1 }
             return propose(result.transaction, of: run, run.rows.preconditions, written: written)
         }
-        guard run.killCount == port.killCount else { return refuse(run.waiter, Procedure.killedText) }
+        guard run.killCount == port.killCount else { return answerWithError(run.waiter, Procedure.killedText) }
         if let result {
             // If the stopped script has read an earlier script's unapplied effects, its rows become conditions. Those effects may fail, and
             // then a state that never existed would have stopped it.
-            let expected: [ExpectedRow] = run.rows.usesUnapplied ? run.rows.expectedRows : []
+            let expected: [ExpectedRow] = run.rows.usesUnappliedRows ? run.rows.expectedRows : []
             return propose(Transaction(conditions: [], expected: expected, commands: [], reply: result.effects.reply), of: run, onlyTime)
         }
         switch run.rows.failure {
         case .conflict?:
             run.waiter.isExclusive = true
-            waiting.set(.retrying, of: run.waiter)
+            waitQueue.set(.retrying, of: run.waiter)
         case .unreadableView?:
             run.waiter.mayUseView = false
-            waiting.set(.retrying, of: run.waiter)
-        case .locked?, .unavailable?, nil: waiting.set(.awaitsLocks, of: run.waiter)
-        case .undecided?: refuse(run.waiter, CommandFailure.undecided.errorText)
-        case .moved(let keys)?: propose(run.call.noEffects(naming: keys), of: run, onlyTime)
+            waitQueue.set(.retrying, of: run.waiter)
+        case .locked?, .unavailable?, nil: waitQueue.set(.awaitsLocks, of: run.waiter)
+        case .undecided?: answerWithError(run.waiter, CommandFailure.undecided.errorText)
+        case .moved(let keys)?: propose(run.call.alwaysFailingEffects(naming: keys), of: run, onlyTime)
         }
     }
 
     private func propose(_ effects: Transaction, of run: Run, _ preconditions: Preconditions, written: [Key: FoundRow?] = [:]) {
         let entry: [UInt8] = run.call.entry(effects, preconditions, run.clockOffset, at: replica.status.level).bytes
         let summary = written.isEmpty ? nil : ProposalSummary(entry)
-        summary?.written = written
+        summary?.writtenRows = written
         propose(entry, of: run.waiter, summary)
     }
 
     private func propose(_ entry: [UInt8], of waiter: Waiter, _ summary: ProposalSummary?) {
         guard let refusal = replica.refusal(of: entry) else { return finish(waiter, with: entry, summary) }
-        refuse(waiter, replica.errorText(of: refusal))
+        answerWithError(waiter, replica.errorText(of: refusal))
     }
 
-    private func refuse(_ waiter: Waiter, _ error: String) {
+    private func answerWithError(_ waiter: Waiter, _ error: String) {
         guard let call = waiter.proposal.call else { return }
         finish(waiter, with: call.entry(answering: error, at: replica.status.level).bytes, nil)
     }
 
     private func finish(_ waiter: Waiter, with entry: [UInt8], _ summary: ProposalSummary?) {
-        if replica.proposals.finish(waiter, with: entry, summary) { onReorder() }
+        if replica.proposals.finishScript(waiter, with: entry, summary) { onReorder() }
         replica.timing.requestIteration()
     }
 }

@@ -22,9 +22,9 @@ final class StagedTable: Rows {
     var stepsLeft: Int = 0
 
     // A step is about one instruction of Lua.
-    private static let rowSteps: Int = 100
-    private static let elementSteps: Int = 30
-    private static let bytesOfStep: Int = 32
+    private static let stepsPerRow: Int = 100
+    private static let stepsPerElement: Int = 30
+    private static let bytesPerStep: Int = 32
 
     init(_ memory: Memory, over base: any ReadableRows) {
         self.memory = memory
@@ -36,11 +36,11 @@ final class StagedTable: Rows {
     func reserveCollection() -> UInt64 { exchange(&memory.nextCollection, with: memory.nextCollection + 1) }
 
     /// Drops the key's staged row and elements, so that reads see the applied ones again.
-    func forget(_ key: HashedKey) {
+    func unstage(_ key: HashedKey) {
         if case .collection(let collection)? = memory.rows.removeValue(forKey: key)??.content { memory.elements[collection.id] = nil }
     }
 
-    func forgetAll() {
+    func unstageAll() {
         memory.rows = [:]
         memory.elements = [:]
     }
@@ -54,29 +54,29 @@ final class StagedTable: Rows {
 
     /// Returns the key's staged row, or else its applied one. The row may have expired between `base.time` and `time`.
     func row(of key: Key) throws -> FoundRow? {
-        try charge(Self.rowSteps)
+        try charge(Self.stepsPerRow)
         if !memory.rows.isEmpty, let row = memory.rows[HashedKey(key)] { return row }
         guard let row = try base.found(at: key, reading: .max) else { return nil }
         // Only a flat string is charged by its length. A paged one has its digest stored, and a change copies few of its pages.
-        if case .string(.flat(let value)) = row.content { try charge(value.count / Self.bytesOfStep) }
+        if case .string(.flat(let value)) = row.content { try charge(value.count / Self.bytesPerStep) }
         return row
     }
 
-    private func existing(_ key: Key) throws -> FoundRow? { try row(of: key).flatMap { isDue($0.expiresAt, at: time) ? nil : $0 } }
+    private func unexpiredRow(_ key: Key) throws -> FoundRow? { try row(of: key).flatMap { isDue($0.expiresAt, at: time) ? nil : $0 } }
 
     func string(of key: Key, reading byteCount: Int) throws -> StringValue? {
-        guard let value = try existing(key)?.string() else { return nil }
-        if value.isPaged { try charge(min(value.count, byteCount) / Self.bytesOfStep) }
+        guard let value = try unexpiredRow(key)?.string() else { return nil }
+        if value.isPaged { try charge(min(value.count, byteCount) / Self.bytesPerStep) }
         return value
     }
 
     func value(of key: Key) throws -> Bytes? { try string(of: key, reading: .max)?.bytes }
     func length(of key: Key) throws -> Int? { try string(of: key, reading: 0)?.count }
-    func collection(of key: Key) throws -> Collection? { try existing(key)?.collection() }
+    func collection(of key: Key) throws -> Collection? { try unexpiredRow(key)?.collection() }
 
     /// Returns the key's metadata. A staged row reports the slot 0: it has no slot yet, and no client can have watched it.
     func state(of key: Key) throws -> KeyState? {
-        try charge(Self.rowSteps)
+        try charge(Self.stepsPerRow)
         let staged = memory.rows[HashedKey(key)].map { row in
             row.map { KeyState(modifiedSlot: 0, expiresAt: $0.expiresAt, kind: $0.content.kind) }
         }
@@ -84,23 +84,23 @@ final class StagedTable: Rows {
     }
 
     func element(at subkey: Bytes, of collection: UInt64) throws -> Bytes? {
-        try charge(Self.rowSteps)
+        try charge(Self.stepsPerRow)
         if let change = memory.elements[collection]?[subkey] { return change }
         guard collection < ExpectedRow.firstProvisionalID, let value = try base.element(at: subkey, of: collection) else { return nil }
-        try charge(value.count / Self.bytesOfStep)
+        try charge(value.count / Self.bytesPerStep)
         return value
     }
 
     func elements(in range: ElementRange, of collection: UInt64, limit: Int) throws -> [Element] {
-        try charge(Self.rowSteps)
+        try charge(Self.stepsPerRow)
         // Read no more than the budget pays for. If that cuts the result short, the charge below throws, so no caller sees a partial
         // result.
-        let limit = min(limit, stepsLeft / Self.elementSteps + 1)
+        let limit = min(limit, stepsLeft / Self.stepsPerElement + 1)
         let layers = memory.elements[collection].map { [$0] } ?? []
         let found = try LayeredElements(layers).elements(in: range, limit: limit) { range, limit in
             collection < ExpectedRow.firstProvisionalID ? try base.elements(in: range, of: collection, limit: limit) : []
         }
-        try charge(found.reduce(0) { $0 + Self.elementSteps + ($1.subkey.count + $1.value.count) / Self.bytesOfStep })
+        try charge(found.reduce(0) { $0 + Self.stepsPerElement + ($1.subkey.count + $1.value.count) / Self.bytesPerStep })
         return found
     }
 
@@ -118,15 +118,15 @@ final class StagedTable: Rows {
 
     func put(_ key: Key, _ value: StringValue, expiry: Expiry, slot: UInt64) throws {
         let keptBytes: Int = try value.isPaged && state(of: key)?.kind == nil ? length(of: key) ?? 0 : 0
-        try charge(max(value.count - keptBytes, 0) / Self.bytesOfStep)
-        let expiresAt = try instant(expiry, of: key)
-        forget(HashedKey(key))
+        try charge(max(value.count - keptBytes, 0) / Self.bytesPerStep)
+        let expiresAt = try expiryTime(expiry, of: key)
+        unstage(HashedKey(key))
         memory.rows[HashedKey(key)] = FoundRow(content: .string(value), expiresAt: expiresAt)
     }
 
     func put(_ key: Key, _ collection: Collection, expiry: Expiry, slot: UInt64) throws {
         if collection.id == nextCollection { memory.nextCollection += 1 }
-        let expiresAt = try instant(expiry, of: key)
+        let expiresAt = try expiryTime(expiry, of: key)
         var stored = collection
         // The row of a hash whose fields expire also holds the key's own expiry, and a script expects the row as it will be stored.
         if collection.kind == .hash, !collection.details.isEmpty {
@@ -135,7 +135,7 @@ final class StagedTable: Rows {
         memory.rows[HashedKey(key)] = FoundRow(content: .collection(stored), expiresAt: expiresAt)
     }
 
-    private func instant(_ expiry: Expiry, of key: Key) throws -> UInt64? {
+    private func expiryTime(_ expiry: Expiry, of key: Key) throws -> UInt64? {
         switch expiry {
         case .never: nil
         case .unchanged: try state(of: key)?.expiresAt
@@ -145,7 +145,7 @@ final class StagedTable: Rows {
 
     func remove(_ key: Key) throws -> Bool {
         let existed = try state(of: key) != nil
-        forget(HashedKey(key))
+        unstage(HashedKey(key))
         release(key)
         return existed
     }
@@ -153,12 +153,12 @@ final class StagedTable: Rows {
     func release(_ key: Key) { memory.rows[HashedKey(key)] = .some(nil) }
 
     func putElement(_ value: Bytes, at subkey: Bytes, of collection: UInt64) throws {
-        try charge(Self.elementSteps)
+        try charge(Self.stepsPerElement)
         memory.elements[collection, default: SortedMap()].update(value, for: subkey)
     }
 
     func removeElement(at subkey: Bytes, of collection: UInt64) throws {
-        try charge(Self.elementSteps)
+        try charge(Self.stepsPerElement)
         memory.elements[collection, default: SortedMap()].update(nil, for: subkey)
     }
 

@@ -10,7 +10,7 @@ final class ClientQueries {
     weak var executor: (any CommandExecutor)?
     /// The clients that wait in commands such as `BLPOP`. Nil until the first one blocks.
     private(set) var blockedClients: BlockedClients?
-    private var toldLevelAt: [NodeID: Instant] = [:]
+    private var levelSentAt: [NodeID: Instant] = [:]
     private let node: NodeID
     private let remoteAnswerBytesMax: Int
     private let replica: Replica
@@ -22,7 +22,7 @@ final class ClientQueries {
     private lazy var watches = WatchRequests(
         execute: { [weak self] in self?.executor?.execute($0, isLocal: false, completion: $1) },
         deliver: { [weak self] in self?.deliver($0) })
-    private lazy var keyLists = KeyListReads(
+    private lazy var keyListReads = KeyListReads(
         transactions, read: { [unowned replica] in replica.read($0, for: $1, in: $2) }, deliver: { [weak self] in self?.deliver($0) })
 
     init(
@@ -41,18 +41,19 @@ final class ClientQueries {
 
     // MARK: Queries
 
-    func take(_ query: Query, token: UInt64, from origin: NodeID, connection: UInt64? = nil) {
+    func handleQuery(_ query: Query, token: UInt64, from origin: NodeID, connection: UInt64? = nil) {
         switch query {
         case .read(let wait as AwaitElements):
-            blockedClientQueue.take(token, from: origin, wait)
-            changes.update()
+            blockedClientQueue.addWaiter(token, from: origin, wait)
+            changes.updateReporting()
         case .read(let stop as StopAwaiting):
-            blockedClients?.leave(origin, stop)
+            blockedClients?.removeClient(origin, stop)
             loopback.send(.answer(token: token, .done), to: origin)
-        case .modifiedSlots where replica.status.level == .v1, .part where replica.status.level < .v3: takeBelowLevel(token, from: origin)
+        case .modifiedSlots where replica.status.level == .v1, .part where replica.status.level < .v3:
+            handleQueryAboveFeatureLevel(token, from: origin)
         case .modifiedSlots where query == .featureLevel && replica.status.level >= .v4 && replica.status.leads != nil:
             loopback.send(.answer(token: token, .integer(Int64(replica.status.level.rawValue))), to: origin)
-        case .logEnd: backups.findEnd(for: token) { [loopback] in loopback.send($0, to: origin) }
+        case .logEnd: backups.findLogEnd(for: token) { [loopback] in loopback.send($0, to: origin) }
         default:
             let id = QueryID(node: origin, token: token)
             if case .part(let read) = query, let holder = read.holder { transactions.renew(holder) }
@@ -60,11 +61,13 @@ final class ClientQueries {
             guard !replica.reads.contains(id) else { return }
             // Releases 0.4.0 to 0.6.0 send reads without a connection ID just after a reconnect. Refuse this read while such reads are
             // open, since it may have to follow one of them.
-            if origin != node, connection != nil, replica.reads.hasUnnamedReads(of: origin) { return refuse(id, .notLeader(nil)) }
-            if case .modifiedSlots(let keys) = query, replica.status.level >= .v3 { watches.expect(keys, for: id) }
+            if origin != node, connection != nil, replica.reads.hasReadsWithoutConnectionID(of: origin) {
+                return refuse(id, .notLeader(nil))
+            }
+            if case .modifiedSlots(let keys) = query, replica.status.level >= .v3 { watches.trackRead(keys, for: id) }
             let pipeline = connection == ConnectionID.node.rawValue ? nil : ReadPipeline.ID(node: origin, connection: connection)
             if Command.query(query).concernsAllKeys {
-                keyLists.begin(query, for: id, in: pipeline)
+                keyListReads.begin(query, for: id, in: pipeline)
             } else {
                 replica.read(query, for: id, in: pipeline)
             }
@@ -73,14 +76,14 @@ final class ClientQueries {
 
     /// Sends the group's feature level to `origin`, at most once a second. A node without a replica that only reads would not learn it
     /// otherwise, and needs it to know in which order answers come.
-    func tellLevel(to origin: NodeID) {
+    func sendFeatureLevel(to origin: NodeID) {
         let now: Instant = replica.timing.now
-        guard replica.status.level >= .v4, toldLevelAt[origin].map({ now - $0 >= .milliseconds(1000) }) ?? true else { return }
-        toldLevelAt[origin] = now
+        guard replica.status.level >= .v4, levelSentAt[origin].map({ now - $0 >= .milliseconds(1000) }) ?? true else { return }
+        levelSentAt[origin] = now
         loopback.send(.level(replica.status.level.rawValue), to: origin)
     }
 
-    func partsChanged() { keyLists.partsChanged() }
+    func openTransactionsChanged() { keyListReads.openTransactionsChanged() }
 
     private var blockedClientQueue: BlockedClients {
         if let blockedClients { return blockedClients }
@@ -92,19 +95,20 @@ final class ClientQueries {
     }
 
     /// Handles a query that the group's feature level does not have yet.
-    private func takeBelowLevel(_ token: UInt64, from origin: NodeID) {
-        guard replica.status.level == .v1 else { return take(.count, token: token, from: origin) }
+    private func handleQueryAboveFeatureLevel(_ token: UInt64, from origin: NodeID) {
+        guard replica.status.level == .v1 else { return handleQuery(.count, token: token, from: origin) }
         // Refuse, so that the node retries. A new or restored group is about to raise its level, which a node without a replica can't know,
         // and its `WATCH` would get no version now.
-        loopback.send(.queryRefused(token: token, replica.notLeader), to: origin)
+        loopback.send(.queryRefused(token: token, replica.notLeaderRefusal), to: origin)
     }
 
     // MARK: Answers
 
     /// Passes an answer to the helper whose multi-step query it belongs to. Returns false if there is none, and the caller has to deliver
     /// it.
-    func takes(_ answer: ReplicaAnswer) -> Bool {
-        watches.takes(answer) || keyLists.takes(answer) || backups.takes(answer) || blockedClients?.typeChecks.takes(answer) == true
+    func consumeAnswer(_ answer: ReplicaAnswer) -> Bool {
+        watches.consumeAnswer(answer) || keyListReads.consumeAnswer(answer) || backups.consumeAnswer(answer)
+            || blockedClients?.typeChecks.consumeAnswer(answer) == true
     }
 
     func answer(_ id: QueryID, with outcome: Outcome) {

@@ -13,33 +13,33 @@ package final class OpenWrites: Sendable {
 
     private struct State {
         /// Entries are decoded only once a read needs them.
-        var undecoded: Deque<SlottedEntry> = []
-        var decoded: Deque<(slot: Slot, keys: KeySet)> = []
-        var lastWriters: [Key: Slot] = [:]
+        var undecodedEntries: Deque<SlottedEntry> = []
+        var decodedEntries: Deque<(slot: Slot, keys: KeySet)> = []
+        var lastWriteSlotByKey: [Key: Slot] = [:]
         /// Every read has to wait for this slot, whatever its keys: the slot is chosen and no longer indexed here, or its entry may write
         /// any key.
-        var floor: Slot = .none
+        var slotNeededByAllReads: Slot = .none
 
-        mutating func decode() {
-            while let row = undecoded.popFirst() {
+        mutating func decodePendingEntries() {
+            while let row = undecodedEntries.popFirst() {
                 guard case .command(let bytes) = row.entry.content else { continue }
                 guard bytes.count <= decodedBytesMax, let command = try? SessionCommand(bytes: bytes),
                     case .keys(let keys) = KeyScope(changedBy: command.mutation)
                 else {
-                    floor = row.slot
+                    slotNeededByAllReads = row.slot
                     continue
                 }
-                for key in keys { lastWriters[key] = row.slot }
-                decoded.append((row.slot, keys))
+                for key in keys { lastWriteSlotByKey[key] = row.slot }
+                decodedEntries.append((row.slot, keys))
             }
         }
 
-        mutating func forget(upTo slot: Slot) {
-            floor = max(floor, slot)
-            while let first = undecoded.first, first.slot <= slot { undecoded.removeFirst() }
-            while let first = decoded.first, first.slot <= slot {
-                for key in first.keys where lastWriters[key] == first.slot { lastWriters[key] = nil }
-                decoded.removeFirst()
+        mutating func removeEntries(upTo slot: Slot) {
+            slotNeededByAllReads = max(slotNeededByAllReads, slot)
+            while let first = undecodedEntries.first, first.slot <= slot { undecodedEntries.removeFirst() }
+            while let first = decodedEntries.first, first.slot <= slot {
+                for key in first.keys where lastWriteSlotByKey[key] == first.slot { lastWriteSlotByKey[key] = nil }
+                decodedEntries.removeFirst()
             }
         }
     }
@@ -51,16 +51,16 @@ package final class OpenWrites: Sendable {
     /// Appends entries, which follow those of earlier calls, and drops the entries up to the slot `chosen`.
     package func add(_ entries: [SlottedEntry], forgettingUpTo chosen: Slot) {
         state.withLock { state in
-            state.forget(upTo: chosen)
-            state.undecoded += entries
+            state.removeEntries(upTo: chosen)
+            state.undecodedEntries += entries
         }
     }
 
     /// Returns the slot that a read of these keys has to wait for. No later entry writes one of them.
     package func lastWriter(of keys: some Sequence<Key>) -> Slot {
         state.withLock { state in
-            state.decode()
-            return keys.reduce(state.floor) { max($0, state.lastWriters[$1] ?? .none) }
+            state.decodePendingEntries()
+            return keys.reduce(state.slotNeededByAllReads) { max($0, state.lastWriteSlotByKey[$1] ?? .none) }
         }
     }
 }

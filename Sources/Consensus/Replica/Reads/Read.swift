@@ -15,9 +15,9 @@ struct Read {
     /// The ballot under which this replica led, or held a read lease, when the read arrived. Nil for a local read.
     var ballot: Ballot?
     /// The read starts only once the table has been given the log up to this slot.
-    var needs: Slot = .none
+    var requiredSlot: Slot = .none
     /// The earliest time by which the read may expire keys: `ReadHorizon.time` when it arrived.
-    var leastTime: UInt64 = 0
+    var timeMin: UInt64 = 0
     /// The time by which keys expire for this read. Nil to use the time at which the table gets the read.
     var time: ReadTime?
     /// Whether the read waits at this replica if its keys are locked, as the node's own reads do. Others fail as locked: a client's read

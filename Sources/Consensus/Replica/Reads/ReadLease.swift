@@ -46,16 +46,16 @@ package final class ReadLease: Sendable {
     /// call.
     package func check(for table: any InlineTable, _ clocks: any Clocks) -> LeasedTable? {
         let pauseCount: Int = leases.pauseCount(clocks)
-        var guarded: GuardedTable?
+        var guarded: HorizonGuardedTable?
         // The clock is read under the lock, so that the terms were in force at that moment.
         let checked: (terms: Terms, now: Instant)? = state.withLock { state in
             guard let terms = state.terms else { return nil }
-            if terms.horizon > terms.chosenUpTo { guarded = GuardedTable(table, below: state.horizon) }
+            if terms.horizon > terms.chosenUpTo { guarded = HorizonGuardedTable(table, below: state.horizon) }
             state.checkedAt = clocks.now
             return (terms, state.checkedAt)
         }
         guard let (terms, now) = checked, terms.pauseCount == pauseCount, now < terms.endsAt else { return nil }
-        let time: ReadTime = terms.clockLead.map { ReadTime(time: $0.time(at: now), followsLog: true) } ?? ReadTime()
+        let time: ReadTime = terms.clockLead.map { ReadTime(time: $0.time(at: now), requiresLoggedExpiry: true) } ?? ReadTime()
         return LeasedTable(table: guarded ?? table, point: ReadPoint(slot: terms.chosenUpTo, time: time), level: terms.level)
     }
 }
@@ -73,15 +73,15 @@ package struct LeasedTable {
     }
 
     /// Answers the query inline. Nil if it has to go through the replica's queue instead, and nothing has happened then.
-    package func answer(_ query: Query) -> Outcome? { isKnownToGroup(query) ? table.answerInline(query, at: point) : nil }
+    package func answer(_ query: Query) -> Outcome? { isAllowedAtFeatureLevel(query) ? table.answerInline(query, at: point) : nil }
 
     /// Passes the key's string to `body` without a copy, as `InlineTable.lendString` does. Returns false if the read has to go through the
     /// replica's queue.
     package func lendString(of key: Key, to body: (UnsafeRawBufferPointer?) -> Void) -> Bool {
-        (level >= .newest || isKnownToGroup(.get(key: key))) && table.lendString(of: key, at: point, to: body)
+        (level >= .newest || isAllowedAtFeatureLevel(.get(key: key))) && table.lendString(of: key, at: point, to: body)
     }
 
-    private func isKnownToGroup(_ query: Query) -> Bool {
+    private func isAllowedAtFeatureLevel(_ query: Query) -> Bool {
         level >= .newest || level.allows(.query(query))
     }
 }

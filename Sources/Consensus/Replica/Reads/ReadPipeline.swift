@@ -19,7 +19,7 @@ final class ReadPipeline {
         let arrivedAt: Instant
 
         var read: Read? { index.map { pipeline.reads[$0] } }
-        private var index: Int? { number < pipeline.firstNumber ? nil : number - pipeline.firstNumber }
+        private var index: Int? { number < pipeline.firstTicketNumber ? nil : number - pipeline.firstTicketNumber }
 
         func record(_ result: Read.Result) { if let index { pipeline.reads[index].result = result } }
     }
@@ -27,7 +27,7 @@ final class ReadPipeline {
     /// The connection that the reads come from. Nil for a single read that keeps no order with others.
     let id: ID?
     private(set) var reads: Deque<Read> = []
-    private var firstNumber = 0
+    private var firstTicketNumber = 0
     private var startedCount = 0
     private var isPaused = false
 
@@ -40,12 +40,12 @@ final class ReadPipeline {
     func startNext() -> Ticket {
         invariant(startedCount < reads.count, "only a read that waits can start")
         defer { startedCount += 1 }
-        return Ticket(pipeline: self, number: firstNumber + startedCount, arrivedAt: reads[startedCount].arrivedAt)
+        return Ticket(pipeline: self, number: firstTicketNumber + startedCount, arrivedAt: reads[startedCount].arrivedAt)
     }
 
     func removeFirst() -> Read {
         invariant(startedCount > 0, "only a read that has started is answered")
-        firstNumber += 1
+        firstTicketNumber += 1
         startedCount -= 1
         return reads.removeFirst()
     }
@@ -54,7 +54,7 @@ final class ReadPipeline {
     /// older than the next answer to the first read.
     func pause() {
         for index in 0..<startedCount { reads[index].result = nil }
-        firstNumber += exchange(&startedCount, with: 0)
+        firstTicketNumber += exchange(&startedCount, with: 0)
         isPaused = true
     }
 

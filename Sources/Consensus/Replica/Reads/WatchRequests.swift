@@ -7,7 +7,7 @@ import DecreeShardState
 /// client's next reads without waiting for the answer to `WATCH`.
 final class WatchRequests {
     /// The keys of each `WATCH` whose read is in flight. A request that its node has repeated has one list for each copy.
-    private var reading: [QueryID: [[[UInt8]]]] = [:]
+    private var keysOfReadsInFlight: [QueryID: [[[UInt8]]]] = [:]
     /// Carries out a command like one of this node's clients.
     private let execute: (Command, @escaping (ServiceReply) -> Void) -> Void
     private let deliver: (ReplicaAnswer) -> Void
@@ -17,15 +17,15 @@ final class WatchRequests {
         self.deliver = deliver
     }
 
-    func expect(_ keys: [[UInt8]], for id: QueryID) { reading[id, default: []].append(keys) }
+    func trackRead(_ keys: [[UInt8]], for id: QueryID) { keysOfReadsInFlight[id, default: []].append(keys) }
 
     /// Returns true if the answer is to a `WATCH`. This type then delivers it, perhaps later.
-    func takes(_ answer: ReplicaAnswer) -> Bool {
-        guard !reading.isEmpty else { return false }
+    func consumeAnswer(_ answer: ReplicaAnswer) -> Bool {
+        guard !keysOfReadsInFlight.isEmpty else { return false }
         switch answer {
         case .read(let id, let outcome):
             guard let keys = takeKeys(of: id) else { return false }
-            if outcome == .failed(.locked) { readInLog(keys, for: id) } else { complete(outcome, of: keys, for: id) }
+            if outcome == .failed(.locked) { readInLog(keys, for: id) } else { assignMissingVersionsAndDeliver(outcome, of: keys, for: id) }
             return true
         case .readRefused(let id, _): _ = takeKeys(of: id)
         case .applied, .refused: break
@@ -34,8 +34,8 @@ final class WatchRequests {
     }
 
     private func takeKeys(of id: QueryID) -> [[UInt8]]? {
-        let keys = reading[id]?.popLast()
-        if reading[id]?.isEmpty == true { reading[id] = nil }
+        let keys = keysOfReadsInFlight[id]?.popLast()
+        if keysOfReadsInFlight[id]?.isEmpty == true { keysOfReadsInFlight[id] = nil }
         return keys
     }
 
@@ -47,11 +47,11 @@ final class WatchRequests {
             guard case .outcome(.transaction(let outcomes?)) = reply, let first = outcomes.first else {
                 return deliver(Self.answer(reply, to: id))
             }
-            complete(first, of: keys, for: id)
+            assignMissingVersionsAndDeliver(first, of: keys, for: id)
         }
     }
 
-    private func complete(_ outcome: Outcome, of keys: [[UInt8]], for id: QueryID) {
+    private func assignMissingVersionsAndDeliver(_ outcome: Outcome, of keys: [[UInt8]], for id: QueryID) {
         guard case .integers(let found) = outcome, found.count == keys.count, found.contains(0) else { return deliver(.read(id, outcome)) }
         let absent = found.indices.filter { found[$0] == 0 }
         execute(.mutation(.watchAbsent(keys: absent.map { keys[$0] }))) { [deliver] reply in

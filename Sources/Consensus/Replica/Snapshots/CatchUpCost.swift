@@ -9,11 +9,11 @@ package struct CatchUpCost: Hashable {
     private var rowCount: UInt64 = 0
     private var rowBytes: UInt64 = 0
     /// The newest snapshot that has been made. Nil before the first, and after a failed attempt.
-    private var newest: SnapshotOffer?
+    private var newestSnapshot: SnapshotOffer?
 
     package init() {}
 
-    package mutating func read(_ rows: [SlottedEntry]) {
+    package mutating func recordRowSizes(_ rows: [SlottedEntry]) {
         rowCount += UInt64(rows.count)
         rowBytes += rows.reduce(0) { $0 + UInt64($1.entry.byteCount) }
         if rowCount > 1 << 16 {
@@ -23,7 +23,7 @@ package struct CatchUpCost: Hashable {
     }
 
     /// Records the newest snapshot. `offer` is nil if none could be made, and peers then get the log.
-    package mutating func made(_ offer: SnapshotOffer?) { newest = offer }
+    package mutating func recordSnapshot(_ offer: SnapshotOffer?) { newestSnapshot = offer }
 
     package enum Choice: Hashable {
         case log
@@ -39,7 +39,7 @@ package struct CatchUpCost: Hashable {
         let logBytes = overflows ? .max : product
         guard logBytes >= Self.logBytesMin, logBytes / 2 > tableBytes else { return .log }
         // Only a snapshot that reaches `from` tells the size. An older one would not help the peer, and the table may have grown since.
-        guard let offer = newest, offer.slot >= from else { return .logUntilSizeIsKnown }
+        guard let offer = newestSnapshot, offer.slot >= from else { return .logUntilSizeIsKnown }
         return logBytes / 2 > offer.byteCount ? .snapshot : .log
     }
 }

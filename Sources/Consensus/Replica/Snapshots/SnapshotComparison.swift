@@ -4,7 +4,7 @@ package import DecreePaxos
 /// spread.
 package struct SnapshotComparison: Hashable {
     /// The time after which replicas that have not answered are asked again.
-    package static let interval = TimeSpan.milliseconds(200)
+    package static let retryInterval = TimeSpan.milliseconds(200)
     /// How long to wait for answers. After that, a snapshot that no replica contradicts is served unverified: its copies do not count as
     /// votes of their own.
     package static let answerTimeout = TimeSpan.milliseconds(1000)
@@ -26,33 +26,33 @@ package struct SnapshotComparison: Hashable {
     }
 
     package let offer: SnapshotOffer
-    private let rows: TableHash
+    private let ownRowsHash: TableHash
     private let begunAt: Instant
     private var askedAt: Instant?
-    private var count = HashCount()
+    private var tally = HashTally()
 
-    package init(_ offer: SnapshotOffer, rows: TableHash, of node: NodeID, at now: Instant) {
+    package init(_ offer: SnapshotOffer, ownRowsHash: TableHash, of node: NodeID, at now: Instant) {
         self.offer = offer
-        self.rows = rows
+        self.ownRowsHash = ownRowsHash
         begunAt = now
-        _ = count.add(rows, from: node)
+        _ = tally.add(ownRowsHash, from: node)
     }
 
     /// The answers so far, as a dispute.
-    var dispute: TableDispute { TableDispute(slot: rows.slot, count, isOfRows: true) }
+    var dispute: TableDispute { TableDispute(slot: ownRowsHash.slot, tally, isOfRows: true) }
 
-    package var deadline: Instant { min(begunAt + Self.answerTimeout, askedAt.map { $0 + Self.interval } ?? begunAt) }
+    package var deadline: Instant { min(begunAt + Self.answerTimeout, askedAt.map { $0 + Self.retryInterval } ?? begunAt) }
 
     package mutating func add(_ hash: TableHash, from node: NodeID) {
-        if hash.slot == rows.slot { _ = count.add(hash, from: node) }
+        if hash.slot == ownRowsHash.slot { _ = tally.add(hash, from: node) }
     }
 
     /// Returns the verdict, or the replicas that have to be asked for their hashes. Nil while it is too early for either.
     package mutating func step(_ electorate: Electorate, at now: Instant) -> Step? {
-        if let agreed = count.agreed(electorate) { return .decided(agreed == rows.value ? .agreed : .isWrong) }
-        let silent = electorate.voters.filter { node in !count.votes.contains { $0.node == node } }
-        guard !silent.isEmpty, now < begunAt + Self.answerTimeout else { return .decided(count.hasDifference ? .disputed : .unverified) }
-        guard askedAt.map({ now >= $0 + Self.interval }) ?? true else { return nil }
+        if let agreed = tally.agreedHash(electorate) { return .decided(agreed == ownRowsHash.value ? .agreed : .isWrong) }
+        let silent = electorate.voters.filter { node in !tally.votes.contains { $0.node == node } }
+        guard !silent.isEmpty, now < begunAt + Self.answerTimeout else { return .decided(tally.hasDifference ? .disputed : .unverified) }
+        guard askedAt.map({ now >= $0 + Self.retryInterval }) ?? true else { return nil }
         askedAt = now
         return .ask(silent)
     }

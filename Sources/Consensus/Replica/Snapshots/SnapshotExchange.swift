@@ -16,30 +16,30 @@ final class SnapshotExchange {
     private var fetch: SnapshotFetch
     private var serving = SnapshotServing()
     /// The recipients of the next offers, in the order in which the port answers.
-    private var offers: Deque<Recipient> = []
+    private var offerRecipients: Deque<Recipient> = []
     private var localReads: [UInt64: (SnapshotChunk?) -> Void] = [:]
     private var localToken: UInt64 = 1 << 63
     /// The newest snapshot that was made or offered.
-    private(set) var newest: SnapshotOffer?
+    private(set) var newestOffer: SnapshotOffer?
     private var isLeader = false
     /// Snapshots that are withheld until their rows have been compared with the other replicas' rows.
     private var comparisons: [(comparison: SnapshotComparison, recipient: Recipient)] = []
     /// The last comparison in which the rows differed and no hash had a quorum.
-    private var disputed: (dispute: TableDispute, at: Instant)?
+    private var lastDispute: (dispute: TableDispute, at: Instant)?
     /// What the disk lacked for the last snapshot, and when. Nil once a later snapshot has had enough free space.
-    private var lacked: (shortage: DiskShortage, at: Instant)?
+    private var lastShortage: (shortage: DiskShortage, at: Instant)?
     /// How long a dispute or a disk shortage is reported after it last occurred. A node that lacks a snapshot keeps asking, so a problem
     /// that lasts would recur within this time.
-    private static let problemMemory = TimeSpan.milliseconds(30_000)
+    private static let problemRetention = TimeSpan.milliseconds(30_000)
     /// Peers whose program can't read this node's snapshots. Each is reported once.
     private var outdatedPeers: Set<NodeID> = []
     /// Peers that have asked for log entries which were already dropped because the log was too large.
-    private var overtakenPeers: Set<NodeID> = []
+    private var peersBehindTruncatedLog: Set<NodeID> = []
     var onProblem: (ShardProblem) -> Void = { _ in }
 
     private enum Recipient {
-        case serving
-        case sizing
+        case peers
+        case sizeEstimate
         case local((SnapshotOffer?) -> Void)
     }
 
@@ -57,12 +57,12 @@ final class SnapshotExchange {
 
     var deadline: Instant { comparisons.reduce(fetch.deadline) { min($0, $1.comparison.deadline) } }
     var progress: SnapshotFetch.Progress? { fetch.progress }
-    var shortage: DiskShortage? { lacked.flatMap { timing.now < $0.at + Self.problemMemory ? $0.shortage : nil } }
-    var load: Int { serving.load + offers.count + comparisons.count + localReads.count }
+    var shortage: DiskShortage? { lastShortage.flatMap { timing.now < $0.at + Self.problemRetention ? $0.shortage : nil } }
+    var pendingRequestCount: Int { serving.pendingRequestCount + offerRecipients.count + comparisons.count + localReads.count }
     /// Slots from which some peer will need the log.
-    var neededSlots: [Slot] { serving.needed(at: timing.now) }
+    var neededSlots: [Slot] { serving.neededSlots(at: timing.now) }
 
-    func leads(_ isLeader: Bool) { self.isLeader = isLeader }
+    func setIsLeader(_ isLeader: Bool) { self.isLeader = isLeader }
 
     func tick() {
         if fetch.isBackingOff {
@@ -70,42 +70,43 @@ final class SnapshotExchange {
             if replica.group.awaitsSnapshot == nil { fetch.end() }
         }
         perform(fetch.tick(at: timing.now))
-        compare()
+        advanceComparisons()
     }
 
     // MARK: Input
 
     var isFetching: Bool { fetch.need != nil }
 
-    func wanted(_ need: SnapshotNeed) { perform(fetch.wanted(need, others: peers, leader: replica.status.leader, at: timing.now)) }
+    func startFetch(_ need: SnapshotNeed) { perform(fetch.start(need, others: peers, leader: replica.status.leader, at: timing.now)) }
 
     func endFetch() { fetch.end() }
 
-    func logOvertook(_ peer: NodeID) { overtakenPeers.insert(peer) }
+    func recordPeerBehindTruncatedLog(_ peer: NodeID) { peersBehindTruncatedLog.insert(peer) }
 
     func received(_ message: ServiceMessage, from node: NodeID) {
         switch message {
         case .snapshotWanted(let request) where request.isOfWitness:
-            let start = replica.group.logStart(for: node, atLeast: Slot(request.atLeast), isLogFull: overtakenPeers.remove(node) != nil)
+            let start = replica.group.logStart(
+                for: node, atLeast: Slot(request.atLeast), isLogFull: peersBehindTruncatedLog.remove(node) != nil)
             loopback.send(start.map { .snapshotChunk(SnapshotChunk($0)) } ?? .snapshotUnavailable, to: node)
         case .snapshotWanted(let request) where request.supportedLevel < replica.group.settings.supportedLevel.rawValue:
             // The peer's release is too old to read this node's snapshot. It gets one from a node of its own release, or after its upgrade.
             loopback.send(.snapshotUnavailable, to: node)
             if outdatedPeers.insert(node).inserted { onProblem(.tooOldForSnapshot(node)) }
         case .snapshotWanted(let request):
-            perform(serving.wanted(request, by: node, isLeader: isLeader, at: timing.now))
+            perform(serving.handleRequest(request, by: node, isLeader: isLeader, at: timing.now))
         case .snapshotChunk(let chunk): perform(fetch.received(chunk, from: node, at: timing.now))
-        case .snapshotUnavailable: perform(fetch.unavailable(from: node, at: timing.now))
+        case .snapshotUnavailable: perform(fetch.peerHasNoSnapshot(from: node, at: timing.now))
         case .rowsHash(let slot, let hash, let isCopy):
             for index in comparisons.indices {
                 comparisons[index].comparison.add(TableHash(slot: Slot(slot), value: hash, isCopy: isCopy), from: node)
             }
-            compare()
+            advanceComparisons()
         default: break
         }
     }
 
-    func completed(_ event: StorageEvent) {
+    func handleStorageEvent(_ event: StorageEvent) {
         switch event {
         case .snapshotSealed(let slot):
             // Ask for the hashes now, while all replicas still have this slot's. A replica keeps a hash that it was asked for, so the
@@ -113,44 +114,44 @@ final class SnapshotExchange {
             for node in electorate?.voters ?? [] { loopback.send(.rowsHashWanted(slot: slot.rawValue), to: node) }
         case .snapshotLacksSpace(let lacking):
             if shortage == nil { onProblem(.snapshotLacksSpace(lacking)) }
-            lacked = (lacking, timing.now)
-        case .snapshotOffered(let offer): offered(offer)
+            lastShortage = (lacking, timing.now)
+        case .snapshotOffered(let offer): snapshotOffered(offer)
         case .snapshotRead(let request, let chunk):
             if let completion = localReads.removeValue(forKey: request.token) { return completion(chunk) }
-            if let actions = serving.read(request, chunk, isLeader: isLeader) { perform(actions) }
+            if let actions = serving.chunkWasRead(request, chunk, isLeader: isLeader) { perform(actions) }
         case .snapshotStored(let slot, let upTo):
-            lacked = nil
-            perform(fetch.stored(slot: slot, upTo: upTo, at: timing.now))
+            lastShortage = nil
+            perform(fetch.chunksStored(slot: slot, upTo: upTo, at: timing.now))
         case .snapshotRefused(let slot, let text):
             onProblem(.snapshotRefused(slot, text))
-            perform(fetch.refused(at: timing.now))
+            perform(fetch.snapshotRefused(at: timing.now))
         default: break
         }
     }
 
-    private func offered(_ offer: SnapshotOffer?) {
-        if let offer { (newest, lacked) = (offer, nil) }
-        guard let recipient = offers.popFirst() else { return }
-        guard let offer, let rows = offer.rows, electorate != nil else { return give(offer, to: recipient) }
-        comparisons.append((SnapshotComparison(offer, rows: rows, of: replica.group.identity.node, at: timing.now), recipient))
-        compare()
+    private func snapshotOffered(_ offer: SnapshotOffer?) {
+        if let offer { (newestOffer, lastShortage) = (offer, nil) }
+        guard let recipient = offerRecipients.popFirst() else { return }
+        guard let offer, let rows = offer.unconfirmedRowsHash, electorate != nil else { return deliverOffer(offer, to: recipient) }
+        comparisons.append((SnapshotComparison(offer, ownRowsHash: rows, of: replica.group.identity.node, at: timing.now), recipient))
+        advanceComparisons()
     }
 
-    private func give(_ offer: SnapshotOffer?, to recipient: Recipient) {
+    private func deliverOffer(_ offer: SnapshotOffer?, to recipient: Recipient) {
         switch recipient {
-        case .serving: perform(serving.offered(offer, isLeader: isLeader))
+        case .peers: perform(serving.snapshotOffered(offer, isLeader: isLeader))
         case .local(let completion): completion(offer)
-        case .sizing: break
+        case .sizeEstimate: break
         }
     }
 
     // MARK: Comparing
 
     var dispute: TableDispute? {
-        disputed.flatMap { timing.now < $0.at + Self.problemMemory ? $0.dispute : nil }
+        lastDispute.flatMap { timing.now < $0.at + Self.problemRetention ? $0.dispute : nil }
     }
 
-    private func compare() {
+    private func advanceComparisons() {
         guard !comparisons.isEmpty else { return }
         let electorate = self.electorate
         var decided: [(SnapshotOffer, SnapshotComparison.Verdict, Recipient)] = []
@@ -162,34 +163,34 @@ final class SnapshotExchange {
                 for node in nodes { loopback.send(.rowsHashWanted(slot: comparisons[index].comparison.offer.slot.rawValue), to: node) }
             case .decided(let verdict):
                 let (comparison, recipient) = comparisons.remove(at: index)
-                if verdict == .disputed { disputed = (comparison.dispute, timing.now) }
-                if verdict == .agreed { disputed = nil }
+                if verdict == .disputed { lastDispute = (comparison.dispute, timing.now) }
+                if verdict == .agreed { lastDispute = nil }
                 decided.append((comparison.offer, verdict, recipient))
             }
         }
-        for (offer, verdict, recipient) in decided.reversed() { conclude(offer, verdict, recipient) }
+        for (offer, verdict, recipient) in decided.reversed() { applyVerdict(offer, verdict, recipient) }
         timing.requestIteration()
     }
 
-    private func conclude(_ offer: SnapshotOffer, _ verdict: SnapshotComparison.Verdict, _ recipient: Recipient) {
+    private func applyVerdict(_ offer: SnapshotOffer, _ verdict: SnapshotComparison.Verdict, _ recipient: Recipient) {
         switch verdict {
-        case .agreed: port.judge(offer.slot, .isRight)
+        case .agreed: port.recordJudgement(offer.slot, .confirmedByQuorum)
         case .unverified: break
         case .disputed, .isWrong:
             onProblem(.snapshotContradicted(offer.slot, byQuorum: verdict == .isWrong))
-            if newest?.slot == offer.slot { newest = nil }
-            port.judge(offer.slot, verdict == .isWrong ? .isWrong : .isDisputed)
-            return give(nil, to: recipient)
+            if newestOffer?.slot == offer.slot { newestOffer = nil }
+            port.recordJudgement(offer.slot, verdict == .isWrong ? .contradictedByQuorum : .disputed)
+            return deliverOffer(nil, to: recipient)
         }
-        give(offer, to: recipient)
+        deliverOffer(offer, to: recipient)
     }
 
     // MARK: For administrators, and to learn a snapshot's size
 
     /// Makes a snapshot of the table as it is now; false if too many requests wait.
     func makeSnapshot(completion: @escaping (SnapshotOffer?) -> Void) -> Bool {
-        guard offers.count < Self.requestsMax else { return false }
-        offers.append(.local(completion))
+        guard offerRecipients.count < Self.requestsMax else { return false }
+        offerRecipients.append(.local(completion))
         port.offer(atLeast: .none, isFresh: true)
         return true
     }
@@ -198,7 +199,7 @@ final class SnapshotExchange {
     /// requests wait.
     func readSnapshot(slot: Slot, offset: UInt64, isDoubted: Bool = false, completion: @escaping (SnapshotChunk?) -> Void) -> Bool {
         guard localReads.count < Self.requestsMax else { return false }
-        if isDoubted { port.judge(slot, .isDoubted) }
+        if isDoubted { port.recordJudgement(slot, .damageSuspected) }
         localToken += 1
         localReads[localToken] = completion
         port.read(ChunkRequest(token: localToken, slot: slot, offset: offset))
@@ -207,8 +208,8 @@ final class SnapshotExchange {
 
     /// Asks for a snapshot, new or existing, so that its size is known.
     func requestSize(atLeast slot: Slot) {
-        guard offers.isEmpty, comparisons.isEmpty, shortage == nil else { return }
-        offers.append(.sizing)
+        guard offerRecipients.isEmpty, comparisons.isEmpty, shortage == nil else { return }
+        offerRecipients.append(.sizeEstimate)
         port.offer(atLeast: slot, isFresh: false)
     }
 
@@ -227,7 +228,7 @@ final class SnapshotExchange {
         for action in actions {
             switch action {
             case .offer(let atLeast):
-                offers.append(.serving)
+                offerRecipients.append(.peers)
                 port.offer(atLeast: atLeast, isFresh: false)
             case .read(let request): port.read(request)
             case .send(let message, let node): loopback.send(message, to: node)

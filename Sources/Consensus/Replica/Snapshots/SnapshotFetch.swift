@@ -42,7 +42,7 @@ package struct SnapshotFetch: Hashable {
     /// Every other node, in the order in which they are asked.
     private var peers: [NodeID] = []
     private var peerIndex = 0
-    private var refusals = 0
+    private var failedRequestCount = 0
     private var phase = Phase.idle
 
     private enum Phase: Hashable {
@@ -60,14 +60,14 @@ package struct SnapshotFetch: Hashable {
         let byteCount: UInt64
         let hash: UInt64
         /// The offset up to which chunks have been handed to the disk. `storedUpTo` is how far the disk has stored them.
-        var received: UInt64 = 0
-        var stored: UInt64 = 0
+        var receivedUpTo: UInt64 = 0
+        var storedUpTo: UInt64 = 0
         /// The offset up to which chunks have been requested.
-        var asked: UInt64 = 0
+        var requestedUpTo: UInt64 = 0
         /// The offset of a gap that has already been requested again.
-        var gapAt: UInt64?
+        var retriedGapOffset: UInt64?
         /// How many times in a row a peer did not have the snapshot, or was silent.
-        var misses = 0
+        var missCount = 0
         var progressedAt: Instant
         var timeout = SnapshotFetch.chunkTimeout
         var window: TransferWindow
@@ -85,7 +85,8 @@ package struct SnapshotFetch: Hashable {
         case .idle, .installing: .distantFuture
         case .asking(let until), .pausing(let until): until
         // If all requested chunks have come, the transfer waits for the disk, and that has no timeout.
-        case .receiving(let transfer): transfer.asked > transfer.received ? transfer.progressedAt + transfer.timeout : .distantFuture
+        case .receiving(let transfer):
+            transfer.requestedUpTo > transfer.receivedUpTo ? transfer.progressedAt + transfer.timeout : .distantFuture
         }
     }
 
@@ -95,7 +96,7 @@ package struct SnapshotFetch: Hashable {
         case .idle, .pausing: Progress.none
         case .asking: Progress(source: source, slot: .none, storedBytes: 0, byteCount: 0)
         case .receiving(let transfer):
-            Progress(source: source, slot: Slot(transfer.slot), storedBytes: transfer.stored, byteCount: transfer.byteCount)
+            Progress(source: source, slot: Slot(transfer.slot), storedBytes: transfer.storedUpTo, byteCount: transfer.byteCount)
         case .installing(let slot): Progress(source: nil, slot: slot, storedBytes: 1, byteCount: 1)
         }
     }
@@ -109,10 +110,10 @@ package struct SnapshotFetch: Hashable {
 
     /// Starts to fetch a snapshot that meets `need`, unless one is already arriving or being installed. `others` are all nodes but this
     /// one. The leader is the busiest, so a full replica asks it last.
-    package mutating func wanted(_ need: SnapshotNeed, others: [NodeID], leader: NodeID?, at now: Instant) -> [Action] {
+    package mutating func start(_ need: SnapshotNeed, others: [NodeID], leader: NodeID?, at now: Instant) -> [Action] {
         self.need = need
-        peers = others.sorted { rank($0, need, leader) < rank($1, need, leader) }
-        refusals = 0
+        peers = others.sorted { askingOrder($0, need, leader) < askingOrder($1, need, leader) }
+        failedRequestCount = 0
         switch phase {
         case .receiving(let transfer) where transfer.slot >= need.atLeast.rawValue: return []
         case .installing: return []
@@ -128,21 +129,21 @@ package struct SnapshotFetch: Hashable {
         case .receiving(var transfer):
             guard node == source else { return [] }
             guard transfer.matches(chunk) else { return chunk.slot == transfer.slot ? restart(now) : [] }
-            return take(chunk, &transfer, now)
+            return acceptChunk(chunk, &transfer, now)
         case .asking, .pausing:
             // Accept a first chunk from any peer. One that was asked earlier may answer late, because it had to make the snapshot first.
             guard chunk.offset == 0, let index = peers.firstIndex(of: node) else { return [] }
             peerIndex = index
-            refusals = 0
+            failedRequestCount = 0
             var transfer = Transfer(
                 slot: chunk.slot, byteCount: chunk.byteCount, hash: chunk.hash, progressedAt: now, window: TransferWindow(at: now))
-            transfer.asked = SnapshotFetch.end(of: chunk)
-            return take(chunk, &transfer, now)
+            transfer.requestedUpTo = SnapshotFetch.endOffset(of: chunk)
+            return acceptChunk(chunk, &transfer, now)
         case .idle, .installing: return []
         }
     }
 
-    package mutating func unavailable(from node: NodeID, at now: Instant) -> [Action] {
+    package mutating func peerHasNoSnapshot(from node: NodeID, at now: Instant) -> [Action] {
         guard need != nil, node == source else { return [] }
         switch phase {
         case .asking: return tryNextPeer(now)
@@ -153,21 +154,21 @@ package struct SnapshotFetch: Hashable {
 
     /// Records that the disk has stored the bytes below `upTo`, and requests more chunks or installs the snapshot. After a restart the disk
     /// may have more than this process has received, and the transfer then continues from there.
-    package mutating func stored(slot: Slot, upTo: UInt64, at now: Instant) -> [Action] {
+    package mutating func chunksStored(slot: Slot, upTo: UInt64, at now: Instant) -> [Action] {
         guard let need, case .receiving(var transfer) = phase, transfer.slot == slot.rawValue else { return [] }
-        transfer.stored = min(max(transfer.stored, upTo), transfer.byteCount)
-        transfer.received = max(transfer.received, transfer.stored)
-        transfer.asked = max(transfer.asked, transfer.received)
-        guard transfer.stored < transfer.byteCount else {
+        transfer.storedUpTo = min(max(transfer.storedUpTo, upTo), transfer.byteCount)
+        transfer.receivedUpTo = max(transfer.receivedUpTo, transfer.storedUpTo)
+        transfer.requestedUpTo = max(transfer.requestedUpTo, transfer.receivedUpTo)
+        guard transfer.storedUpTo < transfer.byteCount else {
             phase = .installing(slot)
             return [.install(slot, replayThrough: need.replayThrough)]
         }
         transfer.progressedAt = now
-        transfer.window.stored(upTo: transfer.stored, asked: transfer.asked, at: now)
+        transfer.window.recordStored(upTo: transfer.storedUpTo, asked: transfer.requestedUpTo, at: now)
         return requestMore(&transfer)
     }
 
-    package mutating func refused(at now: Instant) -> [Action] {
+    package mutating func snapshotRefused(at now: Instant) -> [Action] {
         guard need != nil else { return [] }
         return tryNextPeer(now)
     }
@@ -191,35 +192,35 @@ package struct SnapshotFetch: Hashable {
 
     // MARK: Transfer
 
-    private mutating func take(_ chunk: SnapshotChunk, _ transfer: inout Transfer, _ now: Instant) -> [Action] {
+    private mutating func acceptChunk(_ chunk: SnapshotChunk, _ transfer: inout Transfer, _ now: Instant) -> [Action] {
         defer { phase = .receiving(transfer) }
-        guard chunk.offset <= transfer.received else {
+        guard chunk.offset <= transfer.receivedUpTo else {
             // A chunk before this one was lost. It is requested again once; the timeout takes care of further losses.
-            guard transfer.gapAt != transfer.received else { return [] }
-            transfer.gapAt = transfer.received
-            transfer.asked = transfer.received
-            transfer.window.missed()
+            guard transfer.retriedGapOffset != transfer.receivedUpTo else { return [] }
+            transfer.retriedGapOffset = transfer.receivedUpTo
+            transfer.requestedUpTo = transfer.receivedUpTo
+            transfer.window.shrinkAfterLoss()
             return requestMore(&transfer)
         }
-        guard chunk.offset == transfer.received, Self.isWhole(chunk) else { return [] }
+        guard chunk.offset == transfer.receivedUpTo, Self.hasExpectedLength(chunk) else { return [] }
         transfer.progressedAt = now
-        transfer.misses = 0
-        transfer.received = Self.end(of: chunk)
-        transfer.asked = max(transfer.asked, transfer.received)
+        transfer.missCount = 0
+        transfer.receivedUpTo = Self.endOffset(of: chunk)
+        transfer.requestedUpTo = max(transfer.requestedUpTo, transfer.receivedUpTo)
         return [.store(chunk)]
     }
 
     private mutating func requestMore(_ transfer: inout Transfer) -> [Action] {
-        invariant(transfer.stored <= transfer.received, "a byte counts as received once it is stored")
+        invariant(transfer.storedUpTo <= transfer.receivedUpTo, "a byte counts as received once it is stored")
         defer { phase = .receiving(transfer) }
         guard let need, let source else { return [] }
         var actions: [Action] = []
-        let end = min(transfer.byteCount, transfer.stored + UInt64(transfer.window.chunks * SnapshotChunk.bytesMax))
-        while transfer.asked < end {
+        let end = min(transfer.byteCount, transfer.storedUpTo + UInt64(transfer.window.chunkCount * SnapshotChunk.bytesMax))
+        while transfer.requestedUpTo < end {
             let request = SnapshotRequest(
-                atLeast: need.atLeast.rawValue, slot: transfer.slot, offset: transfer.asked, supportedLevel: supportedLevel)
+                atLeast: need.atLeast.rawValue, slot: transfer.slot, offset: transfer.requestedUpTo, supportedLevel: supportedLevel)
             actions.append(.ask(source, request))
-            transfer.asked = min(transfer.byteCount, transfer.asked + UInt64(SnapshotChunk.bytesMax))
+            transfer.requestedUpTo = min(transfer.byteCount, transfer.requestedUpTo + UInt64(SnapshotChunk.bytesMax))
         }
         return actions
     }
@@ -227,13 +228,13 @@ package struct SnapshotFetch: Hashable {
     /// Asks the next peer for the same snapshot. It may hold the very same file, and the last peer may come back. All peers are asked twice
     /// before the received part is discarded.
     private mutating func resumeAtNextPeer(_ transfer: inout Transfer, _ now: Instant) -> [Action] {
-        transfer.misses += 1
-        transfer.window.missed()
-        guard transfer.misses <= 2 * peers.count else { return tryNextPeer(now) }
+        transfer.missCount += 1
+        transfer.window.shrinkAfterLoss()
+        guard transfer.missCount <= 2 * peers.count else { return tryNextPeer(now) }
         peerIndex += 1
         transfer.progressedAt = now
-        transfer.asked = transfer.received
-        transfer.gapAt = nil
+        transfer.requestedUpTo = transfer.receivedUpTo
+        transfer.retriedGapOffset = nil
         return requestMore(&transfer)
     }
 
@@ -251,24 +252,24 @@ package struct SnapshotFetch: Hashable {
     /// Asks the next peer. Pauses after each round in which no peer had a snapshot.
     private mutating func tryNextPeer(_ now: Instant) -> [Action] {
         peerIndex += 1
-        refusals += 1
-        guard refusals.isMultiple(of: max(1, peers.count)) else { return restart(now) }
-        let rounds = refusals / max(1, peers.count)
+        failedRequestCount += 1
+        guard failedRequestCount.isMultiple(of: max(1, peers.count)) else { return restart(now) }
+        let rounds = failedRequestCount / max(1, peers.count)
         let pause = min(Self.pauseMax, .milliseconds(Self.pauseMin.nanoseconds / 1_000_000 << min(Int64(rounds - 1), 8)))
         phase = .pausing(until: now + pause)
         return []
     }
 
-    private func rank(_ node: NodeID, _ need: SnapshotNeed, _ leader: NodeID?) -> (Int, UInt16) {
+    private func askingOrder(_ node: NodeID, _ need: SnapshotNeed, _ leader: NodeID?) -> (Int, UInt16) {
         // A witness asks the leader first, which knows best which slots the full replicas need from a witness.
         if isWitness, node == leader { return (-1, 0) }
         return (node == leader ? 2 : node == need.peer ? 0 : 1, node.rawValue)
     }
 
-    private static func end(of chunk: SnapshotChunk) -> UInt64 { chunk.offset + UInt64(chunk.bytes.count) }
+    private static func endOffset(of chunk: SnapshotChunk) -> UInt64 { chunk.offset + UInt64(chunk.bytes.count) }
 
     /// Whether the chunk has its expected length. All chunks have the same size, except the last.
-    private static func isWhole(_ chunk: SnapshotChunk) -> Bool {
-        end(of: chunk) == min(chunk.byteCount, chunk.offset + UInt64(SnapshotChunk.bytesMax))
+    private static func hasExpectedLength(_ chunk: SnapshotChunk) -> Bool {
+        endOffset(of: chunk) == min(chunk.byteCount, chunk.offset + UInt64(SnapshotChunk.bytesMax))
     }
 }

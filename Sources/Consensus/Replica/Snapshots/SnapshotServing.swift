@@ -21,8 +21,8 @@ package struct SnapshotServing {
 
     /// The peers that have asked for snapshots, ascending by node.
     private var requesters: [Requester] = []
-    private var reads: [UInt64: NodeID] = [:]
-    private var isOffering = false
+    private var peersByReadToken: [UInt64: NodeID] = [:]
+    private var isAwaitingOffer = false
     private var nextToken: UInt64 = 0
 
     private struct Requester {
@@ -36,15 +36,15 @@ package struct SnapshotServing {
 
     package init() {}
 
-    package var load: Int { reads.count + requesters.reduce(0) { $0 + $1.requests.count } }
+    package var pendingRequestCount: Int { peersByReadToken.count + requesters.reduce(0) { $0 + $1.requests.count } }
 
     /// The first slot after each snapshot that a peer has recently fetched from. The log has to be kept from there, since the peer will
     /// continue with it.
-    package func needed(at now: Instant) -> [Slot] {
+    package func neededSlots(at now: Instant) -> [Slot] {
         requesters.filter { $0.slot > .none && now < $0.lastRequestAt + Self.logRetention }.map(\.slot.next)
     }
 
-    package mutating func wanted(_ request: SnapshotRequest, by node: NodeID, isLeader: Bool, at now: Instant) -> [Action] {
+    package mutating func handleRequest(_ request: SnapshotRequest, by node: NodeID, isLeader: Bool, at now: Instant) -> [Action] {
         let index = requesterIndex(of: node, now)
         requesters[index].lastRequestAt = now
         if request.slot == 0 {
@@ -53,12 +53,12 @@ package struct SnapshotServing {
         }
         guard requesters[index].requests.count < Self.requestsPerPeerMax, !requesters[index].requests.contains(request) else { return [] }
         requesters[index].requests.append(request)
-        return proceed(isLeader: isLeader)
+        return serveQueuedRequests(isLeader: isLeader)
     }
 
     /// Handles the result of an `offer` action, and has to follow each one. `offer` is nil if no snapshot can be made.
-    package mutating func offered(_ offer: SnapshotOffer?, isLeader: Bool) -> [Action] {
-        isOffering = false
+    package mutating func snapshotOffered(_ offer: SnapshotOffer?, isLeader: Bool) -> [Action] {
+        isAwaitingOffer = false
         var actions: [Action] = []
         for index in requesters.indices {
             guard let first = requesters[index].requests.first, first.slot == 0 else { continue }
@@ -73,42 +73,42 @@ package struct SnapshotServing {
             requesters[index].requests[0] = SnapshotRequest(
                 atLeast: first.atLeast, slot: offer.slot.rawValue, offset: 0, supportedLevel: first.supportedLevel)
         }
-        return actions + proceed(isLeader: isLeader)
+        return actions + serveQueuedRequests(isLeader: isLeader)
     }
 
     /// Sends a chunk that storage has read to its peer, and starts further reads. `chunk` is nil if the snapshot is not kept any more.
     /// Returns nil if the token does not come from a `read` action.
-    package mutating func read(_ request: ChunkRequest, _ chunk: SnapshotChunk?, isLeader: Bool) -> [Action]? {
-        guard let node = reads.removeValue(forKey: request.token) else { return nil }
+    package mutating func chunkWasRead(_ request: ChunkRequest, _ chunk: SnapshotChunk?, isLeader: Bool) -> [Action]? {
+        guard let node = peersByReadToken.removeValue(forKey: request.token) else { return nil }
         let message = chunk.map(ServiceMessage.snapshotChunk) ?? .snapshotUnavailable
         if let index = requesters.firstIndex(where: { $0.node == node }) {
             requesters[index].readCount -= 1
             if chunk == nil { requesters[index].requests.removeAll() }
         }
-        return [.send(message, node)] + proceed(isLeader: isLeader)
+        return [.send(message, node)] + serveQueuedRequests(isLeader: isLeader)
     }
 
     /// Starts as many reads as the limits allow, and asks for a snapshot if a peer waits for one. A leader reads only one chunk at a time,
     /// so that its disk has time for its log.
-    private mutating func proceed(isLeader: Bool) -> [Action] {
+    private mutating func serveQueuedRequests(isLeader: Bool) -> [Action] {
         let readsMax = isLeader ? 1 : Self.readsMax
         var actions: [Action] = []
         var hasStartedRead = true
         while hasStartedRead {
             hasStartedRead = false
-            for index in requesters.indices where reads.count < readsMax && requesters[index].readCount < Self.readsPerPeerMax {
+            for index in requesters.indices where peersByReadToken.count < readsMax && requesters[index].readCount < Self.readsPerPeerMax {
                 guard let request = requesters[index].requests.first, request.slot != 0 else { continue }
                 requesters[index].requests.removeFirst()
                 requesters[index].readCount += 1
                 requesters[index].slot = Slot(request.slot)
                 nextToken += 1
-                reads[nextToken] = requesters[index].node
+                peersByReadToken[nextToken] = requesters[index].node
                 actions.append(.read(ChunkRequest(token: nextToken, slot: Slot(request.slot), offset: request.offset)))
                 hasStartedRead = true
             }
         }
-        if !isOffering, let atLeast = requesters.compactMap({ $0.requests.first }).filter({ $0.slot == 0 }).map(\.atLeast).max() {
-            isOffering = true
+        if !isAwaitingOffer, let atLeast = requesters.compactMap({ $0.requests.first }).filter({ $0.slot == 0 }).map(\.atLeast).max() {
+            isAwaitingOffer = true
             actions.append(.offer(atLeast: Slot(atLeast)))
         }
         return actions

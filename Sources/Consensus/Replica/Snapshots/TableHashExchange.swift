@@ -14,7 +14,7 @@ final class TableHashExchange {
     private var votes = TableHashVotes()
     /// The peers that have asked for a hash of the rows, in the order in which the table answers.
     private var requesters: Deque<NodeID> = []
-    private(set) var newest: TableHash?
+    private(set) var newestHash: TableHash?
 
     init(_ replica: Replica, table: any TablePort, client: any ClientPort, loopback: Loopback) {
         self.replica = replica
@@ -27,13 +27,13 @@ final class TableHashExchange {
     var dispute: TableDispute? { replica.status.leads == nil ? nil : votes.dispute }
 
     func tick(report: (ShardProblem) -> Void) {
-        if let dispute = votes.tick(at: replica.timing.now), replica.status.leads != nil { report(.disputed(dispute)) }
+        if let dispute = votes.tick(at: replica.timing.now), replica.status.leads != nil { report(.tablesDisputed(dispute)) }
     }
 
     /// Sends the table's hash to the leader, which may be this replica.
-    func hashed(_ hash: TableHash) {
+    func tableWasHashed(_ hash: TableHash) {
         guard !replica.isWitness else { return }
-        newest = hash
+        newestHash = hash
         guard let leader = replica.group.leader else { return }
         loopback.send(.tableHash(slot: hash.slot.rawValue, hash: hash.value, isCopy: hash.isCopy), to: leader)
     }
@@ -41,7 +41,7 @@ final class TableHashExchange {
     func received(_ hash: TableHash, from node: NodeID, report: (ShardProblem) -> Void) {
         guard replica.group.leads != nil, let electorate = replica.tableElectorate else { return }
         let result = votes.add(hash, from: node, electorate, at: replica.timing.now)
-        for node in result.differing { report(.differs(node, at: hash.slot)) }
+        for node in result.differingNodes { report(.tableDiffers(node, at: hash.slot)) }
         guard let agreement = result.agreement else { return }
         client.execute(.mutation(.compareTables(slot: agreement.slot.rawValue, hash: agreement.value)), of: .node) { _ in }
     }
@@ -53,7 +53,7 @@ final class TableHashExchange {
         }
         let slot = dispute.slot.rawValue
         client.execute(
-            .mutation(dispute.isOfRows ? .compareRows(slot: slot, hash: hash) : .compareTables(slot: slot, hash: hash)), of: .node
+            .mutation(dispute.coversRowsOnly ? .compareRows(slot: slot, hash: hash) : .compareTables(slot: slot, hash: hash)), of: .node
         ) {
             completion($0.outcome == nil ? .busy("this could not be written; try again") : .done)
         }
@@ -66,7 +66,7 @@ final class TableHashExchange {
         table.hashRows(at: slot)
     }
 
-    func rowsHashed(_ hash: TableHash?) {
+    func sendRowsHash(_ hash: TableHash?) {
         guard let node = requesters.popFirst(), let hash else { return }
         loopback.send(.rowsHash(slot: hash.slot.rawValue, hash: hash.value, isCopy: hash.isCopy), to: node)
     }

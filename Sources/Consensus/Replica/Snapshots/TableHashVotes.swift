@@ -6,24 +6,24 @@ package struct TableHashVotes: Hashable {
     /// The number of slots whose votes are kept. Older ones have been agreed on, or never will be.
     package static let slotsMax = 64
     /// The shortest time between two agreements, since each costs an entry in the log.
-    package static let interval = TimeSpan.milliseconds(1000)
+    package static let agreementIntervalMin = TimeSpan.milliseconds(1000)
     /// How long to wait for votes that may settle a difference.
     package static let answerTimeout = TimeSpan.milliseconds(2000)
 
     /// The votes for each slot, ascending by slot.
     private var polls: [Poll] = []
     /// When an agreement was last written to the log.
-    private var agreedAt: Instant?
+    private var agreementLoggedAt: Instant?
     /// Set while tables differ and no hash has a quorum of the votes. The next agreement ends the dispute.
     package private(set) var dispute: TableDispute?
 
     private struct Poll: Hashable {
         let slot: Slot
-        var count = HashCount()
+        var tally = HashTally()
         /// When its votes began to differ.
         var differsSince: Instant?
         /// The hash that a quorum had.
-        var agreed: UInt64?
+        var agreedHash: UInt64?
         /// Whether the agreed hash is in the log, or soon will be.
         var isLogged = false
     }
@@ -32,11 +32,11 @@ package struct TableHashVotes: Hashable {
         /// An agreement that all replicas have to learn through the log.
         package var agreement: TableHash?
         /// Nodes whose tables differ from a quorum's at the slot that was voted on. Each is named once.
-        package var differing: [NodeID] = []
+        package var differingNodes: [NodeID] = []
 
-        package init(agreement: TableHash? = nil, differing: [NodeID] = []) {
+        package init(agreement: TableHash? = nil, differingNodes: [NodeID] = []) {
             self.agreement = agreement
-            self.differing = differing
+            self.differingNodes = differingNodes
         }
     }
 
@@ -44,25 +44,25 @@ package struct TableHashVotes: Hashable {
 
     package mutating func add(_ hash: TableHash, from node: NodeID, _ electorate: Electorate, at now: Instant) -> Result {
         var result = Result()
-        guard electorate.voters.contains(node), let index = pollIndex(of: hash.slot), polls[index].count.add(hash, from: node) else {
+        guard electorate.voters.contains(node), let index = pollIndex(of: hash.slot), polls[index].tally.add(hash, from: node) else {
             return result
         }
-        let wasAgreed = polls[index].agreed != nil
-        guard let agreed = polls[index].agreed ?? polls[index].count.agreed(electorate) else {
-            if polls[index].count.hasDifference { polls[index].differsSince = polls[index].differsSince ?? now }
+        let wasAgreed = polls[index].agreedHash != nil
+        guard let agreed = polls[index].agreedHash ?? polls[index].tally.agreedHash(electorate) else {
+            if polls[index].tally.hasDifference { polls[index].differsSince = polls[index].differsSince ?? now }
             return result
         }
-        polls[index].agreed = agreed
+        polls[index].agreedHash = agreed
         polls[index].differsSince = nil
         dispute = nil
-        let differing = polls[index].count.votes.filter { $0.hash != agreed }.map(\.node)
-        result.differing = wasAgreed ? differing.filter { $0 == node } : differing
+        let differing = polls[index].tally.votes.filter { $0.hash != agreed }.map(\.node)
+        result.differingNodes = wasAgreed ? differing.filter { $0 == node } : differing
         // Log an agreement only once per `agreementIntervalMin`, unless a table differs: its replica has to learn of that from the log
         // without delay.
-        let isDue = agreedAt.map { now >= $0 + Self.interval } ?? true
-        guard !polls[index].isLogged, isDue && !wasAgreed || !result.differing.isEmpty else { return result }
+        let isDue = agreementLoggedAt.map { now >= $0 + Self.agreementIntervalMin } ?? true
+        guard !polls[index].isLogged, isDue && !wasAgreed || !result.differingNodes.isEmpty else { return result }
         polls[index].isLogged = true
-        agreedAt = now
+        agreementLoggedAt = now
         result.agreement = TableHash(slot: hash.slot, value: agreed)
         return result
     }
@@ -78,7 +78,7 @@ package struct TableHashVotes: Hashable {
         for index in polls.indices {
             guard let since = polls[index].differsSince, now >= since + Self.answerTimeout else { continue }
             polls[index].differsSince = nil
-            dispute = TableDispute(slot: polls[index].slot, polls[index].count, isOfRows: false)
+            dispute = TableDispute(slot: polls[index].slot, polls[index].tally, isOfRows: false)
         }
         return isKnown ? nil : dispute
     }
@@ -102,7 +102,7 @@ package struct TableHashVotes: Hashable {
 package struct TableDispute: Hashable, Sendable {
     package let slot: Slot
     /// Whether the hashes cover only the tables' rows, as when a snapshot is compared.
-    package let isOfRows: Bool
+    package let coversRowsOnly: Bool
     /// The hash of each node's table, ascending by node.
     package let tables: [Table]
 
@@ -116,14 +116,14 @@ package struct TableDispute: Hashable, Sendable {
         }
     }
 
-    package init(slot: Slot, isOfRows: Bool = false, tables: [Table]) {
+    package init(slot: Slot, coversRowsOnly: Bool = false, tables: [Table]) {
         self.slot = slot
-        self.isOfRows = isOfRows
+        self.coversRowsOnly = coversRowsOnly
         self.tables = tables
     }
 
-    init(slot: Slot, _ count: HashCount, isOfRows: Bool) {
+    init(slot: Slot, _ count: HashTally, isOfRows: Bool) {
         let tables = count.votes.map { Table(node: $0.node, hash: $0.hash) }
-        self.init(slot: slot, isOfRows: isOfRows, tables: tables.sorted { $0.node < $1.node })
+        self.init(slot: slot, coversRowsOnly: isOfRows, tables: tables.sorted { $0.node < $1.node })
     }
 }

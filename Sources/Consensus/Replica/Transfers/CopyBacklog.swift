@@ -15,7 +15,7 @@ struct CopyBacklog {
     enum Read {
         case scan(after: UInt64)
         case keys([[UInt8]])
-        case collections([CopiedCollections.Unfinished])
+        case collections([CopiedCollections.UncopiedRange])
         case changedElements([(key: [UInt8], change: ElementChange)])
     }
 
@@ -48,7 +48,9 @@ struct CopyBacklog {
     func hasChanged(_ key: Key) -> Bool { changedKeys.contains(key) }
 
     /// Returns how many changed rows wait to be copied again. Nil while other rows have yet to be copied for the first time.
-    mutating func changedRowCount() -> Int? { isFirstPass || collections.hasUnfinished() ? nil : changedKeys.count + collections.backlog }
+    mutating func countChangedRows() -> Int? {
+        isFirstPass || collections.findUnfinished() ? nil : changedKeys.count + collections.backlogCount
+    }
 
     /// Queues the keys of one page of the scan. `next` is the cursor of the next page, or 0 after the last one.
     mutating func add(scanned keys: [[UInt8]], next: UInt64) {
@@ -62,12 +64,12 @@ struct CopyBacklog {
         // collection that grows ahead of it delays it.
         let isThrottled: Bool = !isFirstPass || changedKeys.count > Self.changedKeysMax
         for change in changes.changes where keys.contains(change.key) {
-            if changedKeys.append(change.key), isThrottled { throttle.added(1, perStep: sizes.keys.count) }
+            if changedKeys.append(change.key), isThrottled { throttle.addDebt(1, perStep: sizes.keyBatch.count) }
         }
         for change in changes.elements {
-            let effect: CopiedCollections.Effect = collections.note(change)
-            if effect == .aheadOfCopy || effect == .copiedAgain && isThrottled { throttle.added(1, perStep: sizes.elements.count) }
-            if effect == .copiedAgain, let key = collections.dropIfOutdated(change.collection, slack: 4 * sizes.elements.max) {
+            let effect: CopiedCollections.ChangeEffect = collections.recordChange(change)
+            if effect == .aheadOfCopy || effect == .copiedAgain && isThrottled { throttle.addDebt(1, perStep: sizes.elementBatch.count) }
+            if effect == .copiedAgain, let key = collections.dropIfOutdated(change.collection, slack: 4 * sizes.elementBatch.max) {
                 _ = changedKeys.append(key)
             }
         }
@@ -75,18 +77,18 @@ struct CopyBacklog {
 
     /// Chooses the next step, and removes its rows from the backlog. Rows that were never copied come before changed ones, which would
     /// otherwise starve them. `isStalled` says that holding writes back does not shrink the backlog.
-    mutating func nextStep(_ sizes: BatchSizes, isStalled: Bool, isHandedOver: Bool) -> Step {
+    mutating func takeNextStep(_ sizes: BatchSizes, isStalled: Bool, isHandedOver: Bool) -> Step {
         if changedKeys.count > Self.changedKeysMax { return takeChangedKeys(sizes) }
         if !scannedKeys.isEmpty { return takeScannedKeys(sizes) }
         if case .scanning(let id) = firstPass { return .read(.scan(after: id)) }
-        if collections.hasUnfinished() { return continueCopy(of: collections.nextUnfinished(elementCount: sizes.elements.count)) }
+        if collections.findUnfinished() { return continueCopy(of: collections.nextUnfinished(elementCount: sizes.elementBatch.count)) }
         if case .scanned(let changedKeyCount) = firstPass, changedKeyCount > 0 { return takeChangedKeys(sizes) }
         firstPass = .complete
         // If the same keys change again and again, hand over with what is left. After that, only the commands on the moving keys wait.
         if isStalled { return .handOver }
-        if let growing = collections.nextGrowing(elementCount: sizes.elements.count) { return continueCopy(of: [growing]) }
-        if collections.changedCount > sizes.elements.count { return takeChangedElements(sizes) }
-        if changedKeys.count > (hasReadChangedKeys ? sizes.keys.count : 0) { return takeChangedKeys(sizes) }
+        if let growing = collections.nextGrowing(elementCount: sizes.elementBatch.count) { return continueCopy(of: [growing]) }
+        if collections.changedCount > sizes.elementBatch.count { return takeChangedElements(sizes) }
+        if changedKeys.count > (hasReadChangedKeys ? sizes.keyBatch.count : 0) { return takeChangedKeys(sizes) }
         // What is left takes one or two more steps, which is little enough for the hand-over.
         if !isHandedOver { return .handOver }
         if !changedKeys.isEmpty { return takeChangedKeys(sizes) }
@@ -95,24 +97,24 @@ struct CopyBacklog {
     }
 
     private mutating func takeScannedKeys(_ sizes: BatchSizes) -> Step {
-        let keys: [[UInt8]] = Array(scannedKeys.prefix(sizes.keys.count))
+        let keys: [[UInt8]] = Array(scannedKeys.prefix(sizes.keyBatch.count))
         scannedKeys.removeFirst(keys.count)
         return .read(.keys(keys))
     }
 
     private mutating func takeChangedKeys(_ sizes: BatchSizes) -> Step {
-        let keys: [[UInt8]] = changedKeys.removeFirst(atMost: sizes.keys.count)
+        let keys: [[UInt8]] = changedKeys.removeFirst(atMost: sizes.keyBatch.count)
         hasReadChangedKeys = changedKeys.isEmpty
         if case .scanned(let count) = firstPass { firstPass = .scanned(changedKeyCount: max(count - keys.count, 0)) }
         return .read(.keys(keys))
     }
 
-    private mutating func continueCopy(of parts: [CopiedCollections.Unfinished]) -> Step {
+    private mutating func continueCopy(of parts: [CopiedCollections.UncopiedRange]) -> Step {
         hasReadChangedKeys = false
         return .read(.collections(parts))
     }
 
     private mutating func takeChangedElements(_ sizes: BatchSizes) -> Step {
-        .read(.changedElements(collections.takeChanges(atMost: sizes.elements.count)))
+        .read(.changedElements(collections.takeChanges(atMost: sizes.elementBatch.count)))
     }
 }

@@ -14,13 +14,13 @@ final class DepartureInquiry {
         let mergedShard: ShardID?
 
         func progress(at receiver: KeyTransfers) -> Progress {
-            guard let own = receiver[mergedShard.map { .mergeFrom($0.rawValue) } ?? .first] else { return .untouched }
-            return own.hasArrived ? .arrived : own.link == .first && own.isFirstRange ? .untouched : .prepared
+            guard let own = receiver[mergedShard.map { .mergeFrom($0.rawValue) } ?? .first] else { return .notStarted }
+            return own.hasArrived ? .arrived : own.link == .first && own.isFirstRange ? .notStarted : .prepared
         }
     }
 
     private enum Progress {
-        case untouched
+        case notStarted
         case prepared
         case arrived
     }
@@ -33,21 +33,21 @@ final class DepartureInquiry {
     }
 
     /// How long to wait for a silent receiver. The shard serves none of its keys meanwhile, so the wait is short.
-    private static let timeMax = TimeSpan.milliseconds(1000)
+    private static let answerTimeout = TimeSpan.milliseconds(1000)
 
     let history: ShardHistory
     private let endsAt: Instant
     private let departures: [Departure]
     /// How far each move has come, according to its receiver. A move is missing until its receiver has answered.
     private var progress: [Move: Progress] = [:]
-    private var asked: Set<Move> = []
+    private var movesAwaitingAnswer: Set<Move> = []
 
     init(of shard: ShardDescription, in history: ShardHistory, at now: Instant) {
         self.history = history
         // Wait without a limit if this shard is merged away and had got keys from another one. It will not serve those again, so it may as
         // well wait to learn whether it has passed all keys on.
         let mayBeEmptied = shard.target != nil && (shard.source != nil || history.isTarget(shard))
-        endsAt = mayBeEmptied ? .distantFuture : now + Self.timeMax
+        endsAt = mayBeEmptied ? .distantFuture : now + Self.answerTimeout
         let splits = history.receivers(of: shard) + history.removedReceivers(of: shard)
         var firstMoves = splits.map { (Move(receiver: $0.id, mergedShard: nil), $0.keys) }
         if let target = history.target(of: shard) { firstMoves.append((Move(receiver: target.id, mergedShard: shard.id), target.keys)) }
@@ -66,12 +66,12 @@ final class DepartureInquiry {
     }
 
     /// Asks the receivers whose answers are missing, and calls `onAnswer` for each that comes.
-    func ask(_ shard: (ShardID) -> (any CommandExecutor)?, onAnswer: @escaping () -> Void) {
-        for move in departures.flatMap({ [$0.move] + $0.laterMoves }) where progress[move] == nil && !asked.contains(move) {
-            guard !isRemoved(move), let receiver = shard(move.receiver) else { continue }
-            asked.insert(move)
+    func askReceivers(_ shard: (ShardID) -> (any CommandExecutor)?, onAnswer: @escaping () -> Void) {
+        for move in departures.flatMap({ [$0.move] + $0.laterMoves }) where progress[move] == nil && !movesAwaitingAnswer.contains(move) {
+            guard !isReceiverRemoved(move), let receiver = shard(move.receiver) else { continue }
+            movesAwaitingAnswer.insert(move)
             receiver.execute(.query(.transfers), isLocal: false) { [weak self] reply in
-                self?.asked.remove(move)
+                self?.movesAwaitingAnswer.remove(move)
                 guard let transfers = reply.transfers else { return }
                 self?.progress[move] = move.progress(at: transfers)
                 onAnswer()
@@ -80,15 +80,16 @@ final class DepartureInquiry {
     }
 
     /// Whether the move's receiver has been removed from the map. That happens only after it has got its keys and passed them on.
-    private func isRemoved(_ move: Move) -> Bool { history[move.receiver]?.isRemoved == true }
+    private func isReceiverRemoved(_ move: Move) -> Bool { history[move.receiver]?.isRemoved == true }
 
     private func hasPassedOn(_ departure: Departure) -> Bool {
-        isRemoved(departure.move) || departure.laterMoves.contains { isRemoved($0) || progress[$0] ?? .untouched != .untouched }
+        isReceiverRemoved(departure.move)
+            || departure.laterMoves.contains { isReceiverRemoved($0) || progress[$0] ?? .notStarted != .notStarted }
     }
 
     /// Whether the shard is merged into another one, and all its keys have arrived elsewhere. The lost group had then got all its keys, and
     /// had none left.
-    var isEmptied: Bool {
+    var haveAllKeysLeft: Bool {
         departures.last?.move.mergedShard != nil && departures.allSatisfy { hasPassedOn($0) || progress[$0.move] == .arrived }
     }
 
@@ -100,7 +101,7 @@ final class DepartureInquiry {
             let hasLeft = hasPassedOn(departure)
             if !hasLeft {
                 guard departure.laterMoves.allSatisfy({ progress[$0] != nil }), progress[move] != nil || now >= endsAt else { return nil }
-                if progress[move] == .untouched { continue }
+                if progress[move] == .notStarted { continue }
             }
             // When in doubt, record `handingOver`. From that stage, a `KeySender` takes the keys back unless the receiver serves them.
             let link: KeyTransfer.Link = move.mergedShard == nil ? .split(to: move.receiver.rawValue) : .mergeInto(move.receiver.rawValue)

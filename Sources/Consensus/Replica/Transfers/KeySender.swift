@@ -26,9 +26,9 @@ package final class KeySender {
     }
 
     private static let retryDelay: TimeSpan = .milliseconds(100)
-    private static let lockedDelay: TimeSpan = .milliseconds(10)
-    private static let undecidedDelay: TimeSpan = .milliseconds(1000)
-    private static let upgradeDelay: TimeSpan = .milliseconds(1000)
+    private static let lockedRetryDelay: TimeSpan = .milliseconds(10)
+    private static let undecidedRetryDelay: TimeSpan = .milliseconds(1000)
+    private static let upgradeRetryDelay: TimeSpan = .milliseconds(1000)
     /// How often a write that the receiver refuses is retried.
     private static let retriesMax: Int = 20
     /// Fewer retries after the hand-over: no shard serves the keys, and a new attempt takes them back sooner.
@@ -37,10 +37,10 @@ package final class KeySender {
     let receiver: ShardDescription
     let keys: KeyBounds
     private let timing: any TimingPort
-    private let holdMax: TimeSpan
+    private let writeHoldMax: TimeSpan
     private let requests: TransferRequests
     private let reader: RowReader
-    private let pass = RowPass()
+    private let rowPass = RowPass()
 
     /// The stage that the transfer has reached. Nil if it has not begun, as far as this node knows.
     package private(set) var stage: KeyTransfer.Stage?
@@ -56,21 +56,22 @@ package final class KeySender {
 
     /// `holdMax` is the longest time for which a client's write is held back so that the copy can catch up.
     package init(
-        _ receiver: ShardDescription, _ access: TransferAccess, _ timing: any TimingPort, limits: ShardLimits, holdMax: TimeSpan,
+        _ receiver: ShardDescription, _ access: TransferAccess, _ timing: any TimingPort, limits: ShardLimits, writeHoldMax: TimeSpan,
         electionTimeout: TimeSpan
     ) {
         self.receiver = receiver
         self.timing = timing
-        self.holdMax = holdMax
+        self.writeHoldMax = writeHoldMax
         keys = KeyBounds(receiver.keys)
         requests = TransferRequests(access, timing)
         reader = RowReader(
-            keys, requests, pass, sizes: BatchSizes(limits, electionTimeout: electionTimeout), throttle: WriteThrottle(holdMax: holdMax))
+            keys, requests, rowPass, sizes: BatchSizes(limits, electionTimeout: electionTimeout),
+            throttle: WriteThrottle(holdMax: writeHoldMax))
         requests.onFailure = { [weak self] in self?.handle($0) }
     }
 
     var access: TransferAccess { requests.access }
-    var copiedCount: Int { reader.keyCount }
+    var copiedKeyCount: Int { reader.keyCount }
     /// How many elements have been copied, counting only the collections that take several steps.
     var copiedElementCount: Int { reader.elementCount }
 
@@ -81,10 +82,10 @@ package final class KeySender {
     package var holdsWrites: Bool { reader.throttle.holdsUntil != nil }
 
     /// Whether writes have been held back for as long as they may.
-    package var isHoldOver: Bool { reader.throttle.holdsUntil.map { timing.now >= $0 } ?? false }
+    package var hasWriteHoldExpired: Bool { reader.throttle.holdsUntil.map { timing.now >= $0 } ?? false }
 
     /// Whether the leader has to refuse new locks on the moving keys, so that the hand-over finds them free.
-    package var barsLocks: Bool { lockWait?.barsLocks(at: timing.now) ?? false }
+    package var refusesNewLocks: Bool { lockWait?.refusesNewLocks(at: timing.now) ?? false }
 
     package var deadline: Instant { min(requests.deadline, reader.throttle.holdsUntil ?? .distantFuture) }
 
@@ -95,7 +96,7 @@ package final class KeySender {
     // MARK: Events
 
     /// Resumes a transfer that this shard's log shows at `stage`.
-    func found(_ stage: KeyTransfer.Stage) {
+    func resume(_ stage: KeyTransfer.Stage) {
         guard !isRunning else { return }
         self.stage = stage
         start()
@@ -117,18 +118,18 @@ package final class KeySender {
         stop()
     }
 
-    package func endHold() { reader.throttle.endHold() }
+    package func endWriteHold() { reader.throttle.endHold() }
 
     package func tick() {
-        if barsLocks, access.hasLocks(keys), var wait = lockWait {
-            wait.extendBar(at: timing.now)
+        if refusesNewLocks, access.hasLocks(keys), var wait = lockWait {
+            wait.extendLockRefusal(at: timing.now)
             phase = .awaitingLocks(wait)
         }
         requests.tick()
     }
 
     /// Queues changed keys to be copied again. `changes` is nil if any key may have changed. Then, or after a flush, a new attempt begins.
-    package func changed(_ changes: KeyChanges?) {
+    package func keysChanged(_ changes: KeyChanges?) {
         guard needsChanges else { return }
         guard let changes, !changes.isFlushed else { return beginAttempt() }
         reader.add(changes)
@@ -136,7 +137,7 @@ package final class KeySender {
 
     package func longCommandHasEnded() {
         guard var wait = lockWait else { return }
-        wait.hasSeenAnEnd = true
+        wait.hasLongCommandEnded = true
         phase = .awaitingLocks(wait)
     }
 
@@ -153,19 +154,19 @@ package final class KeySender {
             attempt = UInt64(clamping: number)
             stage = reached
             switch reached {
-            case .copying, .handingOver: prepare()
+            case .copying, .handingOver: prepareReceiver()
             case .handedOver: removeRows(after: 0)
             case .finished, .calledOff: stop()
             }
         }
     }
 
-    private func prepare() {
+    private func prepareReceiver() {
         writeToReceiver(.prepare(attempt: attempt, keys)) { [self] outcome in
             guard outcome != .failed(.locked) else { return retryLater() }
             if outcome == .integer(1) {
                 // The receiver serves the keys. Unless the last attempt gave them to it, it got them in another way, such as from a backup.
-                guard stage == .handingOver else { return refuse(.shardNotEmpty) }
+                guard stage == .handingOver else { return stopWithRefusal(.shardNotEmpty) }
                 return removeRows(after: 0)
             }
             guard stage == .handingOver else { return beginCopy() }
@@ -180,7 +181,7 @@ package final class KeySender {
     /// earlier attempts have copied.
     private func beginCopy(clearingAfter id: UInt64 = 0) {
         guard access.isMerge else { return copyLibraries { [self] in nextStep() } }
-        writeToReceiver(.clear(attempt: attempt, after: pass.position(after: id, access.readReceiver))) { [self] outcome in
+        writeToReceiver(.clear(attempt: attempt, after: rowPass.position(after: id, access.readReceiver))) { [self] outcome in
             guard case .integer(let next) = outcome else { return wait { $0.beginCopy(clearingAfter: id) } }
             if next == 0 { nextStep() } else { beginCopy(clearingAfter: UInt64(clamping: next)) }
         }
@@ -191,10 +192,10 @@ package final class KeySender {
     private func nextStep() {
         if !reader.outbox.isEmpty { return send(reader.outbox.take(byteCount: reader.sizes.byteCount)) }
         if !isHandedOver { updateThrottle() }
-        switch reader.nextStep(isHandedOver: isHandedOver) {
+        switch reader.takeNextStep(isHandedOver: isHandedOver) {
         case .read(let read): reader.perform(read) { [self] in nextStep() }
         case .handOver: handOver()
-        case .finish: if access.isMerge { open() } else { copyLibraries { [self] in copyAbsentKeys { [self] in open() } } }
+        case .finish: if access.isMerge { openReceiver() } else { copyLibraries { [self] in copyAbsentKeys { [self] in openReceiver() } } }
         }
     }
 
@@ -209,7 +210,7 @@ package final class KeySender {
         let sentAt: Instant = timing.now
         let onReply: TransferAccess.Completion = { [weak self] reply in
             guard let self else { return }
-            if withOrders, reply == .failed(.below(.v4)) { return send(rows, withOrders: false) }
+            if withOrders, reply == .failed(.featureLevelNotReached(.v4)) { return send(rows, withOrders: false) }
             received(reply, for: rows, sentAt: sentAt)
         }
         requests.writeToReceiver(.put(attempt: attempt, withOrders ? rows : rows.map(Self.withoutOrder)), onReply: onReply)
@@ -227,13 +228,13 @@ package final class KeySender {
         case .outcome(.done):
             retryCount = 0
             let clientsWait: Bool = holdsWrites || isHandedOver
-            reader.sizes.step.sent(rows, in: timing.now - sentAt, clientsWait: clientsWait)
-            if reader.sizes.step.needsProbe, !isHandedOver { send([]) } else { nextStep() }
-        case .outcome(.failed(.locked)): wait(Self.lockedDelay) { $0.send(rows) }
+            reader.sizes.stepSize.recordWrite(rows, in: timing.now - sentAt, clientsWait: clientsWait)
+            if reader.sizes.stepSize.needsProbe, !isHandedOver { send([]) } else { nextStep() }
+        case .outcome(.failed(.locked)): wait(Self.lockedRetryDelay) { $0.send(rows) }
         case .outcome: retryLater()
         case .failed:
             retryCount += 1
-            reader.sizes.step.reset()
+            reader.sizes.stepSize.reset()
             releaseWrites()
             guard retryCount <= (isHandedOver ? Self.retriesAfterHandOverMax : Self.retriesMax) else { return beginAttempt() }
             wait { $0.send(rows) }
@@ -244,7 +245,7 @@ package final class KeySender {
     private func writeToReceiver(_ command: TransferCommand, then: @escaping (Outcome) -> Void) {
         let sentAt: Instant = timing.now
         let measured: (Outcome) -> Void = { [self] outcome in
-            reader.sizes.step.sent([], in: timing.now - sentAt, clientsWait: false)
+            reader.sizes.stepSize.recordWrite([], in: timing.now - sentAt, clientsWait: false)
             then(outcome)
         }
         requests.writeToReceiver(command, then: measured)
@@ -290,7 +291,7 @@ package final class KeySender {
             // Release held writes after any other outcome. If a transaction's decision is overdue, holding them would not bring it sooner.
             releaseWrites()
             phase = .copying
-            guard outcome != .failed(.undecided) else { return wait(Self.undecidedDelay) { $0.nextStep() } }
+            guard outcome != .failed(.undecided) else { return wait(Self.undecidedRetryDelay) { $0.nextStep() } }
             guard case .integers(let numbers) = outcome, numbers.count == 2 else { return retryLater() }
             stage = .handingOver
             phase = .handedOver(time: UInt64(clamping: numbers[0] ?? 0), slotsUsed: UInt64(clamping: numbers[1] ?? 0))
@@ -303,13 +304,13 @@ package final class KeySender {
     private func awaitLocks() {
         let current: LockWait = lockWait ?? LockWait(since: timing.now)
         phase = .awaitingLocks(current)
-        reader.throttle.isDraining = current.needsHolds(at: timing.now, holdMax: holdMax)
+        reader.throttle.isDraining = current.shouldHoldWrites(at: timing.now, holdMax: writeHoldMax)
         wait { $0.nextStep() }
     }
 
     /// Tells the receiver to serve the keys. It gets this shard's current time, so that keys which have expired during the hand-over are
     /// gone for its first command.
-    private func open() {
+    private func openReceiver() {
         guard case .handedOver(let time, let slotsUsed) = phase, reader.outbox.isEmpty else {
             violated("the receiver opens only after the hand-over, and with all rows that were read")
         }
@@ -320,7 +321,7 @@ package final class KeySender {
     private func removeRows(after id: UInt64) {
         stage = .handedOver
         resetAttempt(to: .removingRows)
-        requests.write(.remove(receiver: receiver.id.rawValue, after: pass.position(after: id, access.read))) { [self] outcome in
+        requests.write(.remove(receiver: receiver.id.rawValue, after: rowPass.position(after: id, access.read))) { [self] outcome in
             guard case .integer(let next) = outcome else { return retryLater() }
             guard next == 0 else { return removeRows(after: UInt64(clamping: next)) }
             stage = .finished
@@ -333,12 +334,12 @@ package final class KeySender {
     private func handle(_ failure: TransferRequests.Failure) {
         switch failure {
         case .transient: retryLater()
-        case .needsUpgrade: retryLater(after: Self.upgradeDelay)
-        case .refused(let reason): refuse(reason)
+        case .needsUpgrade: retryLater(after: Self.upgradeRetryDelay)
+        case .refused(let reason): stopWithRefusal(reason)
         }
     }
 
-    private func refuse(_ failure: CommandFailure) {
+    private func stopWithRefusal(_ failure: CommandFailure) {
         refusal = failure
         stop()
     }

@@ -14,7 +14,7 @@ final class KeySenders {
         let time: () -> UInt64
         let keysHaveLeft: () -> Void
         let transactions: TransactionRecovery
-        let check: (MissingRows) -> Void
+        let checkMissingRows: (MissingRows) -> Void
         let hasLongScript: () -> Bool
     }
 
@@ -25,16 +25,16 @@ final class KeySenders {
     /// give an empty range away.
     private var hasKeys: Bool
     private var ballot: Ballot?
-    private var asksAt = Instant.distantFuture
+    private var nextTransfersQueryAt = Instant.distantFuture
 
     init(_ settings: ShardServer.Settings, _ host: Host, _ timing: any TimingPort) {
         func makeSender(_ receiver: ShardDescription, isMerge: Bool) -> KeySender {
             KeySender(
                 receiver, Self.access(to: receiver.id, merging: isMerge ? settings.shard.id : nil, host), timing, limits: settings.limits,
-                holdMax: settings.cluster.requestTimeout / 4, electionTimeout: settings.group.electionTimeout)
+                writeHoldMax: settings.cluster.requestTimeout / 4, electionTimeout: settings.group.electionTimeout)
         }
         senders =
-            settings.receivers.map { makeSender($0, isMerge: false) } + (settings.target.map { [makeSender($0, isMerge: true)] } ?? [])
+            settings.receivers.map { makeSender($0, isMerge: false) } + (settings.mergeTarget.map { [makeSender($0, isMerge: true)] } ?? [])
         self.host = host
         self.timing = timing
         hasKeys = settings.shard.source == nil
@@ -49,52 +49,53 @@ final class KeySenders {
                     completion(reply)
                 }
             }, read: { host.execute(.query($0), true, $1) },
-            receiver: { command, completion in
+            executeAtReceiver: { command, completion in
                 guard let other = host.shard(receiver) else { return completion(.failed(.unavailable("there is no such shard"))) }
                 other.execute(command, isLocal: false, completion: completion)
-            }, check: host.check, time: host.time, hasLocks: host.transactions.hasLocks, hasLongScript: host.hasLongScript)
+            }, checkMissingRows: host.checkMissingRows, time: host.time, hasLocks: host.transactions.hasLocks,
+            hasLongScript: host.hasLongScript)
     }
 
     /// The keys whose writes have to wait.
     var throttledKeys: [KeyBounds] { senders.filter(\.holdsWrites).map(\.keys) }
 
-    var barredKeys: [KeyBounds] { senders.filter(\.barsLocks).map(\.keys) }
+    var keysRefusingNewLocks: [KeyBounds] { senders.filter(\.refusesNewLocks).map(\.keys) }
     var needsChanges: Bool { senders.contains(where: \.needsChanges) }
 
-    var deadline: Instant { senders.reduce(asksAt) { min($0, $1.deadline) } }
+    var deadline: Instant { senders.reduce(nextTransfersQueryAt) { min($0, $1.deadline) } }
 
-    func changed(_ changes: KeyChanges?) { for sender in senders { sender.changed(changes) } }
+    func keysChanged(_ changes: KeyChanges?) { for sender in senders { sender.keysChanged(changes) } }
 
     func longCommandHasEnded() { for sender in senders { sender.longCommandHasEnded() } }
 
     func tick() {
-        if timing.now >= asksAt { ask() }
+        if timing.now >= nextTransfersQueryAt { resumeLoggedTransfers() }
         // End all holds as soon as one runs out, so that a write does not wait for several senders in turn.
-        if senders.contains(where: \.isHoldOver) { for sender in senders { sender.endHold() } }
+        if senders.contains(where: \.hasWriteHoldExpired) { for sender in senders { sender.endWriteHold() } }
         for sender in senders { sender.tick() }
     }
 
     /// Stops all senders when the leadership changes. If this node is the new leader, resumes the transfers that the log shows as begun.
-    func followLeader(_ ballot: Ballot?) {
+    func updateLeadership(_ ballot: Ballot?) {
         guard !senders.isEmpty, ballot != self.ballot else { return }
         self.ballot = ballot
         for sender in senders { sender.stop() }
-        asksAt = .distantFuture
-        if ballot != nil { ask() }
+        nextTransfersQueryAt = .distantFuture
+        if ballot != nil { resumeLoggedTransfers() }
     }
 
-    private func ask() {
+    private func resumeLoggedTransfers() {
         let current = ballot
-        asksAt = .distantFuture
+        nextTransfersQueryAt = .distantFuture
         host.execute(.query(.transfers), false) { [weak self] reply in
             guard let self, ballot == current else { return }
             guard case .outcome = reply, let transfers = reply.transfers else {
-                asksAt = timing.now + .milliseconds(200)
+                nextTransfersQueryAt = timing.now + .milliseconds(200)
                 return timing.requestIteration()
             }
             if let own = transfers.incoming, own.stage >= .handedOver { hasKeys = true }
             for transfer in transfers.all {
-                senders.first { $0.link == transfer.link }?.found(transfer.stage)
+                senders.first { $0.link == transfer.link }?.resume(transfer.stage)
             }
         }
     }
@@ -105,7 +106,7 @@ final class KeySenders {
             return .error("the cluster file does not say that this shard gets keys from here")
         }
         guard hasKeys || sender.stage != nil else {
-            ask()
+            resumeLoggedTransfers()
             return .progress("waits until the shard that it names after 'from' has got its keys")
         }
         let refusal = sender.refusal
@@ -120,7 +121,7 @@ final class KeySenders {
         return switch sender.stage {
         case .finished: .done
         case .calledOff: .error("the split has been called off: write removed: true for \(sender.receiver.name), and use another name")
-        default: .progress(sender.text)
+        default: .progress(sender.progressText)
         }
     }
 
@@ -148,7 +149,8 @@ final class KeySenders {
             sender.stage.map {
                 KeyMoveProgress(
                     receiver: sender.receiver.id, isMerge: sender.access.isMerge,
-                    hasParts: sender.access.isMerge && host.transactions.hasParts, stage: $0, copiedCount: sender.copiedCount)
+                    hasOpenTransactions: sender.access.isMerge && host.transactions.hasOpenTransactions, stage: $0,
+                    copiedKeyCount: sender.copiedKeyCount)
             }
         }
     }
@@ -160,19 +162,19 @@ package struct KeyMoveProgress: Hashable, Sendable {
     package let isMerge: Bool
     /// Whether the merged shard still has records of transactions across shards. It can't be removed while other participants may ask it
     /// about one.
-    package let hasParts: Bool
+    package let hasOpenTransactions: Bool
     package let stage: KeyTransfer.Stage
-    package let copiedCount: Int
+    package let copiedKeyCount: Int
 }
 
 extension KeySender {
     fileprivate var link: KeyTransfer.Link { access.isMerge ? .mergeInto(receiver.id.rawValue) : .split(to: receiver.id.rawValue) }
 
-    fileprivate var text: String {
+    fileprivate var progressText: String {
         switch stage {
         case nil, .calledOff: "begins to move"
         case .copying:
-            "\(counted(copiedCount, "key")) copied"
+            "\(counted(copiedKeyCount, "key")) copied"
                 + (copiedElementCount > 0 ? ", and \(copiedElementCount) rows of large collections" : "")
         case .handingOver: "hands the keys over"
         case .handedOver where access.isMerge: "\(receiver.name) serves its keys; their former rows are being deleted"

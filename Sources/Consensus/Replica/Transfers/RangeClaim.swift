@@ -9,22 +9,22 @@ final class RangeClaim {
     private let range: KeyRange
     private var keys: KeyBounds { KeyBounds(range) }
     /// Whether the shard comes from a split, so that its keys have to come from another shard.
-    private let isAwaited: Bool
+    private let awaitsKeysFromSplit: Bool
     private var settings: ShardServer.Settings
     private let replica: Replica
     private let procedures: (any ProcedurePort)?
     private let readTransfers: (@escaping (ServiceReply) -> Void) -> Void
     var connectedNodes: [NodeID] = []
     /// Finds the shards that get keys from this one.
-    var shard: (ShardID) -> (any CommandExecutor)? = { _ in nil }
+    var executorOfShard: (ShardID) -> (any CommandExecutor)? = { _ in nil }
     private var knowsMap = false
     private var inquiry: DepartureInquiry?
     private var ballot: Ballot?
     private var ballotSince: Instant = .zero
     /// Whether the log has the shard's range. Once true, that does not change while this process runs.
-    private var isRecorded: Bool = false
+    private var isRangeInLog: Bool = false
     /// Whether the log has this range or an earlier one. The table then refuses the keys that have not arrived.
-    private var hasSomeRange: Bool = false
+    private var hasAnyRangeInLog: Bool = false
     /// Whether scripts must not use the keys that the map merges into this shard. Without a range in its log, the table might take those
     /// keys for absent.
     private var hidesMergedKeys: Bool = false
@@ -34,11 +34,11 @@ final class RangeClaim {
         _ range: KeyRange, _ settings: ShardServer.Settings, _ replica: Replica, procedures: (any ProcedurePort)?,
         readTransfers: @escaping (@escaping (ServiceReply) -> Void) -> Void
     ) {
-        (self.range, self.settings, isAwaited) = (range, settings, settings.shard.source != nil)
+        (self.range, self.settings, awaitsKeysFromSplit) = (range, settings, settings.shard.source != nil)
         self.replica = replica
         self.procedures = procedures
         self.readTransfers = readTransfers
-        use(settings)
+        applySettings(settings)
     }
 
     /// Whether scripts have to wait until the leader has read the range, which it is about to do. A script that used a merged key now would
@@ -46,25 +46,25 @@ final class RangeClaim {
     var holdsScripts: Bool { hidesMergedKeys && replica.status.level >= .v3 }
 
     /// How long this replica has waited for its range as the leader; zero if it does not lead. Nil unless it awaits its range.
-    var wait: TimeSpan? {
-        guard replica.hasTable, replica.awaitsRange else { return nil }
+    var rangeWaitTime: TimeSpan? {
+        guard replica.hasTable, replica.awaitsKeyRange else { return nil }
         return ballot == nil ? .zero : replica.timing.now - ballotSince
     }
 
-    func use(_ next: ShardServer.Settings) {
+    func applySettings(_ next: ShardServer.Settings) {
         settings = next
-        hidesMergedKeys = !hasSomeRange && next.shard.keys.lower.lexicographicallyPrecedes(range.lower)
-        procedures?.use(keys: hidesMergedKeys ? [range] : next.possibleKeys)
+        hidesMergedKeys = !hasAnyRangeInLog && next.shard.keys.lower.lexicographicallyPrecedes(range.lower)
+        procedures?.setServedRanges(keys: hidesMergedKeys ? [range] : next.possibleKeys)
         if hidesMergedKeys, ballot != nil { retry(after: .zero) }
     }
 
-    func mapIsKnown() {
+    func mapBecameKnown() {
         knowsMap = true
-        wake()
+        retryNowIfAwaitingRange()
     }
 
     func tick() {
-        guard !isRecorded else { return }
+        guard !isRangeInLog else { return }
         // A follower with a read lease runs scripts too, so it also has to find out whether the log has a range.
         let readLeaseBallot: Ballot? = hidesMergedKeys ? replica.status.readsUnder : nil
         let current: Ballot? = replica.status.level >= .v3 ? replica.status.leads ?? readLeaseBallot : nil
@@ -75,47 +75,47 @@ final class RangeClaim {
         }
         guard replica.timing.now >= deadline else { return }
         deadline = .distantFuture
-        if replica.awaitsRange, !establish() { return retry() }
-        readTransfers { [weak self] reply in if let self, !isRecorded, ballot == current { compare(reply.transfers) } }
+        if replica.awaitsKeyRange, !proposeFirstRange() { return retry() }
+        readTransfers { [weak self] reply in if let self, !isRangeInLog, ballot == current { reconcileWithLog(reply.transfers) } }
     }
 
-    private func wake() { if ballot != nil, replica.awaitsRange { retry(after: .zero) } }
+    private func retryNowIfAwaitingRange() { if ballot != nil, replica.awaitsKeyRange { retry(after: .zero) } }
 
     /// Proposes the first range of an empty group. Returns false if that has to wait.
-    private func establish() -> Bool {
+    private func proposeFirstRange() -> Bool {
         // Wait for the agreed map. An outdated cluster file may lack shards to which a lost group of this shard has given keys.
         guard knowsMap, replica.status.leads != nil else { return false }
         guard let command = firstCommand() else { return false }
-        replica.proposeOwn(.transfer(command))
+        replica.proposeLeaderCommand(.transfer(command))
         return true
     }
 
     private func firstCommand() -> TransferCommand? {
         func command(_ departures: [KeyTransfer]) -> TransferCommand {
-            isAwaited ? .claim(keys, isAwaited: true) : .establish(KeyTransfers(first: keys, departures: departures))
+            awaitsKeysFromSplit ? .claim(keys, isAwaited: true) : .establish(KeyTransfers(first: keys, departures: departures))
         }
-        guard let history = settings.history, !isAwaited || settings.shard.target != nil else { return command([]) }
+        guard let history = settings.history, !awaitsKeysFromSplit || settings.shard.target != nil else { return command([]) }
         let now = replica.timing.now
         if inquiry?.history != history { inquiry = DepartureInquiry(of: settings.shard, in: history, at: now) }
-        inquiry?.ask(shard) { [weak self] in self?.wake() }
+        inquiry?.askReceivers(executorOfShard) { [weak self] in self?.retryNowIfAwaitingRange() }
         // Number the attempts by the wall clock's milliseconds. No group has used that many slots, so the receivers take these attempts for
         // later than the lost group's.
         guard let departures = inquiry?.transfers(numbered: replica.timing.stamp.rawValue, at: now) else { return nil }
-        return inquiry?.isEmptied == true ? .establish(KeyTransfers(finished: settings.shard, in: history)) : command(departures)
+        return inquiry?.haveAllKeysLeft == true ? .establish(KeyTransfers(finished: settings.shard, in: history)) : command(departures)
     }
 
-    private func compare(_ transfers: KeyTransfers?) {
+    private func reconcileWithLog(_ transfers: KeyTransfers?) {
         guard let transfers else { return retry() }
         if let own = transfers.incoming {
-            hasSomeRange = true
-            use(settings)
-            isRecorded = isAwaited || !own.isFirstRange || own.keys == keys && own.stage == .finished
-            guard !isRecorded else { return deadline = .distantFuture }
+            hasAnyRangeInLog = true
+            applySettings(settings)
+            isRangeInLog = awaitsKeysFromSplit || !own.isFirstRange || own.keys == keys && own.stage == .finished
+            guard !isRangeInLog else { return deadline = .distantFuture }
             // Change the range only once all peers are connected. A connected peer has started with these ranges, and has found no stored
             // key that they would hide.
             guard settings.peers.allSatisfy(connectedNodes.contains) else { return retry() }
         }
-        if replica.status.leads != nil { replica.proposeOwn(.transfer(.claim(keys, isAwaited: isAwaited))) }
+        if replica.status.leads != nil { replica.proposeLeaderCommand(.transfer(.claim(keys, isAwaited: awaitsKeysFromSplit))) }
         if hidesMergedKeys { retry() }
     }
 

@@ -18,18 +18,18 @@ final class RowReader {
     /// How many elements have been read, over all attempts, from the collections that take several steps.
     private(set) var elementCount: Int = 0
 
-    private let keys: KeyBounds
+    private let movingKeys: KeyBounds
     private let requests: TransferRequests
-    private let pass: RowPass
+    private let rowPass: RowPass
     /// The scan's latest page: its cursor, and those of its keys that are still unread and unchanged. They are read before the next page.
-    private var page: (after: UInt64, keys: Set<Key>) = (0, [])
+    private var scanPage: (after: UInt64, keys: Set<Key>) = (0, [])
     /// The rows that the current step has not found, although no logged change explains that.
-    private var missing: [MissingRows] = []
+    private var missingRows: [MissingRows] = []
 
     init(_ keys: KeyBounds, _ requests: TransferRequests, _ pass: RowPass, sizes: BatchSizes, throttle: WriteThrottle) {
-        self.keys = keys
+        self.movingKeys = keys
         self.requests = requests
-        self.pass = pass
+        self.rowPass = pass
         self.sizes = sizes
         self.throttle = throttle
     }
@@ -38,24 +38,24 @@ final class RowReader {
     func reset() {
         backlog = CopyBacklog()
         outbox = Outbox()
-        page = (0, [])
-        missing = []
-        sizes.step.reset()
+        scanPage = (0, [])
+        missingRows = []
+        sizes.stepSize.reset()
     }
 
     func add(_ changes: KeyChanges) {
-        for change in changes.changes where !page.keys.isEmpty { page.keys.remove(change.key) }
-        backlog.add(changes, in: keys, sizes, charging: &throttle)
+        for change in changes.changes where !scanPage.keys.isEmpty { scanPage.keys.remove(change.key) }
+        backlog.add(changes, in: movingKeys, sizes, charging: &throttle)
     }
 
     /// Decides whether the leader holds writes back during the next step.
     func updateThrottle(at now: Instant) {
-        let changedRowCount: Int? = backlog.changedRowCount()
+        let changedRowCount: Int? = backlog.countChangedRows()
         throttle.beginStep(backlog: changedRowCount, at: now)
     }
 
-    func nextStep(isHandedOver: Bool) -> CopyBacklog.Step {
-        backlog.nextStep(sizes, isStalled: throttle.isStalled, isHandedOver: isHandedOver)
+    func takeNextStep(isHandedOver: Bool) -> CopyBacklog.Step {
+        backlog.takeNextStep(sizes, isStalled: throttle.isStalled, isHandedOver: isHandedOver)
     }
 
     /// Calls `then` once the rows are in the outbox. A failure goes to `TransferRequests.onFailure` instead.
@@ -71,17 +71,17 @@ final class RowReader {
     /// Has the table check whether it has lost the missing rows, before the outbox is sent. The receiver would take a lost row for a
     /// removed one, and all replicas would then delete theirs. So `then` waits for one more read, which a damaged table does not answer.
     private func checkMissing(then: @escaping () -> Void) {
-        guard !missing.isEmpty else { return then() }
-        for rows in exchange(&missing, with: []) { requests.access.check(rows) }
+        guard !missingRows.isEmpty else { return then() }
+        for rows in exchange(&missingRows, with: []) { requests.access.checkMissingRows(rows) }
         requests.read(.movingRows(keys: [])) { _ in then() }
     }
 
     private func scan(after id: UInt64, then: @escaping () -> Void) {
-        let cursor: UInt64 = pass.position(after: id, requests.access.read)
+        let cursor: UInt64 = rowPass.position(after: id, requests.access.read)
         requests.read(.scan(after: cursor, count: Self.rowsPerScan, pattern: nil, in: nil)) { [self] outcome in
             guard case .page(let next, let found) = outcome else { return requests.onFailure(.transient) }
-            let moving = found.filter { keys.contains($0) }
-            page = (cursor, Set(moving))
+            let moving = found.filter { movingKeys.contains($0) }
+            scanPage = (cursor, Set(moving))
             backlog.add(scanned: moving, next: next)
             then()
         }
@@ -97,8 +97,8 @@ final class RowReader {
             for (key, (row, number)) in zip(names, zip(items.map(FoundRow.init), slots)) {
                 let slot: UInt64? = number.map { UInt64(clamping: $0) }
                 let id: UInt64? = if case .collection(let collection)? = row?.content { collection.id } else { nil }
-                let isNew: Bool = !backlog.collections.confirm(key, has: id)
-                if page.keys.remove(key) != nil, row == nil { absent.insert(key) }
+                let isNew: Bool = !backlog.collections.reconcile(key, has: id)
+                if scanPage.keys.remove(key) != nil, row == nil { absent.insert(key) }
                 switch row?.content {
                 case nil: outbox.append(.removed(key: key))
                 case .string(let value): outbox.append(.string(key: key, value: value.bytes, expiresAt: row?.expiresAt, modifiedSlot: slot))
@@ -108,7 +108,7 @@ final class RowReader {
                     if isNew { new.append((key, part, collection)) } else { outbox.append(part) }
                 }
             }
-            if !absent.isEmpty { missing.append(.keys(absent, after: page.after, count: Self.rowsPerScan)) }
+            if !absent.isEmpty { missingRows.append(.keys(absent, after: scanPage.after, count: Self.rowsPerScan)) }
             keyCount += names.count
             readFirstElements(of: new) { [self] in
                 sizes.didRead(keyCount: names.count, byteCount: outbox.byteCount)
@@ -128,28 +128,28 @@ final class RowReader {
                 append(elements, of: key)
                 let unreadHash: UInt64? = backlog.hasChanged(key) ? nil : collection.hash &- elements.checksumSum
                 guard elements.count == sizes.firstElementCount, let last = elements.last else {
-                    if let unreadHash, unreadHash != 0 { missing.append(.elements(of: key)) }
+                    if let unreadHash, unreadHash != 0 { missingRows.append(.elements(of: key)) }
                     continue
                 }
                 backlog.collections.add(collection, key: key, next: last.subkey + [0], unreadHash: unreadHash)
-                unreadCount += CopiedCollections.size(of: collection)
+                unreadCount += CopiedCollections.elementCountMax(of: collection)
             }
             // Charge the writers for the unread elements and two more steps: this one, and the last one, which is seldom full. With less, a
             // client that replaces one collection again and again could keep the copy busy without being throttled.
             if !backlog.isFirstPass, unreadCount > 0 {
-                throttle.added(unreadCount + 2 * sizes.elements.count, perStep: sizes.elements.count)
+                throttle.addDebt(unreadCount + 2 * sizes.elementBatch.count, perStep: sizes.elementBatch.count)
             }
             then()
         }
     }
 
-    private func readCollections(_ parts: [CopiedCollections.Unfinished], then: @escaping () -> Void) {
+    private func readCollections(_ parts: [CopiedCollections.UncopiedRange], then: @escaping () -> Void) {
         readElements(parts.map { ($0.id, ElementRange(from: $0.next, to: ElementRange.all.upper), $0.limit) }) { [self] found in
             for (part, elements) in zip(parts, found) {
                 elementCount += elements.count
                 let next: [UInt8]? = elements.count == part.limit ? elements.last.map { $0.subkey + [0] } : nil
                 backlog.collections.advance(part.id, by: elements, to: next)
-                if backlog.collections.lacksElements(part.id) { missing.append(.elements(of: part.key)) }
+                if backlog.collections.lacksElements(part.id) { missingRows.append(.elements(of: part.key)) }
                 append(elements, of: part.key)
             }
             sizes.didRead(elementCount: found.reduce(0) { $0 + $1.count }, byteCount: outbox.byteCount)

@@ -7,69 +7,71 @@ import DecreeShardState
 /// clients wait for the copy. They grow only as far as the link carries them in time, since heartbeats may have to wait behind them.
 struct StepSize {
     /// The multiple of the base size in `limits` that a step has now.
-    private var factor: Int = 1
+    private var sizeFactor: Int = 1
     private let limits: ShardLimits
     /// How much longer than the fastest round trip a step may take. The fastest one is only network latency, which keeps no heartbeat
     /// waiting.
-    private let timeMax: TimeSpan
-    private var quickest: TimeSpan?
+    private let extraTimeMax: TimeSpan
+    private var fastestRoundTrip: TimeSpan?
     /// A step may have the base size once for each such span in its round trip.
-    private static let spacing: TimeSpan = .milliseconds(20)
-    private static let factorMax: Int = 16
+    private static let timePerBaseSize: TimeSpan = .milliseconds(20)
+    private static let sizeFactorMax: Int = 16
     /// How many round trips `recentRoundTrips` holds. The cost of elements depends on the machine, so steps also grow if the fastest of
     /// these exceeds the latency by less than half of `timePerBaseSize`. The fastest counts, since queues and jitter only add time.
     private static let sampleCount: Int = 16
     /// The round trips of the last steps that were full of elements, at the present size.
-    private var times: [TimeSpan] = []
+    private var recentRoundTrips: [TimeSpan] = []
     /// How many steps in a row have taken much longer than the fastest round trip.
-    private var slowCount: Int = 0
+    private var slowStepCount: Int = 0
     /// The round trip of the last empty step since steps became slow. The latency is raised only after a second such probe, since a single
     /// one may have met a queue.
-    private var lastProbe: TimeSpan?
+    private var lastProbeRoundTrip: TimeSpan?
 
     init(_ limits: ShardLimits, electionTimeout: TimeSpan) {
         self.limits = limits
-        timeMax = electionTimeout / 2
+        extraTimeMax = electionTimeout / 2
     }
 
-    var byteCount: Int { max(limits.movedBytesMax, min(factor * limits.movedBytesMax, limits.encodedBytesMax / 4)) }
-    var elementCount: Int { factor * limits.movedElementsMax }
+    var byteCount: Int { max(limits.movedBytesMax, min(sizeFactor * limits.movedBytesMax, limits.encodedBytesMax / 4)) }
+    var elementCount: Int { sizeFactor * limits.movedElementsMax }
     /// Whether to send an empty step, which shows whether the receiver's leader has moved farther away. That happens after 8, 16, 32, …
     /// slow steps, so that a slow link gets few probes.
-    var needsProbe: Bool { slowCount >= 8 && slowCount.nonzeroBitCount == 1 }
+    var needsProbe: Bool { slowStepCount >= 8 && slowStepCount.nonzeroBitCount == 1 }
 
     /// Adapts the size to a write whose round trip took `time`. `rows` is empty for a write that copies nothing.
-    mutating func sent(_ rows: [TransferredRow], in time: TimeSpan, clientsWait: Bool) {
+    mutating func recordWrite(_ rows: [TransferredRow], in time: TimeSpan, clientsWait: Bool) {
         if rows.isEmpty, needsProbe {
-            quickest = lastProbe ?? quickest
-            lastProbe = time
-            slowCount = slowCount + 1
+            fastestRoundTrip = lastProbeRoundTrip ?? fastestRoundTrip
+            lastProbeRoundTrip = time
+            slowStepCount = slowStepCount + 1
         }
-        let base = min(quickest ?? time, time)
-        quickest = base
-        if !rows.isEmpty { (slowCount, lastProbe) = time < base + Self.spacing ? (0, nil) : (slowCount + 1, lastProbe) }
-        let isSmallForDistance: Bool = Int64(2 * factor) <= base.nanoseconds / Self.spacing.nanoseconds
+        let base = min(fastestRoundTrip ?? time, time)
+        fastestRoundTrip = base
+        if !rows.isEmpty {
+            (slowStepCount, lastProbeRoundTrip) = time < base + Self.timePerBaseSize ? (0, nil) : (slowStepCount + 1, lastProbeRoundTrip)
+        }
+        let isSmallForDistance: Bool = Int64(2 * sizeFactor) <= base.nanoseconds / Self.timePerBaseSize.nanoseconds
         // Grow only after a full step, since only that shows that a larger one would be in time. A quarter of the elements counts as full:
         // a step reserves capacity for up to four times the elements that it finds.
         var count: Int = 0
         for case .elements(_, let elements) in rows { count += elements.count }
         let isFullOfElements: Bool = 4 * count >= elementCount
         let isFull: Bool = isFullOfElements || 2 * rows.reduce(0) { $0 + $1.byteCount } >= byteCount
-        if isFullOfElements { times = times.suffix(Self.sampleCount - 1) + [time] }
-        let isCheap: Bool = times.count == Self.sampleCount && times.contains { $0 < base + Self.spacing / 2 }
-        if time > base + timeMax {
-            factor = max(factor / 2, 1)
-            times = []
-        } else if clientsWait || isSmallForDistance || isCheap, time < base + timeMax / 2, isFull {
-            factor = min(2 * factor, Self.factorMax)
-            times = []
+        if isFullOfElements { recentRoundTrips = recentRoundTrips.suffix(Self.sampleCount - 1) + [time] }
+        let isCheap: Bool = recentRoundTrips.count == Self.sampleCount && recentRoundTrips.contains { $0 < base + Self.timePerBaseSize / 2 }
+        if time > base + extraTimeMax {
+            sizeFactor = max(sizeFactor / 2, 1)
+            recentRoundTrips = []
+        } else if clientsWait || isSmallForDistance || isCheap, time < base + extraTimeMax / 2, isFull {
+            sizeFactor = min(2 * sizeFactor, Self.sizeFactorMax)
+            recentRoundTrips = []
         }
     }
 
     mutating func reset() {
-        factor = 1
-        times = []
-        slowCount = 0
+        sizeFactor = 1
+        recentRoundTrips = []
+        slowStepCount = 0
     }
 }
 

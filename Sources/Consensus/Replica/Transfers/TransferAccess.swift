@@ -6,12 +6,12 @@ package struct TransferAccess {
 
     /// The number of the sender's own shard if it is merged into the receiver. Nil for a split.
     private let mergedShard: UInt32?
-    private let own: (Mutation, @escaping Completion) -> Void
+    private let writeOwnShard: (Mutation, @escaping Completion) -> Void
     /// Reads this node's own table.
     let read: (Query, @escaping Completion) -> Void
     /// Has the table check whether it has lost these rows. If so, it fails as damaged (`TablePort.check`).
-    let check: (MissingRows) -> Void
-    private let receiver: (Command, @escaping Completion) -> Void
+    let checkMissingRows: (MissingRows) -> Void
+    private let executeAtReceiver: (Command, @escaping Completion) -> Void
     /// The group's time; 0 if it is not known.
     let time: () -> UInt64
     /// Whether a transaction that is expected to end has locked one of these keys.
@@ -21,15 +21,15 @@ package struct TransferAccess {
 
     package init(
         mergedShard: UInt32?, write: @escaping (Mutation, @escaping Completion) -> Void,
-        read: @escaping (Query, @escaping Completion) -> Void, receiver: @escaping (Command, @escaping Completion) -> Void,
-        check: @escaping (MissingRows) -> Void, time: @escaping () -> UInt64, hasLocks: @escaping (KeyBounds) -> Bool,
+        read: @escaping (Query, @escaping Completion) -> Void, executeAtReceiver: @escaping (Command, @escaping Completion) -> Void,
+        checkMissingRows: @escaping (MissingRows) -> Void, time: @escaping () -> UInt64, hasLocks: @escaping (KeyBounds) -> Bool,
         hasLongScript: @escaping () -> Bool
     ) {
         self.mergedShard = mergedShard
-        own = write
+        writeOwnShard = write
         self.read = read
-        self.receiver = receiver
-        self.check = check
+        self.executeAtReceiver = executeAtReceiver
+        self.checkMissingRows = checkMissingRows
         self.time = time
         self.hasLocks = hasLocks
         self.hasLongScript = hasLongScript
@@ -37,11 +37,13 @@ package struct TransferAccess {
 
     var isMerge: Bool { mergedShard != nil }
 
-    func write(_ step: TransferCommand, completion: @escaping Completion) { own(mutation(step), completion) }
+    func write(_ step: TransferCommand, completion: @escaping Completion) { writeOwnShard(mutation(step), completion) }
 
-    func writeToReceiver(_ step: TransferCommand, completion: @escaping Completion) { receiver(.mutation(mutation(step)), completion) }
+    func writeToReceiver(_ step: TransferCommand, completion: @escaping Completion) {
+        executeAtReceiver(.mutation(mutation(step)), completion)
+    }
 
-    func readReceiver(_ query: Query, completion: @escaping Completion) { receiver(.query(query), completion) }
+    func readReceiver(_ query: Query, completion: @escaping Completion) { executeAtReceiver(.query(query), completion) }
 
     private func mutation(_ step: TransferCommand) -> Mutation { .transfer(mergedShard.map { .merge(of: $0, step) } ?? step) }
 }

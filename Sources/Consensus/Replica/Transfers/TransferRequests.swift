@@ -51,12 +51,12 @@ final class TransferRequests {
 
     // MARK: Requests
 
-    func read(_ query: Query, then: @escaping (Outcome) -> Void) { access.read(query, completion(then)) }
+    func read(_ query: Query, then: @escaping (Outcome) -> Void) { access.read(query, replyHandler(then)) }
 
-    func write(_ command: TransferCommand, then: @escaping (Outcome) -> Void) { access.write(command, completion: completion(then)) }
+    func write(_ command: TransferCommand, then: @escaping (Outcome) -> Void) { access.write(command, completion: replyHandler(then)) }
 
     func writeToReceiver(_ command: TransferCommand, then: @escaping (Outcome) -> Void) {
-        access.writeToReceiver(command, completion: completion(then))
+        access.writeToReceiver(command, completion: replyHandler(then))
     }
 
     /// Writes to the receiver, and leaves every failure to the caller.
@@ -66,9 +66,9 @@ final class TransferRequests {
 
     /// Returns a reply handler that passes outcomes to `then`, also the failures `locked` and `undecided`. All other failures go to
     /// `onFailure`.
-    private func completion(_ then: @escaping (Outcome) -> Void) -> TransferAccess.Completion {
+    private func replyHandler(_ then: @escaping (Outcome) -> Void) -> TransferAccess.Completion {
         unlessCancelled { [self] reply in
-            if reply == .failed(.below(.v3)) { return onFailure(.needsUpgrade) }
+            if reply == .failed(.featureLevelNotReached(.v3)) { return onFailure(.needsUpgrade) }
             guard case .outcome(let outcome) = reply else { return onFailure(.transient) }
             guard case .failed(let failure) = outcome, failure != .locked, failure != .undecided else { return then(outcome) }
             onFailure(failure == .shardNotEmpty || failure == .keysElsewhere ? .refused(failure) : .transient)

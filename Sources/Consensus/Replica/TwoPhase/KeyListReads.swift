@@ -8,8 +8,8 @@ final class KeyListReads {
     private let read: (Query, QueryID, ReadPipeline.ID?) -> Void
     private let deliver: (ReplicaAnswer) -> Void
     /// The reads whose first answer is outstanding, each with `changeCount` at its arrival.
-    private var reading: [QueryID: (query: Query, changeCount: Int)] = [:]
-    private var waiting: [(id: QueryID, query: Query, awaited: [TransactionID])] = []
+    private var readsInFlight: [QueryID: (query: Query, changeCount: Int)] = [:]
+    private var readsAwaitingDecisions: [(id: QueryID, query: Query, awaited: [TransactionID])] = []
     private var changeCount: Int = 0
 
     init(
@@ -24,34 +24,35 @@ final class KeyListReads {
     /// Starts a read. The table may not have applied all that is chosen yet, so the first answer counts only if no transaction's record has
     /// changed meanwhile, and none is undecided.
     func begin(_ query: Query, for id: QueryID, in pipeline: ReadPipeline.ID?) {
-        guard !waiting.contains(where: { $0.id == id }), reading.updateValue((query, changeCount), forKey: id) == nil else { return }
+        guard !readsAwaitingDecisions.contains(where: { $0.id == id }), readsInFlight.updateValue((query, changeCount), forKey: id) == nil
+        else { return }
         read(query, id, pipeline)
     }
 
     /// Withholds a first answer that does not count, and returns true. That read is repeated once the undecided transactions have ended.
-    func takes(_ answer: ReplicaAnswer) -> Bool {
-        guard !reading.isEmpty else { return false }
-        if case .readRefused(let id, _) = answer { reading[id] = nil }
-        guard case .read(let id, _) = answer, let first = reading.removeValue(forKey: id) else { return false }
-        let awaited: [TransactionID] = recovery.undecided
+    func consumeAnswer(_ answer: ReplicaAnswer) -> Bool {
+        guard !readsInFlight.isEmpty else { return false }
+        if case .readRefused(let id, _) = answer { readsInFlight[id] = nil }
+        guard case .read(let id, _) = answer, let first = readsInFlight.removeValue(forKey: id) else { return false }
+        let awaited: [TransactionID] = recovery.undecidedIDs
         guard first.changeCount != changeCount || !awaited.isEmpty else { return false }
-        waiting.append((id, first.query, awaited))
-        release()
+        readsAwaitingDecisions.append((id, first.query, awaited))
+        resumeDecidedReads()
         return true
     }
 
-    func partsChanged() {
+    func openTransactionsChanged() {
         changeCount += 1
-        release()
+        resumeDecidedReads()
     }
 
-    private func release() {
-        for next in exchange(&waiting, with: []) {
+    private func resumeDecidedReads() {
+        for next in exchange(&readsAwaitingDecisions, with: []) {
             let states: [OpenTransaction.State] = next.awaited.compactMap(recovery.state)
             if states.contains(.stalled) {
                 deliver(.read(next.id, .failed(.undecided)))
             } else if states.contains(.prepared) {
-                waiting.append(next)
+                readsAwaitingDecisions.append(next)
             } else {
                 read(next.query, next.id, nil)
             }

@@ -32,7 +32,7 @@ final class ClientProposals {
 
     /// Passes a client's command on to the replica, or refuses it. With `holdsScripts`, a procedure is refused, and its node sends it again
     /// later. `barredKeys` are about to move to another shard, and must get no new locks.
-    func take(
+    func receiveProposal(
         from origin: NodeID, session: SessionID, sequence: UInt64, previous: UInt64, command: [UInt8],
         holdsScripts: @autoclosure () -> Bool, barredKeys: @autoclosure () -> [KeyBounds]
     ) {
@@ -43,7 +43,7 @@ final class ClientProposals {
         // A session's first command may come from a node that does not know the group's feature level yet, so tell it.
         if sequence == 1, origin != node, replica.status.leads != nil { loopback.send(.level(replica.status.level.rawValue), to: origin) }
         if SessionCommand.isProcedure(command) {
-            procedureQueue?.take(from: origin, previous: previous, command, isHeld: holdsScripts())
+            proceduresCreatedOnDemand?.enqueue(from: origin, previous: previous, command, isHeld: holdsScripts())
         } else if refusesLocks(of: command, barredKeys: barredKeys) {
             refuse(session: session, sequence: sequence, .busy, to: origin)
         } else {
@@ -72,11 +72,11 @@ final class ClientProposals {
         else { return false }
         let locks: ReadWriteSet = step.readWriteSet
         let waits: Bool = step.isLock && replica.status.level >= .v4
-        return barredKeys().contains(where: locks.uses) || !waits && replica.proposals.waiting.barsLocks(locks)
+        return barredKeys().contains(where: locks.uses) || !waits && replica.proposals.waiting.blocksNewLocks(locks)
     }
 
     /// Returns `procedures`, and creates it on first use. Nil if this node can't run procedures.
-    private var procedureQueue: Procedures? {
+    private var proceduresCreatedOnDemand: Procedures? {
         if procedures == nil, let procedurePort {
             procedures = Procedures(port: procedurePort, replica: replica, table: table, requestTimeout: requestTimeout)
         }
@@ -85,8 +85,8 @@ final class ClientProposals {
 
     // MARK: Outcomes
 
-    func applied(_ command: AppliedCommand, isLeader: Bool) {
-        procedures?.applied(command)
+    func sendOutcome(_ command: AppliedCommand, isLeader: Bool) {
+        procedures?.commandWasApplied(command)
         // A command of this node is answered with the outcome of its own table. Only the leader answers other nodes.
         let origin = NodeID(rawValue: command.session.node)
         guard command.session != .none, isLeader || origin == node else { return }

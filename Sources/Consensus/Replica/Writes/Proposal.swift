@@ -31,7 +31,7 @@ struct Proposal {
 /// The facts from a decoded command that decide whether it has to wait, and whether others have to wait for it.
 final class ProposalSummary {
     /// The sequence number of the session's command that has to be applied before this one, or 0 if there is none.
-    private(set) var previous: UInt64 = 0
+    private(set) var previousSequence: UInt64 = 0
     private(set) var namedKeys: [Key] = []
     private(set) var locksWholeDatabase: Bool = false
     /// The keys that the command reads and writes; empty if it can't change or lock a row. For a script, the set grows by the keys that its
@@ -41,19 +41,19 @@ final class ProposalSummary {
     private(set) var lockRequest: (id: TransactionID, isLock: Bool)?
     /// The rows that a slow script's effects will write, so that the next script can read them before they are applied. A nil row is a
     /// deleted key.
-    var written: [Key: FoundRow?] = [:]
+    var writtenRows: [Key: FoundRow?] = [:]
     /// When the command first had to wait. If it has to wait again, this time keeps its position in the queue.
     var waitsSince: Instant?
 
     init(writingAllKeysAfter previous: UInt64) {
-        self.previous = previous
+        self.previousSequence = previous
         locksWholeDatabase = true
         readWriteSet = .allKeys(isExclusive: true)
     }
 
     init(_ bytes: [UInt8]) {
         guard let command = try? SessionCommand(bytes: bytes) else { return }
-        previous = command.previous
+        previousSequence = command.previous
         namedKeys = command.mutation.keys.all
         let whole = ReadWriteSet(.mutation(command.mutation))
         locksWholeDatabase = whole.usesWholeDatabase

@@ -8,17 +8,17 @@ package import DecreePaxos
 /// them.
 package struct ProposalPacing: Hashable {
     /// A peer is near if its round trip is shorter than this.
-    package static let nearMax = TimeSpan.milliseconds(3)
+    package static let nearRoundTripMax = TimeSpan.milliseconds(3)
     /// The most commands in one batch while the quorum is near. More would save next to nothing, and would delay the messages of other
     /// shards.
-    package static let batchMax = 512
+    package static let nearBatchCommandsMax = 512
     /// Each peer's shortest recent round trip. The shortest one measures the distance, since longer ones include time in queues.
     private var roundTrips: [RoundTrip] = []
 
     private struct RoundTrip: Hashable {
         let node: NodeID
         var shortest: TimeSpan
-        var samples = 0
+        var sampleCount = 0
     }
 
     /// After this many samples the shortest round trip is measured again, so that a peer that has moved away is noticed.
@@ -38,14 +38,14 @@ package struct ProposalPacing: Hashable {
         guard let index = roundTrips.firstIndex(where: { $0.node == node }) else {
             return roundTrips.append(RoundTrip(node: node, shortest: span))
         }
-        if span < roundTrips[index].shortest || roundTrips[index].samples >= Self.samplesMax {
+        if span < roundTrips[index].shortest || roundTrips[index].sampleCount >= Self.samplesMax {
             roundTrips[index] = RoundTrip(node: node, shortest: span)
         }
-        roundTrips[index].samples += 1
+        roundTrips[index].sampleCount += 1
     }
 
     /// Whether at least `count` of these peers are near. The caller passes only peers that have answered recently.
     package func areNear(_ peers: [NodeID], atLeast count: Int) -> Bool {
-        roundTrips.count { $0.shortest < Self.nearMax && peers.contains($0.node) } >= count
+        roundTrips.count { $0.shortest < Self.nearRoundTripMax && peers.contains($0.node) } >= count
     }
 }

@@ -15,35 +15,35 @@ final class ProposalQueue {
         /// The procedure moves to `waiting`, and so do the commands that must follow it. `met` holds the keys that its run has used.
         case waits(WaitQueue.State, met: ReadWriteSet = ReadWriteSet())
         /// The procedure has not run, and stays in the queue.
-        case open
+        case unresolved
     }
 
     let waiting: WaitQueue
     /// The proposals that have slots, and whose entries the table has not been given yet.
     private var proposed: Deque<(slot: Slot, proposal: Proposal)> = []
     /// The batch that `takeBatch` has returned last, until `assignSlots` moves it to `proposed`.
-    private var taken: [Proposal] = []
+    private var batchAwaitingSlots: [Proposal] = []
     private var queued: Deque<Proposal> = []
     /// Writes the current time into a command whose wait has ended, before the command is queued.
     var renewTime: (inout [UInt8]) -> Void = { _ in }
     private var lastNumber: UInt64 = 0
     private var queuedByteCount: Int = 0
     /// The number of procedures in `queued`.
-    private(set) var runnableCount: Int = 0
+    private(set) var queuedProcedureCount: Int = 0
 
     init(waiting: WaitQueue) { self.waiting = waiting }
 
     /// The number of commands that have no slot yet, queued or waiting. `byteCount` and `procedureCount` cover the same commands.
     var count: Int { queued.count + waiting.count }
     var byteCount: Int { queuedByteCount + waiting.byteCount }
-    var procedureCount: Int { runnableCount + waiting.procedureCount }
+    var procedureCount: Int { queuedProcedureCount + waiting.procedureCount }
 
     /// Whether the first queued command can be proposed. Waiting commands and procedures that have not run do not count, since another
     /// iteration of the event loop would not advance them.
-    var hasWork: Bool { !queued.isEmpty && queued[0].call == nil }
+    var hasProposableCommand: Bool { !queued.isEmpty && queued[0].call == nil }
 
     /// Whether a `Mutation.step` for the deferred commands is queued.
-    var hasStep: Bool {
+    var hasQueuedStep: Bool {
         queued.contains {
             guard $0.session == .none, case .step? = try? SessionCommand(bytes: $0.command).mutation else { return false }
             return true
@@ -57,16 +57,18 @@ final class ProposalQueue {
 
     /// Adds a command of the leader itself, which has no session and is lost with the leadership. Unlike clients' writes, it never waits
     /// for a split's copy, since reads may be waiting for the time that it logs.
-    func addOwn(_ command: [UInt8], of leader: NodeID) { add(Proposal(origin: leader, session: .none, sequence: 0, command: command)) }
+    func addLeaderCommand(_ command: [UInt8], of leader: NodeID) {
+        add(Proposal(origin: leader, session: .none, sequence: 0, command: command))
+    }
 
     private func append(_ proposal: Proposal) {
-        count(proposal, by: 1)
+        adjustTotals(for: proposal, by: 1)
         queued.append(proposal)
     }
 
-    private func count(_ proposal: Proposal, by change: Int) {
+    private func adjustTotals(for proposal: Proposal, by change: Int) {
         queuedByteCount += change * proposal.command.count
-        if proposal.call != nil { runnableCount += change }
+        if proposal.call != nil { queuedProcedureCount += change }
     }
 
     /// Queues the commands whose wait has ended.
@@ -87,56 +89,56 @@ final class ProposalQueue {
 
     /// Removes and returns the commands for the next batch. The last one may exceed `commandCapacity` and `byteCapacity`. The caller has to
     /// propose them, and then to call `assignSlots`.
-    func take(atMost countMax: Int, commandCapacity: Int, byteCapacity: Int) -> [[UInt8]] {
-        invariant(taken.isEmpty, "the last batch has got its slots")
+    func takeBatch(atMost countMax: Int, commandCapacity: Int, byteCapacity: Int) -> [[UInt8]] {
+        invariant(batchAwaitingSlots.isEmpty, "the last batch has got its slots")
         var commands: [[UInt8]] = []
         commands.reserveCapacity(min(countMax, queued.count))
         var remaining = byteCapacity
         var commandCount = 0
-        while commands.count < countMax, commandCount < commandCapacity, remaining > 0, hasWork {
+        while commands.count < countMax, commandCount < commandCapacity, remaining > 0, hasProposableCommand {
             let proposal = queued.removeFirst()
             commandCount += SessionCommand.commandCount(in: proposal.command)
             queuedByteCount -= proposal.command.count
             remaining -= proposal.command.count
             commands.append(proposal.command)
-            taken.append(proposal)
+            batchAwaitingSlots.append(proposal)
         }
-        invariant(queuedByteCount >= 0 && runnableCount >= 0, "each proposal leaves the queue once")
+        invariant(queuedByteCount >= 0 && queuedProcedureCount >= 0, "each proposal leaves the queue once")
         return commands
     }
 
     /// The nodes whose clients wait for the commands that were taken last.
-    var takenOrigins: [NodeID] {
+    var batchOrigins: [NodeID] {
         var nodes: [NodeID] = []
-        for proposal in taken where !nodes.contains(proposal.origin) { nodes.append(proposal.origin) }
+        for proposal in batchAwaitingSlots where !nodes.contains(proposal.origin) { nodes.append(proposal.origin) }
         return nodes
     }
 
     /// Records the slots of the batch that was taken last. `entries` begin with that batch's commands.
-    func assign(_ entries: [SlottedEntry]) {
-        invariant(entries.count >= taken.count, "each command that was taken gets a slot")
-        for (proposal, entry) in zip(taken, entries) { proposed.append((entry.slot, proposal)) }
-        taken.removeAll(keepingCapacity: true)
+    func assignSlots(_ entries: [SlottedEntry]) {
+        invariant(entries.count >= batchAwaitingSlots.count, "each command that was taken gets a slot")
+        for (proposal, entry) in zip(batchAwaitingSlots, entries) { proposed.append((entry.slot, proposal)) }
+        batchAwaitingSlots.removeAll(keepingCapacity: true)
     }
 
-    func tableWasGiven(upTo slot: Slot) { while let first = proposed.first?.slot, first <= slot { proposed.removeFirst() } }
+    func removeProposed(upTo slot: Slot) { while let first = proposed.first?.slot, first <= slot { proposed.removeFirst() } }
 
     /// Empties the queue, and returns the proposals that had no slot yet.
     func removeAll() -> [Proposal] {
         proposed = []
         queuedByteCount = 0
-        runnableCount = 0
+        queuedProcedureCount = 0
         return exchange(&queued, with: []) + waiting.removeAll()
     }
 
     // MARK: Budgeted scripts
 
     /// The `LogTail` number of the oldest proposal. Nil if there is no proposal, or if `LogTail` has not been given it.
-    var firstNumber: UInt64? { (proposed.first?.proposal.number ?? queued.first?.number).flatMap { $0 == 0 ? nil : $0 } }
+    var firstLogTailNumber: UInt64? { (proposed.first?.proposal.number ?? queued.first?.number).flatMap { $0 == 0 ? nil : $0 } }
 
     /// Numbers and returns the proposals that `LogTail` has not been given, up to the last of the first `proceduresMax` procedures. With
     /// `all`, `LogTail` starts empty, so proposals that already have a number are included.
-    func number(all: Bool, proceduresMax: Int) -> [Proposal] {
+    func numberForLogTail(all: Bool, proceduresMax: Int) -> [Proposal] {
         guard let last = queued.indices.lazy.filter({ self.queued[$0].call != nil }).prefix(proceduresMax).max() else { return [] }
         var numbered: [Proposal] = []
         func number(_ proposal: inout Proposal) {
@@ -153,16 +155,16 @@ final class ProposalQueue {
 
     /// Asks `resolution` what happens to each queued procedure, in order, and rebuilds the queue accordingly. `LogTail` has processed the
     /// proposals only up to the number `reached`, so later ones lose their numbers.
-    func resolve(reached: UInt64, _ resolution: (Proposal, ProcedureCall) -> Resolution) {
+    func resolveProcedures(reached: UInt64, _ resolution: (Proposal, ProcedureCall) -> Resolution) {
         guard let start = queued.firstIndex(where: { $0.call != nil }) else { return }
         let rest: [Proposal] = Array(queued[start...])
         queued.removeLast(rest.count)
         for var proposal in rest {
-            count(proposal, by: -1)
+            adjustTotals(for: proposal, by: -1)
             if proposal.number > reached { proposal.number = 0 }
-            if waiting.holdIfFollower(&proposal) { continue }
-            switch proposal.call.map({ resolution(proposal, $0) }) ?? .open {
-            case .open: append(proposal)
+            if waiting.holdIfPredecessorWaits(&proposal) { continue }
+            switch proposal.call.map({ resolution(proposal, $0) }) ?? .unresolved {
+            case .unresolved: append(proposal)
             case .waits(let state, let met): waiting.hold(script: &proposal, state, met: met)
             case .entry(let command):
                 waiting.remove(script: proposal.id)
@@ -172,13 +174,13 @@ final class ProposalQueue {
                         number: proposal.number))
             }
         }
-        passProcedures(from: start)
+        moveCommandsAheadOfProcedures(from: start)
         admitWaiters()
     }
 
     /// Moves other sessions' commands ahead of the procedures that the last job had no time for. Those procedures still run next. A lock
     /// request does not overtake a script that has already waited, since a stream of transactions could then keep the script from running.
-    private func passProcedures(from start: Int) {
+    private func moveCommandsAheadOfProcedures(from start: Int) {
         guard let first = queued[start...].firstIndex(where: { $0.call != nil }), queued[first].number == 0 else { return }
         var passing: [Proposal] = []
         var passed: [Proposal] = []
@@ -204,10 +206,10 @@ final class ProposalQueue {
 
     /// Whether a queued budgeted script has already waited, and should run before this slow script, which would take its turn.
     func hasScript(before waiter: WaitQueue.Waiter) -> Bool {
-        runnableCount > 0
+        queuedProcedureCount > 0
             && queued.contains { proposal in
                 guard proposal.call != nil, let since = proposal.summary?.waitsSince else { return false }
-                return since <= waiter.since || waiting[proposal.id] == nil
+                return since <= waiter.waitingSince || waiting[proposal.id] == nil
             }
     }
 
@@ -231,12 +233,12 @@ final class ProposalQueue {
 
     /// Replaces a waiting script with the entry `command`, and queues that. The entry of a script that has run goes ahead of the budgeted
     /// scripts that have not, since those may need its keys. Returns whether it went ahead of any.
-    func finish(_ waiter: WaitQueue.Waiter, with command: [UInt8], _ summary: ProposalSummary?) -> Bool {
+    func finishScript(_ waiter: WaitQueue.Waiter, with command: [UInt8], _ summary: ProposalSummary?) -> Bool {
         var proposal = Proposal(
             origin: waiter.proposal.origin, session: waiter.proposal.session, sequence: waiter.proposal.sequence, command: command)
         proposal.summary = summary
-        let index: Int? = runnableCount > 0 && waiter.state == .running ? queued.firstIndex { $0.call != nil } : nil
-        count(proposal, by: 1)
+        let index: Int? = queuedProcedureCount > 0 && waiter.state == .running ? queued.firstIndex { $0.call != nil } : nil
+        adjustTotals(for: proposal, by: 1)
         queued.insert(proposal, at: index ?? queued.count)
         waiting.remove(script: proposal.id, waiter)
         admitWaiters()

@@ -10,7 +10,7 @@ struct SessionOrder {
         var lastApplied: UInt64 = 0
         /// The sequence numbers of commands that have had to wait, and are not applied yet. Later commands overtake them, so `lastProposed`
         /// and `lastApplied` do not tell whether they are in flight.
-        var overtaken: Set<UInt64> = []
+        var overtakenSequences: Set<UInt64> = []
     }
 
     private var ballot: Ballot?
@@ -18,53 +18,53 @@ struct SessionOrder {
     private var positions: [SessionID: Int] = [:]
     /// Caches the last lookup in `positions`. Consecutive commands mostly have the same session, and each command looks it up several
     /// times.
-    private var recent: (session: SessionID, position: Int)?
+    private var lastLookup: (session: SessionID, position: Int)?
 
     init(ballot: Ballot? = nil) { self.ballot = ballot }
 
     private mutating func position(of session: SessionID) -> Int? {
-        if recent?.session != session { recent = positions[session].map { (session, $0) } }
-        return recent?.position
+        if lastLookup?.session != session { lastLookup = positions[session].map { (session, $0) } }
+        return lastLookup?.position
     }
 
     /// Forgets all sessions if the ballot has changed. This precedes the checks of each command, since proposals of an earlier ballot may
     /// be lost.
-    mutating func follow(_ ballot: Ballot) { if self.ballot != ballot { self = SessionOrder(ballot: ballot) } }
+    mutating func resetIfBallotChanged(_ ballot: Ballot) { if self.ballot != ballot { self = SessionOrder(ballot: ballot) } }
 
     /// Whether the command has been proposed and not applied yet.
     mutating func isInFlight(_ sequence: UInt64, of session: SessionID) -> Bool {
         guard let index = position(of: session) else { return false }
         return sequence <= sessions[index].lastProposed && sequence > sessions[index].lastApplied
-            || sessions[index].overtaken.contains(sequence)
+            || sessions[index].overtakenSequences.contains(sequence)
     }
 
     /// Whether the command that names `previous` as its predecessor may be proposed now. It may if it has none (0), or if the predecessor
     /// was proposed last or is still in flight.
-    mutating func follows(_ previous: UInt64, of session: SessionID) -> Bool {
+    mutating func mayPropose(after previous: UInt64, in session: SessionID) -> Bool {
         guard previous != 0, let index = position(of: session) else { return previous == 0 }
         return sessions[index].lastProposed == previous || isInFlight(previous, of: session)
     }
 
-    mutating func proposed(_ sequence: UInt64, of session: SessionID) {
+    mutating func recordProposed(_ sequence: UInt64, of session: SessionID) {
         invariant(ballot != nil, "commands are proposed under a ballot")
         if position(of: session) == nil {
             positions[session] = sessions.count
             sessions.append(Progress())
             invariant(positions.count == sessions.count, "each session has one position")
         }
-        change(session) { $0.lastProposed = sequence }
+        updateProgress(session) { $0.lastProposed = sequence }
     }
 
-    private mutating func change(_ session: SessionID, _ body: (inout Progress) -> Void) {
+    private mutating func updateProgress(_ session: SessionID, _ body: (inout Progress) -> Void) {
         if let index = position(of: session) { body(&sessions[index]) }
     }
 
-    mutating func waits(_ id: CommandID) { change(id.session) { $0.overtaken.insert(id.sequence) } }
+    mutating func recordWaiting(_ id: CommandID) { updateProgress(id.session) { $0.overtakenSequences.insert(id.sequence) } }
 
-    mutating func applied(_ command: AppliedCommand) {
+    mutating func recordApplied(_ command: AppliedCommand) {
         let sequence: UInt64 = command.sequence
-        change(command.session) { progress in
-            let wasOvertaken: Bool = !progress.overtaken.isEmpty && progress.overtaken.remove(sequence) != nil
+        updateProgress(command.session) { progress in
+            let wasOvertaken: Bool = !progress.overtakenSequences.isEmpty && progress.overtakenSequences.remove(sequence) != nil
             progress.lastApplied = wasOvertaken ? max(sequence, progress.lastApplied) : sequence
         }
     }

@@ -6,20 +6,20 @@ package import DecreePaxos
 /// while keys stay locked. So a step may keep the table busy for `targetStepTime`, or for as long as the table waits between steps if that
 /// is longer. Other commands wait that long for the log anyway.
 package struct StepWork {
-    private static let usualTime: TimeSpan = .milliseconds(12)
+    private static let targetStepTime: TimeSpan = .milliseconds(12)
     private static let factorMax: Int = 16
     /// The limit is adjusted after this many steps, or once the table has been busy for this many times `targetStepTime`.
-    private static let sampleCount: Int64 = 64
+    private static let stepsPerSample: Int64 = 64
 
-    private let usual: UInt16
+    private let baseWorkLimit: UInt16
     private var factor: Int = 1
     private var sample: (since: Instant, stepCount: Int64, busyTime: TimeSpan)?
     /// Since when the table has been applying entries. Nil while it has applied all that it was given.
     private var busySince: Instant?
 
-    package init(usual: UInt16) { self.usual = usual }
+    package init(baseWorkLimit: UInt16) { self.baseWorkLimit = baseWorkLimit }
 
-    package var max: UInt16 { UInt16(clamping: factor * Int(usual)) }
+    package var workLimit: UInt16 { UInt16(clamping: factor * Int(baseWorkLimit)) }
 
     package mutating func tableWasGivenEntries(at now: Instant) {
         if busySince == nil { busySince = now }
@@ -34,16 +34,16 @@ package struct StepWork {
         next.stepCount = next.stepCount + Int64(stepCount)
         next.busyTime = next.busyTime + (now - since)
         sample = next
-        guard next.stepCount >= Self.sampleCount || next.busyTime >= Self.usualTime * Self.sampleCount else { return }
-        let allowed: TimeSpan = Swift.max(Self.usualTime * next.stepCount, now - (next.since + next.busyTime))
+        guard next.stepCount >= Self.stepsPerSample || next.busyTime >= Self.targetStepTime * Self.stepsPerSample else { return }
+        let allowed: TimeSpan = Swift.max(Self.targetStepTime * next.stepCount, now - (next.since + next.busyTime))
         if next.busyTime > allowed {
             factor = Swift.max(factor / 2, 1)
-        } else if next.busyTime * 2 <= allowed, max < .max {
+        } else if next.busyTime * 2 <= allowed, workLimit < .max {
             factor = min(2 * factor, Self.factorMax)
         }
         sample = (now, 0, .zero)
     }
 
     /// Returns to the base limit, since the next deferred command may take longer for the same amount of work.
-    package mutating func reset() { self = StepWork(usual: usual) }
+    package mutating func reset() { self = StepWork(baseWorkLimit: baseWorkLimit) }
 }

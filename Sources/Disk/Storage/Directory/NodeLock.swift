@@ -8,9 +8,9 @@ package final class NodeLock: Sendable {
     private let descriptor: Int32
 
     /// The free space that a start needs before it opens a replica, for files such as the cluster file. With less, the reserve is deleted.
-    private static let startBytes: UInt64 = 128 << 10
+    private static let freeBytesToStart: UInt64 = 128 << 10
 
-    private static var isDiskFull: Bool { errno == ENOSPC || errno == EDQUOT }
+    private static var lastErrorIsDiskFull: Bool { errno == ENOSPC || errno == EDQUOT }
 
     /// Locks the directory exclusively, and creates it if needed. On a full disk it deletes the file `RESERVE` to get space.
     package init(directory: String) throws(StorageError) {
@@ -21,22 +21,22 @@ package final class NodeLock: Sendable {
         let path = directory + "/LOCK"
         let reserve: String = DiskReserve.path(in: directory)
         var descriptor = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0o644)
-        if descriptor < 0, Self.isDiskFull {
+        if descriptor < 0, Self.lastErrorIsDiskFull {
             unlink(reserve)
             descriptor = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0o644)
         }
-        guard descriptor >= 0 else { throw FileSystem.failure("open", path) }
+        guard descriptor >= 0 else { throw FileSystem.errnoError("open", path) }
         guard flock(descriptor, LOCK_EX | LOCK_NB) == 0 else {
             defer { close(descriptor) }
-            guard errno == EWOULDBLOCK else { throw FileSystem.failure("lock", path) }
-            throw StorageError(.inUse, "\(directory) is in use by \(Self.holder(descriptor)): one node, one directory")
+            guard errno == EWOULDBLOCK else { throw FileSystem.errnoError("lock", path) }
+            throw StorageError(.inUse, "\(directory) is in use by \(Self.describeLockOwner(descriptor)): one node, one directory")
         }
-        if FileSystem().freeBytes(in: directory) ?? .max < Self.startBytes { unlink(reserve) }
+        if FileSystem().freeBytes(in: directory) ?? .max < Self.freeBytesToStart { unlink(reserve) }
         let line = Array("\(getpid())\n".utf8)
         if ftruncate(descriptor, 0) != 0 || pwrite(descriptor, line, line.count, 0) != line.count {
-            guard Self.isDiskFull else {
+            guard Self.lastErrorIsDiskFull else {
                 defer { close(descriptor) }
-                throw FileSystem.failure("write", path)
+                throw FileSystem.errnoError("write", path)
             }
             // The process id only serves an error message, so go on without it. Delete the reserve, since the writes that follow need its
             // space.
@@ -52,12 +52,12 @@ package final class NodeLock: Sendable {
         descriptor = open(path, O_RDONLY | O_CLOEXEC)
         guard descriptor >= 0 else {
             if errno == ENOENT { return }
-            throw FileSystem.failure("open", path)
+            throw FileSystem.errnoError("open", path)
         }
         // The lock is shared. Others may read as well, and network file systems allow no exclusive lock on a file that is open for reading only.
         guard flock(descriptor, LOCK_SH | LOCK_NB) == 0 else {
-            guard errno == EWOULDBLOCK else { throw FileSystem.failure("lock", path) }
-            throw StorageError(.inUse, "\(directory) is in use by \(Self.holder(descriptor)): stop it first")
+            guard errno == EWOULDBLOCK else { throw FileSystem.errnoError("lock", path) }
+            throw StorageError(.inUse, "\(directory) is in use by \(Self.describeLockOwner(descriptor)): stop it first")
         }
     }
 
@@ -70,7 +70,7 @@ package final class NodeLock: Sendable {
         if descriptor >= 0 { close(descriptor) }
     }
 
-    private static func holder(_ descriptor: Int32) -> String {
+    private static func describeLockOwner(_ descriptor: Int32) -> String {
         var bytes = [UInt8](repeating: 0, count: 20)
         let count = pread(descriptor, &bytes, bytes.count, 0)
         let digits = bytes.prefix(max(count, 0)).prefix { $0 != UInt8(ascii: "\n") }

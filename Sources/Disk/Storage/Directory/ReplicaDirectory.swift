@@ -11,7 +11,7 @@ package struct ReplicaDirectory: Hashable, Sendable {
     /// Whether a new replica here is a witness. An existing replica keeps its role.
     let makesWitness: Bool
     /// Whether a new replica here replaces a lost one. It then begins as a non-member, and so never bootstraps an empty group.
-    package var replacesLost = false
+    package var replacesLostReplica = false
 
     /// `nodeDirectory` exists, and the caller holds its `NodeLock` for as long as the replica is open. `folder` lies in it, and is by default
     /// named after the shard.

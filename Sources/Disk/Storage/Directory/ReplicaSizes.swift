@@ -1,17 +1,17 @@
 /// The disk usage of a replica's files, in bytes.
 package struct ReplicaSizes: Hashable, Sendable {
-    package var ledger: UInt64 = 0
-    package var ledgerLog: UInt64 = 0
-    package var table: UInt64 = 0
-    package var tableLog: UInt64 = 0
-    package var snapshots: UInt64 = 0
+    package var ledgerBytes: UInt64 = 0
+    package var ledgerWALBytes: UInt64 = 0
+    package var tableBytes: UInt64 = 0
+    package var tableWALBytes: UInt64 = 0
+    package var snapshotBytes: UInt64 = 0
 
     /// The bytes of each write-ahead log that is larger than regular checkpoints would leave it, by the path of its database.
-    package private(set) var longLogs: [String: UInt64] = [:]
+    package private(set) var oversizedWALs: [String: UInt64] = [:]
 
-    private static let usualLogBytesMax: UInt64 = 16 << 20
+    private static let usualWALBytesMax: UInt64 = 16 << 20
 
-    package var total: UInt64 { ledger + ledgerLog + table + tableLog + snapshots }
+    package var totalBytes: UInt64 { ledgerBytes + ledgerWALBytes + tableBytes + tableWALBytes + snapshotBytes }
 
     /// Measures the files in a replica's directory. The replica may be running, so this opens no file (docs/internals/files.md, rules 2 and
     /// 3). A file that is deleted meanwhile counts as empty.
@@ -19,18 +19,18 @@ package struct ReplicaSizes: Hashable, Sendable {
         func size(_ path: String) -> UInt64 { ((try? fileSystem.byteCount(of: path)) ?? nil) ?? 0 }
         func names(_ directory: String) -> [String] { (try? fileSystem.names(in: directory)) ?? [] }
         let ledgerPath = ReplicaDirectory.ledgerPath(directory)
-        ledger = size(ledgerPath)
-        ledgerLog = size(ledgerPath + "-wal")
-        if ledgerLog > Self.usualLogBytesMax { longLogs[ledgerPath] = ledgerLog }
+        ledgerBytes = size(ledgerPath)
+        ledgerWALBytes = size(ledgerPath + "-wal")
+        if ledgerWALBytes > Self.usualWALBytesMax { oversizedWALs[ledgerPath] = ledgerWALBytes }
         // Add up all generations, since there are two tables for a moment after a snapshot has been installed.
         for name in names(directory) {
             let base = name.hasSuffix("-wal") ? name.dropLast(4) : name[...]
             guard ReplicaDirectory.tableGeneration(ofName: base) != nil else { continue }
             let byteCount = size("\(directory)/\(name)")
-            if base == name { table += byteCount } else { tableLog += byteCount }
-            if base != name, byteCount > Self.usualLogBytesMax { longLogs["\(directory)/\(base)"] = byteCount }
+            if base == name { tableBytes += byteCount } else { tableWALBytes += byteCount }
+            if base != name, byteCount > Self.usualWALBytesMax { oversizedWALs["\(directory)/\(base)"] = byteCount }
         }
         let snapshotsPath = ReplicaDirectory.snapshotsPath(directory)
-        for name in names(snapshotsPath) where !name.hasPrefix(".") { snapshots += size("\(snapshotsPath)/\(name)") }
+        for name in names(snapshotsPath) where !name.hasPrefix(".") { snapshotBytes += size("\(snapshotsPath)/\(name)") }
     }
 }

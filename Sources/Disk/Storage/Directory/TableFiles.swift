@@ -14,13 +14,13 @@ struct TableFiles: Sendable {
     static let checksumsSuffix = "-sums"
     static let partialChecksumsSuffix = "-sums.part"
     static let suspectSuffix = "-suspect"
-    private static let companions = ["-wal", "-shm", "-journal", checksumsSuffix, partialChecksumsSuffix, suspectSuffix]
+    private static let companionSuffixes = ["-wal", "-shm", "-journal", checksumsSuffix, partialChecksumsSuffix, suspectSuffix]
 
     /// Returns the generations that have a table, in no order. Empty files don't count, since the `sqlite3` shell creates one for any
     /// mistyped name.
     func generations() throws(StorageError) -> [UInt64] {
         var found: [UInt64] = []
-        for generation in try namedGenerations()
+        for generation in try generationsIncludingEmptyFiles()
         where try fileSystem.byteCount(of: ReplicaDirectory.tablePath(directory, generation: generation)) ?? 0 > 0 {
             found.append(generation)
         }
@@ -31,18 +31,20 @@ struct TableFiles: Sendable {
     /// that a replica has run here. Otherwise the `sqlite3` shell may have created it.
     func hasOrHadTable() throws(StorageError) -> Bool {
         let hasBeenOpen = try fileSystem.names(in: directory).contains { $0 == "snapshots" || $0.hasSuffix("-wal") }
-        return try !(hasBeenOpen ? namedGenerations() : generations()).isEmpty
+        return try !(hasBeenOpen ? generationsIncludingEmptyFiles() : generations()).isEmpty
     }
 
     /// Points the symbolic link `table.sqlite` to a generation, for other programs. SQLite resolves the link before it looks for the
     /// `-wal`, so they share the node's locks. A failure is only reported, since the node itself never uses the link, and each start makes
     /// it again.
-    func link(to generation: UInt64, noticed: (String) -> Void) {
+    func updateSymlink(to generation: UInt64, noticed: (String) -> Void) {
         let name = ReplicaDirectory.tableName(generation: generation)
-        do { try fileSystem.link(directory + "/table.sqlite", to: name) } catch { noticed("\(error); give sqlite3 the file \(name)") }
+        do { try fileSystem.linkDatabase(directory + "/table.sqlite", to: name) } catch {
+            noticed("\(error); give sqlite3 the file \(name)")
+        }
     }
 
-    private func namedGenerations() throws(StorageError) -> [UInt64] {
+    private func generationsIncludingEmptyFiles() throws(StorageError) -> [UInt64] {
         try fileSystem.names(in: directory).compactMap { ReplicaDirectory.tableGeneration(ofName: $0[...]) }
     }
 
@@ -51,7 +53,7 @@ struct TableFiles: Sendable {
     func nextGeneration(above generation: UInt64) throws(StorageError) -> UInt64 {
         let names = try fileSystem.names(in: directory)
         let taken = names.compactMap { (name) -> UInt64? in
-            let companion = Self.companions.first { name.hasSuffix($0) }
+            let companion = Self.companionSuffixes.first { name.hasSuffix($0) }
             return ReplicaDirectory.tableGeneration(ofName: name.dropLast(companion?.count ?? 0))
         }
         return max(generation, taken.max() ?? 0) + 1
@@ -60,9 +62,9 @@ struct TableFiles: Sendable {
     /// Deletes the tables for which `isObsolete` is true. The ledger must not name them, and this process must have closed them. The
     /// companion files go first, so that a crash leaves none without its table.
     func delete(where isObsolete: (_ generation: UInt64) -> Bool) throws(StorageError) {
-        for other in try namedGenerations().sorted() where isObsolete(other) {
+        for other in try generationsIncludingEmptyFiles().sorted() where isObsolete(other) {
             let path = ReplicaDirectory.tablePath(directory, generation: other)
-            for companion in Self.companions { try fileSystem.delete(path + companion) }
+            for companion in Self.companionSuffixes { try fileSystem.delete(path + companion) }
             try fileSystem.delete(path)
         }
     }

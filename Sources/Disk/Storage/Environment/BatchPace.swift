@@ -11,17 +11,17 @@ package final class BatchPace: Sendable {
 
         fileprivate init(_ pace: BatchPace) {
             self.pace = pace
-            let others: Int = pace.waitCount.add(1, ordering: .relaxed).oldValue
-            intervalCount = min(1 + others / BatchPace.tablesOfInterval, BatchPace.intervalsMax)
+            let others: Int = pace.waitingTableCount.add(1, ordering: .relaxed).oldValue
+            intervalCount = min(1 + others / BatchPace.tablesPerExtraInterval, BatchPace.intervalsMax)
         }
 
-        deinit { pace.waitCount.subtract(1, ordering: .relaxed) }
+        deinit { pace.waitingTableCount.subtract(1, ordering: .relaxed) }
     }
 
-    private static let tablesOfInterval: Int = 4
+    private static let tablesPerExtraInterval: Int = 4
     private static let intervalsMax: Int = 20
 
-    private let waitCount = Atomic<Int>(0)
+    private let waitingTableCount = Atomic<Int>(0)
 
     package init() {}
 

@@ -20,7 +20,7 @@ package struct CheckProgress: Sendable, CustomStringConvertible {
 
 /// Reports the progress of a table's integrity check to a callback, the supervisor, and aborts the check when that returns false. It counts
 /// the reads of the file, since older versions of SQLite call no progress handler while they check a file's structure.
-final class CheckMeter {
+final class CheckProgressReporter {
     private static let bytesPerReport = 256 << 10
 
     private let supervisor: StorageEnvironment.CheckSupervisor?
@@ -34,7 +34,7 @@ final class CheckMeter {
     }
 
     /// Runs `check`, which reads through `connection`. Throws `interrupted` if the supervisor refuses or ends it.
-    func measure<Value>(_ connection: borrowing Connection, _ check: () throws(StorageError) -> Value) throws(StorageError) -> Value {
+    func runCheck<Value>(_ connection: borrowing Connection, _ check: () throws(StorageError) -> Value) throws(StorageError) -> Value {
         guard supervisor != nil else { return try check() }
         let interruption = StorageError(.interrupted, "\(progress.path) has yet to be checked")
         report()

@@ -3,13 +3,13 @@ import Synchronization
 
 /// Counts the expirations in all tables of a node. A table adds to the counts before the write that caused them is answered.
 package final class ExpiredTotals: Sendable {
-    private let sum = Mutex<ExpiredCounts>(ExpiredCounts())
+    private let totals = Mutex<ExpiredCounts>(ExpiredCounts())
 
     package init() {}
 
-    package var counts: ExpiredCounts { sum.withLock { $0 } }
+    package var counts: ExpiredCounts { totals.withLock { $0 } }
 
-    package func reset() { sum.withLock { $0 = ExpiredCounts() } }
+    package func reset() { totals.withLock { $0 = ExpiredCounts() } }
 
-    func add(_ counts: ExpiredCounts) { sum.withLock { $0.add(counts) } }
+    func add(_ counts: ExpiredCounts) { totals.withLock { $0.add(counts) } }
 }

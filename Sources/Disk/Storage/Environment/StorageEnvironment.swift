@@ -24,7 +24,7 @@ package struct StorageEnvironment: Sendable {
     package var checkSupervisor: CheckSupervisor?
 
     /// The most memory that SQLite's page cache may use while a batch is written.
-    var batchPageBytes: Int { min(limits.batchPageBytes, 2 * writeBudget.share) }
+    var batchPageBytes: Int { min(limits.batchPageBytes, 2 * writeBudget.shareBytes) }
 
     package init(
         vfs: String?, pacedVFS: String? = nil, fileSystem: any StorageFileSystem, limits: StorageLimits = StorageLimits(),

@@ -4,22 +4,22 @@ package import DecreeSQLite
 /// The callbacks to which a replica's stores report. The stores call them on their executors.
 package struct StorageHandlers: Sendable {
     /// Receives the results of storage requests. A store delivers them in the order of its requests.
-    package let completed: @Sendable (StorageEvent) -> Void
+    package let onCompletion: @Sendable (StorageEvent) -> Void
     /// Receives a fatal error, and ends the process with its message and exit code 74. Afterwards the store does nothing and answers
     /// nothing. Damage to a table is not fatal: it is reported as the event `tableDamaged` instead.
-    package let failed: @Sendable (StorageError) -> Void
+    package let onFailure: @Sendable (StorageError) -> Void
     /// Receives a report that a write is blocked. The write continues by itself once the cause is gone.
-    package let stalled: @Sendable (StorageStall) -> Void
+    package let onStall: @Sendable (StorageStall) -> Void
     /// Receives one line about something that an operator should know of, such as a repair.
-    package let noticed: @Sendable (String) -> Void
+    package let onNotice: @Sendable (String) -> Void
 
     package init(
-        completed: @escaping @Sendable (StorageEvent) -> Void, failed: @escaping @Sendable (StorageError) -> Void,
-        stalled: @escaping @Sendable (StorageStall) -> Void, noticed: @escaping @Sendable (String) -> Void = { _ in }
+        onCompletion: @escaping @Sendable (StorageEvent) -> Void, onFailure: @escaping @Sendable (StorageError) -> Void,
+        onStall: @escaping @Sendable (StorageStall) -> Void, onNotice: @escaping @Sendable (String) -> Void = { _ in }
     ) {
-        self.completed = completed
-        self.failed = failed
-        self.stalled = stalled
-        self.noticed = noticed
+        self.onCompletion = onCompletion
+        self.onFailure = onFailure
+        self.onStall = onStall
+        self.onNotice = onNotice
     }
 }

@@ -6,14 +6,14 @@ package struct StorageLimits: Hashable, Sendable {
     package var tableCheckpointFrames = DatabaseKind.table.checkpointFrames
     /// A long-running read transaction makes a write-ahead log grow. With this many frames in it, and less free space than
     /// `readerFreeBytesMin`, nothing more is written until the reader has left.
-    package var ledgerFramesMax = 16_384
-    package var tableFramesMax = 65_536
+    package var ledgerWALFramesMax = 16_384
+    package var tableWALFramesMax = 65_536
     /// The free space below which writes wait for a reader that keeps a write-ahead log too long. Nil means twice the reserve, which leaves
     /// the other shards space to go on.
     package var readerFreeBytesMin: UInt64?
     /// The delay before the retry of a batch that an open read transaction has blocked. Each attempt also waits for that reader, and
     /// proceeds as soon as it has left.
-    package var readerRetryMilliseconds = Int64(Database.busySliceMilliseconds)
+    package var readerRetryMilliseconds = Int64(Database.busyTimeoutMilliseconds)
     /// A table applies entries in memory first, and then writes them into its file in one batch. A batch is due at this many entries, or at this many
     /// bytes of entries or of the values that they have changed. As much again may gather while the batch is being written.
     package var unwrittenEntriesMax = 65_536
@@ -27,10 +27,10 @@ package struct StorageLimits: Hashable, Sendable {
     package var batchPageBytesMin = 2 << 20
     /// The most pages that a read on the event loop may fetch from the kernel, which takes about 50 µs. With 0, such reads use only
     /// Decree's own memory.
-    package var inlinePagesMax = 16
+    package var inlineReadPagesMax = 16
     /// Once reads have visited this many collection elements, which takes a few milliseconds, the table does its other work before the next
     /// read.
-    package var readWorkMax: Int = 4096
+    package var elementsPerReadTurnMax: Int = 4096
     /// Recovery replays the log in chunks of at most this many bytes and entries. A start leaves the last chunk to the running replica, so
     /// that it serves sooner.
     package var replayBytesMax = 8 << 20
@@ -47,23 +47,23 @@ package struct StorageLimits: Hashable, Sendable {
     /// How many snapshots are kept, counted from the newest. Older ones are deleted.
     package var snapshotsMax = 2
     /// The time between two steps of the scrub, the background check of a table's pages. Each step reads 32 pages.
-    package var scrubMilliseconds: Int64 = 100
+    package var scrubIntervalMilliseconds: Int64 = 100
     /// The space that the node keeps free on its disk. With less, it accepts only writes that free space.
     package var reserveBytes: UInt64 = 64 << 20
     var reserve: DiskReserve { DiskReserve(byteCount: reserveBytes) }
 
     /// The number of scrub passes without a change after which a table's file is closed. If it is set, an idle ledger also empties its
     /// write-ahead log. With nil neither happens.
-    package var idlePassesMax: Int?
+    package var idleScrubPassesMax: Int?
     /// Whether a start closes the table's file right after opening it, to save memory. A table with a long write-ahead log stays open.
-    package var closesAtStart = false
+    package var closesTableAtStart = false
     /// Whether log entries without a command, which change no row, cause a batch. If not, they wait in memory for the next command, so that
     /// an election does not reopen a closed table.
-    package var writesWithoutCommands = true
+    package var writesBatchesWithoutCommands = true
 
     /// How often a table checks, in each interval between two batches, whether its writes have paused so that it can write early. With 1,
     /// only a whole interval without writes counts as a pause.
-    package var looksPerInterval = 1
+    package var pauseChecksPerInterval = 1
 
     /// With more replicas than this, idle tables are closed, since their open files would be most of the node's memory.
     private static let openReplicasMax = 64
@@ -74,30 +74,30 @@ package struct StorageLimits: Hashable, Sendable {
     /// Shrinks the batches to suit a small cache budget: fewer pages and fewer entries. `unwrittenBytesMax` stays, or each change of a long
     /// string would fill a batch.
     package mutating func fit(_ budget: CacheBudget) {
-        batchPageBytes = min(batchPageBytes, budget.byteCount)
-        unwrittenEntriesMax = min(unwrittenEntriesMax, budget.byteCount / 1024)
+        batchPageBytes = min(batchPageBytes, budget.bytesPerCacheKind)
+        unwrittenEntriesMax = min(unwrittenEntriesMax, budget.bytesPerCacheKind / 1024)
     }
 
     /// Limits a start's replay and caches to one replica's share of the memory. All replicas replay their logs at the same time, before the
     /// cache budget has been divided among them.
     package mutating func fit(_ budget: WriteBudget) {
-        replayBytesMax = min(replayBytesMax, budget.share)
-        cachedBytesMax = min(cachedBytesMax, budget.share)
+        replayBytesMax = min(replayBytesMax, budget.shareBytes)
+        cachedBytesMax = min(cachedBytesMax, budget.shareBytes)
     }
 
     package mutating func fit(replicaCount: Int) {
         if replicaCount > Self.openReplicasMax {
-            idlePassesMax = 3
-            closesAtStart = true
-            writesWithoutCommands = false
+            idleScrubPassesMax = 3
+            closesTableAtStart = true
+            writesBatchesWithoutCommands = false
         } else {
-            looksPerInterval = 5
+            pauseChecksPerInterval = 5
         }
     }
 
     /// Sets the reserve, and limits batches and checkpoints to fit: on a full disk the reserve has to hold what a batch writes and what a checkpoint
     /// copies.
-    package mutating func keepFree(_ byteCount: UInt64) {
+    package mutating func setReserve(_ byteCount: UInt64) {
         reserveBytes = byteCount
         let frames = max(Int(byteCount) / 4 / DatabaseKind.pageBytes, Self.checkpointFramesMin)
         ledgerCheckpointFrames = min(ledgerCheckpointFrames, frames)

@@ -6,13 +6,13 @@ import Synchronization
 package final class WriteBudget: Sendable {
     /// The memory limit is divided by this number, and then among the replicas. The divisor is large because a replica holds about ten
     /// shares: two batches with their maps, their pages, the ledger's pages, and its log.
-    private static let sharesOfLimit = 32
-    private static let shareMin = 128 << 10
+    private static let memoryLimitDivisor = 32
+    private static let shareBytesMin = 128 << 10
     private static let expectedReplicasMin = 8
 
-    private let byteCount: Int
-    private let replicas = Atomic(1)
-    private let busyReplicas = Atomic(0)
+    private let totalShareBytes: Int
+    private let replicaCounter = Atomic(1)
+    private let busyReplicaCounter = Atomic(0)
 
     /// A token that counts its replica in `busyReplicaCount` until it is deallocated.
     final class BusyMark: Sendable {
@@ -20,27 +20,27 @@ package final class WriteBudget: Sendable {
 
         init(_ budget: WriteBudget) {
             self.budget = budget
-            budget.busyReplicas.add(1, ordering: .relaxed)
+            budget.busyReplicaCounter.add(1, ordering: .relaxed)
         }
 
-        deinit { budget.busyReplicas.subtract(1, ordering: .relaxed) }
+        deinit { budget.busyReplicaCounter.subtract(1, ordering: .relaxed) }
     }
 
     /// With no `memoryLimit`, the shares are so large that only the other limits apply.
-    package init(memoryLimit: Int?) { byteCount = (memoryLimit ?? .max) / Self.sharesOfLimit }
+    package init(memoryLimit: Int?) { totalShareBytes = (memoryLimit ?? .max) / Self.memoryLimitDivisor }
 
-    var replicaCount: Int { replicas.load(ordering: .relaxed) }
+    var replicaCount: Int { replicaCounter.load(ordering: .relaxed) }
 
     /// The number of replicas with applied commands that are not yet written to their table's file, but at least 1.
-    var busyCount: Int { max(busyReplicas.load(ordering: .relaxed), 1) }
+    var busyReplicaCount: Int { max(busyReplicaCounter.load(ordering: .relaxed), 1) }
 
     /// One replica's share, which is the most bytes that its batch may have. It shrinks when a split adds a replica, also for the replicas
     /// that are already open.
-    package var share: Int { max(byteCount / replicaCount, Self.shareMin) }
+    package var shareBytes: Int { max(totalShareBytes / replicaCount, Self.shareBytesMin) }
 
     /// The share to use for a limit that is set once and can't shrink later. It assumes at least `expectedReplicasMin` replicas, which
     /// leaves memory for those that splits will add.
-    package var fixedShare: Int { min(share, max(byteCount / Self.expectedReplicasMin, Self.shareMin)) }
+    package var fixedShareBytes: Int { min(shareBytes, max(totalShareBytes / Self.expectedReplicasMin, Self.shareBytesMin)) }
 
-    package func divide(among count: Int) { replicas.store(max(count, 1), ordering: .relaxed) }
+    package func divide(among count: Int) { replicaCounter.store(max(count, 1), ordering: .relaxed) }
 }

@@ -15,7 +15,7 @@ enum DatabaseKind {
 
     /// The value of `PRAGMA synchronous`. The ledger is synced at each commit, and the table only at its checkpoints, since the ledger can
     /// rebuild it.
-    private var synchronous: String { self == .ledger ? "FULL" : "NORMAL" }
+    private var synchronousMode: String { self == .ledger ? "FULL" : "NORMAL" }
 
     var cacheBytes: Int { self == .ledger ? 4 << 20 : 64 << 20 }
 
@@ -30,9 +30,9 @@ enum DatabaseKind {
 
     /// The pragmas for each connection that writes. `wal_autocheckpoint` is left out, since it would replace the write-ahead log hook with
     /// which `Connection` watches the commits.
-    var pragmas: String {
+    var connectionPragmas: String {
         """
-        PRAGMA synchronous = \(synchronous);
+        PRAGMA synchronous = \(synchronousMode);
         PRAGMA journal_size_limit = \(checkpointFrames * Self.pageBytes * 2);
         PRAGMA secure_delete = OFF;
         PRAGMA cache_size = -\(cacheBytes >> 10);

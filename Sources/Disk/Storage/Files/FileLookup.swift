@@ -6,7 +6,7 @@ import Glibc
 package enum FileLookup {
     package static func exists(_ path: String) throws(StorageError) -> Bool {
         if access(path, F_OK) == 0 { return true }
-        guard errno == ENOENT || errno == ENOTDIR else { throw FileSystem.failure("look at", path) }
+        guard errno == ENOENT || errno == ENOTDIR else { throw FileSystem.errnoError("look at", path) }
         return false
     }
 

@@ -3,10 +3,10 @@ import Glibc
 
 /// Metadata that is available without opening a file, and the file that reserves disk space.
 extension FileSystem {
-    func fileNumber(of path: String) -> FileNumber? {
+    func fileIdentity(of path: String) -> FileIdentity? {
         var status = stat()
         guard stat(path, &status) == 0 else { return nil }
-        return FileNumber(device: UInt64(status.st_dev), number: UInt64(status.st_ino))
+        return FileIdentity(device: UInt64(status.st_dev), inode: UInt64(status.st_ino))
     }
 
     func freeBytes(in directory: String) -> UInt64? {
@@ -34,24 +34,24 @@ extension FileSystem {
     func releaseSpace(_ path: String) -> Bool { unlink(path) == 0 }
 
     func lockHolders(of path: String) -> [LockHolder] {
-        guard let file = fileNumber(of: path + "-shm"), let table = Self.text(of: "/proc/locks") else { return [] }
+        guard let file = fileIdentity(of: path + "-shm"), let table = Self.procFileText(of: "/proc/locks") else { return [] }
         return LockTable.holders(of: file, in: table, excluding: getpid()).map { process in
-            let command = Self.text(of: "/proc/\(process)/comm").map { $0.filter { $0 != "\n" } } ?? ""
+            let command = Self.procFileText(of: "/proc/\(process)/comm").map { $0.filter { $0 != "\n" } } ?? ""
             return LockHolder(process: process, command: command)
         }
     }
 
     /// Returns the text of a file in `/proc`, or nil if it can't be read. Such files report no size, so this reads up to a fixed limit.
-    private static func text(of path: String) -> String? {
-        (try? FileSystem().read(path, at: 0, count: textBytesMax)).map { String(decoding: $0, as: UTF8.self) }
+    private static func procFileText(of path: String) -> String? {
+        (try? FileSystem().read(path, at: 0, count: procFileBytesMax)).map { String(decoding: $0, as: UTF8.self) }
     }
 
-    private static let textBytesMax = 4 << 20
+    private static let procFileBytesMax = 4 << 20
 
     /// Reads a whole file that no connection of this process has open.
     static func readChunks(of path: String, _ chunk: ([UInt8]) -> Void) throws(StorageError) {
         let descriptor = open(path, O_RDONLY | O_CLOEXEC)
-        guard descriptor >= 0 else { throw failure("open", path) }
+        guard descriptor >= 0 else { throw errnoError("open", path) }
         defer { close(descriptor) }
         while true {
             var isRead = true
@@ -60,7 +60,7 @@ extension FileSystem {
                 isRead = got >= 0
                 count = max(0, got)
             }
-            guard isRead else { throw failure("read", path) }
+            guard isRead else { throw errnoError("read", path) }
             if bytes.isEmpty { return }
             chunk(bytes)
         }

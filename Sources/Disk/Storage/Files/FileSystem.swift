@@ -5,12 +5,12 @@ import Glibc
 /// SQLite's locks or lose writes (docs/internals/files.md, rules 2 and 3).
 struct FileSystem: StorageFileSystem {
     func makeDirectory(_ path: String) throws(StorageError) {
-        guard mkdir(path, 0o755) == 0 || errno == EEXIST else { throw Self.failure("make directory", path) }
+        guard mkdir(path, 0o755) == 0 || errno == EEXIST else { throw Self.errnoError("make directory", path) }
         // Sync the parent even if the directory existed before. The process that made it may have ended before it synced the name.
-        try syncDirectory(Self.parent(of: path))
+        try syncDirectory(Self.parentDirectory(of: path))
     }
 
-    static func parent(of path: String) -> String {
+    static func parentDirectory(of path: String) -> String {
         var parent = path[...]
         while parent.count > 1, parent.hasSuffix("/") { parent = parent.dropLast() }
         let end = parent.lastIndex(of: "/")
@@ -18,7 +18,7 @@ struct FileSystem: StorageFileSystem {
     }
 
     func names(in directory: String) throws(StorageError) -> [String] {
-        guard let stream = opendir(directory) else { throw Self.failure("list directory", directory) }
+        guard let stream = opendir(directory) else { throw Self.errnoError("list directory", directory) }
         defer { closedir(stream) }
         var names: [String] = []
         while true {
@@ -28,31 +28,33 @@ struct FileSystem: StorageFileSystem {
             names.append(
                 withUnsafePointer(to: &entry.pointee.d_name) { String(cString: UnsafeRawPointer($0).assumingMemoryBound(to: CChar.self)) })
         }
-        guard errno == 0 else { throw Self.failure("list directory", directory) }
+        guard errno == 0 else { throw Self.errnoError("list directory", directory) }
         return names
     }
 
     func syncDirectory(_ path: String) throws(StorageError) {
         let descriptor = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
-        guard descriptor >= 0 else { throw Self.failure("open directory", path) }
+        guard descriptor >= 0 else { throw Self.errnoError("open directory", path) }
         defer { close(descriptor) }
-        guard fsync(descriptor) == 0 else { throw Self.failure("sync directory", path) }
+        guard fsync(descriptor) == 0 else { throw Self.errnoError("sync directory", path) }
     }
 
-    func link(_ path: String, to target: String) throws(StorageError) {
-        try linkFile(path, to: target)
+    func linkDatabase(_ path: String, to target: String) throws(StorageError) {
+        try replaceSymlink(path, to: target)
         // Link the `-wal` too. SQLite never uses that link, but a copy of the directory that follows links would lack the table's last
         // commits without it.
-        if try FileLookup.exists("\(Self.parent(of: path))/\(target)-wal") { try linkFile(path + "-wal", to: target + "-wal") }
+        if try FileLookup.exists("\(Self.parentDirectory(of: path))/\(target)-wal") {
+            try replaceSymlink(path + "-wal", to: target + "-wal")
+        }
     }
 
-    private func linkFile(_ path: String, to target: String) throws(StorageError) {
+    private func replaceSymlink(_ path: String, to target: String) throws(StorageError) {
         var present = [UInt8](repeating: 0, count: target.utf8.count + 1)
         let length = readlink(path, &present, present.count)
         guard !present.prefix(max(0, length)).elementsEqual(target.utf8) else { return }
         let part = path + ".link"
         try delete(part)
-        guard symlink(target, part) == 0 else { throw Self.failure("make the link", path) }
+        guard symlink(target, part) == 0 else { throw Self.errnoError("make the link", path) }
         // A regular file may stand where the link belongs, since `scp -r` replaces links by copies. It is outdated, but it is not ours to
         // delete, so rename it.
         if length < 0, try byteCount(of: path) ?? 0 > 0 {
@@ -65,10 +67,10 @@ struct FileSystem: StorageFileSystem {
         try rename(part, to: path)
     }
 
-    func renew(_ path: String, _ chunk: ([UInt8]) -> Void) throws(StorageError) -> Bool {
+    func rewriteInPlace(_ path: String, _ chunk: ([UInt8]) -> Void) throws(StorageError) -> Bool {
         let descriptor = open(path, O_RDWR | O_CLOEXEC)
         if descriptor < 0, errno == ENOENT { return false }
-        guard descriptor >= 0 else { throw Self.failure("open", path) }
+        guard descriptor >= 0 else { throw Self.errnoError("open", path) }
         defer { close(descriptor) }
         var offset = 0
         while true {
@@ -77,17 +79,17 @@ struct FileSystem: StorageFileSystem {
             }
             if bytes.isEmpty { break }
             chunk(bytes)
-            guard pwrite(descriptor, bytes, bytes.count, offset) == bytes.count else { throw Self.failure("write", path) }
+            guard pwrite(descriptor, bytes, bytes.count, offset) == bytes.count else { throw Self.errnoError("write", path) }
             offset += bytes.count
         }
-        guard offset == lseek(descriptor, 0, SEEK_END) else { throw Self.failure("read", path) }
+        guard offset == lseek(descriptor, 0, SEEK_END) else { throw Self.errnoError("read", path) }
         return true
     }
 
     /// The size of the chunks of `rewriteInPlace`. It is small enough that the allocator reuses one chunk's memory for the next.
     private static let chunkBytes = 1 << 16
 
-    static func failure(_ action: String, _ path: String) -> StorageError {
+    static func errnoError(_ action: String, _ path: String) -> StorageError {
         StorageError(
             errno == ENOSPC || errno == EDQUOT ? .full : .inputOutput, "can't \(action) \(path): \(String(cString: strerror(errno)))")
     }

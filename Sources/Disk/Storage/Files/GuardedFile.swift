@@ -4,41 +4,41 @@ import Synchronization
 
 /// Guards a store's open database file with a lock, and refuses all further work once the file is closed or an operation has failed.
 final class GuardedFile<File: ~Copyable>: Sendable {
-    typealias Opening = @Sendable (inout File?) throws(StorageError) -> Void
+    typealias Reopener = @Sendable (inout File?) throws(StorageError) -> Void
 
     /// The open file, or nil while it is closed.
     private let file: Mutex<File?>
     /// The function that opens the file again at its next use. It is nil unless the file was closed temporarily.
-    private let opening = Mutex<Opening?>(nil)
+    private let reopener = Mutex<Reopener?>(nil)
     /// The retry budget of `performIfAvailable`. Its lock also serializes those callers, so that one does not give up merely because
     /// another one holds the file.
-    private let inlineUse = Mutex(LockRetries())
-    private let closing = Atomic(false)
+    private let inlineRetries = Mutex(LockRetries())
+    private let closingFlag = Atomic(false)
     /// Set by the first failure, after which no work runs any more. To go on would be unsafe: a sync that succeeds after a failed one does
     /// not prove that the data is durable.
     private let hasFailed = Atomic(false)
-    private let failed: @Sendable (StorageError) -> Void
+    private let onFailure: @Sendable (StorageError) -> Void
 
-    init(_ file: consuming sending File, failed: @escaping @Sendable (StorageError) -> Void) {
+    init(_ file: consuming sending File, onFailure: @escaping @Sendable (StorageError) -> Void) {
         self.file = Mutex(consume file)
-        self.failed = failed
+        self.onFailure = onFailure
     }
 
     /// Whether calls that wait for a lock should give up.
-    var isClosing: Bool { closing.load(ordering: .relaxed) }
+    var isClosing: Bool { closingFlag.load(ordering: .relaxed) }
 
     var isOpen: Bool { file.withLock { $0 != nil } }
 
-    func beginClosing() { closing.store(true, ordering: .relaxed) }
+    func beginClosing() { closingFlag.store(true, ordering: .relaxed) }
 
     /// Closes the file. If `openAgain` is given, the next `perform` reopens the file with it.
-    func close(openAgain: Opening? = nil) {
-        opening.withLock { $0 = openAgain }
+    func close(openAgain: Reopener? = nil) {
+        reopener.withLock { $0 = openAgain }
         file.withLock { $0 = nil }
     }
 
     /// Like `perform`, but a full disk or a lock does not end the use of the file. The caller gets that error, and may try again.
-    func attempt<Value: Sendable>(_ body: (inout File) throws(StorageError) -> Value) -> Result<Value, StorageError>? {
+    func performAllowingStall<Value: Sendable>(_ body: (inout File) throws(StorageError) -> Value) -> Result<Value, StorageError>? {
         perform { (file) throws(StorageError) in
             do throws(StorageError) {
                 return .success(try body(&file))
@@ -52,12 +52,12 @@ final class GuardedFile<File: ~Copyable>: Sendable {
     /// Runs `body` inline, for an event loop that must not block. It waits only for other inline callers, and never reopens the file.
     /// Returns the result of `body`, or nil if the file is in use, is closed or has failed. `isCrowded` tells `body` that recent callers
     /// have used up the retry budget without getting a result.
-    func ifAvailable<Result: Sendable>(mayRetry: Bool, _ body: (inout File, _ isCrowded: Bool) -> Result?) -> Result? {
+    func performIfAvailable<Result: Sendable>(mayRetry: Bool, _ body: (inout File, _ isCrowded: Bool) -> Result?) -> Result? {
         if hasFailed.load(ordering: .relaxed) { return nil }
         // A closing file counts as unavailable: a closing table may drop an unwritten batch from memory, and a read would miss those
         // writes.
-        return inlineUse.withLock { retries in
-            let retriesMax = mayRetry ? retries.grant() : 0
+        return inlineRetries.withLock { retries in
+            let retriesMax = mayRetry ? retries.grantRetries() : 0
             let isCrowded = mayRetry && retriesMax == 0
             for retry in 0...retriesMax {
                 if retry > 0 { sched_yield() }
@@ -77,13 +77,13 @@ final class GuardedFile<File: ~Copyable>: Sendable {
         if hasFailed.load(ordering: .relaxed) { return nil }
         do throws(StorageError) {
             return try file.withLock { (file) throws(StorageError) -> Result? in
-                if file == nil, let open = opening.withLock({ $0.take() }) { try open(&file) }
+                if file == nil, let open = reopener.withLock({ $0.take() }) { try open(&file) }
                 if file == nil { return nil }
                 return try body(&file!)
             }
         } catch {
             hasFailed.store(true, ordering: .relaxed)
-            failed(error)
+            onFailure(error)
             return nil
         }
     }

@@ -5,11 +5,11 @@ import DecreePaxos
 /// for the maintenance, and on a shared disk each replica would also wait for that of the others.
 struct Stagger {
     /// The percentage by which this node shortens each threshold.
-    private let percent: Int
+    private let reductionPercent: Int
 
     /// Gives three consecutive node numbers 0, 16 and 32 %. A table's batch and its checkpoint take less time than the 16 % between two
     /// nodes, so they don't overlap.
-    init(node: NodeID) { percent = (Int(node.rawValue) + 2) % 3 * 16 }
+    init(node: NodeID) { reductionPercent = (Int(node.rawValue) + 2) % 3 * 16 }
 
-    func shorten(_ bound: Int) -> Int { bound - bound * percent / 100 }
+    func shorten(_ bound: Int) -> Int { bound - bound * reductionPercent / 100 }
 }

@@ -3,7 +3,7 @@ import DecreeSQLite
 
 /// Errors for damage that Decree's own checks find, and SQLite does not notice.
 extension StorageError {
-    static func onlyCopy(_ problem: String, inReplica directory: String) -> StorageError {
+    static func onlyCopyDamaged(_ problem: String, inReplica directory: String) -> StorageError {
         let advice = rescueAdvice(forReplica: directory)
         return StorageError(.damaged, "\(problem); the log can't rebuild this table, and the shard has no other replica: \(advice)")
     }
@@ -12,15 +12,17 @@ extension StorageError {
 
     /// The error for a log that ends before the slot that the table has applied. Entries are synced in the log before they are applied, so
     /// that ledger has lost synced data, and perhaps a promise with it.
-    static func olderLedger(_ path: String, lastSlot: Slot, than table: String, at slot: Slot) -> StorageError {
+    static func ledgerBehindTable(_ path: String, lastSlot: Slot, than table: String, at slot: Slot) -> StorageError {
         .ledgerDamaged(path, "it has lost what it had synced: its log ends at slot \(lastSlot), and \(table) stands at slot \(slot)")
     }
 
     static func damagedRow(id: UInt64, of table: String, in path: String) -> StorageError {
-        StorageError(.damaged, "\(path) is damaged: \(mismatch(id: id, of: table))")
+        StorageError(.damaged, "\(path) is damaged: \(checksumMismatchMessage(id: id, of: table))")
     }
 
-    static func mismatch(id: UInt64, of table: String) -> String { "the row with id \(id) of \(table) does not match its checksum" }
+    static func checksumMismatchMessage(id: UInt64, of table: String) -> String {
+        "the row with id \(id) of \(table) does not match its checksum"
+    }
 
     static func missingRow(id: UInt64, of table: String, in path: String) -> StorageError {
         StorageError(.damaged, "\(path) is damaged: the row with id \(id) of \(table) is not there")

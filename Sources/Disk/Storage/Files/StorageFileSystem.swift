@@ -10,9 +10,9 @@ package protocol StorageFileSystem: Sendable {
     func names(in directory: String) throws(StorageError) -> [String]
     /// Reads a file in chunks, passes each to `chunk`, and writes it back unchanged. A `sync` afterwards thus makes everything durable that
     /// was read. Returns false if there is no such file.
-    func renew(_ path: String, _ chunk: ([UInt8]) -> Void) throws(StorageError) -> Bool
+    func rewriteInPlace(_ path: String, _ chunk: ([UInt8]) -> Void) throws(StorageError) -> Bool
     /// Identifies the file that has this name now, without opening it. Nil if there is none.
-    func fileNumber(of path: String) -> FileNumber?
+    func fileIdentity(of path: String) -> FileIdentity?
     /// How many bytes may still be written to the file system that holds a directory. Nil if that is unknown.
     func freeBytes(in directory: String) -> UInt64?
     /// How many more files may be created in the file system that holds a directory. Nil if that is unknown, or has no limit.
@@ -38,19 +38,19 @@ package protocol StorageFileSystem: Sendable {
     func rename(_ path: String, to other: String) throws(StorageError)
     /// Makes `path` a symbolic link to the database `target`, and likewise for its `-wal`. The links are not durable. If a non-empty
     /// regular file is at `path`, it is kept under another name.
-    func link(_ path: String, to target: String) throws(StorageError)
+    func linkDatabase(_ path: String, to target: String) throws(StorageError)
     /// Deletes a file. A missing file is no error.
     func delete(_ path: String) throws(StorageError)
     func syncDirectory(_ path: String) throws(StorageError)
 }
 
 /// A file's device and inode. They tell it from another file that gets the same name later.
-package struct FileNumber: Hashable, Sendable {
+package struct FileIdentity: Hashable, Sendable {
     package let device: UInt64
-    package let number: UInt64
+    package let inode: UInt64
 
-    package init(device: UInt64, number: UInt64) {
+    package init(device: UInt64, inode: UInt64) {
         self.device = device
-        self.number = number
+        self.inode = inode
     }
 }

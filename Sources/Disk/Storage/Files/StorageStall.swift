@@ -28,31 +28,31 @@ package struct LockHolder: Hashable, Sendable, CustomStringConvertible {
 package struct StorageStall: Hashable, Sendable, CustomStringConvertible {
     package let path: String
     /// About how long the write has waited.
-    package let milliseconds: Int
+    package let waitedMilliseconds: Int
     package let stallCause: StallCause
 
     /// Says which other program blocks the write, and how. It is nil if the cause is a full disk.
-    package var cause: String? {
+    package var blockerDescription: String? {
         switch stallCause {
-        case .lock(let holders): "\(Self.names(holders)) holds the lock of \(path)"
-        case .reader(let holders): "a reader, \(Self.names(holders)), keeps a transaction open on \(path)"
+        case .lock(let holders): "\(Self.describeHolders(holders)) holds the lock of \(path)"
+        case .reader(let holders): "a reader, \(Self.describeHolders(holders)), keeps a transaction open on \(path)"
         case .diskFull: nil
         }
     }
 
     package var description: String {
-        let waiting = "waiting for \(milliseconds) ms so far"
+        let waiting = "waiting for \(waitedMilliseconds) ms so far"
         switch stallCause {
-        case .lock(let holders): return "\(path) is locked by \(Self.names(holders)); \(waiting)"
+        case .lock(let holders): return "\(path) is locked by \(Self.describeHolders(holders)); \(waiting)"
         case .reader(let holders):
             return
-                "\(path) has a write-ahead log that can't be reset: \(Self.names(holders)) reads from it in a transaction that stays "
+                "\(path) has a write-ahead log that can't be reset: \(Self.describeHolders(holders)) reads from it in a transaction that stays "
                 + "open; \(waiting)"
         case .diskFull: return "\(path): no room on the disk; \(waiting): make room, and it goes on by itself"
         }
     }
 
-    private static func names(_ holders: [LockHolder]) -> String {
+    private static func describeHolders(_ holders: [LockHolder]) -> String {
         holders.isEmpty ? "another program" : holders.map(\.description).joined(separator: ", ")
     }
 }
@@ -67,7 +67,7 @@ extension StallCause {
         }
     }
 
-    func named(_ holders: () -> [LockHolder]) -> StallCause {
+    func withLockHolders(_ holders: () -> [LockHolder]) -> StallCause {
         switch self {
         case .lock: .lock(holders())
         case .reader: .reader(holders())

@@ -8,7 +8,7 @@ import DecreeSQLite
 /// <https://www.sqlite.org/fileformat2.html#the_write_ahead_log>.
 struct WriteAheadLog {
     /// The first frame that SQLite will not accept, counted from 1; 0 is the header.
-    private(set) var firstBad: Int?
+    private(set) var firstBadFrame: Int?
     /// Whether a commit lies at or after the first bad frame. SQLite drops that transaction.
     private(set) var losesCommits = false
     /// Whether a valid frame of a later transaction follows the first bad frame. If each commit is synced, as in a ledger, the bad frame
@@ -19,22 +19,22 @@ struct WriteAheadLog {
 
     /// All frames of the file, whether SQLite accepts them or not.
     private(set) var frames: [PageVersion] = []
-    private var committedCount = 0
+    private var committedFrameCount = 0
     private var hasZeroHeader = false
 
     /// Like `losesCommits`, but false if the header is all zeros. A table's writer zeroes the header on purpose before it truncates a fully
     /// checkpointed log (`FileLayer`), so nothing is lost then.
-    var losesCommitsOfTable: Bool { losesCommits && !hasZeroHeader }
+    var losesTableCommits: Bool { losesCommits && !hasZeroHeader }
 
     /// The frames that SQLite will accept.
-    var committed: [PageVersion] { Array(frames.prefix(committedCount)) }
+    var committedFrames: [PageVersion] { Array(frames.prefix(committedFrameCount)) }
 
-    private var buffer: [UInt8] = []
+    private var unparsedBytes: [UInt8] = []
     private var salts: ArraySlice<UInt8>?
     private var isBigEndian = false
     /// The values from which the next frame's checksum may continue: the checksum stored in the previous frame and, if that frame is bad,
     /// the one computed over it. Either of the two may be the undamaged one.
-    private var links: [FrameChecksum] = []
+    private var previousChecksums: [FrameChecksum] = []
     private var previousIsCommit = true
 
     static let headerBytes = 32
@@ -42,10 +42,10 @@ struct WriteAheadLog {
     static let frameBytes = frameHeaderBytes + DatabaseKind.pageBytes
 
     /// Parses the next chunk of the file. An incomplete frame is kept for the next call.
-    mutating func read(_ chunk: [UInt8]) {
-        buffer += chunk
-        var rest = buffer[...]
-        if links.isEmpty {
+    mutating func parse(_ chunk: [UInt8]) {
+        unparsedBytes += chunk
+        var rest = unparsedBytes[...]
+        if previousChecksums.isEmpty {
             guard rest.count >= Self.headerBytes else { return }
             readHeader(rest.prefix(Self.headerBytes))
             rest = rest.dropFirst(Self.headerBytes)
@@ -54,15 +54,15 @@ struct WriteAheadLog {
             readFrame(rest.prefix(Self.frameBytes))
             rest = rest.dropFirst(Self.frameBytes)
         }
-        buffer = Array(rest)
+        unparsedBytes = Array(rest)
     }
 
     private mutating func readHeader(_ header: ArraySlice<UInt8>) {
-        isBigEndian = header.number(at: 0) & 1 == 1
+        isBigEndian = header.bigEndianUInt32(at: 0) & 1 == 1
         let stored = FrameChecksum(stored: header, at: 24)
         var computed = FrameChecksum()
         computed.add(header.prefix(24), isBigEndian: isBigEndian)
-        links = [stored, computed]
+        previousChecksums = [stored, computed]
         // A header of zeros has the checksum zero and would pass as valid, so it needs its own test.
         hasZeroHeader = header.allSatisfy { $0 == 0 }
         if stored == computed, !hasZeroHeader {
@@ -70,12 +70,12 @@ struct WriteAheadLog {
         } else {
             // SQLite syncs the header before it writes the first frame, so a bad header with frames after it is damage and no torn write.
             // `readFrame` takes the salts from the frames instead, which repeat them.
-            firstBad = 0
+            firstBadFrame = 0
         }
     }
 
     private mutating func readFrame(_ frame: ArraySlice<UInt8>) {
-        let page = frame.number(at: 0)
+        let page = frame.bigEndianUInt32(at: 0)
         let sum = frame.dropFirst(Self.frameHeaderBytes).withUnsafeBytes { PageChecksum.of($0, page: Int(page)) }
         frames.append(PageVersion(page: page, checksum: sum))
         let stored = FrameChecksum(stored: frame, at: 16)
@@ -83,23 +83,23 @@ struct WriteAheadLog {
         // After a bad header, take the salts from the first frame that has any. A zeroed sector wipes out the first frame's salts too.
         if salts == nil, found.contains(where: { $0 != 0 }) { salts = found }
         let isOfThisLog = salts.map { $0.elementsEqual(found) } ?? false
-        let computed = links.map { link in
+        let computed = previousChecksums.map { link in
             var checksum = link
             checksum.add(frame.prefix(8), isBigEndian: isBigEndian)
             checksum.add(frame.dropFirst(Self.frameHeaderBytes), isBigEndian: isBigEndian)
             return checksum
         }
         let isLinked = isOfThisLog && computed.contains(stored)
-        if firstBad == nil, !isLinked { firstBad = frames.count }
-        let isCommit = isOfThisLog && frame.number(at: 4) != 0
-        if isOfThisLog { hasTornTail = firstBad != nil || !isCommit }
-        if firstBad == nil {
-            if isCommit { committedCount = frames.count }
+        if firstBadFrame == nil, !isLinked { firstBadFrame = frames.count }
+        let isCommit = isOfThisLog && frame.bigEndianUInt32(at: 4) != 0
+        if isOfThisLog { hasTornTail = firstBadFrame != nil || !isCommit }
+        if firstBadFrame == nil {
+            if isCommit { committedFrameCount = frames.count }
         } else {
             if isCommit { losesCommits = true }
             if isLinked, previousIsCommit { losesSyncedCommits = true }
         }
-        links = isLinked ? [stored] : [stored, computed[0]]
+        previousChecksums = isLinked ? [stored] : [stored, computed[0]]
         previousIsCommit = isCommit
     }
 }
@@ -112,8 +112,8 @@ private struct FrameChecksum: Equatable {
     init() {}
 
     init(stored bytes: ArraySlice<UInt8>, at offset: Int) {
-        first = bytes.number(at: offset)
-        second = bytes.number(at: offset + 4)
+        first = bytes.bigEndianUInt32(at: offset)
+        second = bytes.bigEndianUInt32(at: offset + 4)
     }
 
     mutating func add(_ bytes: ArraySlice<UInt8>, isBigEndian: Bool) {
@@ -130,7 +130,7 @@ private struct FrameChecksum: Equatable {
 
 extension ArraySlice<UInt8> {
     /// Reads the four bytes at `offset` from the start of the slice as a big-endian number.
-    fileprivate func number(at offset: Int) -> UInt32 {
+    fileprivate func bigEndianUInt32(at offset: Int) -> UInt32 {
         self[(startIndex + offset)..<(startIndex + offset + 4)].reduce(0) { $0 << 8 | UInt32($1) }
     }
 }

@@ -4,5 +4,5 @@ protocol LedgerDependent: AnyObject, Sendable {
     /// Makes the table durable while the disk is full, so that the log's rows can be deleted.
     func makeDurable()
     /// Starts a check of the table if `decree verify` has marked it as suspect.
-    func lookForSuspectMark()
+    func checkIfMarkedSuspect()
 }

@@ -2,7 +2,7 @@ import DecreePaxos
 import DecreeSQLite
 
 /// What the ledger has to record about a snapshot before the snapshot's file becomes the table.
-struct Adoption: Sendable {
+struct SnapshotAdoption: Sendable {
     let slot: Slot
     let stamp: Stamp
     let group: GroupRecord
@@ -10,7 +10,7 @@ struct Adoption: Sendable {
     let generation: UInt64
     /// Whether the snapshot came from a peer. Only then can it show that the group has admitted this replica, since the replica's own
     /// snapshots are older than its ledger.
-    let isOfPeer: Bool
+    let isFromPeer: Bool
 }
 
 /// How the ledger switches to another table. Each switch is one synced transaction, so that after a crash the ledger names the old table or the new
@@ -18,7 +18,7 @@ struct Adoption: Sendable {
 extension LedgerFile {
     /// Makes the snapshot the current table, and lets the log begin after it. The promise stays, and so does everything accepted above the snapshot.
     /// If this replica is not a member yet, and the newest configuration in a peer's snapshot names it as a learner, it becomes a member.
-    mutating func adopt(_ adoption: Adoption) throws(StorageError) {
+    mutating func adopt(_ adoption: SnapshotAdoption) throws(StorageError) {
         let transaction = try connection.begin()
         try adoption.group.write(connection)
         var next = acceptor
@@ -32,29 +32,29 @@ extension LedgerFile {
         }
         // Become a member only if the snapshot names this replica as a learner. If it is named as a voter and its own ledger does not say
         // that it is a member, it has forgotten its votes.
-        if adoption.isOfPeer, let member = adoption.group.configurations.last?.configuration.member(identity.node),
+        if adoption.isFromPeer, let member = adoption.group.configurations.last?.configuration.member(identity.node),
             member.incarnation == identity.incarnation, !member.isVoter
         {
             next.stage = .bootstrapped
         }
         next.membersChecksum = try Members.checksum(connection) ?? next.membersChecksum
-        try finish(transaction, next)
+        try writeStateAndCommit(transaction, next)
     }
 
     /// Returns the configurations and settings that were chosen up to `slot`, which the caller knows to be chosen. The table may be ahead
     /// of the ledger's `chosenUpTo`, so the log's rows between the two are searched as well.
-    borrowing func group(upTo slot: Slot) throws(StorageError) -> GroupRecord {
+    borrowing func groupRecord(upTo slot: Slot) throws(StorageError) -> GroupRecord {
         var known = try GroupRecord.read(connection)
         known.configurations.removeAll { $0.slot > slot }
         known.settings.removeAll { $0.slot > slot }
         guard acceptor.chosenUpTo < slot else { return known }
-        for row in try entries(from: acceptor.chosenUpTo.next, through: slot) { known.take(row) }
+        for row in try readIntactEntries(from: acceptor.chosenUpTo.next, through: slot) { known.addChosen(row) }
         return known
     }
 
     borrowing func membership() throws(StorageError) -> Membership {
         Membership(
-            stage: acceptor.stage, genesis: try Members.genesis(connection), reporter: try StoredReporter.read(connection))
+            stage: acceptor.stage, genesis: try Members.genesis(connection), reporter: try StoredRollbackReporter.read(connection))
     }
 }
 
@@ -63,7 +63,7 @@ extension LedgerFile {
     /// next opening finds the damage again.
     mutating func abandonTable(_ fileSystem: any StorageFileSystem) throws(StorageError) {
         // Skip the generations that have a file: a snapshot that is about to be installed may already have the next one.
-        let generation = try TableFiles(FileSystem.parent(of: path), fileSystem).nextGeneration(above: acceptor.tableGeneration)
-        _ = try attempt { (file) throws(StorageError) in try file.setTable(generation: generation) }
+        let generation = try TableFiles(FileSystem.parentDirectory(of: path), fileSystem).nextGeneration(above: acceptor.tableGeneration)
+        _ = try attemptWrite { (file) throws(StorageError) in try file.setTable(generation: generation) }
     }
 }

@@ -7,10 +7,10 @@ import DecreeSQLite
 /// forgotten what it accepted.
 extension LedgerFile {
     /// Returns the log rows that a peer has asked for, and a message for the operator if it has found a damaged row.
-    mutating func serve(_ request: LedgerRead) throws(StorageError) -> (rows: LogRows, notice: String?) {
-        let chunk = try chunk(from: request.from, through: request.through, byteLimit: request.byteLimit)
+    mutating func serveRead(_ request: LedgerRead) throws(StorageError) -> (rows: LogRows, notice: String?) {
+        let chunk = try readChunk(from: request.from, through: request.through, byteLimit: request.byteLimit)
         var notice: String?
-        if let slot = try damagedSlot(chunk, request), slot > compaction.damagedUpTo {
+        if let slot = try damagedChosenSlot(chunk, request), slot > compaction.damagedUpTo {
             compaction.damagedUpTo = slot
             notice = "\(path): the log's row at slot \(slot) is not what was written; peers have it, and this replica gives it up"
         }
@@ -22,9 +22,9 @@ extension LedgerFile {
         return (LogRows(entries: entries, compactedUpTo: acceptor.compactedUpTo), notice)
     }
 
-    private borrowing func damagedSlot(_ chunk: Chunk, _ request: LedgerRead) throws(StorageError) -> Slot? {
-        if let damaged = chunk.damaged {
-            guard damaged <= acceptor.chosenUpTo else { throw damage(at: damaged) }
+    private borrowing func damagedChosenSlot(_ chunk: Chunk, _ request: LedgerRead) throws(StorageError) -> Slot? {
+        if let damaged = chunk.damagedSlot {
+            guard damaged <= acceptor.chosenUpTo else { throw damageError(at: damaged) }
             return damaged
         }
         guard chunk.endsAtGap, request.from > acceptor.compactedUpTo else { return nil }
@@ -34,13 +34,13 @@ extension LedgerFile {
 
     /// The newest chosen slot above `slot` whose row is missing or damaged. A table that ends below it has to be replaced by a snapshot at that slot
     /// or above.
-    borrowing func newestChosenDamage(above slot: Slot) throws(StorageError) -> Slot? {
+    borrowing func newestDamagedChosenSlot(above slot: Slot) throws(StorageError) -> Slot? {
         var newest: Slot?
         var next = max(slot, acceptor.compactedUpTo).next
         while next <= acceptor.chosenUpTo {
-            let chunk = try chunk(from: next, through: acceptor.chosenUpTo, byteLimit: 1 << 20, countLimit: 4096)
+            let chunk = try readChunk(from: next, through: acceptor.chosenUpTo, byteLimit: 1 << 20, countLimit: 4096)
             next = chunk.entries.last?.slot.next ?? next
-            guard chunk.damaged != nil || chunk.endsAtGap else { continue }
+            guard chunk.damagedSlot != nil || chunk.endsAtGap else { continue }
             newest = next
             next = next.next
         }
@@ -49,7 +49,7 @@ extension LedgerFile {
 
     /// Makes the log begin after `slot`. The rows up to there are not needed any more. The change is synced.
     mutating func compact(upTo slot: Slot) throws(StorageError) {
-        let step = try step(through: slot)
-        try change { $0.compact(step) }
+        let step = try makeCompactionStep(through: slot)
+        try updateAcceptor { $0.compact(step) }
     }
 }

@@ -19,21 +19,21 @@ package final class LedgerStore: LedgerPort, Sendable {
 
     private struct State {
         /// A blocked write, and the requests queued after it. All are answered in order.
-        var waiting: Deque<Request> = []
-        var reports = StallReports()
+        var blockedRequests: Deque<Request> = []
+        var stallReports = StallReportSchedule()
         var diskSpace: DiskSpace
         /// The replica's table. The log can drop entries only once the table has made them durable, so a full disk asks it to do that.
         weak var table: (any LedgerDependent)?
         /// Whether anything was committed since the last maintenance run.
-        var hasCommitted = false
+        var hasCommittedSinceMaintenance = false
         /// The total duration of the commits since the last maintenance run.
-        var commitTime = TimeSpan.zero
-        var wantedExtraBytes = 0
-        var maintenanceRuns = 0
+        var commitTimeSinceMaintenance = TimeSpan.zero
+        var wantedExtraLogBytes = 0
+        var maintenanceRunCount = 0
         /// The number of the maintenance run that was scheduled last. A timer with an older number does nothing.
-        var scheduledRun = 0
+        var scheduledRunNumber = 0
         /// The time to the next maintenance run.
-        var pause = LedgerStore.interval
+        var maintenanceDelay = LedgerStore.maintenanceInterval
     }
 
     let path: String
@@ -41,26 +41,26 @@ package final class LedgerStore: LedgerPort, Sendable {
     let handlers: StorageHandlers
     let fileSystem: any StorageFileSystem
     private let file: GuardedFile<LedgerFile>
-    private let truncatesWAL: Bool
-    private let watch: Mutex<FileWatch>
+    private let truncatesWALWhenIdle: Bool
+    private let replacementDetector: Mutex<FileReplacementDetector>
     private let state: Mutex<State>
-    private let times = Mutex(DurationHistogram())
+    private let commitTimeHistogram = Mutex(DurationHistogram())
 
     /// How often the store runs maintenance, and checks the free disk space.
-    private static let interval = TimeSpan.milliseconds(250)
+    private static let maintenanceInterval = TimeSpan.milliseconds(250)
     /// While nothing is committed, the delay between maintenance runs doubles up to this limit.
-    private static let intervalMax = TimeSpan.milliseconds(4000)
+    private static let maintenanceIntervalMax = TimeSpan.milliseconds(4000)
     /// The delays between maintenance runs while work is left over. `idle` applies once several runs have seen no commit, or on a full disk
     /// once one run has.
     private static let backlogIntervals = (busy: TimeSpan.milliseconds(20), idle: TimeSpan.milliseconds(1))
     /// While maintenance has work left over, it waits this multiple of the time that commits took since its last run, up to
     /// `maintenanceInterval`. So it backs off while commits take more than an eighth of the time: each step would delay them, and a busy
     /// log soon needs its free pages again.
-    private static let delayPerCommitTime: Int64 = 8
+    private static let backlogDelayFactor: Int64 = 8
     /// Once in this many maintenance runs, the store checks that the files were not deleted or replaced. If the disk is full, it then also
     /// asks the table to write what it can.
     private static let runsBetweenFileChecks = 4
-    private static let retryInterval = TimeSpan.milliseconds(Int64(Database.busySliceMilliseconds))
+    private static let retryInterval = TimeSpan.milliseconds(Int64(Database.busyTimeoutMilliseconds))
 
     init(
         _ file: consuming sending LedgerFile, nodeDirectory: String, environment: StorageEnvironment, executor: any StorageExecutor,
@@ -70,26 +70,26 @@ package final class LedgerStore: LedgerPort, Sendable {
         self.executor = executor
         self.handlers = handlers
         fileSystem = environment.fileSystem
-        truncatesWAL = environment.limits.idlePassesMax != nil
-        watch = Mutex(FileWatch(path: file.path, environment.fileSystem))
+        truncatesWALWhenIdle = environment.limits.idleScrubPassesMax != nil
+        replacementDetector = Mutex(FileReplacementDetector(path: file.path, environment.fileSystem))
         state = Mutex(State(diskSpace: DiskSpace(directory: nodeDirectory, environment)))
-        self.file = GuardedFile(file, failed: handlers.failed)
-        scheduleMaintenance(Self.interval)
+        self.file = GuardedFile(file, onFailure: handlers.onFailure)
+        scheduleMaintenance(Self.maintenanceInterval)
     }
 
     func attach(_ table: some LedgerDependent) { state.withLock { $0.table = table } }
 
-    package func commit(_ write: LedgerWrite) { executor.enqueue { [self] in take(.commit(write)) } }
+    package func commit(_ write: LedgerWrite) { executor.enqueue { [self] in performOrQueue(.commit(write)) } }
 
-    package func read(_ request: LedgerRead) { executor.enqueue { [self] in take(.read(request)) } }
+    package func read(_ request: LedgerRead) { executor.enqueue { [self] in performOrQueue(.read(request)) } }
 
     package func compact(upTo: Slot, durableUpTo: Slot) {
         executor.enqueue { [self] in
-            _ = file.perform { (file) throws(StorageError) in file.compaction.want(upTo: upTo, durableUpTo: durableUpTo) }
+            _ = file.perform { (file) throws(StorageError) in file.compaction.requestCompaction(upTo: upTo, durableUpTo: durableUpTo) }
         }
     }
 
-    package func extendLog(byBytes count: Int) { state.withLock { $0.wantedExtraBytes = count } }
+    package func extendLog(byBytes count: Int) { state.withLock { $0.wantedExtraLogBytes = count } }
 
     /// Runs `body` on the ledger's executor, then calls `then` there. If the file is closed or has failed, neither runs.
     func perform<Result: Sendable>(
@@ -107,30 +107,30 @@ package final class LedgerStore: LedgerPort, Sendable {
     }
 
     /// How long the commits have taken, nearly all of it for their syncs. May be called on any thread, and does not wait for a commit.
-    package var commitTimes: DurationHistogram { times.withLock { $0 } }
+    package var commitTimes: DurationHistogram { commitTimeHistogram.withLock { $0 } }
 
     /// The latest report about the blocked write, or nil if no write is blocked.
-    package var stall: StorageStall? { state.withLock { $0.reports.stall } }
+    package var stall: StorageStall? { state.withLock { $0.stallReports.lastReport } }
 
     /// Closes the file after all earlier work. A write that still waits is dropped without an answer.
     package func close() {
         file.beginClosing()
         executor.enqueue { [self] in
             file.close()
-            state.withLock { $0.waiting = [] }
+            state.withLock { $0.blockedRequests = [] }
         }
     }
 
-    private func take(_ request: Request) {
+    private func performOrQueue(_ request: Request) {
         executor.assertOwnedByCaller()
         let mustWait = state.withLock { state in
-            if !state.waiting.isEmpty { state.waiting.append(request) }
-            return !state.waiting.isEmpty
+            if !state.blockedRequests.isEmpty { state.blockedRequests.append(request) }
+            return !state.blockedRequests.isEmpty
         }
         if !mustWait, !tryPerform(request) {
             state.withLock { state in
-                state.waiting.append(request)
-                state.reports = StallReports()
+                state.blockedRequests.append(request)
+                state.stallReports = StallReportSchedule()
             }
             tryAgainLater()
         }
@@ -139,11 +139,11 @@ package final class LedgerStore: LedgerPort, Sendable {
     private func tryAgainLater() {
         executor.enqueue(after: Self.retryInterval) { [weak self] in
             guard let self, !file.isClosing else { return }
-            while let request = state.withLock({ $0.waiting.first }) {
+            while let request = state.withLock({ $0.blockedRequests.first }) {
                 guard tryPerform(request) else { return tryAgainLater() }
                 state.withLock { state in
-                    state.waiting.removeFirst()
-                    state.reports = StallReports()
+                    state.blockedRequests.removeFirst()
+                    state.stallReports = StallReportSchedule()
                 }
             }
         }
@@ -155,10 +155,10 @@ package final class LedgerStore: LedgerPort, Sendable {
         switch request {
         case .commit(let write): return tryCommit(write)
         case .read(let request):
-            let served = file.perform { (file) throws(StorageError) in try file.serve(request) }
+            let served = file.perform { (file) throws(StorageError) in try file.serveRead(request) }
             if let served {
-                if let notice = served.notice { handlers.noticed(notice) }
-                handlers.completed(.ledgerEntries(request, served.rows))
+                if let notice = served.notice { handlers.onNotice(notice) }
+                handlers.onCompletion(.ledgerEntries(request, served.rows))
             }
             return true
         }
@@ -168,7 +168,7 @@ package final class LedgerStore: LedgerPort, Sendable {
         var result: StallCause??
         let time: TimeSpan = executor.measure { result = file.perform { (file) throws(StorageError) in try file.commit(write) } }
         guard let stallCause = result else { return true }
-        if stallCause == nil { times.withLock { $0.add(nanoseconds: time.nanoseconds) } }
+        if stallCause == nil { commitTimeHistogram.withLock { $0.add(nanoseconds: time.nanoseconds) } }
         if let stallCause {
             reportStall(stallCause)
             // On a full disk, retry immediately: `reportStall` may just have freed space by deleting the reserve.
@@ -176,55 +176,55 @@ package final class LedgerStore: LedgerPort, Sendable {
                 return false
             }
         }
-        noteCommit(taking: time)
-        handlers.completed(.ledgerCommitted(SyncReceipt(committed: write, within: time)))
+        recordCommit(taking: time)
+        handlers.onCompletion(.ledgerCommitted(SyncReceipt(committed: write, within: time)))
         // The checkpoint comes after the answer, so that the replica continues while pages are copied.
         _ = file.perform { (file) throws(StorageError) in try file.checkpointIfDue() }
         return true
     }
 
     private func reportStall(_ stallCause: StallCause) {
-        if stallCause == .diskFull { state.withLock { $0.diskSpace }.snapshots.deleteIdle() }
+        if stallCause == .diskFull { state.withLock { $0.diskSpace }.snapshotSpace.deleteIdleSnapshots() }
         let (milliseconds, hasFreeSpace) = state.withLock { state in
-            (state.reports.waited(), stallCause == .diskFull ? state.diskSpace.noteDiskFull() : nil)
+            (state.stallReports.recordFailedAttempt(), stallCause == .diskFull ? state.diskSpace.recordDiskFull() : nil)
         }
-        if let hasFreeSpace { tell(hasFreeSpace: hasFreeSpace) }
+        if let hasFreeSpace { reportSpaceChange(hasFreeSpace: hasFreeSpace) }
         guard let milliseconds else { return }
-        let named = stallCause.named { fileSystem.lockHolders(of: path) }
-        let stall = StorageStall(path: path, milliseconds: milliseconds, stallCause: named)
-        state.withLock { $0.reports.stall = stall }
-        handlers.stalled(stall)
+        let named = stallCause.withLockHolders { fileSystem.lockHolders(of: path) }
+        let stall = StorageStall(path: path, waitedMilliseconds: milliseconds, stallCause: named)
+        state.withLock { $0.stallReports.lastReport = stall }
+        handlers.onStall(stall)
     }
 
-    private func tell(hasFreeSpace: Bool) {
-        handlers.completed(.freeSpaceChanged(hasFreeSpace: hasFreeSpace))
+    private func reportSpaceChange(hasFreeSpace: Bool) {
+        handlers.onCompletion(.freeSpaceChanged(hasFreeSpace: hasFreeSpace))
         _ = file.perform { (file) throws(StorageError) in file.compaction.hasFreeSpace = hasFreeSpace }
         let change = hasFreeSpace ? "has room again" : "has less room than its reserve: until there is more, only deletes are accepted"
-        handlers.noticed("the disk of \(path) \(change)")
+        handlers.onNotice("the disk of \(path) \(change)")
         if !hasFreeSpace { state.withLock { $0.table }?.makeDurable() }
     }
 
-    private func noteCommit(taking time: TimeSpan) {
+    private func recordCommit(taking time: TimeSpan) {
         let wasLong = state.withLock { state in
-            state.hasCommitted = true
-            state.commitTime = state.commitTime + time
-            guard state.pause > Self.interval else { return false }
-            state.pause = Self.interval
+            state.hasCommittedSinceMaintenance = true
+            state.commitTimeSinceMaintenance = state.commitTimeSinceMaintenance + time
+            guard state.maintenanceDelay > Self.maintenanceInterval else { return false }
+            state.maintenanceDelay = Self.maintenanceInterval
             // The ledger has been idle, so its files may have been deleted unnoticed. Make the next maintenance run check them.
-            state.maintenanceRuns = Self.runsBetweenFileChecks - 1
+            state.maintenanceRunCount = Self.runsBetweenFileChecks - 1
             return true
         }
-        if wasLong { scheduleMaintenance(Self.interval) }
+        if wasLong { scheduleMaintenance(Self.maintenanceInterval) }
     }
 
     /// Schedules the next maintenance run, and cancels the one that was scheduled before.
     private func scheduleMaintenance(_ delay: TimeSpan) {
         let number = state.withLock { state in
-            state.scheduledRun += 1
-            return state.scheduledRun
+            state.scheduledRunNumber += 1
+            return state.scheduledRunNumber
         }
         executor.enqueue(after: delay) { [weak self] in
-            guard let self, state.withLock({ $0.scheduledRun }) == number else { return }
+            guard let self, state.withLock({ $0.scheduledRunNumber }) == number else { return }
             runMaintenance()
         }
     }
@@ -233,48 +233,53 @@ package final class LedgerStore: LedgerPort, Sendable {
     /// blocked.
     private func runMaintenance() {
         executor.assertOwnedByCaller()
-        let free: UInt64? = state.withLock { $0.diskSpace }.measure()
+        let free: UInt64? = state.withLock { $0.diskSpace }.measureFreeBytes()
         let (isIdle, isLongIdle, checksFiles, hasFreeSpace, crowded) = state.withLock { state in
-            defer { state.hasCommitted = false }
-            state.maintenanceRuns += 1
-            let checksFiles = state.maintenanceRuns.isMultiple(of: Self.runsBetweenFileChecks) || state.pause > Self.interval
-            let hasFreeSpace = state.diskSpace.check(free: free)
-            let isLongIdle = !state.hasCommitted && state.pause == Self.intervalMax
-            let isLonger = !state.hasCommitted && state.diskSpace.hasFreeSpace
-            state.pause = isLonger ? min(state.pause + state.pause, Self.intervalMax) : Self.interval
+            defer { state.hasCommittedSinceMaintenance = false }
+            state.maintenanceRunCount += 1
+            let checksFiles =
+                state.maintenanceRunCount.isMultiple(of: Self.runsBetweenFileChecks) || state.maintenanceDelay > Self.maintenanceInterval
+            let hasFreeSpace = state.diskSpace.update(free: free)
+            let isLongIdle = !state.hasCommittedSinceMaintenance && state.maintenanceDelay == Self.maintenanceIntervalMax
+            let isLonger = !state.hasCommittedSinceMaintenance && state.diskSpace.hasFreeSpace
+            state.maintenanceDelay =
+                isLonger ? min(state.maintenanceDelay + state.maintenanceDelay, Self.maintenanceIntervalMax) : Self.maintenanceInterval
             return (
-                !state.hasCommitted, isLongIdle, checksFiles, hasFreeSpace, checksFiles && !state.diskSpace.hasFreeSpace ? state.table : nil
+                !state.hasCommittedSinceMaintenance, isLongIdle, checksFiles, hasFreeSpace,
+                checksFiles && !state.diskSpace.hasFreeSpace ? state.table : nil
             )
         }
-        if let hasFreeSpace { tell(hasFreeSpace: hasFreeSpace) }
+        if let hasFreeSpace { reportSpaceChange(hasFreeSpace: hasFreeSpace) }
         crowded?.makeDurable()
         // Check for the mark of `decree verify` from here, since an idle table's own timers may sleep for minutes.
-        if checksFiles { state.withLock { $0.table }?.lookForSuspectMark() }
-        let extraBytes: Int = state.withLock { $0.diskSpace.hasFreeSpace ? min($0.wantedExtraBytes, Int(clamping: (free ?? 0) / 4)) : 0 }
+        if checksFiles { state.withLock { $0.table }?.checkIfMarkedSuspect() }
+        let extraBytes: Int = state.withLock { $0.diskSpace.hasFreeSpace ? min($0.wantedExtraLogBytes, Int(clamping: (free ?? 0) / 4)) : 0 }
         let hasMore = file.perform { (file) throws(StorageError) in
-            file.compaction.extraBytes = extraBytes
-            if checksFiles { try watch.withLock { (watch) throws(StorageError) in try watch.check(file.connection) } }
+            file.compaction.extraLogBytes = extraBytes
+            if checksFiles {
+                try replacementDetector.withLock { (watch) throws(StorageError) in try watch.checkNotReplaced(file.connection) }
+            }
             var hasMore = false
             // If a lock, a reader or a full disk blocks this step, the next run retries it.
-            let stallCause = try file.attempt { (file) throws(StorageError) in
-                hasMore = try file.maintain(isIdle: isIdle, isLongIdle: isLongIdle, on: executor)
+            let stallCause = try file.attemptWrite { (file) throws(StorageError) in
+                hasMore = try file.runMaintenanceStep(isIdle: isIdle, isLongIdle: isLongIdle, on: executor)
             }
             // Force a checkpoint when freed pages should go back to the file system, since only a checkpoint shrinks the file.
             try file.checkpointIfDue(
                 isWanted: isIdle && !file.compaction.hasFreeSpace || isLongIdle && !hasMore && file.compaction.hasReleasedPages)
-            if truncatesWAL && isLongIdle && !hasMore || isIdle && file.hasLongWAL { try file.truncateWAL() }
+            if truncatesWALWhenIdle && isLongIdle && !hasMore || isIdle && file.hasLongWAL { try file.truncateWAL() }
             // Drop any index that a person has added. A table does that when it reopens after another program's commit, but a ledger never
             // reopens.
-            if checksFiles, !isIdle { try Additions.drop(file.connection) }
+            if checksFiles, !isIdle { try ManualSchemaAdditions.drop(file.connection) }
             if isIdle, !hasMore { file.connection.releaseCache() }
             return hasMore && stallCause == nil
         }
         let backlogInterval = state.withLock { state in
-            let commitTime = exchange(&state.commitTime, with: .zero)
+            let commitTime = exchange(&state.commitTimeSinceMaintenance, with: .zero)
             if isLongIdle || isIdle && !state.diskSpace.hasFreeSpace { return Self.backlogIntervals.idle }
-            let yielded = state.diskSpace.hasFreeSpace ? min(commitTime * Self.delayPerCommitTime, Self.interval) : .zero
+            let yielded = state.diskSpace.hasFreeSpace ? min(commitTime * Self.backlogDelayFactor, Self.maintenanceInterval) : .zero
             return max(Self.backlogIntervals.busy, yielded)
         }
-        if let hasMore { scheduleMaintenance(hasMore ? backlogInterval : state.withLock { $0.pause }) }
+        if let hasMore { scheduleMaintenance(hasMore ? backlogInterval : state.withLock { $0.maintenanceDelay }) }
     }
 }

@@ -9,38 +9,39 @@ extension ReplicaDirectory {
     ///
     /// An earlier process may have ended at a failed sync. The page cache then holds the whole log, with its pages marked clean, but the
     /// file on the disk has a hole that another sync would not fill. Rewriting the log fills it.
-    static func renewLog(of ledgerPath: String, _ fileSystem: any StorageFileSystem) throws(StorageError) -> Bool {
+    static func rewriteWAL(ofLedger ledgerPath: String, _ fileSystem: any StorageFileSystem) throws(StorageError) -> Bool {
         let logPath = ledgerPath + "-wal"
         var log = WriteAheadLog()
-        if try fileSystem.renew(logPath, { log.read($0) }) { try fileSystem.sync(logPath) }
-        try check(log, ofLedger: ledgerPath, fileSystem)
-        try invalidateIndex(of: ledgerPath, fileSystem)
+        if try fileSystem.rewriteInPlace(logPath, { log.parse($0) }) { try fileSystem.sync(logPath) }
+        try requireSyncedCommits(log, ofLedger: ledgerPath, fileSystem)
+        try invalidateWALIndex(of: ledgerPath, fileSystem)
         return log.hasTornTail
     }
 
     /// Zeroes the checksum of the WAL index (`-shm`), so that SQLite rebuilds the index from the log. By itself SQLite does so only if no
     /// other program has the file open, and an outdated index would hide commits. Opening the `-shm` here drops no lock, since this process
     /// has no connection yet.
-    private static func invalidateIndex(of path: String, _ fileSystem: any StorageFileSystem) throws(StorageError) {
+    private static func invalidateWALIndex(of path: String, _ fileSystem: any StorageFileSystem) throws(StorageError) {
         let headerChecksum: Range<UInt64> = 40..<48
         guard try fileSystem.byteCount(of: path + "-shm") ?? 0 >= headerChecksum.upperBound else { return }
         try fileSystem.write([UInt8](repeating: 0, count: headerChecksum.count), to: path + "-shm", at: headerChecksum.lowerBound)
     }
 
     /// Throws if SQLite would open the ledger without some of its synced commits.
-    static func check(_ log: WriteAheadLog, ofLedger path: String, _ fileSystem: any StorageFileSystem) throws(StorageError) {
+    static func requireSyncedCommits(_ log: WriteAheadLog, ofLedger path: String, _ fileSystem: any StorageFileSystem) throws(StorageError)
+    {
         let advice = StorageError.mustNotVote(path)
-        if let frame = log.firstBad, log.losesSyncedCommits {
+        if let frame = log.firstBadFrame, log.losesSyncedCommits {
             throw StorageError(
                 .damaged, "\(path)-wal is damaged at frame \(frame): synced commits stand behind it that SQLite would drop; \(advice)")
         }
-        guard try hasLostLog(path, fileSystem) else { return }
+        guard try hasLostWAL(path, fileSystem) else { return }
         throw StorageError(.damaged, "\(path)-wal is missing, and had synced commits; put it back if you can. Without it, \(advice)")
     }
 
     /// Whether the `-wal` is gone while its index in `-shm` counts frames that the database file lacks. SQLite deletes the index first.
     /// Format: <https://www.sqlite.org/walformat.html#the_wal_index_header>.
-    private static func hasLostLog(_ path: String, _ fileSystem: any StorageFileSystem) throws(StorageError) -> Bool {
+    private static func hasLostWAL(_ path: String, _ fileSystem: any StorageFileSystem) throws(StorageError) -> Bool {
         guard try fileSystem.byteCount(of: path + "-wal") == nil, try fileSystem.byteCount(of: path + "-shm") != nil else { return false }
         let index = try fileSystem.read(path + "-shm", at: 0, count: 100)
         guard index.count == 100 else { return false }
@@ -52,13 +53,13 @@ extension ReplicaDirectory {
     /// which the table's file may have pages that are newer than the commits that remain.
     ///
     /// The sync runs in the background on `executor`. Nothing relies on it before a checkpoint, which syncs the log again.
-    static func renewedLog(
+    static func rewriteWAL(
         ofTable path: String, _ fileSystem: any StorageFileSystem, executor: any StorageExecutor,
         failed: @escaping @Sendable (StorageError) -> Void
     ) throws(StorageError) -> WriteAheadLog {
         let logPath = path + "-wal"
         var log = WriteAheadLog()
-        guard try fileSystem.renew(logPath, { log.read($0) }) else { return log }
+        guard try fileSystem.rewriteInPlace(logPath, { log.parse($0) }) else { return log }
         executor.enqueue {
             do throws(StorageError) {
                 do throws(StorageError) {

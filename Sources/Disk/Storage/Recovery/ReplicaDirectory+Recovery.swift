@@ -5,7 +5,7 @@ import DecreeShardState
 extension ReplicaDirectory {
     /// A replica reports the hash of its table once in this many slots. It does so no more often because the hash needs a read of every
     /// session.
-    package static let hashEvery: UInt64 = 1024
+    package static let slotsPerTableHash: UInt64 = 1024
 
     /// Opens the replica, creates it if there is none, and counts the boot. The calling thread does the work.
     ///
@@ -18,16 +18,16 @@ extension ReplicaDirectory {
         ledgerExecutor: any StorageExecutor, tableExecutor: any StorageExecutor, writerExecutor: any StorageExecutor,
         snapshotExecutor: any StorageExecutor, readerExecutor: (any StorageExecutor)? = nil, handlers: StorageHandlers,
         nodeNames: [NodeID: String] = [:],
-        environment: StorageEnvironment = .operatingSystem(), hashEvery: UInt64 = Self.hashEvery, random: () -> UInt64
+        environment: StorageEnvironment = .operatingSystem(), hashEvery: UInt64 = Self.slotsPerTableHash, random: () -> UInt64
     ) throws(StorageError) -> OpenReplica {
-        DiskSpace(directory: nodeDirectory, environment).freeSpaceToOpen()
+        DiskSpace(directory: nodeDirectory, environment).releaseReserveIfTooFullToOpen()
         try environment.fileSystem.makeDirectory(path)
         let files = TableFiles(path, environment.fileSystem)
         // Check this before SQLite opens the ledger: it would create the missing file, and delete the write-ahead log that is left.
         guard try !Self.hasLostLedger(path, environment.fileSystem) else { throw .lostLedger(Self.ledgerPath(path)) }
-        let hasTornTail = try Self.renewLog(of: Self.ledgerPath(path), environment.fileSystem)
-        let fresh = LedgerFile.Fresh(
-            incarnation: Incarnation(random: random(), isWitness: makesWitness), stage: replacesLost ? .notMember : .bootstrapping,
+        let hasTornTail = try Self.rewriteWAL(ofLedger: Self.ledgerPath(path), environment.fileSystem)
+        let fresh = LedgerFile.InitialState(
+            incarnation: Incarnation(random: random(), isWitness: makesWitness), stage: replacesLostReplica ? .notMember : .bootstrapping,
             tableGeneration: try files.nextGeneration(above: 0))
         var ledger = try LedgerFile(
             path: Self.ledgerPath(path), environment: environment, owner: owner, fresh: try files.generations().isEmpty ? fresh : nil,
@@ -35,29 +35,30 @@ extension ReplicaDirectory {
         let folder = try SnapshotFolder(path: Self.snapshotsPath(path), environment.fileSystem)
         let receiver = try SnapshotReceiver(folder: folder.path, environment.fileSystem)
         var recovery = TableRecovery(
-            directory: path, owner: owner, environment: environment, hashEvery: hashEvery, folder: folder, writerExecutor: writerExecutor,
+            directory: path, owner: owner, environment: environment, slotsPerTableHash: hashEvery, folder: folder,
+            writerExecutor: writerExecutor,
             handlers: handlers)
         let recovered = try recovery.recover(&ledger)
-        files.link(to: ledger.acceptor.tableGeneration, noticed: handlers.noticed)
+        files.updateSymlink(to: ledger.acceptor.tableGeneration, noticed: handlers.onNotice)
         // Delete the tables of other generations only if this replica is a member and its own table is complete. Otherwise an old table may
         // be the group's last copy of the data.
-        if ledger.acceptor.stage == .bootstrapped, recovered.leastSlot == nil {
+        if ledger.acceptor.stage == .bootstrapped, recovered.neededSnapshotSlot == nil {
             try files.delete { [current = ledger.acceptor.tableGeneration] in $0 != current }
         }
         let memory = recovered.replayed.memory
-        let postponed = recovered.rest
+        let postponed = recovered.postponedEntries
         let applied = AppliedTable(
             path: recovered.file.path, checksums: recovered.file.checksums, recovered.replayed, rest: postponed, environment: environment,
             hashEvery: hashEvery)
         let appliedUpTo = postponed.last?.slot ?? memory.state.appliedUpTo
-        let state = try startState(ledger, memory.state, appliedUpTo: appliedUpTo, leastSlot: recovered.leastSlot)
+        let state = try initialLedgerState(ledger, memory.state, appliedUpTo: appliedUpTo, leastSlot: recovered.neededSnapshotSlot)
         let file = recovered.file
         let tableState = file.state
-        ledger.connection.setBusyTimeout(milliseconds: Int32(Database.busySliceMilliseconds))
-        file.connection.setBusyTimeout(milliseconds: Int32(Database.busySliceMilliseconds))
+        ledger.connection.setBusyTimeout(milliseconds: Int32(Database.busyTimeoutMilliseconds))
+        file.connection.setBusyTimeout(milliseconds: Int32(Database.busyTimeoutMilliseconds))
         // Recovery has filled the page cache with pages that are mostly not needed again. Free them for the next replica to open.
         file.connection.releaseCache()
-        if environment.limits.closesAtStart { ledger.connection.releaseCache() }
+        if environment.limits.closesTableAtStart { ledger.connection.releaseCache() }
         let ledgerStore = LedgerStore(
             ledger, nodeDirectory: nodeDirectory, environment: environment, executor: ledgerExecutor, handlers: handlers)
         let tableStore = TableStore(
@@ -65,7 +66,8 @@ extension ReplicaDirectory {
             writerExecutor: writerExecutor, readerExecutor: readerExecutor ?? snapshotExecutor, handlers: handlers)
         ledgerStore.attach(tableStore)
         let snapshots = SnapshotStore(
-            SnapshotStoreState(folder: recovery.folder, receiver: receiver), directory: path, expected: tableState, table: tableStore,
+            SnapshotStoreState(folder: recovery.folder, receiver: receiver), directory: path, expectedTableState: tableState,
+            table: tableStore,
             ledger: ledgerStore, environment: environment, executor: snapshotExecutor, handlers: handlers)
         return OpenReplica(
             state: state, appliedUpTo: appliedUpTo, rolledUpTo: memory.state.appliedUpTo, transfers: memory.machine.transfers,
@@ -76,10 +78,10 @@ extension ReplicaDirectory {
     static func startNumber(_ random: UInt64) -> UInt32 { max(UInt32(truncatingIfNeeded: random), 1) }
 
     /// The state that the Paxos core starts from.
-    private func startState(
+    private func initialLedgerState(
         _ ledger: borrowing LedgerFile, _ table: TableState, appliedUpTo: Slot, leastSlot: Slot?
     ) throws(StorageError) -> LedgerState {
-        var state = try ledger.state(appliedUpTo: appliedUpTo)
+        var state = try ledger.recoveredState(appliedUpTo: appliedUpTo)
         if let leastSlot { state.compactedUpTo = max(state.compactedUpTo, leastSlot) }
         if table.appliedUpTo == state.chosenUpTo { state.stampAtChosen = max(state.stampAtChosen, table.stamp) }
         return state

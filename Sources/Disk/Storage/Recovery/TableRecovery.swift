@@ -11,24 +11,24 @@ struct TableRecovery: Sendable {
     let directory: String
     let owner: ReplicaOwner
     let environment: StorageEnvironment
-    let hashEvery: UInt64
+    let slotsPerTableHash: UInt64
     var folder: SnapshotFolder
     let writerExecutor: any StorageExecutor
     let handlers: StorageHandlers
     /// The path and page checksums of the table that was opened last, kept to see whether an error came from a checksum mismatch.
-    var current: (path: String, checksums: PageChecksums)?
+    var lastOpenedTable: (path: String, checksums: PageChecksums)?
 
     private var files: TableFiles { TableFiles(directory, environment.fileSystem) }
 
     struct Recovered: ~Copyable {
         let file: TableFile
         /// The changes of the replayed entries that are still in memory, and not yet written to the file.
-        let replayed: AppliedTable.Replayed
+        let replayed: AppliedTable.ReplayedState
         /// The last chosen entries, which the replica applies once it runs. Each needs a look-up in a file that is not cached yet, so they
         /// are slow, and the group can elect a leader meanwhile.
-        let rest: [SlottedEntry]
+        let postponedEntries: [SlottedEntry]
         /// The lowest slot of a peer's snapshot that can replace the table. Nil unless the log lacks entries to roll the table forward.
-        let leastSlot: Slot?
+        let neededSnapshotSlot: Slot?
     }
 
     /// Opens the table that the ledger names, and applies the chosen entries that it lacks, except for the postponed ones at the end. After
@@ -37,7 +37,7 @@ struct TableRecovery: Sendable {
         do throws(StorageError) {
             return try rollForward(&ledger)
         } catch {
-            guard let (path, checksums) = current.take(), let mismatch = checksums.mismatch else { throw error }
+            guard let (path, checksums) = lastOpenedTable.take(), let mismatch = checksums.mismatch else { throw error }
             try SuspectMark(ofTable: path, environment.fileSystem).set(mismatch)
         }
         return try rollForward(&ledger)
@@ -45,10 +45,10 @@ struct TableRecovery: Sendable {
 
     /// Whether the error proves that the table is damaged. A page checksum mismatch does not, since the stored checksums may be wrong
     /// instead.
-    private func isDamage(_ error: StorageError) -> Bool { error.kind == .damaged && current?.checksums.mismatch == nil }
+    private func provesTableDamage(_ error: StorageError) -> Bool { error.kind == .damaged && lastOpenedTable?.checksums.mismatch == nil }
 
     private mutating func rollForward(_ ledger: inout LedgerFile) throws(StorageError) -> sending Recovered {
-        var table = try table(&ledger)
+        var table = try openOrRebuildTable(&ledger)
         var leastSlot: Slot?
         var isRebuilt = false
         var postponed: [SlottedEntry] = []
@@ -61,7 +61,7 @@ struct TableRecovery: Sendable {
                 break
             }
             if last.slot == chosenUpTo {
-                let postponedCount = lateCount(of: entries, isMemoryFull: table.applied.isFull)
+                let postponedCount = postponableCount(of: entries, isMemoryFull: table.applied.isFull)
                 guard postponedCount < entries.count else {
                     postponed = entries
                     break
@@ -75,12 +75,13 @@ struct TableRecovery: Sendable {
                     try table.replayUntilFull(entries[...])
                 }
             } catch {
-                guard isDamage(error), !isRebuilt else { throw error }
+                guard provesTableDamage(error), !isRebuilt else { throw error }
                 isRebuilt = true
-                table = try rebuild(&ledger, instead: error.description)
+                table = try rebuildTable(&ledger, because: error.description)
             }
         }
-        return Recovered(file: table.file, replayed: table.applied.replayed, rest: postponed, leastSlot: leastSlot)
+        return Recovered(
+            file: table.file, replayed: table.applied.replayedState, postponedEntries: postponed, neededSnapshotSlot: leastSlot)
     }
 
     /// Reads the next chunk of chosen entries to replay. The log's last entries come as one chunk, so that they can be postponed.
@@ -93,18 +94,18 @@ struct TableRecovery: Sendable {
         let (limits, chosenUpTo) = (environment.limits, ledger.acceptor.chosenUpTo)
         let remaining = applied.distance(to: chosenUpTo)
         if isMemoryFull, remaining <= limits.unwrittenEntriesMax {
-            let batchBytes = min(limits.unwrittenBytesMax, environment.writeBudget.share)
-            return try ledger.chunk(from: applied.next, through: chosenUpTo, byteLimit: batchBytes).entries
+            let batchBytes = min(limits.unwrittenBytesMax, environment.writeBudget.shareBytes)
+            return try ledger.readChunk(from: applied.next, through: chosenUpTo, byteLimit: batchBytes).entries
         }
         let early = remaining - limits.replayEntriesMax
-        return try ledger.chunk(
+        return try ledger.readChunk(
             from: applied.next, through: early > 0 ? applied.advanced(by: early) : chosenUpTo, byteLimit: limits.replayBytesMax,
             countLimit: limits.replayEntriesMax
         ).entries
     }
 
     /// How many of the log's last entries may be postponed until the replica runs. An entry with several commands counts once for each.
-    private func lateCount(of entries: [SlottedEntry], isMemoryFull: Bool) -> Int {
+    private func postponableCount(of entries: [SlottedEntry], isMemoryFull: Bool) -> Int {
         var entriesLeft = max(isMemoryFull ? environment.limits.unwrittenEntriesMax : 0, environment.limits.replayEntriesMax)
         var count = 0
         for slotted in entries.reversed() where entriesLeft > 0 {
@@ -117,43 +118,43 @@ struct TableRecovery: Sendable {
     /// Handles a log that lacks an intact entry right after `slot`. Returns the lowest slot at which a peer's snapshot bridges the gap, and
     /// throws if the group has no peer.
     private func slotOfNeededSnapshot(_ ledger: borrowing LedgerFile, above slot: Slot) throws(StorageError) -> Slot {
-        if try isAlone(ledger) { throw .onlyCopy("\(ledger.path) has no sound row at slot \(slot.next)", inReplica: directory) }
-        let damage = try ledger.newestChosenDamage(above: slot)
+        if try isOnlyMember(ledger) { throw .onlyCopyDamaged("\(ledger.path) has no sound row at slot \(slot.next)", inReplica: directory) }
+        let damage = try ledger.newestDamagedChosenSlot(above: slot)
         let least = max(damage ?? .none, ledger.acceptor.compactedUpTo)
         let gap = slot < ledger.acceptor.compactedUpTo ? "has compacted slot" : "has no sound row at slot"
-        handlers.noticed("\(ledger.path) \(gap) \(slot.next): a peer's snapshot, at slot \(least) or above, is needed")
+        handlers.onNotice("\(ledger.path) \(gap) \(slot.next): a peer's snapshot, at slot \(least) or above, is needed")
         return least
     }
 
     /// Opens the table that the ledger names. If it can't be used, a new one replaces it: a copy of one of the replica's own snapshots, or
     /// an empty one.
-    private mutating func table(_ ledger: inout LedgerFile) throws(StorageError) -> sending OpenTable {
+    private mutating func openOrRebuildTable(_ ledger: inout LedgerFile) throws(StorageError) -> sending OpeningTable {
         let generation = ledger.acceptor.tableGeneration
         let path = ReplicaDirectory.tablePath(directory, generation: generation)
         let exists = try files.generations().contains(generation)
         // No table is lost if nothing was ever chosen: the replica is new, or its first start ended before it created the file.
         if !exists, ledger.acceptor.chosenUpTo == .none, try files.nextGeneration(above: 0) <= generation {
-            return try create(expected(generation, ledger))
+            return try createTable(expectedState(generation, ledger))
         }
         guard exists else {
             try refuseNewerTable(ledger)
             let former = try files.generations().max().map { ReplicaDirectory.tablePath(directory, generation: $0) }
-            return try rebuild(&ledger, instead: "\(path) is missing" + (former.map { ", and \($0) was given up" } ?? ""))
+            return try rebuildTable(&ledger, because: "\(path) is missing" + (former.map { ", and \($0) was given up" } ?? ""))
         }
-        let log = try ReplicaDirectory.renewedLog(
-            ofTable: path, environment.fileSystem, executor: writerExecutor, failed: handlers.failed)
-        var table: OpenTable
+        let log = try ReplicaDirectory.rewriteWAL(
+            ofTable: path, environment.fileSystem, executor: writerExecutor, failed: handlers.onFailure)
+        var table: OpeningTable
         do throws(StorageError) {
-            table = try open(expected(generation, ledger), log)
+            table = try openTable(expectedState(generation, ledger), log)
         } catch {
-            guard isDamage(error) else { throw error }
-            return try rebuild(&ledger, instead: error.description)
+            guard provesTableDamage(error) else { throw error }
+            return try rebuildTable(&ledger, because: error.description)
         }
         try refuseOlderLedger(ledger, appliedUpTo: table.applied.appliedUpTo, of: path)
-        if table.applied.appliedUpTo < ledger.acceptor.compactedUpTo, try !awaitsPeer(table.applied.appliedUpTo, ledger) {
+        if table.applied.appliedUpTo < ledger.acceptor.compactedUpTo, try !awaitsPeerSnapshot(table.applied.appliedUpTo, ledger) {
             let positions =
                 "it stands at slot \(table.applied.appliedUpTo), and the log begins behind slot \(ledger.acceptor.compactedUpTo)"
-            return try rebuild(&ledger, instead: "\(path) is too old: \(positions)")
+            return try rebuildTable(&ledger, because: "\(path) is too old: \(positions)")
         }
         // After a torn tail, checkpoint to restart the write-ahead log. Otherwise old frames would remain after this process's new ones,
         // and the next start could mistake that for damage.
@@ -161,41 +162,43 @@ struct TableRecovery: Sendable {
         return table
     }
 
-    private mutating func open(_ expected: TableState, _ log: WriteAheadLog) throws(StorageError) -> sending OpenTable {
+    private mutating func openTable(_ expected: TableState, _ log: WriteAheadLog) throws(StorageError) -> sending OpeningTable {
         let path = ReplicaDirectory.tablePath(directory, generation: expected.generation)
-        return try open(
-            path, expected, TableChecksums(path: path, environment: environment).open(as: expected, log, noticed: handlers.noticed))
+        return try openTable(
+            path, expected, TableChecksums(path: path, environment: environment).open(as: expected, log, noticed: handlers.onNotice))
     }
 
-    private mutating func create(_ expected: TableState) throws(StorageError) -> sending OpenTable {
+    private mutating func createTable(_ expected: TableState) throws(StorageError) -> sending OpeningTable {
         let path = ReplicaDirectory.tablePath(directory, generation: expected.generation)
-        return try open(path, expected, TableChecksums(path: path, environment: environment).create())
+        return try openTable(path, expected, TableChecksums(path: path, environment: environment).create())
     }
 
-    private mutating func open(_ path: String, _ expected: TableState, _ checksums: PageChecksums) throws(StorageError) -> sending OpenTable
+    private mutating func openTable(_ path: String, _ expected: TableState, _ checksums: PageChecksums) throws(StorageError)
+        -> sending OpeningTable
     {
-        current = (path, checksums)
-        return try OpenTable(path: path, checksums: checksums, environment: environment, expected: expected, hashEvery: hashEvery)
+        lastOpenedTable = (path, checksums)
+        return try OpeningTable(
+            path: path, checksums: checksums, environment: environment, expected: expected, hashEvery: slotsPerTableHash)
     }
 
-    private func expected(_ generation: UInt64, _ ledger: borrowing LedgerFile) -> TableState {
+    private func expectedState(_ generation: UInt64, _ ledger: borrowing LedgerFile) -> TableState {
         TableState(owner: owner, incarnation: ledger.identity.incarnation, generation: generation)
     }
 
     /// Creates a replacement for the table, from one of the replica's own snapshots or else empty. It gets a new file name, so that neither
     /// the old table's write-ahead log nor an `sqlite3` shell that has the old table open can affect it.
-    private mutating func rebuild(_ ledger: inout LedgerFile, instead reason: String) throws(StorageError) -> sending OpenTable {
+    private mutating func rebuildTable(_ ledger: inout LedgerFile, because reason: String) throws(StorageError) -> sending OpeningTable {
         if let slot = try adoptOwnSnapshot(&ledger) {
-            handlers.noticed("\(reason); it is made again from this replica's own snapshot at slot \(slot)")
-            return try open(expected(ledger.acceptor.tableGeneration, ledger), WriteAheadLog())
+            handlers.onNotice("\(reason); it is made again from this replica's own snapshot at slot \(slot)")
+            return try openTable(expectedState(ledger.acceptor.tableGeneration, ledger), WriteAheadLog())
         }
         let hasWholeLog = ledger.acceptor.compactedUpTo == .none
         // Throw before the ledger names a new generation, so that an operator can still put the missing file back.
-        if !hasWholeLog, try isAlone(ledger) { throw .onlyCopy(reason, inReplica: directory) }
+        if !hasWholeLog, try isOnlyMember(ledger) { throw .onlyCopyDamaged(reason, inReplica: directory) }
         let generation = try files.nextGeneration(above: ledger.acceptor.tableGeneration)
         try ledger.setTable(generation: generation)
-        handlers.noticed("\(reason); it is made again, \(hasWholeLog ? "from the log" : "from a peer's snapshot")")
-        return try create(expected(generation, ledger))
+        handlers.onNotice("\(reason); it is made again, \(hasWholeLog ? "from the log" : "from a peer's snapshot")")
+        return try createTable(expectedState(generation, ledger))
     }
 
     /// Makes a table of the newest snapshot that the log can roll forward and that a quorum has agreed on. Returns its slot, or nil if
@@ -204,17 +207,17 @@ struct TableRecovery: Sendable {
         let least = max(ledger.acceptor.compactedUpTo, Slot(1))
         while let offer = folder.newestAgreed(atLeast: least) {
             try refuseOlderLedger(ledger, appliedUpTo: offer.slot, of: folder.filePath(offer.slot))
-            guard try folder.isIntact(offer), let contents = try copy(offer) else {
+            guard try folder.verifyOrDelete(offer), let contents = try copyForAdoption(offer) else {
                 try folder.delete(offer.slot)
                 continue
             }
-            var own = expected(ledger.acceptor.tableGeneration, ledger)
-            own.isCopy = contents.state.isCopy
+            var own = expectedState(ledger.acceptor.tableGeneration, ledger)
+            own.isUnverifiedCopy = contents.state.isUnverifiedCopy
             let checksums = try TableChecksums(path: folder.adoptingPath, environment: environment).compute()
             let state = try files.adopt(folder.adoptingPath, checksums: checksums, as: own, environment)
-            let adoption = Adoption(
+            let adoption = SnapshotAdoption(
                 slot: offer.slot, stamp: contents.state.stamp, group: contents.group, generation: state.generation,
-                isOfPeer: false)
+                isFromPeer: false)
             try ledger.adopt(adoption)
             return offer.slot
         }
@@ -223,8 +226,8 @@ struct TableRecovery: Sendable {
 
     /// Copies the snapshot to `adoptingPath`, and returns the copy's verified contents. Returns nil if it is damaged, or of another shard
     /// or slot.
-    private func copy(_ offer: SnapshotOffer) throws(StorageError) -> SnapshotContents? {
-        try folder.clearAdopting()
+    private func copyForAdoption(_ offer: SnapshotOffer) throws(StorageError) -> SnapshotContents? {
+        try folder.deleteUnfinishedAdoption()
         guard try environment.fileSystem.copy(folder.filePath(offer.slot), to: folder.adoptingPath) else { return nil }
         do throws(StorageError) {
             let contents = try SnapshotContents(path: folder.adoptingPath, vfs: environment.vfs)
@@ -236,20 +239,20 @@ struct TableRecovery: Sendable {
         }
     }
 
-    private func isAlone(_ ledger: borrowing LedgerFile) throws(StorageError) -> Bool {
-        try GroupRecord.read(ledger.connection).isAlone
+    private func isOnlyMember(_ ledger: borrowing LedgerFile) throws(StorageError) -> Bool {
+        try GroupRecord.read(ledger.connection).hasSingleMember
     }
 
     /// Whether the table is an empty one that waits for a peer's snapshot. Rebuilding it would only make another empty table at each start.
-    private func awaitsPeer(_ appliedUpTo: Slot, _ ledger: borrowing LedgerFile) throws(StorageError) -> Bool {
+    private func awaitsPeerSnapshot(_ appliedUpTo: Slot, _ ledger: borrowing LedgerFile) throws(StorageError) -> Bool {
         guard appliedUpTo == .none, folder.newestAgreed(atLeast: ledger.acceptor.compactedUpTo) == nil else { return false }
-        return try !isAlone(ledger)
+        return try !isOnlyMember(ledger)
     }
 
     /// Throws if a newer table than the one that the ledger names is ahead of the log. The ledger is then an older copy that was put back.
     /// Peers would detect that, so this check is only for a group of one member.
     private func refuseNewerTable(_ ledger: borrowing LedgerFile) throws(StorageError) {
-        guard let newest = try files.generations().max(), newest > ledger.acceptor.tableGeneration, try isAlone(ledger) else { return }
+        guard let newest = try files.generations().max(), newest > ledger.acceptor.tableGeneration, try isOnlyMember(ledger) else { return }
         let path = ReplicaDirectory.tablePath(directory, generation: newest)
         var state: TableState?
         // Ignore a damaged table, which can't show whether the ledger is outdated.
@@ -262,6 +265,6 @@ struct TableRecovery: Sendable {
 
     private func refuseOlderLedger(_ ledger: borrowing LedgerFile, appliedUpTo: Slot, of path: String) throws(StorageError) {
         let lastSlot = max(try ledger.segmentMap.newestSlot(ledger.connection), ledger.acceptor.compactedUpTo)
-        if appliedUpTo > lastSlot { throw .olderLedger(ledger.path, lastSlot: lastSlot, than: path, at: appliedUpTo) }
+        if appliedUpTo > lastSlot { throw .ledgerBehindTable(ledger.path, lastSlot: lastSlot, than: path, at: appliedUpTo) }
     }
 }

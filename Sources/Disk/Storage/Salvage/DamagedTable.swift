@@ -4,7 +4,7 @@ package import DecreeSQLite
 /// The input of a salvage: the file of a table, a snapshot or a backup, with what could be read of its `state` row. Any of its bytes may be
 /// wrong. The file is never changed.
 package struct DamagedTable {
-    private typealias Found = (state: TableState, isIntact: Bool, machineHash: Int64?)
+    private typealias StateRow = (state: TableState, isIntact: Bool, machineHash: Int64?)
 
     package let path: String
     let pages: RawPages
@@ -29,7 +29,7 @@ package struct DamagedTable {
     package init(path: String) throws(StorageError) {
         let file = try RawPages(path: path)
         var pages = file
-        try pages.addLog(of: path)
+        try pages.overlayWAL(of: path)
         var found = try Self.state(in: pages)
         // Ignore the write-ahead log if the file alone has a later slot. The intact part of a damaged log may end before what a checkpoint
         // has copied, and would then put older pages over newer ones.
@@ -57,9 +57,9 @@ package struct DamagedTable {
         slot = found.flatMap { $0.isIntact ? $0.state.appliedUpTo : nil } ?? Slot(lastWrite)
     }
 
-    private static func state(in pages: RawPages) throws(StorageError) -> Found? {
-        let page = try TreePage(RecordScan.stateRoot, of: pages)
-        for cell in page.isWellFormed ? page.cells : page.carvedCells() {
+    private static func state(in pages: RawPages) throws(StorageError) -> StateRow? {
+        let page = try TreePage(RecordScan.stateRootPage, of: pages)
+        for cell in page.isWellFormed ? page.cells : page.cellsFoundByScanning() {
             if let record = try page.record(of: cell, in: pages), RecordKind(record) == .state { return try state(of: record) }
         }
         return nil
@@ -67,7 +67,7 @@ package struct DamagedTable {
 
     /// Decodes a raw state record by inserting it into an in-memory SQL table with as many columns, so that `TableState` can read and check
     /// it.
-    private static func state(of record: RawRecord) throws(StorageError) -> Found? {
+    private static func state(of record: RawRecord) throws(StorageError) -> StateRow? {
         let names = stateColumns.prefix(record.columns.count)
         let connection = try Database.connect(":memory:", .readWrite, vfs: nil)
         try connection.execute("CREATE TABLE state (\(names.joined(separator: ", ")))")
@@ -75,7 +75,7 @@ package struct DamagedTable {
         try record.bind(to: insert, count: names.count, hasText: true)
         try insert.run()
         let machineHash = record.isNull(stateColumns.count) ? nil : record.integer(stateColumns.count)
-        do throws(StorageError) { return try TableState.unchecked(connection).map { ($0.state, $0.isIntact, machineHash) } } catch {
+        do throws(StorageError) { return try TableState.readUnchecked(connection).map { ($0.state, $0.isIntact, machineHash) } } catch {
             guard error.isOfContents else { throw error }
             return nil
         }

@@ -13,11 +13,11 @@ final class RawFile {
     init?(_ path: String) throws(StorageError) {
         let descriptor = open(path, O_RDONLY | O_CLOEXEC)
         if descriptor < 0, errno == ENOENT { return nil }
-        guard descriptor >= 0 else { throw FileSystem.failure("open", path) }
+        guard descriptor >= 0 else { throw FileSystem.errnoError("open", path) }
         self.path = path
         self.descriptor = descriptor
         byteCount = lseek(descriptor, 0, SEEK_END)
-        guard byteCount >= 0 else { throw FileSystem.failure("read", path) }
+        guard byteCount >= 0 else { throw FileSystem.errnoError("read", path) }
     }
 
     deinit { close(descriptor) }
@@ -34,7 +34,7 @@ final class RawFile {
                 done += got
             } else if errno != EINTR {
                 // These errors mean a bad sector. File systems with checksums of their own differ in which of them they report.
-                guard [EIO, EBADMSG, EUCLEAN, EILSEQ, ENODATA].contains(errno) else { throw FileSystem.failure("read", path) }
+                guard [EIO, EBADMSG, EUCLEAN, EILSEQ, ENODATA].contains(errno) else { throw FileSystem.errnoError("read", path) }
                 if hasFailed { done += wanted }
                 hasFailed = true
             }
@@ -45,7 +45,7 @@ final class RawFile {
 
 extension [UInt8] {
     /// Reads a big-endian integer of `width` bytes. Bytes beyond the end count as zeros.
-    func number(at offset: Int, width: Int) -> Int {
+    func bigEndianInteger(at offset: Int, width: Int) -> Int {
         var number = 0
         for index in offset..<offset + width { number = number << 8 | (index < count ? Int(self[index]) : 0) }
         return number

@@ -4,7 +4,7 @@ import DecreeSQLite
 struct RawRecord {
     struct Column {
         /// `n` for NULL, `i` for an integer, `b` for a blob, `t` for text.
-        fileprivate let letter: Character
+        fileprivate let typeLetter: Character
         fileprivate let serialType: Int
         fileprivate let range: Range<Int>
     }
@@ -17,7 +17,7 @@ struct RawRecord {
     /// The size of the largest valid record: a value of 512 MiB, with its key and its integer columns.
     static let bytesMax = 513 << 20
     private static let headerBytesMax = 127
-    private static let integerBytes = [0, 1, 2, 3, 4, 6, 8, 8, 0, 0]
+    private static let integerBytesBySerialType = [0, 1, 2, 3, 4, 6, 8, 8, 0, 0]
 
     /// Parses the record header at `start`, and returns its columns. Returns nil unless they fill exactly `byteCount` bytes, which rules
     /// out most random bytes.
@@ -29,10 +29,10 @@ struct RawRecord {
         while offset < start + headerBytes {
             // Reject type 7, since no table of Decree has a floating-point column, and the types 10 and 11, which SQLite reserves.
             guard let type = page.varint(at: &offset), type >= 0, type != 7, type != 10, type != 11 else { return nil }
-            let size = type < 12 ? integerBytes[type] : (type - 12) / 2
+            let size = type < 12 ? integerBytesBySerialType[type] : (type - 12) / 2
             guard size <= byteCount - end else { return nil }
             let letter: Character = type == 0 ? "n" : type < 12 ? "i" : type % 2 == 0 ? "b" : "t"
-            columns.append(Column(letter: letter, serialType: type, range: end..<end + size))
+            columns.append(Column(typeLetter: letter, serialType: type, range: end..<end + size))
             end += size
         }
         return offset == start + headerBytes && end == byteCount ? columns : nil
@@ -40,19 +40,19 @@ struct RawRecord {
 
     /// The column types as one letter each, such as `nbi` for NULL, blob, integer. SQLite stores a column that is the rowid as NULL. Text
     /// counts as a blob, since one flipped bit turns a blob into text with the same bytes.
-    var shape: String { String(columns.map { $0.letter == "t" ? "b" : $0.letter }) }
-    var id: UInt64 { UInt64(truncatingIfNeeded: rowID ?? 0) }
+    var typeSignature: String { String(columns.map { $0.typeLetter == "t" ? "b" : $0.typeLetter }) }
+    var unsignedRowID: UInt64 { UInt64(truncatingIfNeeded: rowID ?? 0) }
 
     /// Whether the column is NULL or absent. A row lacks the columns that a migration has added since it was written.
-    func isNull(_ index: Int) -> Bool { index >= columns.count || columns[index].letter == "n" }
+    func isNull(_ index: Int) -> Bool { index >= columns.count || columns[index].typeLetter == "n" }
 
-    func isText(_ index: Int) -> Bool { index < columns.count && columns[index].letter == "t" }
+    func isText(_ index: Int) -> Bool { index < columns.count && columns[index].typeLetter == "t" }
 
     func integer(_ index: Int) -> Int64 {
-        guard index < columns.count, case let column = columns[index], column.letter == "i" else { return 0 }
+        guard index < columns.count, case let column = columns[index], column.typeLetter == "i" else { return 0 }
         if column.range.isEmpty { return column.serialType == 9 ? 1 : 0 }
         let unusedBits = 64 - 8 * column.range.count
-        return Int64(payload.number(at: column.range.lowerBound, width: column.range.count) << unusedBits) >> unusedBits
+        return Int64(payload.bigEndianInteger(at: column.range.lowerBound, width: column.range.count) << unusedBits) >> unusedBits
     }
 
     func unsigned(_ index: Int) -> UInt64 { UInt64(bitPattern: integer(index)) }
@@ -63,11 +63,11 @@ struct RawRecord {
     func bind(to statement: borrowing Statement, count: Int = .max, hasText: Bool = false) throws(StorageError) {
         for (index, column) in columns.prefix(count).enumerated() {
             let parameter = Int32(index + 1)
-            switch column.letter {
+            switch column.typeLetter {
             case "i": try statement.bind(integer(index), at: parameter)
             case "t" where hasText: try statement.bind(text(index), at: parameter)
             case "b", "t": try bytes(index).bind(to: statement, at: parameter)
-            default: if index == 0 { try statement.bind(id, at: parameter) }
+            default: if index == 0 { try statement.bind(unsignedRowID, at: parameter) }
             }
         }
     }

@@ -5,12 +5,12 @@ import DecreeShardState
 /// tell: the schema may be lost, or the page misplaced.
 enum RecordKind: Equatable {
     case key, damagedKey, indexEntry, element, longValue, state, migration, users
-    case machine(MachineRow)
+    case machine(MachineRowKind)
 
     /// Classifies a record. Returns nil if it is damaged (except for a key's row), or if a salvage does not need it.
     init?(_ record: RawRecord) {
-        switch (record.rowID != nil, record.shape) {
-        case (true, "nbbiiini"), (true, "nbbiiiii"): self = record.keyChecksum == record.unsigned(7) ? .key : .damagedKey
+        switch (record.rowID != nil, record.typeSignature) {
+        case (true, "nbbiiini"), (true, "nbbiiiii"): self = record.computedKeyChecksum == record.unsigned(7) ? .key : .damagedKey
         case (false, "bi") where !record.isText(0): self = .indexEntry
         case (false, "ibbi"), (false, "ibbin"):
             guard Element.checksum(record.bytes(1), record.bytes(2)) == record.unsigned(3) else { return nil }
@@ -22,7 +22,7 @@ enum RecordKind: Equatable {
         case (true, "nbbbb"): self = .migration
         case (true, "b"): self = .users
         case (true, _):
-            guard let row = MachineRow.allCases.first(where: { $0.matches(record) }) else { return nil }
+            guard let row = MachineRowKind.allCases.first(where: { $0.matches(record) }) else { return nil }
             self = .machine(row)
         case (false, _): return nil
         }
@@ -30,25 +30,25 @@ enum RecordKind: Equatable {
 }
 
 /// The state machine's SQL tables other than those of keys and elements. Each raw value is a table's name.
-enum MachineRow: String, CaseIterable {
+enum MachineRowKind: String, CaseIterable {
     case session = "sessions"
     case library = "function_libraries"
     case transfer = "key_transfers"
     case absentKey = "absent_keys"
     case deferred
-    case part = "transaction_parts"
-    case floor = "transaction_floor"
+    case transactionPart = "transaction_parts"
+    case transactionFloor = "transaction_floor"
 
     /// The warning that the operator gets if this table is damaged.
-    var warning: String {
+    var damageWarning: String {
         switch self {
         case .session: "its sessions may be damaged, so the writes that only the log has MAY BE LOST"
         case .library: "its function libraries MAY BE LOST OR OUTDATED: load them again"
         case .transfer: "its record of splits and merges may be damaged, so keys that were moving MAY BE OUTDATED"
         case .absentKey: "its watched keys may be damaged, so the transactions with WATCH that only the log has MAY BE WRONG"
         case .deferred: "its record of long commands may be damaged, so one that was running MAY BE HALF DONE"
-        case .part: "its open transactions across shards MAY BE LOST"
-        case .floor: "its record of past transactions across shards may be damaged, so those that only the log has MAY BE WRONG"
+        case .transactionPart: "its open transactions across shards MAY BE LOST"
+        case .transactionFloor: "its record of past transactions across shards may be damaged, so those that only the log has MAY BE WRONG"
         }
     }
 
@@ -56,24 +56,27 @@ enum MachineRow: String, CaseIterable {
         switch self {
         case .session:
             let session = SessionRecord(
-                id: SessionID(rawValue: row.id), timeToLive: row.unsigned(1), lastStamp: row.unsigned(2), answeredBelow: row.unsigned(3),
+                id: SessionID(rawValue: row.unsignedRowID), timeToLive: row.unsigned(1), lastStamp: row.unsigned(2),
+                answeredBelow: row.unsigned(3),
                 results: row.bytes(4))
-            return row.shape == "niiibi" && RowChecksum.of(session) == row.unsigned(5)
+            return row.typeSignature == "niiibi" && RowChecksum.of(session) == row.unsigned(5)
         case .library:
-            guard row.shape == "bbbi", let functions = try? FunctionLibrary(bytes: row.bytes(2)).functions else { return false }
+            guard row.typeSignature == "bbbi", let functions = try? FunctionLibrary(bytes: row.bytes(2)).functions else { return false }
             return RowChecksum.of(FunctionLibrary(name: row.bytes(0), source: row.bytes(1), functions: functions)) == row.unsigned(3)
-        case .transfer: return Self.transfer(row).map { RowChecksum.of($0) } == row.unsigned(6)
-        case .absentKey: return row.shape == "nii" && RowChecksum.of(absentKey: row.id, version: row.unsigned(1)) == row.unsigned(2)
-        case .deferred: return row.shape == "nib" && RowChecksum.of(deferred: row.id, row.bytes(2)) == row.unsigned(1)
-        case .part: return row.shape == "bbiibib" && RowChecksum.of(part: row.bytes(6)) == row.unsigned(5)
-        case .floor: return row.shape == "nii" && row.id == 1 && RowChecksum.of(floor: row.unsigned(1)) == row.unsigned(2)
+        case .transfer: return Self.decodeTransfer(row).map { RowChecksum.of($0) } == row.unsigned(6)
+        case .absentKey:
+            return row.typeSignature == "nii" && RowChecksum.of(absentKey: row.unsignedRowID, version: row.unsigned(1)) == row.unsigned(2)
+        case .deferred: return row.typeSignature == "nib" && RowChecksum.of(deferred: row.unsignedRowID, row.bytes(2)) == row.unsigned(1)
+        case .transactionPart: return row.typeSignature == "bbiibib" && RowChecksum.of(part: row.bytes(6)) == row.unsigned(5)
+        case .transactionFloor:
+            return row.typeSignature == "nii" && row.unsignedRowID == 1 && RowChecksum.of(floor: row.unsigned(1)) == row.unsigned(2)
         }
     }
 
-    private static func transfer(_ row: RawRecord) -> KeyTransfer? {
-        guard ["nbniiii", "nbbiiii"].contains(row.shape.prefix(7)), row.columns.count <= 8,
+    private static func decodeTransfer(_ row: RawRecord) -> KeyTransfer? {
+        guard ["nbniiii", "nbbiiii"].contains(row.typeSignature.prefix(7)), row.columns.count <= 8,
             let stage = KeyTransfer.Stage(rawValue: UInt8(clamping: row.integer(3))),
-            let link = KeyTransfer.Link(number: Int64(bitPattern: row.id)),
+            let link = KeyTransfer.Link(number: Int64(bitPattern: row.unsignedRowID)),
             let copy = row.isNull(7) ? KeyTransfer.Copy() : try? KeyTransfer.Copy(bytes: row.bytes(7))
         else { return nil }
         let keys = KeyBounds(lower: row.bytes(1), upper: row.isNull(2) ? nil : row.bytes(2))
@@ -83,9 +86,9 @@ enum MachineRow: String, CaseIterable {
 
 extension RawRecord {
     /// The checksum that a row of `key_values` should have.
-    var keyChecksum: UInt64 {
+    var computedKeyChecksum: UInt64 {
         RowChecksum.of(
-            id: id, key: bytes(1), value: bytes(2), kind: integer(3), createdSlot: unsigned(4), modifiedSlot: unsigned(5),
+            id: unsignedRowID, key: bytes(1), value: bytes(2), kind: integer(3), createdSlot: unsigned(4), modifiedSlot: unsigned(5),
             expiresAt: isNull(6) ? nil : unsigned(6))
     }
 

@@ -4,9 +4,9 @@ import DecreeSQLite
 /// Copies the elements of collections into a fresh table. A collection is kept only if its elements' checksums add up to the hash in its
 /// key's row. An incomplete one is dropped, since its counts, ranks and groups would not match the remaining elements.
 struct SalvagedElements: ~Copyable {
-    private let insert: Statement
-    private let insertLong: Statement
-    private let select: Statement
+    private let insertElement: Statement
+    private let insertLongValue: Statement
+    private let selectElements: Statement
 
     init(_ connection: borrowing Connection) throws(StorageError) {
         try connection.execute(
@@ -18,43 +18,47 @@ struct SalvagedElements: ~Copyable {
         let insert = try connection.prepare("INSERT OR IGNORE INTO element_rows VALUES (?, ?, ?, ?, ?)")
         let insertLong = try connection.prepare("INSERT OR IGNORE INTO long_values VALUES (?, ?)")
         let select = try connection.prepare("SELECT place, value, checksum FROM elements WHERE collection = ?1")
-        self.insert = insert
-        self.insertLong = insertLong
-        self.select = select
+        self.insertElement = insert
+        self.insertLongValue = insertLong
+        self.selectElements = select
     }
 
     func add(_ row: RawRecord, isDoubtful: Bool, _ connection: borrowing Connection) throws(StorageError) {
-        try row.bind(to: insert)
-        guard try insert.runCounting() > 0, isDoubtful else { return }
+        try row.bind(to: insertElement)
+        guard try insertElement.runCounting() > 0, isDoubtful else { return }
         try connection.prepare("INSERT INTO doubtful_elements VALUES (?1, ?2)").run(with: row.integer(0), row.bytes(1))
     }
 
     func add(longValue row: RawRecord) throws(StorageError) {
-        try row.bind(to: insertLong)
-        try insertLong.run()
+        try row.bind(to: insertLongValue)
+        try insertLongValue.run()
     }
 
     /// Deletes stray elements, if the collection's elements do not match its hash. Returns whether they match it afterwards.
-    func trim(_ collection: Collection, _ connection: borrowing Connection) throws(StorageError) -> Bool {
-        guard case let excess = try excess(of: collection), excess != 0 else { return true }
+    func removeStrayElements(_ collection: Collection, _ connection: borrowing Connection) throws(StorageError) -> Bool {
+        guard case let excess = try checksumExcess(of: collection), excess != 0 else { return true }
         let delete = "DELETE FROM element_rows WHERE collection = ?1 AND"
         // Delete an element whose checksum is exactly the excess. No checksum covers an element's collection id, so a flipped bit can have
         // moved it here from another collection.
         if let excess { try connection.prepare("\(delete) checksum = ?2").run(with: collection.id, excess) }
-        guard try self.excess(of: collection) != 0 else { return true }
+        guard try self.checksumExcess(of: collection) != 0 else { return true }
         try connection.prepare("\(delete) place IN (SELECT place FROM doubtful_elements WHERE collection = ?1)").run(with: collection.id)
-        return try self.excess(of: collection) == 0
+        return try self.checksumExcess(of: collection) == 0
     }
 
     /// Drops the keys whose collections are incomplete, and the elements that belong to no key. `drafts` are the complete collections that
     /// long commands are building, which are kept too. Returns the largest id of a kept collection.
-    func settle(drafts: [Collection], lost: inout TableLosses.Keys, _ connection: borrowing Connection) throws(StorageError) -> UInt64 {
+    func dropIncompleteCollections(drafts: [Collection], lost: inout TableLosses.Keys, _ connection: borrowing Connection)
+        throws(StorageError) -> UInt64
+    {
         let keep = try connection.prepare("INSERT OR IGNORE INTO kept_collections VALUES (?1)")
         let drop = try connection.prepare("DELETE FROM key_values WHERE id = ?1")
         let rows = try connection.prepare("SELECT id, key, value FROM key_values WHERE kind > 0 ORDER BY modified_slot DESC, id")
         while try rows.step() {
             // Only the collection's id and hash are needed, so any kind will do for decoding it.
-            if let own = Collection(kind: .set, bytes: rows.bytes(2)), try trim(drafts.first { $0.id == own.id } ?? own, connection) {
+            if let own = Collection(kind: .set, bytes: rows.bytes(2)),
+                try removeStrayElements(drafts.first { $0.id == own.id } ?? own, connection)
+            {
                 try keep.bind(own.id, at: 1)
                 // Keep a collection only under its newest key. An outdated page may still have it under a name from before a rename.
                 if try keep.runCounting() > 0 { continue }
@@ -74,13 +78,13 @@ struct SalvagedElements: ~Copyable {
 
     /// Returns the sum of the elements' checksums minus the collection's hash, which is 0 if they match. Returns nil if an element is
     /// damaged.
-    private func excess(of collection: Collection) throws(StorageError) -> UInt64? {
-        defer { select.reset() }
-        try select.bind(collection.id, at: 1)
+    private func checksumExcess(of collection: Collection) throws(StorageError) -> UInt64? {
+        defer { selectElements.reset() }
+        try selectElements.bind(collection.id, at: 1)
         var sum: UInt64 = 0
-        while try select.step() {
-            guard Element.checksum(select.bytes(0), select.bytes(1)) == select.unsigned(2) else { return nil }
-            sum &+= select.unsigned(2)
+        while try selectElements.step() {
+            guard Element.checksum(selectElements.bytes(0), selectElements.bytes(1)) == selectElements.unsigned(2) else { return nil }
+            sum &+= selectElements.unsigned(2)
         }
         return sum &- collection.hash
     }

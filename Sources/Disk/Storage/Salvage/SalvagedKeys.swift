@@ -3,20 +3,20 @@ import DecreeSQLite
 /// Copies the rows of keys into a fresh table, and finds out which keys are missing or outdated. It has two sources of evidence: the hash
 /// and key count in the state row, and SQLite's index of the keys.
 struct SalvagedKeys: ~Copyable {
-    private let insert: Statement
-    private let list: Statement
+    private let insertKey: Statement
+    private let insertIndexEntry: Statement
     /// The sum of the copied rows' checksums.
-    private(set) var hash: UInt64 = 0
-    private(set) var lastWrite: UInt64 = 0
+    private(set) var rowsHash: UInt64 = 0
+    private(set) var lastWriteSlot: UInt64 = 0
     /// The damaged rows' checksums added up, both as stored and as recomputed. The damage has hit either the stored checksum or the row's
     /// data, so one of the two totals may explain the difference from the state row's hash.
-    private var damaged: (stored: UInt64, computed: UInt64) = (0, 0)
+    private var damagedChecksumTotals: (stored: UInt64, computed: UInt64) = (0, 0)
     /// Whether a key was found in two used pages, which shows that the file mixes pages of different ages.
-    private var hasTwoVersions = false
+    private var hasDuplicateKeys = false
 
     /// The SQL condition for a row that the index of keys (`listed`) does not have. Index entries have no checksums, and may be damaged. So
     /// a row from a used page counts as listed if either its key or its id is there, while a doubtful row needs both.
-    private static let isUnlisted = """
+    private static let notInIndexCondition = """
         NOT EXISTS (SELECT 1 FROM listed WHERE listed.key = key_values.key AND listed.id = key_values.id)
         AND (id IN doubtful_keys OR key NOT IN (SELECT key FROM listed) AND id NOT IN (SELECT id FROM listed))
         """
@@ -30,74 +30,76 @@ struct SalvagedKeys: ~Copyable {
             """)
         let insert = try connection.prepare("INSERT OR IGNORE INTO key_values VALUES (?, ?, ?, ?, ?, ?, ?, ?)")
         let list = try connection.prepare("INSERT INTO listed VALUES (?1, ?2) ON CONFLICT DO UPDATE SET id = max(id, ?2)")
-        self.insert = insert
-        self.list = list
+        self.insertKey = insert
+        self.insertIndexEntry = list
     }
 
     /// Copies a key's row. Of two rows with the same key or id, the one that was written at the later slot stays.
     mutating func add(_ row: RawRecord, isDoubtful: Bool, _ connection: borrowing Connection) throws(StorageError) {
-        try row.bind(to: insert)
-        if try insert.runCounting() == 0 {
-            hasTwoVersions = hasTwoVersions || !isDoubtful
+        try row.bind(to: insertKey)
+        if try insertKey.runCounting() == 0 {
+            hasDuplicateKeys = hasDuplicateKeys || !isDoubtful
             let older = try connection.prepare(
                 "DELETE FROM key_values WHERE (id = ?1 OR key = ?2) AND modified_slot < ?3 RETURNING checksum")
             try row.bind(to: older, count: 2)
             try older.bind(row.integer(5), at: 3)
-            while try older.step() { hash &-= older.unsigned(0) }
-            try row.bind(to: insert)
-            guard try insert.runCounting() > 0 else { return }
+            while try older.step() { rowsHash &-= older.unsigned(0) }
+            try row.bind(to: insertKey)
+            guard try insertKey.runCounting() > 0 else { return }
         }
-        hash &+= row.unsigned(7)
-        lastWrite = max(lastWrite, row.modifiedSlot)
-        if isDoubtful { try connection.prepare("INSERT OR IGNORE INTO doubtful_keys VALUES (?1)").run(with: row.id) }
+        rowsHash &+= row.unsigned(7)
+        lastWriteSlot = max(lastWriteSlot, row.modifiedSlot)
+        if isDoubtful { try connection.prepare("INSERT OR IGNORE INTO doubtful_keys VALUES (?1)").run(with: row.unsignedRowID) }
     }
 
-    mutating func note(damaged row: RawRecord, _ connection: borrowing Connection) throws(StorageError) {
-        damaged.stored &+= row.unsigned(7)
-        damaged.computed &+= row.keyChecksum
-        try connection.prepare("INSERT OR IGNORE INTO damaged_keys VALUES (?1, ?2)").run(with: row.id, row.bytes(1))
+    mutating func record(damaged row: RawRecord, _ connection: borrowing Connection) throws(StorageError) {
+        damagedChecksumTotals.stored &+= row.unsigned(7)
+        damagedChecksumTotals.computed &+= row.computedKeyChecksum
+        try connection.prepare("INSERT OR IGNORE INTO damaged_keys VALUES (?1, ?2)").run(with: row.unsignedRowID, row.bytes(1))
     }
 
-    func note(indexEntry entry: RawRecord) throws(StorageError) { try list.run(with: entry.bytes(0), entry.integer(1)) }
+    func record(indexEntry entry: RawRecord) throws(StorageError) { try insertIndexEntry.run(with: entry.bytes(0), entry.integer(1)) }
 
     /// Compares the copied keys with the state row and the index, drops those that had been deleted, and returns the losses.
     /// `hasDestroyedRows` says that pages of keys are unreadable, so the checksums of missing keys may be unknown.
-    mutating func settle(statedHash: UInt64?, statedCount: Int?, hasDestroyedRows: Bool, _ connection: borrowing Connection)
+    mutating func reconcile(statedHash: UInt64?, statedCount: Int?, hasDestroyedRows: Bool, _ connection: borrowing Connection)
         throws(StorageError) -> TableLosses
     {
         var losses = TableLosses()
-        guard hash != statedHash else { return losses }
-        let isIndexWhole = try Self.count("listed", connection) == statedCount
-        if isIndexWhole { losses.deleted = try dropUnlisted(connection) }
-        guard hash != statedHash else { return losses }
+        guard rowsHash != statedHash else { return losses }
+        let isIndexWhole = try Self.rowCount("listed", connection) == statedCount
+        if isIndexWhole { losses.deleted = try dropKeysNotInIndex(connection) }
+        guard rowsHash != statedHash else { return losses }
         let unlisted = isIndexWhole ? "" : "UNION ALL SELECT key FROM damaged_keys WHERE id NOT IN (SELECT id FROM listed)"
         let listed = "SELECT key FROM listed WHERE id NOT IN (SELECT id FROM key_values)"
         try losses.lost.add(
             selectedBy: "SELECT key FROM (\(listed) \(unlisted)) WHERE key NOT IN (SELECT key FROM key_values)", connection)
-        let missingCount = try (statedCount ?? 0) - Self.count("key_values", connection)
+        let missingCount = try (statedCount ?? 0) - Self.rowCount("key_values", connection)
         losses.lost.count = max(losses.lost.count, missingCount)
-        guard hash &+ damaged.stored != statedHash, hash &+ damaged.computed != statedHash else { return losses }
+        guard rowsHash &+ damagedChecksumTotals.stored != statedHash, rowsHash &+ damagedChecksumTotals.computed != statedHash else {
+            return losses
+        }
         try losses.doubtful.add(selectedBy: "SELECT key FROM doubtful_keys JOIN key_values USING (id)", connection)
         // The hash still differs. The checksums of destroyed rows are unknown, so nothing proves that the other rows are current.
         losses.mayBeOutdated = true
-        losses.isCountExact = isIndexWhole || hasDestroyedRows && missingCount > 0 && !hasTwoVersions && losses.deleted.count == 0
+        losses.isCountExact = isIndexWhole || hasDestroyedRows && missingCount > 0 && !hasDuplicateKeys && losses.deleted.count == 0
         return losses
     }
 
     /// Deletes the keys that the index does not have, and returns those that came from used pages. The others are not worth reporting:
     /// remains of deleted rows are normal in free space.
-    private mutating func dropUnlisted(_ connection: borrowing Connection) throws(StorageError) -> TableLosses.Keys {
+    private mutating func dropKeysNotInIndex(_ connection: borrowing Connection) throws(StorageError) -> TableLosses.Keys {
         var deleted = TableLosses.Keys()
-        let rows = try connection.prepare("SELECT key, checksum, id IN doubtful_keys FROM key_values WHERE \(Self.isUnlisted)")
+        let rows = try connection.prepare("SELECT key, checksum, id IN doubtful_keys FROM key_values WHERE \(Self.notInIndexCondition)")
         while try rows.step() {
-            hash &-= rows.unsigned(1)
+            rowsHash &-= rows.unsigned(1)
             if rows.integer(2) == 0 { deleted.add(rows.bytes(0)) }
         }
-        try connection.execute("DELETE FROM key_values WHERE \(Self.isUnlisted)")
+        try connection.execute("DELETE FROM key_values WHERE \(Self.notInIndexCondition)")
         return deleted
     }
 
-    private static func count(_ table: String, _ connection: borrowing Connection) throws(StorageError) -> Int {
+    private static func rowCount(_ table: String, _ connection: borrowing Connection) throws(StorageError) -> Int {
         Int(try connection.integer("SELECT count(*) FROM \(table)") ?? 0)
     }
 }

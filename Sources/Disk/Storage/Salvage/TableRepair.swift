@@ -12,7 +12,7 @@ package struct TableRepair: ~Copyable {
     package struct Outcome {
         package let losses: TableLosses
         /// The ACL users as JSON, not validated. Only a single-file backup stores them in its table.
-        package let users: String?
+        package let usersJSON: String?
     }
 
     /// What other files, such as a ledger or a backup's manifest, say about the slot that the table has applied.
@@ -25,8 +25,8 @@ package struct TableRepair: ~Copyable {
     private let source: DamagedTable
     private var keys: SalvagedKeys
     private let elements: SalvagedElements
-    private var damaged: Set<MachineRow> = []
-    private var users: String?
+    private var damagedRowKinds: Set<MachineRowKind> = []
+    private var usersJSON: String?
 
     package static func run(from source: DamagedTable, to path: String, as owner: ReplicaOwner, slot: KnownSlot) throws(StorageError)
         -> Outcome
@@ -42,7 +42,7 @@ package struct TableRepair: ~Copyable {
         try connection.limitCache(byteCount: DatabaseKind.table.cacheBytes)
         let transaction = try connection.begin()
         var repair = try TableRepair(source, connection)
-        let outcome = try repair.fill(slot: slot, connection)
+        let outcome = try repair.copyAllRows(slot: slot, connection)
         try transaction.commit()
         try connection.execute("DETACH notes")
         if let problem = try TableCheck.problems(of: connection).first { throw .damaged(source.path, problem) }
@@ -58,100 +58,102 @@ package struct TableRepair: ~Copyable {
     }
 
     /// The damaged table's state row. Nil if it is damaged, or outdated: a salvaged key was written at a later slot.
-    private var stated: TableState? { source.state.flatMap { $0.appliedUpTo.rawValue >= keys.lastWrite ? $0 : nil } }
+    private var trustedState: TableState? { source.state.flatMap { $0.appliedUpTo.rawValue >= keys.lastWriteSlot ? $0 : nil } }
 
-    private mutating func fill(slot: KnownSlot, _ connection: borrowing Connection) throws(StorageError) -> Outcome {
+    private mutating func copyAllRows(slot: KnownSlot, _ connection: borrowing Connection) throws(StorageError) -> Outcome {
         invariant(connection.isInTransaction, "a salvage fills its table in one transaction")
         var scan = try RecordScan(source.pages)
-        try scan.visitUsedPages { (record, tree) throws(StorageError) in try take(record, in: tree, connection) }
-        damaged.formUnion(MachineRow.allCases.filter { scan.isBroken($0.rawValue) })
-        try scan.visitDoubtfulRecords { (record) throws(StorageError) in try take(doubtful: record, connection) }
+        try scan.visitUsedPages { (record, tree) throws(StorageError) in try copyRecord(record, in: tree, connection) }
+        damagedRowKinds.formUnion(MachineRowKind.allCases.filter { scan.isBroken($0.rawValue) })
+        try scan.visitDoubtfulRecords { (record) throws(StorageError) in try copyRecord(doubtful: record, connection) }
         // With a write-ahead log, a broken tree does not prove that rows were destroyed. An older file beneath a newer log has broken trees
         // too, and its rows are outdated.
-        let hasDestroyedRows = scan.isBroken("key_values") && !source.pages.hasLog
-        let statedCount = stated.map { Int($0.keyCount) }
-        var losses = try keys.settle(statedHash: source.rowsHash, statedCount: statedCount, hasDestroyedRows: hasDestroyedRows, connection)
+        let hasDestroyedRows = scan.isBroken("key_values") && !source.pages.hasWALPages
+        let statedCount = trustedState.map { Int($0.keyCount) }
+        var losses = try keys.reconcile(
+            statedHash: source.rowsHash, statedCount: statedCount, hasDestroyedRows: hasDestroyedRows, connection)
         try compareMachineHash(hasOlderKeys: losses.mayBeOutdated, connection)
-        let drafts = try settleLongCommands(connection)
-        let lastCollection = try elements.settle(drafts: drafts, lost: &losses.lost, connection)
+        let drafts = try keepOrDropLongCommands(connection)
+        let lastCollection = try elements.dropIncompleteCollections(drafts: drafts, lost: &losses.lost, connection)
         // Drop all key transfers if some may be lost. With only some, the table could deny owning keys that it has. With none, it owns them
         // all.
-        if damaged.contains(.transfer) { try TransferTable.write([], connection) }
-        losses.warnings = MachineRow.allCases.filter(damaged.contains).map(\.warning)
-        if try writeState(slot: slot, lastCollection: lastCollection, connection) != stated?.appliedUpTo {
+        if damagedRowKinds.contains(.transfer) { try TransferTable.write([], connection) }
+        losses.warnings = MachineRowKind.allCases.filter(damagedRowKinds.contains).map(\.damageWarning)
+        if try writeState(slot: slot, lastCollection: lastCollection, connection) != trustedState?.appliedUpTo {
             losses.warnings.append("its state row is damaged or of another time, so its last writes MAY BE MISSING")
         }
-        return Outcome(losses: losses, users: users)
+        return Outcome(losses: losses, usersJSON: usersJSON)
     }
 
-    private mutating func take(_ record: RawRecord, in tree: String?, _ connection: borrowing Connection) throws(StorageError) {
+    private mutating func copyRecord(_ record: RawRecord, in tree: String?, _ connection: borrowing Connection) throws(StorageError) {
         let kind = RecordKind(record)
-        if let expected = tree.flatMap(MachineRow.init), kind != .machine(expected) { damaged.insert(expected) }
+        if let expected = tree.flatMap(MachineRowKind.init), kind != .machine(expected) { damagedRowKinds.insert(expected) }
         switch kind {
         case .key: try keys.add(record, isDoubtful: false, connection)
-        case .damagedKey: try keys.note(damaged: record, connection)
+        case .damagedKey: try keys.record(damaged: record, connection)
         // Skip the index of the libraries' names, whose entries look like those of the keys' index.
-        case .indexEntry: if tree != "sqlite_autoindex_function_libraries_1" { try keys.note(indexEntry: record) }
+        case .indexEntry: if tree != "sqlite_autoindex_function_libraries_1" { try keys.record(indexEntry: record) }
         case .element: try elements.add(record, isDoubtful: false, connection)
         case .longValue: try elements.add(longValue: record)
         case .machine(let row): try Self.insert(record, as: row, connection)
         case .migration: try refuse(ifNewer: record)
-        case .users: if tree == "saved_users" || users == nil { users = record.text(0) }
+        case .users: if tree == "saved_users" || usersJSON == nil { usersJSON = record.text(0) }
         case .state, nil: break
         }
     }
 
-    private mutating func take(doubtful record: RawRecord, _ connection: borrowing Connection) throws(StorageError) {
+    private mutating func copyRecord(doubtful record: RawRecord, _ connection: borrowing Connection) throws(StorageError) {
         switch RecordKind(record) {
-        case .key: if keys.hash != source.rowsHash { try keys.add(record, isDoubtful: true, connection) }
+        case .key: if keys.rowsHash != source.rowsHash { try keys.add(record, isDoubtful: true, connection) }
         case .element: try elements.add(record, isDoubtful: true, connection)
         case .longValue: try elements.add(longValue: record)
         case .machine(let row):
             // Take doubtful rows only for sessions and libraries. A finished command or transaction that came back would be applied twice.
-            if damaged.contains(row), row == .session || row == .library { try Self.insert(record, as: row, connection) }
-        case .users: if users == nil, record.text(0).hasPrefix("{") { users = record.text(0) }
+            if damagedRowKinds.contains(row), row == .session || row == .library { try Self.insert(record, as: row, connection) }
+        case .users: if usersJSON == nil, record.text(0).hasPrefix("{") { usersJSON = record.text(0) }
         case .damagedKey, .indexEntry, .migration, .state, nil: break
         }
     }
 
-    private static func insert(_ record: RawRecord, as row: MachineRow, _ connection: borrowing Connection) throws(StorageError) {
+    private static func insert(_ record: RawRecord, as row: MachineRowKind, _ connection: borrowing Connection) throws(StorageError) {
         let parameters = try connection.rows("PRAGMA table_info(\(row.rawValue))") { _ in "?" }
         let insert = try connection.prepare("INSERT OR IGNORE INTO \(row.rawValue) VALUES (\(parameters.joined(separator: ", ")))")
-        try record.bind(to: insert, hasText: row == .part)
+        try record.bind(to: insert, hasText: row == .transactionPart)
         try insert.run()
     }
 
     /// Throws if this row of `migrations` is from a newer release, whose rows a salvage would mistake for damage. The number in the
     /// migration's name has to match its id, so that one flipped bit does not look like a newer release.
     private func refuse(ifNewer migration: RawRecord) throws(StorageError) {
-        guard migration.id > Migration.table.count, UInt64(migration.text(1).dropFirst().prefix(4)) == migration.id else { return }
+        guard migration.unsignedRowID > Migration.table.count, UInt64(migration.text(1).dropFirst().prefix(4)) == migration.unsignedRowID
+        else { return }
         throw StorageError(.newerVersion, "\(source.path) is of a newer release: salvage it with decree \(migration.text(4)) or newer")
     }
 
     /// Checks the sessions, libraries and other small tables against the hash in the state row. A match proves all of them intact. A
     /// mismatch without known damage reveals an outdated page, but not in which table, so all count as damaged.
     private mutating func compareMachineHash(hasOlderKeys: Bool, _ connection: borrowing Connection) throws(StorageError) {
-        guard stated != nil, let expected = source.machineHash else {
+        guard trustedState != nil, let expected = source.machineHash else {
             // Without the hash, the function libraries may be as outdated as the keys.
-            if hasOlderKeys { damaged.insert(.library) }
+            if hasOlderKeys { damagedRowKinds.insert(.library) }
             return
         }
-        if try connection.integer("SELECT " + MachineTables.hash) == expected {
-            damaged = []
-        } else if damaged.isEmpty {
-            damaged = Set(MachineRow.allCases)
+        if try connection.integer("SELECT " + StateMachineTables.hashSQL) == expected {
+            damagedRowKinds = []
+        } else if damagedRowKinds.isEmpty {
+            damagedRowKinds = Set(MachineRowKind.allCases)
         }
     }
 
     /// Returns the collections that unfinished long commands are building. If one of the commands can't be resumed, all are dropped, since
     /// each may depend on those before it.
-    private mutating func settleLongCommands(_ connection: borrowing Connection) throws(StorageError) -> [Collection] {
-        if let drafts = try DeferredTable.rows(connection)?.drafts {
+    private mutating func keepOrDropLongCommands(_ connection: borrowing Connection) throws(StorageError) -> [Collection] {
+        if let drafts = try DeferredCommandTable.readIfIntact(connection)?.drafts {
             var wholeCount = 0
-            for draft in drafts where try elements.trim(draft, connection) { wholeCount += 1 }
+            for draft in drafts where try elements.removeStrayElements(draft, connection) { wholeCount += 1 }
             if wholeCount == drafts.count { return drafts }
         }
-        damaged.insert(.deferred)
+        damagedRowKinds.insert(.deferred)
         // Delete only the commands. The rows with the other ids hold outcomes and the clock's offset, and stay.
         try connection.execute("DELETE FROM deferred WHERE id % 4 < 2")
         return []
@@ -163,13 +165,13 @@ package struct TableRepair: ~Copyable {
         guard var state = try TableState.read(connection) else { throw .missingRow(id: 1, of: "state", in: connection.path) }
         switch slot {
         case .exactly(let slot): state.appliedUpTo = slot
-        case .atLeast(let slot): state.appliedUpTo = stated?.appliedUpTo ?? max(slot, Slot(max(keys.lastWrite, 1)))
+        case .atLeast(let slot): state.appliedUpTo = trustedState?.appliedUpTo ?? max(slot, Slot(max(keys.lastWriteSlot, 1)))
         }
         let lastStamp = try SessionTable.read(connection).map(\.lastStamp).max()
-        state.stamp = stated?.stamp ?? Stamp(rawValue: lastStamp ?? 0)
-        state.time = source.state?.time ?? 0
-        state.largestID = max(source.state?.largestID ?? 0, lastCollection)
-        try TableCheck.count(connection, state).state.update(with: try connection.prepare(TableState.update))
+        state.stamp = trustedState?.stamp ?? Stamp(rawValue: lastStamp ?? 0)
+        state.logTimeMilliseconds = source.state?.logTimeMilliseconds ?? 0
+        state.largestRowID = max(source.state?.largestRowID ?? 0, lastCollection)
+        try TableCheck.recountRows(connection, state).state.update(with: try connection.prepare(TableState.update))
         try connection.execute("INSERT OR REPLACE INTO refusals SELECT applied_up_to, 'unknown' FROM state")
         return state.appliedUpTo
     }

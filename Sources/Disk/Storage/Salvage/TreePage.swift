@@ -8,15 +8,15 @@ struct TreePage {
         fileprivate let columns: [RawRecord.Column]
         fileprivate let byteCount: Int
         /// The range of the page that holds the start of the record. The rest is in overflow pages.
-        fileprivate let local: Range<Int>
+        fileprivate let localRange: Range<Int>
 
-        fileprivate var end: Int { local.upperBound + (local.count < byteCount ? 4 : 0) }
+        fileprivate var endOffset: Int { localRange.upperBound + (localRange.count < byteCount ? 4 : 0) }
     }
 
     private enum Kind: UInt8 { case indexInterior = 2, tableInterior = 5, indexLeaf = 10, tableLeaf = 13 }
 
     private(set) var cells: [Cell] = []
-    private(set) var children: [Int] = []
+    private(set) var childPages: [Int] = []
     /// Whether cells and free blocks fill the page's content area exactly, which proves that `cells` misses none.
     private(set) var isWellFormed = false
     private let bytes: [UInt8]
@@ -26,12 +26,12 @@ struct TreePage {
         let header = number == 1 && Kind(rawValue: bytes[0]) == nil ? 100 : 0
         guard let kind = Kind(rawValue: bytes[header]) else { return }
         let isInterior = kind == .indexInterior || kind == .tableInterior
-        let count = min(bytes.number(at: header + 3, width: 2), RawPages.size / 2)
-        let contentStart = bytes.number(at: header + 5, width: 2)
-        var usedBytes = Int(bytes[header + 7]) + freeBytes(from: bytes.number(at: header + 1, width: 2))
+        let count = min(bytes.bigEndianInteger(at: header + 3, width: 2), RawPages.pageBytes / 2)
+        let contentStart = bytes.bigEndianInteger(at: header + 5, width: 2)
+        var usedBytes = Int(bytes[header + 7]) + freeBytes(from: bytes.bigEndianInteger(at: header + 1, width: 2))
         var starts: Set<Int> = []
         for index in 0..<count {
-            let start = bytes.number(at: header + (isInterior ? 12 : 8) + 2 * index, width: 2)
+            let start = bytes.bigEndianInteger(at: header + (isInterior ? 12 : 8) + 2 * index, width: 2)
             guard start >= contentStart, !starts.contains(start) else { continue }
             var offset = start + (isInterior ? 4 : 0)
             if kind == .tableInterior {
@@ -39,34 +39,34 @@ struct TreePage {
             } else {
                 guard let cell = cell(at: offset, hasRowID: kind == .tableLeaf) else { continue }
                 cells.append(cell)
-                offset = cell.end
+                offset = cell.endOffset
             }
-            if isInterior { children.append(bytes.number(at: start, width: 4)) }
+            if isInterior { childPages.append(bytes.bigEndianInteger(at: start, width: 4)) }
             starts.insert(start)
             usedBytes += max(offset - start, 4)
         }
-        if isInterior { children.append(bytes.number(at: header + 8, width: 4)) }
-        isWellFormed = starts.count == count && contentStart + usedBytes == RawPages.size
+        if isInterior { childPages.append(bytes.bigEndianInteger(at: header + 8, width: 4)) }
+        isWellFormed = starts.count == count && contentStart + usedBytes == RawPages.pageBytes
     }
 
     /// Finds cells by trying to parse one at every offset, for a page that has lost its cell pointers. It returns them from the end of the
     /// page backwards, because the remains of deleted cells lie before the live ones.
-    func carvedCells() -> [Cell] {
+    func cellsFoundByScanning() -> [Cell] {
         bytes.indices.reversed().filter { bytes[$0] != 0 }.flatMap { offset in [true, false].compactMap { cell(at: offset, hasRowID: $0) } }
     }
 
     /// Returns the cell's whole record, including its overflow pages. Returns nil if one of those is missing or begins with a blank sector.
     /// If the chain ends early in any other way, the rest of the record is zeros.
     func record(of cell: Cell, in pages: RawPages) throws(StorageError) -> RawRecord? {
-        guard cell.byteCount / RawPages.size <= pages.countMax else { return nil }
-        var payload = Array(bytes[cell.local])
+        guard cell.byteCount / RawPages.pageBytes <= pages.pageCountMax else { return nil }
+        var payload = Array(bytes[cell.localRange])
         payload.reserveCapacity(cell.byteCount)
-        var next = bytes.number(at: cell.local.upperBound, width: 4)
+        var next = bytes.bigEndianInteger(at: cell.localRange.upperBound, width: 4)
         while payload.count < cell.byteCount, next != 0 {
             guard pages.contains(next) else { return nil }
             let page = try pages.read(next)
             payload += page[4...].prefix(cell.byteCount - payload.count)
-            next = page.number(at: 0, width: 4)
+            next = page.bigEndianInteger(at: 0, width: 4)
             if payload.count < cell.byteCount, page.prefix(RawFile.sectorBytes).allSatisfy({ $0 == 0 }) { return nil }
         }
         payload += repeatElement(0, count: cell.byteCount - payload.count)
@@ -79,16 +79,16 @@ struct TreePage {
         let rowID = hasRowID ? bytes.varint(at: &offset) : nil
         guard let columns = RawRecord.columns(in: bytes, at: offset, byteCount: byteCount) else { return nil }
         let local = offset..<offset + Self.localBytes(of: byteCount, hasRowID: hasRowID)
-        let cell = Cell(rowID: rowID, columns: columns, byteCount: byteCount, local: local)
-        return cell.end <= bytes.count ? cell : nil
+        let cell = Cell(rowID: rowID, columns: columns, byteCount: byteCount, localRange: local)
+        return cell.endOffset <= bytes.count ? cell : nil
     }
 
     /// How many bytes of a record stay in its b-tree page instead of overflow pages, by the formula of SQLite's file format.
     private static func localBytes(of byteCount: Int, hasRowID: Bool) -> Int {
-        let most = hasRowID ? RawPages.size - 35 : (RawPages.size - 12) * 64 / 255 - 23
+        let most = hasRowID ? RawPages.pageBytes - 35 : (RawPages.pageBytes - 12) * 64 / 255 - 23
         guard byteCount > most else { return byteCount }
-        let least = (RawPages.size - 12) * 32 / 255 - 23
-        let fitting = least + (byteCount - least) % (RawPages.size - 4)
+        let least = (RawPages.pageBytes - 12) * 32 / 255 - 23
+        let fitting = least + (byteCount - least) % (RawPages.pageBytes - 4)
         return fitting <= most ? fitting : least
     }
 
@@ -97,9 +97,9 @@ struct TreePage {
         var previous = 0
         var block = first
         while block > previous {
-            sum += bytes.number(at: block + 2, width: 2)
+            sum += bytes.bigEndianInteger(at: block + 2, width: 2)
             previous = block
-            block = bytes.number(at: block, width: 2)
+            block = bytes.bigEndianInteger(at: block, width: 2)
         }
         return sum
     }

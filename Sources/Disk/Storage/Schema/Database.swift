@@ -3,28 +3,28 @@ import DecreeSQLite
 /// Opens a database file: creates it if there is none, checks it, and upgrades its schema to this version's.
 enum Database {
     /// How long one SQLite call of a running replica waits for another program's lock before it reports `busy`.
-    static let busySliceMilliseconds = 250
+    static let busyTimeoutMilliseconds = 250
     /// How long a read waits for a lock. This is ample, since no program holds a lock that blocks readers for longer than a moment.
-    static let busyReadingMilliseconds = 5000
+    static let readBusyTimeoutMilliseconds = 5000
     /// How long opening waits for a lock.
-    static let busyOpeningMilliseconds = 10_000
+    static let openBusyTimeoutMilliseconds = 10_000
 
     /// Returns a read-write connection with the long `openBusyTimeoutMilliseconds`. A caller that goes on to serve requests lowers that to
     /// `busyTimeoutMilliseconds`.
     static func open(_ path: String, _ kind: DatabaseKind, vfs: String?, checksums: PageChecksums? = nil) throws(StorageError) -> Connection
     {
-        let connection = try connect(path, .readWrite, busyTimeout: Int32(busyOpeningMilliseconds), vfs: vfs, checksums: checksums)
+        let connection = try connect(path, .readWrite, busyTimeout: Int32(openBusyTimeoutMilliseconds), vfs: vfs, checksums: checksums)
         try Schema.check(connection, kind)
         if try connection.integer("SELECT count(*) FROM sqlite_schema") == 0 { try connection.execute(kind.creationPragmas) }
         // In WAL mode, readers and the writer never wait for each other. The mode is stored in the file.
         let mode = try connection.text("PRAGMA journal_mode = WAL")
-        try connection.execute(kind.pragmas)
+        try connection.execute(kind.connectionPragmas)
         // Keep the `-wal` and `-shm` after closing: SQLite needs them to read, and a user with read-only access can't create them.
         try connection.keepWALFiles()
         guard mode == "wal" else { throw StorageError(.inputOutput, "\(path): this file system can't hold a write-ahead log") }
         try Schema.upgrade(connection, kind)
         // Open the file again, since this connection has cached the dropped statistics.
-        if try Additions.drop(connection) { return try open(path, kind, vfs: vfs, checksums: checksums) }
+        if try ManualSchemaAdditions.drop(connection) { return try open(path, kind, vfs: vfs, checksums: checksums) }
         return connection
     }
 
@@ -39,7 +39,7 @@ enum Database {
     /// Copies the whole write-ahead log into the file, and truncates it. False if another program or a full disk prevents that.
     static func truncateWAL(_ connection: borrowing Connection) throws(StorageError) -> Bool {
         connection.setBusyTimeout(milliseconds: 0)
-        defer { connection.setBusyTimeout(milliseconds: Int32(busySliceMilliseconds)) }
+        defer { connection.setBusyTimeout(milliseconds: Int32(busyTimeoutMilliseconds)) }
         do throws(StorageError) {
             return try connection.checkpoint(.truncate).isComplete
         } catch {

@@ -5,7 +5,7 @@ import DecreeSQLite
 struct DatabaseTemplate: Sendable {
     private let bytes: [UInt8]
     /// The offsets of the `migrations.applied_at` values in `bytes`, where each copy gets the current time.
-    private let timeOffsets: [Int]
+    private let appliedAtOffsets: [Int]
     private let definitions: [String: [UInt8]]
 
     /// Stands for `applied_at` in the template. It is as long as a timestamp and occurs nowhere in the schema, so it can be found and
@@ -14,13 +14,15 @@ struct DatabaseTemplate: Sendable {
     /// The two version numbers in SQLite's header, which are 2 for a file with a write-ahead log (<https://www.sqlite.org/fileformat2.html>).
     private static let formatVersionOffsets: [Int] = [18, 19]
 
-    private static let ledger = Result<DatabaseTemplate, StorageError> { () throws(StorageError) in try DatabaseTemplate(.ledger) }
-    private static let table = Result<DatabaseTemplate, StorageError> { () throws(StorageError) in try DatabaseTemplate(.table) }
+    private static let ledgerTemplate = Result<DatabaseTemplate, StorageError> { () throws(StorageError) in try DatabaseTemplate(.ledger) }
+    private static let tableTemplate = Result<DatabaseTemplate, StorageError> { () throws(StorageError) in try DatabaseTemplate(.table) }
 
     /// Creates the file at `path` from the template, unless it exists. Returns the bytes written, or none if it has created nothing. A
     /// crash leaves the whole file or none. The name becomes durable with the file's first commit, for which SQLite syncs the directory.
     @discardableResult
-    static func copy(_ kind: DatabaseKind, to path: String, _ files: any StorageFileSystem, vfs: String?) throws(StorageError) -> [UInt8] {
+    static func createIfMissing(_ kind: DatabaseKind, at path: String, _ files: any StorageFileSystem, vfs: String?) throws(StorageError)
+        -> [UInt8]
+    {
         guard try files.byteCount(of: path) == nil else { return [] }
         let part: String = path + ".part"
         try files.delete(part)
@@ -42,7 +44,7 @@ struct DatabaseTemplate: Sendable {
 
     /// Returns the bytes of a new file that is not in WAL mode.
     static func bytes(_ kind: DatabaseKind, vfs: String?) throws(StorageError) -> [UInt8] {
-        try template(kind).dated(vfs: vfs)
+        try template(kind).bytesWithCurrentTime(vfs: vfs)
     }
 
     /// The SQL of each table, index and view of a new file, by its name.
@@ -54,7 +56,7 @@ struct DatabaseTemplate: Sendable {
 
     private static func template(_ kind: DatabaseKind) throws(StorageError) -> DatabaseTemplate {
         do throws(StorageError) {
-            return try (kind == .ledger ? ledger : table).get()
+            return try (kind == .ledger ? ledgerTemplate : tableTemplate).get()
         } catch {
             throw StorageError(.other, "this system's SQLite can't make a \(kind.name), even in memory: \(error.cause)")
         }
@@ -63,17 +65,17 @@ struct DatabaseTemplate: Sendable {
     private init(_ kind: DatabaseKind) throws(StorageError) {
         let connection = try Connection(path: ":memory:", access: .readWrite, busyTimeout: 0)
         try connection.execute(kind.creationPragmas)
-        try connection.execute(try Self.script(kind))
+        try connection.execute(try Self.creationScript(kind))
         let bytes: [UInt8] = try connection.serialized()
         let placeholder = [UInt8](Self.timePlaceholder.utf8)
-        timeOffsets = bytes.indices.filter { bytes[$0] == placeholder[0] && bytes[$0...].starts(with: placeholder) }
+        appliedAtOffsets = bytes.indices.filter { bytes[$0] == placeholder[0] && bytes[$0...].starts(with: placeholder) }
         self.bytes = bytes
         definitions = try Self.definitions(in: connection)
     }
 
     /// Returns one SQL script with the same result as all migrations. Running the migrations themselves would leave free pages in the
     /// template, with the time of day in them.
-    private static func script(_ kind: DatabaseKind) throws(StorageError) -> String {
+    private static func creationScript(_ kind: DatabaseKind) throws(StorageError) -> String {
         let model = try Connection(path: ":memory:", access: .readWrite, busyTimeout: 0)
         try Schema.migrate(model, kind, from: 0)
         try model.execute("UPDATE migrations SET applied_at = '\(timePlaceholder)'")
@@ -90,11 +92,11 @@ struct DatabaseTemplate: Sendable {
 
     /// Returns the template's bytes with the current time in each `applied_at`. The time comes from the VFS, so that a simulation repeats
     /// byte for byte.
-    private func dated(vfs: String?) throws(StorageError) -> [UInt8] {
+    private func bytesWithCurrentTime(vfs: String?) throws(StorageError) -> [UInt8] {
         let clock = try Connection(path: ":memory:", access: .readWrite, busyTimeout: 0, vfs: vfs)
-        let time: String = try clock.text("SELECT \(Schema.now)") ?? ""
+        let time: String = try clock.text("SELECT \(Schema.currentTimeSQL)") ?? ""
         var dated: [UInt8] = bytes
-        for start in timeOffsets {
+        for start in appliedAtOffsets {
             for (offset, byte) in zip(start..<start + Self.timePlaceholder.utf8.count, time.utf8) { dated[offset] = byte }
         }
         return dated

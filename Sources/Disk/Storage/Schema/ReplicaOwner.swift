@@ -18,7 +18,7 @@ package struct ReplicaOwner: Hashable, Sendable {
     }
 
     /// Throws unless `self`, which owns `path`, is the same as `other`, which wants to use it.
-    package func check(_ other: ReplicaOwner, path: String) throws(StorageError) {
+    package func checkMatches(_ other: ReplicaOwner, path: String) throws(StorageError) {
         guard self != other else { return }
         let found = "node \(nodeName) (\(node)), shard \(shardName), of cluster \(cluster)"
         let asked = "node \(other.nodeName) (\(other.node)), shard \(other.shardName), of cluster \(other.cluster)"

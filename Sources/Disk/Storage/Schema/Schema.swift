@@ -33,7 +33,7 @@ enum Schema {
         guard application == kind.applicationID else {
             throw StorageError(.foreign, "\(connection.path) is an SQLite file, but not a \(kind.name) of Decree: move it away")
         }
-        try checkApplied(connection, kind, version: Int(version))
+        try checkAppliedMigrations(connection, kind, version: Int(version))
         return Int(version)
     }
 
@@ -51,16 +51,16 @@ enum Schema {
     static func migrate(_ connection: borrowing Connection, _ kind: DatabaseKind, from version: Int) throws(StorageError) {
         for migration in kind.migrations where migration.number > version {
             try connection.execute(String(decoding: migration.sql, as: UTF8.self))
-            try fill(connection, kind, after: migration)
-            try record(migration, connection)
+            try backfillColumns(connection, kind, after: migration)
+            try recordMigration(migration, connection)
             try connection.execute("PRAGMA user_version = \(migration.number)")
         }
-        if kind == .ledger { try nameOperations(connection) }
+        if kind == .ledger { try insertOperationNames(connection) }
     }
 
     /// Adds the write commands that no migration lists to the table `operations`, with which the ledger's SQL views decode the log. So a
     /// new command needs no migration of its own.
-    private static func nameOperations(_ connection: borrowing Connection) throws(StorageError) {
+    private static func insertOperationNames(_ connection: borrowing Connection) throws(StorageError) {
         for operation in Catalog.variants where operation is any WriteOperation {
             let insert = try connection.prepare("INSERT OR IGNORE INTO operations (number, name, steps) VALUES (?1, ?2, ?3)")
             let number = Int64(operation.code.number) + (operation.code.isCollection ? 256 : 0)
@@ -68,16 +68,16 @@ enum Schema {
         }
     }
 
-    static let now = "strftime('%Y-%m-%d %H:%M:%S', 'now')"
+    static let currentTimeSQL = "strftime('%Y-%m-%d %H:%M:%S', 'now')"
 
     /// Adds the row for an applied migration to `migrations`. The column `release` exists only from the fourth migration on, in ledgers and
     /// in tables.
-    private static func record(_ migration: Migration, _ connection: borrowing Connection) throws(StorageError) {
+    private static func recordMigration(_ migration: Migration, _ connection: borrowing Connection) throws(StorageError) {
         let hasRelease = migration.number >= 4
         let record = try connection.prepare(
             """
             INSERT INTO migrations (number, name, checksum, applied_at\(hasRelease ? ", release" : ""))
-            VALUES (?1, ?2, ?3, \(now)\(hasRelease ? ", ?4" : ""))
+            VALUES (?1, ?2, ?3, \(currentTimeSQL)\(hasRelease ? ", ?4" : ""))
             """)
         try record.bind(Int64(migration.number), at: 1)
         try record.bind(migration.name, at: 2)
@@ -87,22 +87,22 @@ enum Schema {
     }
 
     /// Computes the values of the columns that a migration has just added, where SQL can't compute them.
-    private static func fill(
+    private static func backfillColumns(
         _ connection: borrowing Connection, _ kind: DatabaseKind, after migration: Migration
     ) throws(StorageError) {
         switch (kind, migration.number) {
-        case (.ledger, 2): try LedgerChecksum.fill(connection)
-        case (.ledger, 3): try SegmentMap.fill(connection)
-        case (.ledger, 5): try StoredStarts.fill(connection)
-        case (.table, 2): try RowChecksum.fill(connection)
-        case (.table, 18): try TableState.fillTTLCounts(connection)
-        case (.table, 19): try TableState.fillChecksum(connection)
-        case (.table, pageChecksumsVersion): try MachineTables.writeHash(connection)
+        case (.ledger, 2): try LedgerChecksum.backfill(connection)
+        case (.ledger, 3): try SegmentMap.backfillChecksum(connection)
+        case (.ledger, 5): try StoredStarts.backfill(connection)
+        case (.table, 2): try RowChecksum.backfill(connection)
+        case (.table, 18): try TableState.backfillTTLCounts(connection)
+        case (.table, 19): try TableState.backfillChecksum(connection)
+        case (.table, pageChecksumsVersion): try StateMachineTables.writeHash(connection)
         default: break
         }
     }
 
-    private static func checkApplied(
+    private static func checkAppliedMigrations(
         _ connection: borrowing Connection, _ kind: DatabaseKind, version: Int
     ) throws(StorageError) {
         let recorded = try connection.rows("SELECT checksum FROM migrations ORDER BY number") { $0.text(0) }

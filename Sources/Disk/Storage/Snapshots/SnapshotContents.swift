@@ -34,7 +34,7 @@ struct SnapshotContents: Sendable {
             throw StorageError(.damaged, "\(path) does not say where the log of a witness begins")
         }
         try environment.fileSystem.delete(path)
-        state = try SnapshotFile.makeWithoutRows(path, of: witness, at: start.slot, environment)
+        state = try SnapshotFile.makeWitnessTable(path, of: witness, at: start.slot, environment)
         group = GroupRecord(configurations: start.configurations, settings: start.settings)
         hash = 0
     }

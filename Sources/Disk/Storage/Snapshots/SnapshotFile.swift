@@ -6,8 +6,9 @@ import DecreeSQLite
 enum SnapshotFile {
     /// Turns a copy made by SQLite's backup API into a self-contained snapshot. It removes the write-ahead log and free pages, and adds the
     /// group's configurations and settings up to the snapshot's slot.
-    static func finish(_ path: String, _ group: GroupRecord, vfs: String?, checksums: PageChecksums? = nil) throws(StorageError) {
-        let mode = try changing(path, vfs, checksums) { (connection) throws(StorageError) in
+    static func makeSelfContained(_ path: String, _ group: GroupRecord, vfs: String?, checksums: PageChecksums? = nil) throws(StorageError)
+    {
+        let mode = try withWriteConnection(path, vfs, checksums) { (connection) throws(StorageError) in
             let mode = try connection.text("PRAGMA journal_mode = DELETE")
             try connection.execute("PRAGMA synchronous = OFF")
             let transaction = try connection.begin()
@@ -26,7 +27,7 @@ enum SnapshotFile {
 
     /// Creates a witness's table at `path`, where no file exists yet. The table records `slot`, and has no keys.
     @discardableResult
-    static func makeWithoutRows(_ path: String, of witness: TableState, at slot: Slot, _ environment: StorageEnvironment)
+    static func makeWitnessTable(_ path: String, of witness: TableState, at slot: Slot, _ environment: StorageEnvironment)
         throws(StorageError)
         -> TableState
     {
@@ -45,7 +46,7 @@ enum SnapshotFile {
     /// Creates an empty table at `path`, where no file exists yet. The commit syncs the whole file.
     private static func makeEmpty(_ path: String, _ state: TableState, _ environment: StorageEnvironment) throws(StorageError) {
         try environment.fileSystem.write(try DatabaseTemplate.bytes(.table, vfs: environment.vfs), to: path, at: 0)
-        try changing(path, environment.vfs) { (connection) throws(StorageError) in
+        try withWriteConnection(path, environment.vfs) { (connection) throws(StorageError) in
             let transaction = try connection.begin()
             try state.insert(connection)
             try transaction.commit()
@@ -57,7 +58,7 @@ enum SnapshotFile {
     static func adopt(
         _ path: String, checksums: PageChecksums, as state: TableState, forgetsSessions: Bool = false, _ environment: StorageEnvironment
     ) throws(StorageError) {
-        try changing(path, environment.vfs, checksums) { (connection) throws(StorageError) in
+        try withWriteConnection(path, environment.vfs, checksums) { (connection) throws(StorageError) in
             // The file of a backup or a peer may come from an older release.
             try Schema.upgrade(connection, .table)
             try connection.execute("PRAGMA synchronous = FULL")
@@ -65,7 +66,7 @@ enum SnapshotFile {
             try GroupRecord.clear(connection)
             if forgetsSessions {
                 try connection.execute("DELETE FROM sessions")
-                try MachineTables.writeHash(connection)
+                try StateMachineTables.writeHash(connection)
             }
             try state.writeOwner(connection)
             try transaction.commit()
@@ -73,11 +74,11 @@ enum SnapshotFile {
         try environment.fileSystem.sync(path)
     }
 
-    static func upgrade(_ path: String, _ vfs: String?) throws(StorageError) {
+    static func upgradeSchema(_ path: String, _ vfs: String?) throws(StorageError) {
         try Schema.upgrade(Database.connect(path, .readWrite, vfs: vfs), .table)
     }
 
-    private static func changing<Result>(
+    private static func withWriteConnection<Result>(
         _ path: String, _ vfs: String?, _ checksums: PageChecksums? = nil, _ body: (borrowing Connection) throws(StorageError) -> Result
     ) throws(StorageError) -> Result {
         let connection = try Connection(path: path, access: .readWrite, busyTimeout: 0, vfs: vfs, checksums: checksums)

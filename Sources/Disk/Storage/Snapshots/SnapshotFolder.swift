@@ -15,8 +15,8 @@ struct SnapshotFolder: Sendable {
     let path: String
     let fileSystem: any StorageFileSystem
     /// The complete snapshots in the folder, newest first.
-    private(set) var kept: [SnapshotOffer] = []
-    private var uses: [Slot: SnapshotUse] = [:]
+    private(set) var snapshots: [SnapshotOffer] = []
+    private var usageBySlot: [Slot: SnapshotUsage] = [:]
 
     /// The path of the table's copy while a snapshot is being made.
     var makingPath: String { path + "/making.sqlite" }
@@ -32,89 +32,91 @@ struct SnapshotFolder: Sendable {
         self.fileSystem = fileSystem
         try fileSystem.makeDirectory(path)
         let names = try fileSystem.names(in: path).sorted()
-        try clearMaking()
-        try clearAdopting()
+        try deleteUnfinishedCopy()
+        try deleteUnfinishedAdoption()
         var slots = Set<Slot>()
         for name in names {
             let parts = name.split(separator: ".", omittingEmptySubsequences: false)
             if parts.count == 2, parts[1] == "sqlite" || parts[1] == "hash", let slot = UInt64(parts[0]) { slots.insert(Slot(slot)) }
         }
         for slot in slots.sorted(by: >) {
-            if let line = try SnapshotLine(at: slot, in: path, fileSystem), line.isAgreed {
-                kept.append(line.offer)
+            if let line = try SnapshotHashFile(at: slot, in: path, fileSystem), line.isAgreed {
+                snapshots.append(line.offer)
             } else {
                 try delete(slot)
             }
         }
     }
 
-    func clearMaking() throws(StorageError) { try clear("making.") }
+    func deleteUnfinishedCopy() throws(StorageError) { try deleteFilesWithPrefix("making.") }
 
-    func clearAdopting() throws(StorageError) { try clear("adopting.") }
+    func deleteUnfinishedAdoption() throws(StorageError) { try deleteFilesWithPrefix("adopting.") }
 
-    private func clear(_ prefix: String) throws(StorageError) {
+    private func deleteFilesWithPrefix(_ prefix: String) throws(StorageError) {
         for name in try fileSystem.names(in: path).sorted() where name.hasPrefix(prefix) { try fileSystem.delete(path + "/" + name) }
     }
 
     /// The newest snapshot at `slot` or above that a quorum has agreed on. Its bytes may not have been checked yet.
-    func newestAgreed(atLeast slot: Slot) -> SnapshotOffer? { kept.first { $0.slot >= slot && $0.rows == nil } }
+    func newestAgreed(atLeast slot: Slot) -> SnapshotOffer? { snapshots.first { $0.slot >= slot && $0.unconfirmedRowsHash == nil } }
 
-    subscript(slot: Slot) -> SnapshotUse {
-        get { uses[slot] ?? SnapshotUse() }
-        set { uses[slot] = newValue }
+    subscript(slot: Slot) -> SnapshotUsage {
+        get { usageBySlot[slot] ?? SnapshotUsage() }
+        set { usageBySlot[slot] = newValue }
     }
 
     /// Whether the snapshot's file exists. If the lookup fails, the file counts as existing: it may be the only copy of its writes, and
     /// must not be deleted as missing.
     func exists(_ slot: Slot) -> Bool {
-        if fileSystem.fileNumber(of: filePath(slot)) != nil { return true }
+        if fileSystem.fileIdentity(of: filePath(slot)) != nil { return true }
         do { return try fileSystem.byteCount(of: filePath(slot)) != nil } catch { return true }
     }
 
-    func offer(at slot: Slot) -> SnapshotOffer? { kept.first { $0.slot == slot } }
+    func offer(at slot: Slot) -> SnapshotOffer? { snapshots.first { $0.slot == slot } }
 
     /// Renames the synced file at `makingPath` to the snapshot at the slot of `state`, durably. If there are more than `countMax` snapshots
     /// then, it deletes the oldest, except those in transfer and the newest one that a quorum has agreed on.
-    mutating func keep(_ state: TableState, byteCount size: UInt64, hash: UInt64, countMax: Int) throws(StorageError) -> SnapshotOffer {
+    mutating func addFinishedCopy(_ state: TableState, byteCount size: UInt64, hash: UInt64, countMax: Int) throws(StorageError)
+        -> SnapshotOffer
+    {
         let slot = state.appliedUpTo
-        let rows = TableHash(slot: slot, value: state.rowsHash, isCopy: state.isCopy)
-        let offer = SnapshotOffer(slot: slot, byteCount: size, hash: hash, rows: rows)
+        let rows = TableHash(slot: slot, value: state.rowsHash, isCopy: state.isUnverifiedCopy)
+        let offer = SnapshotOffer(slot: slot, byteCount: size, hash: hash, unconfirmedRowsHash: rows)
         try delete(slot)
-        try fileSystem.write(SnapshotLine(offer: offer).bytes, to: hashPath(slot), at: 0)
+        try fileSystem.write(SnapshotHashFile(offer: offer).bytes, to: hashPath(slot), at: 0)
         try fileSystem.sync(hashPath(slot))
         try fileSystem.rename(makingPath, to: filePath(slot))
         try fileSystem.syncDirectory(path)
-        kept.append(offer)
-        kept.sort { $0.slot > $1.slot }
-        uses[slot] = SnapshotUse(isCovered: true)
+        snapshots.append(offer)
+        snapshots.sort { $0.slot > $1.slot }
+        usageBySlot[slot] = SnapshotUsage(isCoveredByTable: true)
         let agreed = newestAgreed(atLeast: .none)?.slot
-        for old in kept.dropFirst(max(1, countMax)) where old.slot < slot && old.slot != agreed {
+        for old in snapshots.dropFirst(max(1, countMax)) where old.slot < slot && old.slot != agreed {
             if !self[old.slot].isInTransfer { try delete(old.slot) }
         }
         return offer
     }
 
     /// Records that a quorum had the same rows at the snapshot's slot.
-    mutating func agree(on slot: Slot) throws(StorageError) {
-        guard let index = kept.firstIndex(where: { $0.slot == slot }), kept[index].rows != nil else { return }
-        let offer = SnapshotOffer(slot: slot, byteCount: kept[index].byteCount, hash: kept[index].hash)
+    mutating func markAgreed(at slot: Slot) throws(StorageError) {
+        guard let index = snapshots.firstIndex(where: { $0.slot == slot }), snapshots[index].unconfirmedRowsHash != nil else { return }
+        let offer = SnapshotOffer(slot: slot, byteCount: snapshots[index].byteCount, hash: snapshots[index].hash)
         // Overwrite the hash file in place: the new line is longer, so nothing of the old one remains. A torn write leaves an invalid line,
         // and the next start then deletes the snapshot.
-        try fileSystem.write(SnapshotLine(offer: offer).bytes, to: hashPath(slot), at: 0)
+        try fileSystem.write(SnapshotHashFile(offer: offer).bytes, to: hashPath(slot), at: 0)
         try fileSystem.sync(hashPath(slot))
-        kept[index] = offer
+        snapshots[index] = offer
     }
 
     mutating func delete(_ slot: Slot) throws(StorageError) {
         // A crash in between does no harm: a start deletes a hash without its file, and a file without its hash.
         try fileSystem.delete(filePath(slot))
         try fileSystem.delete(hashPath(slot))
-        kept.removeAll { $0.slot == slot }
-        uses[slot] = nil
+        snapshots.removeAll { $0.slot == slot }
+        usageBySlot[slot] = nil
     }
 
     /// Reads the whole snapshot, and returns whether it still has its size and hash. If not, it also deletes the snapshot.
-    mutating func isIntact(_ offer: SnapshotOffer) throws(StorageError) -> Bool {
+    mutating func verifyOrDelete(_ offer: SnapshotOffer) throws(StorageError) -> Bool {
         guard try fileSystem.byteCount(of: filePath(offer.slot)) == offer.byteCount,
             try SnapshotHash.of(filePath(offer.slot), byteCount: offer.byteCount, fileSystem) == offer.hash
         else {
@@ -125,9 +127,9 @@ struct SnapshotFolder: Sendable {
     }
 
     /// Returns the snapshot's chunk at `offset`. If the file turns out to be damaged, deletes it and returns nil.
-    mutating func read(_ offer: SnapshotOffer, at offset: UInt64) throws(StorageError) -> [UInt8]? {
+    mutating func readChunk(_ offer: SnapshotOffer, at offset: UInt64) throws(StorageError) -> [UInt8]? {
         // A peer may resume a transfer that began before a restart. No offer has verified the file then, so verify it here.
-        if self[offer.slot].stage == .unused, try !isIntact(offer) { return nil }
+        if self[offer.slot].stage == .unused, try !verifyOrDelete(offer) { return nil }
         let bytes: [UInt8] = try fileSystem.read(filePath(offer.slot), at: offset, count: SnapshotChunk.bytesMax)
         let end: UInt64 = offset + UInt64(bytes.count)
         guard end == min(offer.byteCount, offset + UInt64(SnapshotChunk.bytesMax)) else {
@@ -140,20 +142,20 @@ struct SnapshotFolder: Sendable {
 
     /// Deletes the long unused snapshots that lie below the start of the log. The entries that follow them are compacted, so neither a
     /// peer, nor a start, nor a restore could roll them forward. `coveredUpTo` is the slot that the table has reached.
-    mutating func review(coveredUpTo: Slot, compactedUpTo: Slot) throws(StorageError) {
-        for slot in kept.map(\.slot) {
-            self[slot].idleReviews += 1
-            if slot <= coveredUpTo { self[slot].isCovered = true }
-            if !exists(slot) || self[slot].isCovered && self[slot].isLongUnused && slot < compactedUpTo { try delete(slot) }
+    mutating func deleteUselessSnapshots(coveredUpTo: Slot, compactedUpTo: Slot) throws(StorageError) {
+        for slot in snapshots.map(\.slot) {
+            self[slot].idleReviewCount += 1
+            if slot <= coveredUpTo { self[slot].isCoveredByTable = true }
+            if !exists(slot) || self[slot].isCoveredByTable && self[slot].isLongUnused && slot < compactedUpTo { try delete(slot) }
         }
     }
 
     /// The snapshots that may be deleted to free disk space, because the table has all their writes. The oldest comes first.
-    func expendable(noticed: @escaping @Sendable (String) -> Void) -> [SnapshotSpace.Expendable] {
-        kept.reversed().filter { self[$0.slot].isCovered }.map {
-            SnapshotSpace.Expendable(
+    func expendableSnapshots(noticed: @escaping @Sendable (String) -> Void) -> [SnapshotSpace.DeletableSnapshot] {
+        snapshots.reversed().filter { self[$0.slot].isCoveredByTable }.map {
+            SnapshotSpace.DeletableSnapshot(
                 path: filePath($0.slot), byteCount: $0.byteCount, isInTransfer: self[$0.slot].isInTransfer,
-                awaitsReader: self[$0.slot].awaitsReader, noticed: noticed)
+                awaitsReader: self[$0.slot].awaitsReader, onNotice: noticed)
         }
     }
 }

@@ -14,10 +14,10 @@ struct SnapshotReceiver: Sendable {
 
     struct Incoming: Hashable, Sendable {
         let offer: SnapshotOffer
-        var stored: UInt64 = 0
-        fileprivate var synced: UInt64 = 0
+        var storedBytes: UInt64 = 0
+        fileprivate var syncedBytes: UInt64 = 0
 
-        var isWhole: Bool { stored == offer.byteCount }
+        var isComplete: Bool { storedBytes == offer.byteCount }
     }
 
     /// A power failure loses at most this much of a transfer.
@@ -29,59 +29,59 @@ struct SnapshotReceiver: Sendable {
         self.fileSystem = fileSystem
         for name in try fileSystem.names(in: folder).sorted() where name.hasPrefix("incoming-") {
             if incoming == nil, name.hasSuffix(".line"), let slot = UInt64(name.dropFirst(9).dropLast(5)) {
-                incoming = try readLine(Slot(slot))
+                incoming = try readProgressFile(Slot(slot))
             }
         }
-        try deleteOthers()
+        try deleteStaleFiles()
     }
 
-    func partPath(_ slot: Slot) -> String { "\(folder)/incoming-\(slot.rawValue).part" }
-    private func linePath(_ slot: Slot) -> String { "\(folder)/incoming-\(slot.rawValue).line" }
+    func partialFilePath(_ slot: Slot) -> String { "\(folder)/incoming-\(slot.rawValue).part" }
+    private func progressFilePath(_ slot: Slot) -> String { "\(folder)/incoming-\(slot.rawValue).line" }
 
     /// Appends a chunk, and returns how many bytes of the snapshot are stored now. A chunk that would leave a gap, or that is stored
     /// already, is ignored.
     mutating func store(_ chunk: SnapshotChunk) throws(StorageError) -> UInt64 {
         let offer = SnapshotOffer(slot: Slot(chunk.slot), byteCount: chunk.byteCount, hash: chunk.hash)
-        if incoming?.offer != offer { try begin(offer) }
-        guard var incoming, chunk.offset == incoming.stored, !chunk.bytes.isEmpty,
+        if incoming?.offer != offer { try beginTransfer(offer) }
+        guard var incoming, chunk.offset == incoming.storedBytes, !chunk.bytes.isEmpty,
             chunk.offset + UInt64(chunk.bytes.count) <= offer.byteCount
-        else { return incoming?.stored ?? 0 }
-        try fileSystem.write(chunk.bytes, to: partPath(offer.slot), at: chunk.offset)
-        incoming.stored += UInt64(chunk.bytes.count)
-        if incoming.isWhole || incoming.stored >= incoming.synced + Self.bytesBetweenSyncs {
-            try fileSystem.sync(partPath(offer.slot))
-            incoming.synced = incoming.stored
-            try writeLine(incoming)
+        else { return incoming?.storedBytes ?? 0 }
+        try fileSystem.write(chunk.bytes, to: partialFilePath(offer.slot), at: chunk.offset)
+        incoming.storedBytes += UInt64(chunk.bytes.count)
+        if incoming.isComplete || incoming.storedBytes >= incoming.syncedBytes + Self.bytesBetweenSyncs {
+            try fileSystem.sync(partialFilePath(offer.slot))
+            incoming.syncedBytes = incoming.storedBytes
+            try writeProgressFile(incoming)
         }
         self.incoming = incoming
-        return incoming.stored
+        return incoming.storedBytes
     }
 
     /// Moves the completely received file to `path`, and ends the transfer.
-    mutating func hand(over slot: Slot, to path: String) throws(StorageError) {
-        invariant(incoming?.offer.slot == slot && incoming?.isWhole == true, "only a completely received snapshot is installed")
-        try fileSystem.rename(partPath(slot), to: path)
-        try fileSystem.delete(linePath(slot))
+    mutating func moveReceivedFile(of slot: Slot, to path: String) throws(StorageError) {
+        invariant(incoming?.offer.slot == slot && incoming?.isComplete == true, "only a completely received snapshot is installed")
+        try fileSystem.rename(partialFilePath(slot), to: path)
+        try fileSystem.delete(progressFilePath(slot))
         try fileSystem.syncDirectory(folder)
         incoming = nil
     }
 
-    mutating func drop() throws(StorageError) {
+    mutating func discardTransfer() throws(StorageError) {
         incoming = nil
-        try deleteOthers()
+        try deleteStaleFiles()
     }
 
-    private mutating func begin(_ offer: SnapshotOffer) throws(StorageError) {
-        try drop()
-        try fileSystem.write([], to: partPath(offer.slot), at: 0)
+    private mutating func beginTransfer(_ offer: SnapshotOffer) throws(StorageError) {
+        try discardTransfer()
+        try fileSystem.write([], to: partialFilePath(offer.slot), at: 0)
         let incoming = Incoming(offer: offer)
-        try writeLine(incoming)
+        try writeProgressFile(incoming)
         try fileSystem.syncDirectory(folder)
         self.incoming = incoming
     }
 
-    private func deleteOthers() throws(StorageError) {
-        let kept = incoming.map { [partPath($0.offer.slot), linePath($0.offer.slot)] } ?? []
+    private func deleteStaleFiles() throws(StorageError) {
+        let kept = incoming.map { [partialFilePath($0.offer.slot), progressFilePath($0.offer.slot)] } ?? []
         for name in try fileSystem.names(in: folder).sorted() where name.hasPrefix("incoming-") && !kept.contains(folder + "/" + name) {
             try fileSystem.delete(folder + "/" + name)
         }
@@ -89,22 +89,22 @@ struct SnapshotReceiver: Sendable {
 
     /// Overwrites the progress file. Its one line has a fixed length and lies within one sector, so a crash leaves either the new line or
     /// the old one. The line ends with its own checksum.
-    private func writeLine(_ incoming: Incoming) throws(StorageError) {
-        let numbers = [incoming.offer.slot.rawValue, incoming.offer.byteCount, incoming.offer.hash, incoming.synced]
+    private func writeProgressFile(_ incoming: Incoming) throws(StorageError) {
+        let numbers = [incoming.offer.slot.rawValue, incoming.offer.byteCount, incoming.offer.hash, incoming.syncedBytes]
         let check = numbers.reduce(UInt64(0)) { Checksum.combine($0, $1) }
         let line = (numbers + [check]).map(hexadecimal).joined(separator: " ") + "\n"
-        try fileSystem.write(Array(line.utf8), to: linePath(incoming.offer.slot), at: 0)
-        try fileSystem.sync(linePath(incoming.offer.slot))
+        try fileSystem.write(Array(line.utf8), to: progressFilePath(incoming.offer.slot), at: 0)
+        try fileSystem.sync(progressFilePath(incoming.offer.slot))
     }
 
-    private func readLine(_ slot: Slot) throws(StorageError) -> Incoming? {
-        guard let length = try fileSystem.byteCount(of: partPath(slot)) else { return nil }
-        let line = String(decoding: try fileSystem.read(linePath(slot), at: 0, count: 200), as: UTF8.self)
+    private func readProgressFile(_ slot: Slot) throws(StorageError) -> Incoming? {
+        guard let length = try fileSystem.byteCount(of: partialFilePath(slot)) else { return nil }
+        let line = String(decoding: try fileSystem.read(progressFilePath(slot), at: 0, count: 200), as: UTF8.self)
         let numbers = line.split { $0 == " " || $0 == "\n" }.compactMap { UInt64($0, radix: 16) }
         guard numbers.count == 5, numbers.prefix(4).reduce(UInt64(0), { Checksum.combine($0, $1) }) == numbers[4],
             numbers[0] == slot.rawValue, numbers[3] <= min(length, numbers[1])
         else { return nil }
         let offer = SnapshotOffer(slot: slot, byteCount: numbers[1], hash: numbers[2])
-        return Incoming(offer: offer, stored: numbers[3], synced: numbers[3])
+        return Incoming(offer: offer, storedBytes: numbers[3], syncedBytes: numbers[3])
     }
 }

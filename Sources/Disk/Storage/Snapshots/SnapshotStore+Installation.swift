@@ -12,7 +12,7 @@ extension SnapshotStore {
         executor.enqueue { [self] in
             let received: Result<Installation, StorageError>? = state.perform { (state) throws(StorageError) in
                 do throws(StorageError) {
-                    let (contents, checksums) = try verified(slot, &state)
+                    let (contents, checksums) = try verifyReceivedSnapshot(slot, &state)
                     state.isInstalling = true
                     return .success(Installation(slot: slot, replayThrough: replayThrough, contents: contents, checksums: checksums))
                 } catch {
@@ -22,8 +22,8 @@ extension SnapshotStore {
             }
             switch received {
             case nil: return
-            case .failure(let error): refuse(slot, error.description)
-            case .success(let installation): prepare(installation)
+            case .failure(let error): refuseSnapshot(slot, error.description)
+            case .success(let installation): pauseTableAndAdopt(installation)
             }
         }
     }
@@ -38,27 +38,30 @@ extension SnapshotStore {
 
     /// Checks that the received file is what the peer made, and is of this shard and slot. It moves the file to `adoptingPath`, where the
     /// next start would delete it after a crash.
-    private func verified(_ slot: Slot, _ state: inout SnapshotStoreState) throws(StorageError) -> (SnapshotContents, PageChecksums) {
+    private func verifyReceivedSnapshot(_ slot: Slot, _ state: inout SnapshotStoreState) throws(StorageError) -> (
+        SnapshotContents, PageChecksums
+    ) {
         let path = state.folder.adoptingPath
-        guard let incoming = state.receiver.incoming, incoming.offer.slot == slot, incoming.isWhole else {
+        guard let incoming = state.receiver.incoming, incoming.offer.slot == slot, incoming.isComplete else {
             throw StorageError(.other, "the snapshot at slot \(slot) is incomplete")
         }
         let offer = incoming.offer
         var checksums = PageChecksums(PageMap(unknownBytes: offer.byteCount))
         guard
-            try SnapshotHash.of(state.receiver.partPath(slot), byteCount: offer.byteCount, environment.fileSystem, checksums: checksums)
+            try SnapshotHash.of(
+                state.receiver.partialFilePath(slot), byteCount: offer.byteCount, environment.fileSystem, checksums: checksums)
                 == offer.hash
         else { throw StorageError(.damaged, "the snapshot at slot \(slot) is not what the peer sent: its hash is another") }
-        try state.receiver.hand(over: slot, to: path)
+        try state.receiver.moveReceivedFile(of: slot, to: path)
         let contents: SnapshotContents
-        if expected.incarnation.isWitness {
-            contents = try SnapshotContents(replacingLogStartAt: path, of: expected, environment)
+        if expectedTableState.incarnation.isWitness {
+            contents = try SnapshotContents(replacingLogStartAt: path, of: expectedTableState, environment)
             checksums = try TableChecksums(path: path, environment: environment).compute()
         } else {
             contents = try SnapshotContents(path: path, vfs: environment.vfs, checksums: checksums, hasMakersHash: true)
         }
         let found = contents.state.owner
-        let expectedOwner = expected.owner
+        let expectedOwner = expectedTableState.owner
         guard found.cluster == expectedOwner.cluster, found.shard == expectedOwner.shard, found.shardName == expectedOwner.shardName else {
             throw StorageError(.foreign, "the snapshot at slot \(slot) is that of shard \(found.shardName) of cluster \(found.cluster)")
         }
@@ -68,35 +71,35 @@ extension SnapshotStore {
         return (contents, checksums)
     }
 
-    private func refuse(_ slot: Slot, _ reason: String) {
+    private func refuseSnapshot(_ slot: Slot, _ reason: String) {
         executor.assertOwnedByCaller()
         let isOpen: Void? = state.perform { (state) throws(StorageError) in
-            try dropIncoming(&state)
-            try state.folder.clearAdopting()
+            try discardIncomingSnapshot(&state)
+            try state.folder.deleteUnfinishedAdoption()
             state.isInstalling = false
         }
         guard isOpen != nil else { return }
-        handlers.completed(.snapshotRefused(slot: slot, reason))
-        make()
+        handlers.onCompletion(.snapshotRefused(slot: slot, reason))
+        makeSnapshotIfRequested()
     }
 
-    private func prepare(_ installation: Installation) {
+    private func pauseTableAndAdopt(_ installation: Installation) {
         table.pause(for: installation.slot) { [self] isBehind in
             executor.enqueue { [self] in
                 if isBehind {
-                    makeOwn(installation)
+                    adoptAsNextTable(installation)
                 } else {
-                    refuse(installation.slot, "the table has come further than slot \(installation.slot) by itself")
+                    refuseSnapshot(installation.slot, "the table has come further than slot \(installation.slot) by itself")
                 }
             }
         }
     }
 
-    private func makeOwn(_ installation: Installation) {
+    private func adoptAsNextTable(_ installation: Installation) {
         executor.assertOwnedByCaller()
-        var copy = expected
-        copy.isCopy = true
-        let adopted = state.attempt { [copy] (state) throws(StorageError) -> (TableState, PageChecksums)? in
+        var copy = expectedTableState
+        copy.isUnverifiedCopy = true
+        let adopted = state.performAllowingStall { [copy] (state) throws(StorageError) -> (TableState, PageChecksums)? in
             do throws(StorageError) {
                 let files = TableFiles(directory, environment.fileSystem)
                 let tableState = try files.adopt(state.folder.adoptingPath, checksums: installation.checksums, as: copy, environment)
@@ -104,39 +107,39 @@ extension SnapshotStore {
                 return (
                     tableState,
                     try TableChecksums(path: path, environment: environment).open(
-                        as: tableState, WriteAheadLog(), noticed: handlers.noticed)
+                        as: tableState, WriteAheadLog(), noticed: handlers.onNotice)
                 )
             } catch {
                 guard error.kind == .damaged else { throw error }
                 // The table is paused for the installation, and only reopening the replica resumes it. Reporting damage causes that.
-                table.damage.suspect("the snapshot that was to replace it is damaged: \(error)")
+                table.damage.reportSuspicion("the snapshot that was to replace it is damaged: \(error)")
                 return nil
             }
         }
         switch adopted {
         case nil, .success(nil): return
-        case .failure: executor.enqueue(after: Self.retryInterval) { [self] in makeOwn(installation) }
-        case .success(let (tableState, checksums)?): changeOver(installation, to: tableState, checksums)
+        case .failure: executor.enqueue(after: Self.retryInterval) { [self] in adoptAsNextTable(installation) }
+        case .success(let (tableState, checksums)?): commitAndSwitchTable(installation, to: tableState, checksums)
         }
     }
 
-    private func changeOver(_ installation: Installation, to tableState: TableState, _ checksums: PageChecksums) {
+    private func commitAndSwitchTable(_ installation: Installation, to tableState: TableState, _ checksums: PageChecksums) {
         executor.assertOwnedByCaller()
         let contents = installation.contents
-        let adoption = Adoption(
+        let adoption = SnapshotAdoption(
             slot: installation.slot, stamp: contents.state.stamp, group: contents.group, generation: tableState.generation,
-            isOfPeer: true)
+            isFromPeer: true)
         ledger.perform(
-            { (file) throws(StorageError) in try file.attempt { (file) throws(StorageError) in try file.adopt(adoption) } },
+            { (file) throws(StorageError) in try file.attemptWrite { (file) throws(StorageError) in try file.adopt(adoption) } },
             then: { [self] stallCause in
                 if stallCause == nil {
                     let path = ReplicaDirectory.tablePath(directory, generation: tableState.generation)
                     table.switchOver(to: path, checksums: checksums, tableState) { [self] in
                         executor.enqueue { [self] in deleteTables(before: tableState) }
-                        replay(installation, from: installation.slot)
+                        replayLog(installation, from: installation.slot)
                     }
                 } else {
-                    executor.enqueue(after: Self.retryInterval) { [self] in changeOver(installation, to: tableState, checksums) }
+                    executor.enqueue(after: Self.retryInterval) { [self] in commitAndSwitchTable(installation, to: tableState, checksums) }
                 }
             })
     }
@@ -144,31 +147,31 @@ extension SnapshotStore {
     private func deleteTables(before tableState: TableState) {
         executor.assertOwnedByCaller()
         _ = state.perform { (state) throws(StorageError) in
-            TableFiles(directory, environment.fileSystem).link(to: tableState.generation, noticed: handlers.noticed)
+            TableFiles(directory, environment.fileSystem).updateSymlink(to: tableState.generation, noticed: handlers.onNotice)
             try TableFiles(directory, environment.fileSystem).delete { $0 < tableState.generation }
             state.isInstalling = false
         }
-        make()
+        makeSnapshotIfRequested()
     }
 
     /// The replay after an installation reads at most this many log rows at a time, so that the ledger can commit in between.
-    private static let rowsMax = 4096
+    private static let replayRowsMax = 4096
 
-    private func replay(_ installation: Installation, from slot: Slot) {
+    private func replayLog(_ installation: Installation, from slot: Slot) {
         ledger.perform(
             { [limits = environment.limits] (file) throws(StorageError) in
-                try file.entries(
+                try file.readIntactEntries(
                     from: slot.next, through: installation.replayThrough, byteLimit: limits.replayBytesMax,
-                    countLimit: min(limits.replayEntriesMax, Self.rowsMax))
+                    countLimit: min(limits.replayEntriesMax, Self.replayRowsMax))
             },
             then: { [self] entries in
                 table.replay(entries) { [self] slot, stamp in
-                    if entries.isEmpty { report(installation, slot, stamp) } else { replay(installation, from: slot) }
+                    if entries.isEmpty { reportInstalled(installation, slot, stamp) } else { replayLog(installation, from: slot) }
                 }
             })
     }
 
-    private func report(_ installation: Installation, _ appliedUpTo: Slot, _ stamp: Stamp) {
+    private func reportInstalled(_ installation: Installation, _ appliedUpTo: Slot, _ stamp: Stamp) {
         ledger.perform(
             { (file) throws(StorageError) in
                 let group = installation.contents.group
@@ -176,6 +179,6 @@ extension SnapshotStore {
                     slot: installation.slot, appliedUpTo: appliedUpTo, stamp: stamp, configurations: group.configurations,
                     settings: group.settings, membership: try file.membership())
             },
-            then: { [self] installed in handlers.completed(.snapshotInstalled(installed)) })
+            then: { [self] installed in handlers.onCompletion(.snapshotInstalled(installed)) })
     }
 }

@@ -16,17 +16,17 @@ package final class SnapshotStore: SnapshotPort, Sendable {
     let ledger: LedgerStore
     /// The owner and incarnation that a received snapshot gets when it becomes the table. Its generation is that of the table at the start,
     /// and is not updated: an installed snapshot gets a higher one.
-    let expected: TableState
+    let expectedTableState: TableState
     let directory: String
     let state: GuardedFile<SnapshotStoreState>
 
-    var space: SnapshotSpace { table.writer.snapshotSpace }
+    var snapshotSpace: SnapshotSpace { table.writer.snapshotSpace }
 
     /// How long to wait after an attempt that found the disk full.
     static let retryInterval = TimeSpan.milliseconds(500)
 
     init(
-        _ state: SnapshotStoreState, directory: String, expected: TableState, table: TableStore, ledger: LedgerStore,
+        _ state: SnapshotStoreState, directory: String, expectedTableState: TableState, table: TableStore, ledger: LedgerStore,
         environment: StorageEnvironment,
         executor: any StorageExecutor, handlers: StorageHandlers
     ) {
@@ -35,28 +35,30 @@ package final class SnapshotStore: SnapshotPort, Sendable {
         self.environment = environment
         self.table = table
         self.ledger = ledger
-        self.expected = expected
+        self.expectedTableState = expectedTableState
         self.directory = directory
         var state: SnapshotStoreState = state
         let hasFiles: Bool = state.hasFiles
-        state.isReviewPlanned = hasFiles
-        self.state = GuardedFile(state, failed: handlers.failed)
+        state.isReviewScheduled = hasFiles
+        self.state = GuardedFile(state, onFailure: handlers.onFailure)
         guard hasFiles else { return }
-        review()
-        watchTransfer()
+        reviewRetention()
+        scheduleTransferCheck()
     }
 
     package func offer(atLeast: Slot, isFresh: Bool) {
         executor.enqueue { [self] in
-            guard !expected.incarnation.isWitness else { return handlers.completed(.snapshotOffered(nil)) }
+            guard !expectedTableState.incarnation.isWitness else { return handlers.onCompletion(.snapshotOffered(nil)) }
             // Requests for offers are answered in order, so an existing snapshot is offered only if no earlier request waits.
             let found: SnapshotOffer?? = state.perform { (state) throws(StorageError) in
-                if !isFresh, state.waiting.isEmpty, let offer = try intactOffer(atLeast: atLeast, &state) { return offer }
-                state.waiting.append(atLeast)
+                if !isFresh, state.requestedMinimumSlots.isEmpty, let offer = try offerIntactSnapshot(atLeast: atLeast, &state) {
+                    return offer
+                }
+                state.requestedMinimumSlots.append(atLeast)
                 return nil
             }
             guard let found else { return }
-            if let found { handlers.completed(.snapshotOffered(found)) } else { make() }
+            if let found { handlers.onCompletion(.snapshotOffered(found)) } else { makeSnapshotIfRequested() }
         }
     }
 
@@ -64,27 +66,28 @@ package final class SnapshotStore: SnapshotPort, Sendable {
         executor.enqueue { [self] in
             let chunk: SnapshotChunk?? = state.perform { (state) throws(StorageError) in
                 guard let offer = state.folder.offer(at: request.slot), request.offset < offer.byteCount,
-                    let bytes = try use(offer, &state, { (state) throws(StorageError) in try state.folder.read(offer, at: request.offset) })
+                    let bytes = try withSnapshotFile(
+                        offer, &state, { (state) throws(StorageError) in try state.folder.readChunk(offer, at: request.offset) })
                 else { return nil }
                 return SnapshotChunk(
                     slot: offer.slot.rawValue, byteCount: offer.byteCount, hash: offer.hash, offset: request.offset, bytes: bytes)
             }
-            if let chunk { handlers.completed(.snapshotRead(request, chunk)) }
+            if let chunk { handlers.onCompletion(.snapshotRead(request, chunk)) }
         }
     }
 
-    package func judge(_ slot: Slot, _ judgement: SnapshotJudgement) {
+    package func recordJudgement(_ slot: Slot, _ judgement: SnapshotJudgement) {
         executor.enqueue { [self] in
             // A full disk is not fatal here: the snapshot just stays unmarked, as if no quorum had agreed on it.
-            let isOpen: Result<Void, StorageError>? = state.attempt { (state) throws(StorageError) in
+            let isOpen: Result<Void, StorageError>? = state.performAllowingStall { (state) throws(StorageError) in
                 switch judgement {
-                case .isRight: try state.folder.agree(on: slot)
-                case .isDisputed, .isWrong: try state.folder.delete(slot)
-                case .isDoubted: try checkRows(at: slot, &state)
+                case .confirmedByQuorum: try state.folder.markAgreed(at: slot)
+                case .disputed, .contradictedByQuorum: try state.folder.delete(slot)
+                case .damageSuspected: try checkRows(at: slot, &state)
                 }
             }
-            if isOpen != nil, judgement == .isWrong {
-                table.giveUp("differs from what a quorum has at slot \(slot): a snapshot of it has other rows")
+            if isOpen != nil, judgement == .contradictedByQuorum {
+                table.failAsDamaged("differs from what a quorum has at slot \(slot): a snapshot of it has other rows")
             }
         }
     }
@@ -94,30 +97,30 @@ package final class SnapshotStore: SnapshotPort, Sendable {
         state.beginClosing()
         executor.enqueue { [self] in
             _ = state.perform { (state) throws(StorageError) in
-                space.setExpendable([], in: state.folder.path)
-                space.release(state.folder.adoptingPath)
-                space.release(state.folder.makingPath)
+                snapshotSpace.setDeletable([], in: state.folder.path)
+                snapshotSpace.releaseClaim(state.folder.adoptingPath)
+                snapshotSpace.releaseClaim(state.folder.makingPath)
             }
             state.close()
         }
     }
 
-    private func intactOffer(atLeast: Slot, _ state: inout SnapshotStoreState) throws(StorageError) -> SnapshotOffer? {
+    private func offerIntactSnapshot(atLeast: Slot, _ state: inout SnapshotStoreState) throws(StorageError) -> SnapshotOffer? {
         while let offer = state.folder.newestAgreed(atLeast: atLeast) {
-            if try offerAgain(offer, &state) { return offer }
+            if try verifyAndOfferAgain(offer, &state) { return offer }
         }
         return nil
     }
 
     /// Verifies an existing snapshot before it is offered to another reader. If it is damaged, deletes it and returns false.
-    private func offerAgain(_ offer: SnapshotOffer, _ state: inout SnapshotStoreState) throws(StorageError) -> Bool {
+    private func verifyAndOfferAgain(_ offer: SnapshotOffer, _ state: inout SnapshotStoreState) throws(StorageError) -> Bool {
         let slot: Slot = offer.slot
-        let isOffered: Bool? = try use(offer, &state) { (state) throws(StorageError) in
-            guard try state.folder.isIntact(offer) else { return nil }
+        let isOffered: Bool? = try withSnapshotFile(offer, &state) { (state) throws(StorageError) in
+            guard try state.folder.verifyOrDelete(offer) else { return nil }
             // A snapshot from an earlier process may be by an older release, which could copy damage from its table. The file's hash does
             // not show such damage, so check the contents too.
-            let isInherited = state.folder[slot].stage == .unused && state.folder[slot].isCovered
-            if isInherited, try damage(in: state.folder.filePath(slot), hasMakersHash: true) != nil { return nil }
+            let isInherited = state.folder[slot].stage == .unused && state.folder[slot].isCoveredByTable
+            if isInherited, try findDamage(in: state.folder.filePath(slot), hasMakersHash: true) != nil { return nil }
             state.folder[slot].stage = .offered
             return true
         }
@@ -126,21 +129,21 @@ package final class SnapshotStore: SnapshotPort, Sendable {
 
     /// Runs `body`, which reads a snapshot's file, and returns its result. `body` returns nil to report damage. In that case, or if the
     /// file is gone, this deletes the snapshot and returns nil.
-    private func use<Value>(
+    private func withSnapshotFile<Value>(
         _ offer: SnapshotOffer, _ state: inout SnapshotStoreState, _ body: (inout SnapshotStoreState) throws(StorageError) -> Value?
     ) throws(StorageError) -> Value? {
-        defer { publish(&state) }
+        defer { publishExpendableSnapshots(&state) }
         do throws(StorageError) {
             if state.folder.exists(offer.slot) {
                 if let value = try body(&state) { return value }
-                handlers.noticed(
+                handlers.onNotice(
                     "\(state.folder.filePath(offer.slot)) is not what was written, and is gone: a new snapshot will be made when needed")
             }
         } catch {
             if state.folder.exists(offer.slot) {
                 // This error ends the process. Delete the file if the table has all its writes, so that it does not end the next process
                 // too.
-                if state.folder[offer.slot].isCovered { try? state.folder.delete(offer.slot) }
+                if state.folder[offer.slot].isCoveredByTable { try? state.folder.delete(offer.slot) }
                 throw error
             }
         }
@@ -152,15 +155,15 @@ package final class SnapshotStore: SnapshotPort, Sendable {
     /// checksum. So if the file matches its hash and still has damaged rows, they came from the table, which is then checked too.
     private func checkRows(at slot: Slot, _ state: inout SnapshotStoreState) throws(StorageError) {
         guard let offer = state.folder.offer(at: slot) else { return }
-        _ = try use(offer, &state) { (state) throws(StorageError) -> Bool? in
-            guard try state.folder.isIntact(offer) else { return nil }
-            guard let damage = try damage(in: state.folder.filePath(slot)) else { return true }
-            table.damage.suspect("its copy is damaged: \(damage)")
+        _ = try withSnapshotFile(offer, &state) { (state) throws(StorageError) -> Bool? in
+            guard try state.folder.verifyOrDelete(offer) else { return nil }
+            guard let damage = try findDamage(in: state.folder.filePath(slot)) else { return true }
+            table.damage.reportSuspicion("its copy is damaged: \(damage)")
             return nil
         }
     }
 
-    private func damage(in path: String, hasMakersHash: Bool = false) throws(StorageError) -> StorageError? {
+    private func findDamage(in path: String, hasMakersHash: Bool = false) throws(StorageError) -> StorageError? {
         do throws(StorageError) {
             _ = try SnapshotContents(path: path, vfs: environment.vfs, hasMakersHash: hasMakersHash)
             return nil
@@ -174,93 +177,94 @@ package final class SnapshotStore: SnapshotPort, Sendable {
 
     /// Starts copying the table if a request waits for a snapshot, and none is being made or installed. Requests that arrive during the
     /// copy are answered with the same snapshot.
-    func make() {
+    func makeSnapshotIfRequested() {
         executor.assertOwnedByCaller()
         let path: String?? = state.perform { (state) throws(StorageError) in
-            guard !state.isMaking, !state.waiting.isEmpty, !state.isInstalling else { return nil }
-            state.isMaking = true
-            try state.folder.clearMaking()
+            guard !state.isMakingSnapshot, !state.requestedMinimumSlots.isEmpty, !state.isInstalling else { return nil }
+            state.isMakingSnapshot = true
+            try state.folder.deleteUnfinishedCopy()
             return state.folder.makingPath
         }
         guard let path, let path else { return }
         table.makeSnapshot(at: path) { [self] result in
             switch result {
-            case .failure(let error): executor.enqueue { [self] in giveUp(error) }
+            case .failure(let error): executor.enqueue { [self] in abandonSnapshot(error) }
             case .success(let copy):
                 ledger.perform(
-                    { (file) throws(StorageError) in try file.group(upTo: copy.state.appliedUpTo) },
-                    then: { [self] group in executor.enqueue { [self] in finish(copy, group) } })
+                    { (file) throws(StorageError) in try file.groupRecord(upTo: copy.state.appliedUpTo) },
+                    then: { [self] group in executor.enqueue { [self] in finishSnapshot(copy, group) } })
             }
         }
     }
 
-    private func finish(_ copy: TableCopy, _ group: GroupRecord) {
+    private func finishSnapshot(_ copy: TableCopy, _ group: GroupRecord) {
         executor.assertOwnedByCaller()
-        let outcome = state.attempt { (state) throws(StorageError) -> Result<SnapshotOffer, SnapshotFailure> in
+        let outcome = state.performAllowingStall { (state) throws(StorageError) -> Result<SnapshotOffer, SnapshotFailure> in
             do throws(StorageError) {
-                return try keep(copy, group, &state)
+                return try saveAsSnapshot(copy, group, &state)
             } catch {
                 guard error.kind == .damaged else { throw error }
-                if copy.checksums.mismatch == nil { table.damage.suspect("its copy is damaged: \(error)") }
+                if copy.checksums.mismatch == nil { table.damage.reportSuspicion("its copy is damaged: \(error)") }
                 return .failure(.other(error))
             }
         }
         switch outcome?.mapError(SnapshotFailure.other).flatMap({ $0 }) {
         case nil: return
-        case .failure(let failure): giveUp(failure)
-        case .success(let offer): answer(offer)
+        case .failure(let failure): abandonSnapshot(failure)
+        case .success(let offer): answerOfferRequests(offer)
         }
     }
 
-    private func keep(
+    private func saveAsSnapshot(
         _ copy: TableCopy, _ group: GroupRecord, _ state: inout SnapshotStoreState
     ) throws(StorageError) -> Result<SnapshotOffer, SnapshotFailure> {
         let tableState = copy.state
         let path: String = state.folder.makingPath
         // A snapshot at this slot exists already. Keep that file and discard the copy, since a transfer may be reading it.
-        if let offer = state.folder.offer(at: tableState.appliedUpTo), try offerAgain(offer, &state) {
-            try state.folder.clearMaking()
+        if let offer = state.folder.offer(at: tableState.appliedUpTo), try verifyAndOfferAgain(offer, &state) {
+            try state.folder.deleteUnfinishedCopy()
             return .success(offer)
         }
-        try SnapshotFile.finish(path, group, vfs: environment.vfs, checksums: copy.checksums)
+        try SnapshotFile.makeSelfContained(path, group, vfs: environment.vfs, checksums: copy.checksums)
         let size: UInt64 = try environment.fileSystem.byteCount(of: path) ?? 0
         guard size == copy.checksums.pageCount * DatabaseKind.pageBytes else {
             return .failure(.other(.damaged(path, "it is not what was written")))
         }
         var shortage: DiskShortage?
         let hash: UInt64 = try SnapshotHash.of(path, byteCount: size, environment.fileSystem, checksums: copy.checksums) {
-            shortage = space.claim(path, byteCount: size, written: size)
+            shortage = snapshotSpace.claimSpace(path, byteCount: size, written: size)
             return shortage == nil
         }
         if let shortage { return .failure(.lacksSpace(shortage)) }
         try environment.fileSystem.sync(path)
-        let offer: SnapshotOffer = try state.folder.keep(tableState, byteCount: size, hash: hash, countMax: environment.limits.snapshotsMax)
+        let offer: SnapshotOffer = try state.folder.addFinishedCopy(
+            tableState, byteCount: size, hash: hash, countMax: environment.limits.snapshotsMax)
         state.folder[offer.slot].stage = .offered
-        publish(&state)
+        publishExpendableSnapshots(&state)
         return .success(offer)
     }
 
-    private func giveUp(_ failure: SnapshotFailure) {
+    private func abandonSnapshot(_ failure: SnapshotFailure) {
         executor.assertOwnedByCaller()
-        _ = state.perform { (state) throws(StorageError) in try state.folder.clearMaking() }
+        _ = state.perform { (state) throws(StorageError) in try state.folder.deleteUnfinishedCopy() }
         switch failure {
-        case .lacksSpace(let shortage): handlers.completed(.snapshotLacksSpace(shortage))
+        case .lacksSpace(let shortage): handlers.onCompletion(.snapshotLacksSpace(shortage))
         case .other(let error):
-            handlers.noticed("no snapshot could be made: \(error)")
-            if error.kind == .full { space.deleteIdle() }
+            handlers.onNotice("no snapshot could be made: \(error)")
+            if error.kind == .full { snapshotSpace.deleteIdleSnapshots() }
         }
-        answer(nil)
+        answerOfferRequests(nil)
     }
 
-    private func answer(_ offer: SnapshotOffer?) {
+    private func answerOfferRequests(_ offer: SnapshotOffer?) {
         let waiting = state.perform { (state) throws(StorageError) in
-            defer { state.waiting = [] }
-            state.isMaking = false
-            space.release(state.folder.makingPath)
-            return state.waiting
+            defer { state.requestedMinimumSlots = [] }
+            state.isMakingSnapshot = false
+            snapshotSpace.releaseClaim(state.folder.makingPath)
+            return state.requestedMinimumSlots
         }
         // A request for a higher slot than the snapshot's gets nil, since the snapshot is of no use to it.
-        for atLeast in waiting ?? [] { handlers.completed(.snapshotOffered(offer.flatMap { $0.slot >= atLeast ? $0 : nil })) }
+        for atLeast in waiting ?? [] { handlers.onCompletion(.snapshotOffered(offer.flatMap { $0.slot >= atLeast ? $0 : nil })) }
     }
 }
 
@@ -269,15 +273,15 @@ struct SnapshotStoreState: Sendable {
     var folder: SnapshotFolder
     var receiver: SnapshotReceiver
     /// Received chunks that are not written to the disk yet, in order. The sender limits how many there are.
-    var chunks: [SnapshotChunk] = []
-    var isMaking = false
+    var pendingChunks: [SnapshotChunk] = []
+    var isMakingSnapshot = false
     var isInstalling = false
     /// One element for each request that waits for a snapshot: the lowest slot at which a snapshot is of use to it.
-    var waiting: [Slot] = []
-    var isReviewPlanned: Bool = false
-    var isWatchPlanned: Bool = false
+    var requestedMinimumSlots: [Slot] = []
+    var isReviewScheduled: Bool = false
+    var isTransferCheckScheduled: Bool = false
     /// How many periodic checks of the incoming transfer have run since its last chunk was stored.
-    var idleChecks: Int = 0
+    var idleTransferCheckCount: Int = 0
 
-    var hasFiles: Bool { !folder.kept.isEmpty || receiver.incoming != nil }
+    var hasFiles: Bool { !folder.snapshots.isEmpty || receiver.incoming != nil }
 }

@@ -8,7 +8,8 @@ extension TableFiles {
         _ path: String, checksums: PageChecksums, as expected: TableState, forgetsSessions: Bool = false, _ environment: StorageEnvironment
     ) throws(StorageError) -> TableState {
         let generation = try nextGeneration(above: expected.generation)
-        let state = TableState(owner: expected.owner, incarnation: expected.incarnation, generation: generation, isCopy: expected.isCopy)
+        let state = TableState(
+            owner: expected.owner, incarnation: expected.incarnation, generation: generation, isUnverifiedCopy: expected.isUnverifiedCopy)
         try SnapshotFile.adopt(path, checksums: checksums, as: state, forgetsSessions: forgetsSessions, environment)
         try fileSystem.sync(ChecksumFile(ofTable: path, checksums.stored, fileSystem).path)
         let tablePath = ReplicaDirectory.tablePath(directory, generation: generation)

@@ -12,13 +12,13 @@ package final class KeyWatch {
         package let stamp: Stamp
         package let session: SessionID
         /// Whether the entry holds several independent commands, as opposed to one command or one transaction.
-        package let isShared: Bool
+        package let isSharedEntry: Bool
 
         package init(slot: Slot, stamp: Stamp, of command: SessionCommand?) {
             self.slot = slot
             self.stamp = stamp
             session = command?.session ?? .none
-            isShared = if case .shared? = command?.mutation { true } else { false }
+            isSharedEntry = if case .shared? = command?.mutation { true } else { false }
         }
     }
 
@@ -38,78 +38,79 @@ package final class KeyWatch {
 
     private let key: Key
     private let report: Report
-    private var entry = Origin(slot: .none, stamp: .zero, of: nil)
+    private var currentEntry = Origin(slot: .none, stamp: .zero, of: nil)
     /// Whether this shard serves the key. While a key moves, two shards have its row, and only the one that serves it reports changes.
-    private var isServed = false
+    private var isKeyServed = false
     private var hasRow = false
-    private var hasBegun = false
+    private var hasReportedInitialState = false
     /// The origins of deferred commands and of commits, by the slots under which their writes are reported.
-    private var origins: [Slot: Origin] = [:]
-    private var prepares: [TransactionID: Origin] = [:]
+    private var originsBySlot: [Slot: Origin] = [:]
+    private var prepareOrigins: [TransactionID: Origin] = [:]
     /// The origin of the last flush of the key's database that runs in steps. The key disappears only at a later entry, and that change is
     /// attributed to this origin.
-    private var flush: Origin?
+    private var flushOrigin: Origin?
     /// What a command that runs in steps has changed of the key so far. It is reported as one change when the command completes.
-    private var unfinished: (slot: Slot, elements: [ElementChange])?
+    private var unfinishedChange: (slot: Slot, elements: [ElementChange])?
 
     package init(_ key: Key, report: @escaping Report) {
         self.key = key
         self.report = report
     }
 
-    func begin(_ machine: StateMachine, _ rows: OverlaidRows) throws {
-        guard !exchange(&hasBegun, with: true) else { return }
-        isServed = machine.transfers.serves(key)
-        if isServed { try send(nil, rows) }
+    func reportInitialState(_ machine: StateMachine, _ rows: OverlaidRows) throws {
+        guard !exchange(&hasReportedInitialState, with: true) else { return }
+        isKeyServed = machine.transfers.serves(key)
+        if isKeyServed { try reportChange(nil, rows) }
     }
 
     func willApply(_ command: SessionCommand, at slot: Slot, _ stamp: Stamp) {
-        entry = Origin(slot: slot, stamp: stamp, of: command)
+        currentEntry = Origin(slot: slot, stamp: stamp, of: command)
         guard case .twoPhase(let step) = command.mutation else { return }
         switch step {
-        case .prepare(let request): prepares[request.id] = prepares[request.id] ?? entry
-        case .commit(let id, _): origins[slot] = prepares.removeValue(forKey: id)
-        case .abort(let id): prepares[id] = nil
+        case .prepare(let request): prepareOrigins[request.id] = prepareOrigins[request.id] ?? currentEntry
+        case .commit(let id, _): originsBySlot[slot] = prepareOrigins.removeValue(forKey: id)
+        case .abort(let id): prepareOrigins[id] = nil
         default: break
         }
     }
 
-    func wrote(_ mutation: Mutation, at slot: Slot, isLast: Bool, _ rows: inout OverlaidRows) throws {
+    func didWrite(_ mutation: Mutation, at slot: Slot, isLast: Bool, _ rows: inout OverlaidRows) throws {
         if !isLast, case .write(let write) = mutation, (write.operation as? Flush)?.database == DecreeRows.Database(of: key) {
-            flush = origins[slot] ?? entry
+            flushOrigin = originsBySlot[slot] ?? currentEntry
         }
-        if let elements = rows.takeElements(ifChanged: key), isServed {
-            unfinished = (slot, (unfinished.take()?.elements ?? []) + elements)
+        if let elements = rows.takeElements(ifChanged: key), isKeyServed {
+            unfinishedChange = (slot, (unfinishedChange.take()?.elements ?? []) + elements)
         }
-        guard let (owner, elements) = unfinished, owner == slot, try isLast || !hasRow(in: rows) else { return }
-        unfinished = nil
-        try send(mutation, from: origins[slot] ?? entry, elements, rows)
+        guard let (owner, elements) = unfinishedChange, owner == slot, try isLast || !hasRow(in: rows) else { return }
+        unfinishedChange = nil
+        try reportChange(mutation, from: originsBySlot[slot] ?? currentEntry, elements, rows)
     }
 
     func didApply(_ mutation: Mutation, _ outcome: Outcome, _ machine: borrowing StateMachine, _ rows: inout OverlaidRows) throws {
         let isDeferred = if case .failed(.deferred) = outcome { true } else { false }
-        if isDeferred { origins[entry.slot] = origins[entry.slot] ?? entry }
+        if isDeferred { originsBySlot[currentEntry.slot] = originsBySlot[currentEntry.slot] ?? currentEntry }
         // Skip a deferred command whose first step has already been recorded, or it would be reported as complete.
-        if !isDeferred || unfinished == nil { try wrote(mutation, at: entry.slot, isLast: true, &rows) }
-        if hasRow, isServed, !rows.memory.flushed.isEmpty, try !hasRow(in: rows) {
-            try send(.write(Flush(database: DecreeRows.Database(of: key))), from: flush ?? entry, [], rows)
+        if !isDeferred || unfinishedChange == nil { try didWrite(mutation, at: currentEntry.slot, isLast: true, &rows) }
+        if hasRow, isKeyServed, !rows.memory.flushedRows.isEmpty, try !hasRow(in: rows) {
+            try reportChange(.write(Flush(database: DecreeRows.Database(of: key))), from: flushOrigin ?? currentEntry, [], rows)
         }
-        if !origins.isEmpty, machine.deferred.isIdle { origins = [:] }
+        if !originsBySlot.isEmpty, machine.deferred.isIdle { originsBySlot = [:] }
         guard case .transfer(let command) = mutation else { return }
-        let wasServed = exchange(&isServed, with: machine.transfers.serves(key))
-        guard isServed, !wasServed else { return }
-        if case .open = command.step { try send(mutation, from: entry, [], rows) } else { try send(nil, rows) }
+        let wasServed = exchange(&isKeyServed, with: machine.transfers.serves(key))
+        guard isKeyServed, !wasServed else { return }
+        if case .open = command.step { try reportChange(mutation, from: currentEntry, [], rows) } else { try reportChange(nil, rows) }
     }
 
     private func hasRow(in rows: OverlaidRows) throws -> Bool {
-        try rows.header(of: HashedKey(key)).map { !rows.memory.flushed.contains($0.id, of: key) } ?? false
+        try rows.header(of: HashedKey(key)).map { !rows.memory.flushedRows.contains($0.id, of: key) } ?? false
     }
 
-    private func send(_ mutation: Mutation, from origin: Origin, _ elements: [ElementChange], _ rows: OverlaidRows) throws {
-        try send(Change(origin: origin, appliedAt: entry.slot, mutation: mutation, time: rows.time, elements: elements), rows)
+    private func reportChange(_ mutation: Mutation, from origin: Origin, _ elements: [ElementChange], _ rows: OverlaidRows) throws {
+        try reportChange(
+            Change(origin: origin, appliedAt: currentEntry.slot, mutation: mutation, time: rows.time, elements: elements), rows)
     }
 
-    private func send(_ change: Change?, _ rows: OverlaidRows) throws {
+    private func reportChange(_ change: Change?, _ rows: OverlaidRows) throws {
         var all = rows
         all.forgetTime()
         hasRow = try hasRow(in: rows)

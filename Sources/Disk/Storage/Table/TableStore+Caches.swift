@@ -6,22 +6,22 @@ extension TableStore {
     private static let releasedBytesMin = 4 << 20
 
     /// Records that the table is in use, and starts the periodic reviews of its cache share unless they are running.
-    func noteUse() {
-        guard let share = writer.share, share.noteUse() else { return }
-        executor.enqueue { [self] in review(share) }
+    func recordCacheUse() {
+        guard let share = writer.share, share.recordUse() else { return }
+        executor.enqueue { [self] in reviewCacheShare(share) }
     }
 
     /// Recomputes the table's share from its file sizes, resizes the caches, and schedules the next review unless the table is idle.
-    private func review(_ share: CacheShare) {
-        let before = share.byteCount
+    private func reviewCacheShare(_ share: CacheShare) {
+        let before = share.bytesPerCache
         let goesOn = table.perform { (table) throws(StorageError) in
             // Errors are ignored here, since only the share depends on the sizes. If the disk fails, the next read or write reports it.
             let sizes = [table.path, table.path + "-wal"].compactMap { try? environment.fileSystem.byteCount(of: $0) }
-            let goesOn = share.review(fileBytes: Int(clamping: sizes.reduce(0, +)))
-            try table.fitCaches(byteCount: share.byteCount, isIdle: !goesOn)
+            let goesOn = share.rebalance(fileBytes: Int(clamping: sizes.reduce(0, +)))
+            try table.fitCaches(byteCount: share.bytesPerCache, isIdle: !goesOn)
             return goesOn
         }
-        if before - share.byteCount >= Self.releasedBytesMin { FreeMemory.giveBackSoon() }
-        if goesOn == true { executor.enqueue(after: CacheShare.reviewInterval) { [weak self] in self?.review(share) } }
+        if before - share.bytesPerCache >= Self.releasedBytesMin { FreeMemory.giveBackSoon() }
+        if goesOn == true { executor.enqueue(after: CacheShare.rebalanceInterval) { [weak self] in self?.reviewCacheShare(share) } }
     }
 }

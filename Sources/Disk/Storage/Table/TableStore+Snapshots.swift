@@ -6,17 +6,19 @@ extension TableStore {
     /// Copies the table, with everything applied by now, to `path`, where no file may exist. It copies in steps, with other work between
     /// them. A failure ends only the copy: the table stays in use.
     func makeSnapshot(at path: String, then: @escaping @Sendable (Result<TableCopy, SnapshotFailure>) -> Void) {
-        writer.executor.enqueue { [self] in copy(.first, to: path, then) }
+        writer.executor.enqueue { [self] in copySnapshotStep(.first, to: path, then) }
     }
 
     /// Runs one step of the copy, and schedules the next. Before the last step it writes a fresh batch: the file may be seconds behind the
     /// applied state, and peers would have forgotten their hashes for so old a slot.
-    private func copy(_ step: TableBackup.Step, to path: String, _ then: @escaping @Sendable (Result<TableCopy, SnapshotFailure>) -> Void) {
-        switch writer.copy(step, to: path) {
+    private func copySnapshotStep(
+        _ step: TableBackup.Step, to path: String, _ then: @escaping @Sendable (Result<TableCopy, SnapshotFailure>) -> Void
+    ) {
+        switch writer.copySnapshotStep(step, to: path) {
         case nil: return
-        case .hasMore: writer.executor.enqueue { [self] in copy(.next, to: path, then) }
-        case .needsLastBatch: sealSnapshot { [self] in copy(.last(atLeast: $0), to: path, then) }
-        case .awaitsBatch: writer.executor.enqueue(after: TableWriter.retryInterval) { [self] in copy(step, to: path, then) }
+        case .hasMore: writer.executor.enqueue { [self] in copySnapshotStep(.next, to: path, then) }
+        case .needsLastBatch: takeSnapshotBatch { [self] in copySnapshotStep(.last(atLeast: $0), to: path, then) }
+        case .awaitsBatch: writer.executor.enqueue(after: TableWriter.retryInterval) { [self] in copySnapshotStep(step, to: path, then) }
         case .ended(let result): then(result)
         }
     }
@@ -28,7 +30,7 @@ extension TableStore {
     }
 
     /// Fails the table as damaged, so that it is rebuilt. This is for a table that differs from a quorum's.
-    func giveUp(_ reason: String) {
+    func failAsDamaged(_ reason: String) {
         executor.enqueue { [self] in
             _ = table.perform { (table) throws(StorageError) -> Void in throw StorageError(.damaged, "\(table.path) \(reason)") }
         }
@@ -51,18 +53,18 @@ extension TableStore {
     /// The table is paused, so it makes no more batches. If the writer still has a batch that waits for a lock or for disk space, that
     /// batch is dropped with the old file.
     func switchOver(to path: String, checksums: PageChecksums, _ expected: TableState, then: @escaping @Sendable () -> Void) {
-        damage.watch(path, checksums)
+        damage.replaceTable(path, checksums)
         writer.switchOver(to: path, checksums: checksums, expected) { [self] state, machine in
             executor.enqueue { [self] in
                 let isOpen: Void? = table.perform { (table) throws(StorageError) in
                     var next = AppliedTable(
                         path: path, checksums: checksums, state, machine, environment: environment, hashEvery: table.hashEvery)
-                    next.take(over: &table)
+                    next.takePendingWork(from: &table)
                     table = next
                 }
                 guard isOpen != nil else { return }
                 then()
-                takeBacklog()
+                drainBacklog()
             }
         }
     }
@@ -70,12 +72,12 @@ extension TableStore {
     /// Applies log entries without reporting their outcomes. Then it passes the slot and the stamp that the table has reached to `then`.
     func replay(_ entries: [SlottedEntry], then: @escaping @Sendable (_ slot: Slot, _ stamp: Stamp) -> Void) {
         executor.enqueue { [self] in
-            let isDone = TableWork.call { [self] in
+            let isDone = TableWork.callback { [self] in
                 let point = table.perform { (table) throws(StorageError) in (table.appliedUpTo, table.appliedStamp) }
                 if let point { then(point.0, point.1) }
             }
-            take(.replay(entries))
-            take(isDone)
+            performOrQueue(.replay(entries))
+            performOrQueue(isDone)
         }
     }
 }

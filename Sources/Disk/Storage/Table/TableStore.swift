@@ -17,22 +17,22 @@ package final class TableStore: TablePort, LedgerDependent, Sendable {
     let environment: StorageEnvironment
     let table: GuardedFile<AppliedTable>
     let writer: TableWriter
-    let damage: TableDamage
+    let damage: TableDamageReporter
     private let viewReader: ViewReader
     private let reportsChanges = Atomic(false)
-    /// Copies of the table's `keyCount` and `hasRange`, which other threads read without its lock.
+    /// Copies of the table's `keyCount` and `hasKeyRange`, which other threads read without its lock.
     private let appliedKeyCount = Atomic<UInt64>(0)
-    private let hasAppliedRange: Atomic<Bool>
+    private let hasAppliedKeyRange: Atomic<Bool>
     /// Whether a flush that `makeDurable` has started is in flight.
     private let isFlushing = Atomic(false)
 
-    private let isReleasePlanned = Atomic(false)
+    private let isLockReleaseScheduled = Atomic(false)
     /// Set while the table's thread only polls for pages from the disk. It then holds the table's lock for mere microseconds, so an inline
     /// read may retry that lock.
-    private let isPolling = Atomic(false)
+    private let isPollingDisk = Atomic(false)
 
     /// How long inline reads may keep their read transaction, and with it SQLite's locks on the file.
-    private static let releaseDelay = TimeSpan.milliseconds(5)
+    private static let lockReleaseDelay = TimeSpan.milliseconds(5)
     /// How long an applied entry stays only in memory under light load. A crash loses nothing, since a start replays such entries from the
     /// ledger.
     private static let writeInterval = TimeSpan.milliseconds(100)
@@ -47,10 +47,10 @@ package final class TableStore: TablePort, LedgerDependent, Sendable {
         self.handlers = handlers
         self.environment = environment
         viewReader = ViewReader(executor: readerExecutor, handlers: handlers)
-        damage = TableDamage(path: file.path, checksums: file.checksums, ledger: ledger, environment.fileSystem, handlers: handlers)
+        damage = TableDamageReporter(path: file.path, checksums: file.checksums, ledger: ledger, environment.fileSystem, handlers: handlers)
         let failed: @Sendable (StorageError) -> Void = damage.report
-        hasAppliedRange = Atomic(table.hasRange)
-        let guarded = GuardedFile(table, failed: failed)
+        hasAppliedKeyRange = Atomic(table.hasKeyRange)
+        let guarded = GuardedFile(table, onFailure: failed)
         self.table = guarded
         writer = TableWriter(
             file, nodeDirectory: nodeDirectory, environment: environment, executor: writerExecutor, handlers: handlers, failed: failed
@@ -61,16 +61,16 @@ package final class TableStore: TablePort, LedgerDependent, Sendable {
             }
         }
         // Apply and write what the start has left, even if no further work arrives.
-        executor.enqueue { [self] in takeBacklog() }
+        executor.enqueue { [self] in drainBacklog() }
     }
 
     /// The number of keys in all databases. It may lag slightly behind what has been applied.
     package var keyCount: UInt64 { appliedKeyCount.load(ordering: .relaxed) }
 
-    package var hasRange: Bool { hasAppliedRange.load(ordering: .relaxed) }
+    package var hasKeyRange: Bool { hasAppliedKeyRange.load(ordering: .relaxed) }
 
-    private func noteRange(of table: borrowing AppliedTable) {
-        if !hasRange, table.hasRange { hasAppliedRange.store(true, ordering: .relaxed) }
+    private func publishKeyRange(of table: borrowing AppliedTable) {
+        if !hasKeyRange, table.hasKeyRange { hasAppliedKeyRange.store(true, ordering: .relaxed) }
     }
 
     /// The path of the table's file. It changes when the table is rebuilt or replaced by a snapshot.
@@ -81,10 +81,10 @@ package final class TableStore: TablePort, LedgerDependent, Sendable {
 
     package func apply(_ entries: [SlottedEntry]) {
         // Only commands count as use. Otherwise the no-ops of an election would give a thousand idle tables a share of the caches.
-        if entries.contains(where: { if case .command = $0.entry.content { true } else { false } }) { noteUse() }
+        if entries.contains(where: { if case .command = $0.entry.content { true } else { false } }) { recordCacheUse() }
         guard !entries.isEmpty, !applyInline(entries) else { return }
         executor.enqueue { [self] in
-            isPolling.store(false, ordering: .relaxed)
+            isPollingDisk.store(false, ordering: .relaxed)
             runWithFollowUp { (table, after) throws(StorageError) in
                 table.requestKeys(ofLater: entries)
                 try perform(.apply(entries), &table, &after)
@@ -93,52 +93,52 @@ package final class TableStore: TablePort, LedgerDependent, Sendable {
     }
 
     package func findExpired(at time: UInt64, fromStart: Bool, onlyDebt: Bool = false) {
-        executor.enqueue { [self] in take(.findExpired(time, fromStart: fromStart, onlyDebt: onlyDebt)) }
+        executor.enqueue { [self] in performOrQueue(.findExpired(time, fromStart: fromStart, onlyDebt: onlyDebt)) }
     }
 
     package func read(_ queries: [Query], at time: ReadTime) {
-        noteUse()
+        recordCacheUse()
         guard !queries.isEmpty, !answerAllInline(queries, at: time) else { return }
-        executor.enqueue { [self] in take(.read(queries, time)) }
+        executor.enqueue { [self] in performOrQueue(.read(queries, time)) }
     }
 
-    package func dropReads(keeping count: Int) { executor.enqueue { [self] in take(.dropReads(keeping: count)) } }
+    package func dropReads(keeping count: Int) { executor.enqueue { [self] in performOrQueue(.dropReads(keeping: count)) } }
 
     package func dropLongReads(through number: UInt64) { viewReader.drop(through: number) }
 
-    package func answerInline(_ query: Query, at point: ReadPoint) -> Outcome? { inline { $0.inlineAnswer(query, at: point) } }
+    package func answerInline(_ query: Query, at point: ReadPoint) -> Outcome? { tryInlineRead { $0.inlineAnswer(query, at: point) } }
 
     package func lendString(of key: Key, at point: ReadPoint, to body: (UnsafeRawBufferPointer?) -> Void) -> Bool {
-        inline { $0.lendString(of: key, at: point, to: body) ? true : nil } ?? false
+        tryInlineRead { $0.lendString(of: key, at: point, to: body) ? true : nil } ?? false
     }
 
     package func readInline(at point: ReadPoint, _ read: (any ReadableRows, StateMachine) -> Outcome?) -> Outcome? {
-        inline { $0.readInline(at: point, read) }
+        tryInlineRead { $0.readInline(at: point, read) }
     }
 
-    private func inline<Answer: Sendable>(_ read: (inout AppliedTable) -> Answer?) -> Answer? {
+    private func tryInlineRead<Answer: Sendable>(_ read: (inout AppliedTable) -> Answer?) -> Answer? {
         var answer: Answer?
-        let isAnswered = executor.readBeside {
-            answer = borrowTable(read)
+        let isAnswered = executor.readConcurrently {
+            answer = withTableIfAvailable(read)
             return answer != nil
         }
         // Record the use only after the read, since recording may enqueue a review of the cache share on the executor.
-        if isAnswered { noteUse() }
+        if isAnswered { recordCacheUse() }
         return answer
     }
 
     /// Runs an inline read if the table's lock is free. If the read leaves a read transaction open, this schedules its end.
-    private func borrowTable<Answer: Sendable>(_ read: (inout AppliedTable) -> Answer?) -> Answer? {
+    private func withTableIfAvailable<Answer: Sendable>(_ read: (inout AppliedTable) -> Answer?) -> Answer? {
         var holdsLocks = false
-        let answer: Answer? = table.ifAvailable(mayRetry: isPolling.load(ordering: .relaxed)) { table, isCrowded in
-            defer { holdsLocks = table.holdsLocks }
+        let answer: Answer? = table.performIfAvailable(mayRetry: isPollingDisk.load(ordering: .relaxed)) { table, isCrowded in
+            defer { holdsLocks = table.holdsFileLocks }
             // Under contention, look only at memory. Asking the disk for a page takes as long as a whole read, and the table's thread can
             // do that while the event loop serves its sockets.
-            return isCrowded ? table.withoutFile(read) : read(&table)
+            return isCrowded ? table.withoutFileAccess(read) : read(&table)
         }
-        if holdsLocks, !isReleasePlanned.exchange(true, ordering: .relaxed) {
-            executor.enqueue(after: Self.releaseDelay) { [weak self] in
-                self?.isReleasePlanned.store(false, ordering: .relaxed)
+        if holdsLocks, !isLockReleaseScheduled.exchange(true, ordering: .relaxed) {
+            executor.enqueue(after: Self.lockReleaseDelay) { [weak self] in
+                self?.isLockReleaseScheduled.store(false, ordering: .relaxed)
                 self?.releaseLocks()
             }
         }
@@ -148,17 +148,17 @@ package final class TableStore: TablePort, LedgerDependent, Sendable {
     private func releaseLocks() { _ = table.perform { (table) throws(StorageError) in try table.releaseLocks() } }
 
     package func run(_ job: any TableJob) {
-        noteUse()
-        executor.enqueue { [self] in take(.job(job)) }
+        recordCacheUse()
+        executor.enqueue { [self] in performOrQueue(.job(job)) }
     }
 
-    package func openView() { executor.enqueue { [self] in take(.openView) } }
+    package func openView() { executor.enqueue { [self] in performOrQueue(.openView) } }
 
     /// Answers on the caller's thread if all queries fit the inline budget, and no other work waits. Returns whether it has answered.
     private func answerAllInline(_ queries: [Query], at time: ReadTime) -> Bool {
         guard queries.count <= AppliedTable.inlineCountMax else { return false }
         return executor.readIfIdle {
-            let answers = borrowTable { table -> [Outcome]? in
+            let answers = withTableIfAvailable { table -> [Outcome]? in
                 guard table.waitingReads.isEmpty, !table.backlog.hasReads else { return nil }
                 var answers: [Outcome] = []
                 answers.reserveCapacity(queries.count)
@@ -168,7 +168,7 @@ package final class TableStore: TablePort, LedgerDependent, Sendable {
                 }
                 return answers
             }
-            if let answers { handlers.completed(.answers(answers)) }
+            if let answers { handlers.onCompletion(.answers(answers)) }
             return answers != nil
         }
     }
@@ -182,28 +182,28 @@ package final class TableStore: TablePort, LedgerDependent, Sendable {
                 guard table.fitsInline(entries) else { return nil }
                 var after = TableFollowUp()
                 try apply(entries, isAnswered: true, &table, &after)
-                noteRange(of: table)
+                publishKeyRange(of: table)
                 // Leave a due batch to the executor: taking it may free the previous batch, which is too slow for the caller's thread.
-                if table.isBatchDue { after.continuations.append { [self] in executor.enqueue { [self] in takeBacklog() } } }
-                after.needsInterval = table.beginsInterval()
+                if table.isBatchDue { after.continuations.append { [self] in executor.enqueue { [self] in drainBacklog() } } }
+                after.needsIntervalTimer = table.beginIntervalIfNeeded()
                 return after
             }
             guard let after, let after else { return false }
-            finish(after)
+            runFollowUp(after)
             return true
         }
     }
 
     package func reportChanges(_ isWanted: Bool) { reportsChanges.store(isWanted, ordering: .relaxed) }
 
-    package func check(_ missing: MissingRows) {
+    package func checkForDamage(_ missing: MissingRows) {
         executor.enqueue { [self] in _ = table.perform { (table) throws(StorageError) in try table.check(missing) } }
     }
 
     package func hashRows(at slot: Slot) {
         executor.enqueue { [self] in
             let hash = table.perform { (table) throws(StorageError) in table.rowsHash(at: slot) }
-            if let hash { handlers.completed(.rowsHashed(hash)) }
+            if let hash { handlers.onCompletion(.rowsHashed(hash)) }
         }
     }
 
@@ -211,7 +211,7 @@ package final class TableStore: TablePort, LedgerDependent, Sendable {
     /// answer.
     package func close() {
         table.beginClosing()
-        writer.share?.end()
+        writer.share?.release()
         viewReader.close()
         executor.enqueue { [self] in
             // If a snapshot is about to replace the table, nothing in the table is worth writing.
@@ -237,13 +237,13 @@ package final class TableStore: TablePort, LedgerDependent, Sendable {
 
     /// Fixes the slot of the snapshot that is being copied: takes a batch as soon as possible, and reports its slot. Calls `then` on the
     /// writer's executor, between that batch and the next.
-    func sealSnapshot(then: @escaping @Sendable (Slot) -> Void) {
+    func takeSnapshotBatch(then: @escaping @Sendable (Slot) -> Void) {
         executor.enqueue { [self] in
-            runWithFollowUp { (table, _) throws(StorageError) in table.snapshotSeal = then }
+            runWithFollowUp { (table, _) throws(StorageError) in table.onSnapshotBatch = then }
         }
     }
 
-    func lookForSuspectMark() { damage.lookForMark() }
+    func checkIfMarkedSuspect() { damage.checkForSuspectMark() }
 
     /// Writes and checkpoints the table while the disk is full, so that the ledger can compact its log and free space. The ledger repeats
     /// this call, so only one flush is started at a time.
@@ -257,12 +257,12 @@ package final class TableStore: TablePort, LedgerDependent, Sendable {
     }
 
     /// Performs `work` now, or appends it to the backlog if the table is blocked or earlier work waits. So everything is answered in order.
-    func take(_ work: TableWork) {
+    func performOrQueue(_ work: TableWork) {
         runWithFollowUp { (table, after) throws(StorageError) in try perform(work, &table, &after) }
     }
 
     /// Performs the work that has waited in the backlog, as far as the table can now.
-    func takeBacklog() {
+    func drainBacklog() {
         guard !table.isClosing else { return }
         runWithFollowUp { (table, after) throws(StorageError) in try perform(table.backlog.takeAll(), &table, &after) }
     }
@@ -277,42 +277,43 @@ package final class TableStore: TablePort, LedgerDependent, Sendable {
             if let change = table.takeTimeChange() { after.events.append(.expiry(change)) }
             try body(&table, &after)
             try table.releaseLocks()
-            isPolling.store(table.waitingReads.blocker == .disk || table.backlog.yield?.missing.isEmpty == false, ordering: .relaxed)
+            isPollingDisk.store(
+                table.waitingReads.blocker == .disk || table.backlog.yield?.missingKeys.isEmpty == false, ordering: .relaxed)
             if let parts = table.takePartChanges() { after.add(parts) }
             appliedKeyCount.store(table.keyCount, ordering: .relaxed)
-            noteRange(of: table)
-            after.continuations += table.takeFlushes().map { done in { [writer] in writer.executor.enqueue(done) } }
-            if let batch = table.dueBatch() { after.batches = [batch] }
-            if !table.isDirty, let seal = table.snapshotSeal.take() {
+            publishKeyRange(of: table)
+            after.continuations += table.takeCompletedFlushes().map { done in { [writer] in writer.executor.enqueue(done) } }
+            if let batch = table.takeBatchIfDue() { after.batches = [batch] }
+            if !table.isDirty, let seal = table.onSnapshotBatch.take() {
                 let slot: Slot = table.appliedUpTo
                 after.events.append(.snapshotSealed(slot))
                 after.continuations.append { [writer] in writer.executor.enqueue { seal(slot) } }
             }
             // Taking the batch has emptied the changes in memory, so work that waited for capacity can continue.
-            if !after.batches.isEmpty, !table.isWaiting {
+            if !after.batches.isEmpty, !table.isBlocked {
                 try perform(table.backlog.takeAll(), &table, &after)
                 try table.releaseLocks()
             }
-            after.needsInterval = table.beginsInterval()
-            if let delay = table.planPoll() { after.continuations.append { [self] in resume(after: delay, poll) } }
+            after.needsIntervalTimer = table.beginIntervalIfNeeded()
+            if let delay = table.takePollDelay() { after.continuations.append { [self] in enqueueUnlessClosing(after: delay, pollDisk) } }
             // Put this event before `applied`, or the leader would propose another step for a long command that needs none.
-            if let wants = table.takeWantsStep() { after.events.insert(.wantsStep(wants), at: 0) }
-            for (read, source) in table.recorder.longReads.takeAdded() {
+            if let wants = table.takeWantsStepChange() { after.events.insert(.stepWantedChanged(wants), at: 0) }
+            for (read, source) in table.recorder.longReads.takeAddedReads() {
                 after.continuations.append { [self] in answer(read, from: source) }
             }
             return after
         }
-        if let after { finish(after) }
+        if let after { runFollowUp(after) }
     }
 
-    private func poll() {
+    private func pollDisk() {
         runWithFollowUp { (table, after) throws(StorageError) in
-            table.poll()
-            if !table.isWaiting { try perform(table.backlog.takeAll(), &table, &after) }
+            table.pollDisk()
+            if !table.isBlocked { try perform(table.backlog.takeAll(), &table, &after) }
         }
     }
 
-    private func resume(after delay: TimeSpan, _ body: @escaping @Sendable () -> Void) {
+    private func enqueueUnlessClosing(after delay: TimeSpan, _ body: @escaping @Sendable () -> Void) {
         let work: @Sendable () -> Void = { [table] in if !table.isClosing { body() } }
         if delay == .zero { executor.enqueue(work) } else { executor.enqueue(after: delay, work) }
     }
@@ -324,47 +325,50 @@ package final class TableStore: TablePort, LedgerDependent, Sendable {
                 guard !table.isClosing else { return }
                 runWithFollowUp { (table, after) throws(StorageError) in
                     if let error { throw error }
-                    table.recorder.longReads.firstIsDone()
+                    table.recorder.longReads.finishOldestRead()
                     if table.waitingReads.blocker == .longReads {
                         table.waitingReads.blocker = nil
-                        try perform(.waitingReads, &table, &after)
+                        try perform(.resumeWaitingReads, &table, &after)
                     }
                 }
             }
         }
     }
 
-    private func finish(_ after: TableFollowUp) {
+    private func runFollowUp(_ after: TableFollowUp) {
         invariant(after.batches.count <= 1, "one turn of the table takes at most one batch")
-        for event in after.events { handlers.completed(event) }
+        for event in after.events { handlers.onCompletion(event) }
         for batch in after.batches {
             writer.write(batch) { [self] in
                 // End the inline reads' transaction now. It sees the file as before the batch, and would keep the checkpoint that follows
                 // from emptying the write-ahead log.
                 releaseLocks()
-                executor.enqueue { [self] in batchIsWritten() }
+                executor.enqueue { [self] in didWriteBatch() }
             }
         }
-        if after.needsInterval { runInterval(environment.batchPace.beginWait(), looks: environment.limits.looksPerInterval) }
+        if after.needsIntervalTimer {
+            scheduleIntervalTicks(environment.batchPace.beginWait(), looks: environment.limits.pauseChecksPerInterval)
+        }
         for work in after.continuations { work() }
     }
 
-    private func batchIsWritten() {
+    private func didWriteBatch() {
         runWithFollowUp { (table, after) throws(StorageError) in
-            table.batchIsWritten()
+            table.didWriteBatch()
             try perform(table.backlog.takeAll(), &table, &after)
         }
     }
 
     /// Runs the timer of one batch interval in `looks` ticks. Each tick checks whether writes have paused, and the last one ends the
     /// interval.
-    private func runInterval(_ wait: BatchPace.Wait, looks: Int) {
+    private func scheduleIntervalTicks(_ wait: BatchPace.Wait, looks: Int) {
         let whole = Self.writeInterval * Int64(wait.intervalCount)
-        executor.enqueue(after: TimeSpan(nanoseconds: whole.nanoseconds / Int64(environment.limits.looksPerInterval))) { [weak self] in
+        executor.enqueue(after: TimeSpan(nanoseconds: whole.nanoseconds / Int64(environment.limits.pauseChecksPerInterval))) {
+            [weak self] in
             self?.runWithFollowUp { (table, _) throws(StorageError) in
-                if looks > 1 { table.lookForPause() } else { table.intervalsHavePassed(wait.intervalCount) }
+                if looks > 1 { table.checkForPause() } else { table.endIntervals(wait.intervalCount) }
             }
-            if looks > 1 { self?.runInterval(wait, looks: looks - 1) }
+            if looks > 1 { self?.scheduleIntervalTicks(wait, looks: looks - 1) }
         }
     }
 
@@ -375,20 +379,20 @@ package final class TableStore: TablePort, LedgerDependent, Sendable {
     private func perform(
         _ work: TableWork, before later: ArraySlice<TableWork> = [], _ table: inout AppliedTable, _ after: inout TableFollowUp
     ) throws(StorageError) {
-        if table.isFree { table.requestKeys(of: work, before: later) }
-        guard table.isFree || table.letsPass(work) else { return table.backlog.append(work) }
+        if table.isReadyForWork { table.requestKeys(of: work, before: later) }
+        guard table.isReadyForWork || table.mayOvertakeBacklog(work) else { return table.backlog.append(work) }
         switch work {
         case .apply(let entries): try apply(entries, isAnswered: true, &table, &after)
         case .replay(let entries): try apply(entries, isAnswered: false, &table, &after)
         case .read(let queries, let time):
-            guard !table.waitingReads.isPlanned else { return table.waitingReads.append(queries[...], at: time) }
+            guard !table.waitingReads.isSlicePending else { return table.waitingReads.append(queries[...], at: time) }
             table.beginReadSlice()
             let count = try answer(queries, at: time, &table, &after)
             table.waitingReads.append(queries[count...], at: time)
             endReadSlice(&table, &after)
-        case .waitingReads:
+        case .resumeWaitingReads:
             table.beginReadSlice()
-            while !table.isReadBudgetSpent, table.waitingReads.blocker == nil, let (queries, time) = table.waitingReads.first {
+            while !table.isReadBudgetSpent, table.waitingReads.blocker == nil, let (queries, time) = table.waitingReads.nextGroup {
                 let count = try answer(queries, at: time, &table, &after)
                 table.waitingReads.removeFirst(count)
             }
@@ -402,8 +406,8 @@ package final class TableStore: TablePort, LedgerDependent, Sendable {
         case .openView: after.events.append(table.openView())
         case .findExpired(let time, let fromStart, let onlyDebt):
             after.events.append(.expiry(try table.findExpired(at: time, fromStart: fromStart, onlyDebt: onlyDebt)))
-        case .rolledForward(let slot): after.events.append(.applied(upTo: slot, []))
-        case .call(let body): after.continuations.append(body)
+        case .reportRolledForward(let slot): after.events.append(.applied(upTo: slot, []))
+        case .callback(let body): after.continuations.append(body)
         }
     }
 
@@ -422,7 +426,7 @@ package final class TableStore: TablePort, LedgerDependent, Sendable {
     /// otherwise hundreds of them, already queued on the executor, could run before the next entry.
     private func endReadSlice(_ applied: inout AppliedTable, _ after: inout TableFollowUp) {
         guard let delay = applied.endReadSlice() else { return }
-        after.continuations.append { [self] in resume(after: delay) { [self] in take(.waitingReads) } }
+        after.continuations.append { [self] in enqueueUnlessClosing(after: delay) { [self] in performOrQueue(.resumeWaitingReads) } }
     }
 
     private func apply(
@@ -443,9 +447,9 @@ package final class TableStore: TablePort, LedgerDependent, Sendable {
         if !waiting.isEmpty { table.backlog.append(isAnswered ? .apply(Array(waiting)) : .replay(Array(waiting))) }
         guard isAnswered, let last = waiting.isEmpty ? entries.last?.slot : table.appliedUpTo else { return }
         if count > 0 || waiting.isEmpty { after.events.append(.applied(upTo: last, outcomes)) }
-        after.events += hashes.map(StorageEvent.hashed)
-        for line in table.recorder.takeNotices() { after.continuations.append { [handlers] in handlers.noticed(line) } }
-        if let expiry = table.earlierExpiry() { after.events.append(.expiry(expiry)) }
+        after.events += hashes.map(StorageEvent.tableHashed)
+        for line in table.recorder.takeNotices() { after.continuations.append { [handlers] in handlers.onNotice(line) } }
+        if let expiry = table.takeEarlierExpiry() { after.events.append(.expiry(expiry)) }
     }
 }
 
@@ -456,15 +460,15 @@ enum TableWork: Sendable {
     case replay([SlottedEntry])
     case read([Query], ReadTime)
     /// Gives the `WaitingReads` their next time slice.
-    case waitingReads
+    case resumeWaitingReads
     case dropReads(keeping: Int)
     case job(any TableJob)
     case openView
     case findExpired(UInt64, fromStart: Bool, onlyDebt: Bool)
     /// Tells the replica that the entries left over from the start have been applied, up to this slot.
-    case rolledForward(to: Slot)
+    case reportRolledForward(to: Slot)
     /// Calls the closure once all earlier work is done.
-    case call(@Sendable () -> Void)
+    case callback(@Sendable () -> Void)
 }
 
 /// What has to be sent, written or scheduled once the table's lock is released.
@@ -472,13 +476,15 @@ private struct TableFollowUp: Sendable {
     var events: [StorageEvent] = []
     /// The batch to write, if any. It is an array because an optional batch would make this struct large, and it is copied for each entry.
     var batches: [TableBatch] = []
-    var needsInterval = false
+    var needsIntervalTimer = false
     var continuations: [@Sendable () -> Void] = []
 
     /// Inserts changed transaction parts ahead of the `applied` event that caused them. The leader has to know of a lock before the
     /// coordinator gets its outcome, since the coordinator's prepare may follow immediately.
-    mutating func add(_ parts: PartChanges) {
-        let start: Int = events.lastIndex { if case .parts = $0 { true } else { false } } ?? 0
-        events.insert(.parts(parts), at: events[start...].firstIndex { if case .applied = $0 { true } else { false } } ?? events.count)
+    mutating func add(_ parts: TransactionRecordChanges) {
+        let start: Int = events.lastIndex { if case .transactionRecordsChanged = $0 { true } else { false } } ?? 0
+        events.insert(
+            .transactionRecordsChanged(parts),
+            at: events[start...].firstIndex { if case .applied = $0 { true } else { false } } ?? events.count)
     }
 }

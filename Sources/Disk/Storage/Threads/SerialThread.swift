@@ -9,32 +9,34 @@ import Synchronization
 /// A thread that runs work items in order, as soon as possible or after a delay. `ThreadPool` shares such threads among many files.
 package final class SerialThread: StorageExecutor {
     private struct State {
-        var work: [@Sendable () -> Void] = []
-        var delayed = Heap<Delayed>()
-        var delayedCount: UInt64 = 0
+        var readyWork: [@Sendable () -> Void] = []
+        var delayedWork = Heap<DelayedWork>()
+        var lastSequenceNumber: UInt64 = 0
         /// Whether the thread waits on `wakeSemaphore`. The caller that clears this flag signals the semaphore, so each sleep gets one
         /// signal.
         var isAsleep = false
         var isStopping = false
         /// The thread that `stop` has yet to join.
-        var thread: pthread_t?
+        var unjoinedThread: pthread_t?
         /// The thread's id, for `isOwnedByCaller`. `unjoinedThread` can't serve for that: the first work may begin before `init` has set
         /// it, and the last may run after `stop` has cleared it.
         var runningThread: pthread_t?
     }
 
     /// Work that waits for a deadline. It is kept in a heap, since one thread holds the timers of thousands of files.
-    private struct Delayed: Comparable {
+    private struct DelayedWork: Comparable {
         let deadline: DispatchTime
         /// Breaks ties between equal deadlines, so that such work runs in submission order.
-        let number: UInt64
+        let sequenceNumber: UInt64
         let work: @Sendable () -> Void
 
-        static func == (left: Delayed, right: Delayed) -> Bool { left.number == right.number }
-        static func < (left: Delayed, right: Delayed) -> Bool { (left.deadline, left.number) < (right.deadline, right.number) }
+        static func == (left: DelayedWork, right: DelayedWork) -> Bool { left.sequenceNumber == right.sequenceNumber }
+        static func < (left: DelayedWork, right: DelayedWork) -> Bool {
+            (left.deadline, left.sequenceNumber) < (right.deadline, right.sequenceNumber)
+        }
     }
 
-    private enum Next {
+    private enum NextAction {
         case run([@Sendable () -> Void])
         case sleep(until: DispatchTime)
         case stop
@@ -42,7 +44,7 @@ package final class SerialThread: StorageExecutor {
 
     fileprivate let name: String
     private let state = Mutex(State())
-    private let wake = DispatchSemaphore(value: 0)
+    private let wakeSemaphore = DispatchSemaphore(value: 0)
 
     /// Starts the thread. `name` is cut to 15 bytes, since Linux shows no more.
     package init(name: String) throws(StorageError) {
@@ -55,13 +57,13 @@ package final class SerialThread: StorageExecutor {
             throw StorageError(.other, "no thread could be started: \(String(cString: strerror(code)))")
         }
         let started = thread
-        state.withLock { $0.thread = started }
+        state.withLock { $0.unjoinedThread = started }
     }
 
     package var isOwnedByCaller: Bool { state.withLock { $0.runningThread } == pthread_self() }
 
     package func enqueue(_ work: @escaping @Sendable () -> Void) {
-        signal { $0.work.append(work) }
+        updateAndWake { $0.readyWork.append(work) }
     }
 
     package func enqueue(after delay: TimeSpan, _ work: @escaping @Sendable () -> Void) {
@@ -71,49 +73,49 @@ package final class SerialThread: StorageExecutor {
         let earliest = (DispatchTime.now() + .nanoseconds(Int(delay.nanoseconds))).uptimeNanoseconds
         let deadline = DispatchTime(uptimeNanoseconds: (earliest / grid + 1) * grid)
         let wakes = state.withLock { state in
-            let isFirst = state.delayed.min.map { deadline < $0.deadline } ?? true
-            state.delayedCount += 1
-            state.delayed.insert(Delayed(deadline: deadline, number: state.delayedCount, work: work))
+            let isFirst = state.delayedWork.min.map { deadline < $0.deadline } ?? true
+            state.lastSequenceNumber += 1
+            state.delayedWork.insert(DelayedWork(deadline: deadline, sequenceNumber: state.lastSequenceNumber, work: work))
             // Wake the thread only if the new deadline is the earliest, since only then must its sleep end sooner.
             guard isFirst, state.isAsleep else { return false }
             state.isAsleep = false
             return true
         }
-        if wakes { wake.signal() }
+        if wakes { wakeSemaphore.signal() }
     }
 
     /// Returns once all work enqueued so far is done and the thread has ended. Delayed work that is not due yet is dropped. Don't call it on the
     /// thread itself, and enqueue nothing afterwards.
     package func stop() {
-        signal { $0.isStopping = true }
-        let thread = state.withLock { $0.thread.take() }
+        updateAndWake { $0.isStopping = true }
+        let thread = state.withLock { $0.unjoinedThread.take() }
         guard let thread else { return }
         invariant(pthread_equal(thread, pthread_self()) == 0, "a thread does not wait for its own end")
         pthread_join(thread, nil)
     }
 
-    private func signal(_ change: (inout State) -> Void) {
+    private func updateAndWake(_ change: (inout State) -> Void) {
         let wasAsleep = state.withLock { state in
             change(&state)
             defer { state.isAsleep = false }
             return state.isAsleep
         }
-        if wasAsleep { wake.signal() }
+        if wasAsleep { wakeSemaphore.signal() }
     }
 
     fileprivate func run() {
         state.withLock { $0.runningThread = pthread_self() }
         while true {
-            switch next() {
+            switch nextAction() {
             case .run(let work): for item in work { item() }
             case .sleep(let deadline):
-                if wake.wait(timeout: deadline) == .timedOut {
+                if wakeSemaphore.wait(timeout: deadline) == .timedOut {
                     // A caller may have signalled just after the timeout. Consume that signal, or it would end the next sleep for nothing.
                     let isStillAsleep = state.withLock { state in
                         defer { state.isAsleep = false }
                         return state.isAsleep
                     }
-                    if !isStillAsleep { wake.wait() }
+                    if !isStillAsleep { wakeSemaphore.wait() }
                 }
             case .stop: return
             }
@@ -122,17 +124,17 @@ package final class SerialThread: StorageExecutor {
 
     /// Decides whether the thread runs work, sleeps or stops. It hands out all ready work together, so that the lock is taken only once for
     /// it.
-    private func next() -> Next {
+    private func nextAction() -> NextAction {
         state.withLock { state in
             let now = DispatchTime.now()
-            while let next = state.delayed.min, next.deadline <= now { state.work.append(state.delayed.removeMin().work) }
-            if !state.work.isEmpty {
-                defer { state.work = [] }
-                return .run(state.work)
+            while let next = state.delayedWork.min, next.deadline <= now { state.readyWork.append(state.delayedWork.removeMin().work) }
+            if !state.readyWork.isEmpty {
+                defer { state.readyWork = [] }
+                return .run(state.readyWork)
             }
             if state.isStopping { return .stop }
             state.isAsleep = true
-            return .sleep(until: state.delayed.min?.deadline ?? .distantFuture)
+            return .sleep(until: state.delayedWork.min?.deadline ?? .distantFuture)
         }
     }
 }

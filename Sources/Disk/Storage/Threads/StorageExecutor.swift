@@ -16,7 +16,7 @@ package protocol StorageExecutor: Sendable {
     /// may run concurrently.
     func readIfIdle(_ work: () -> Bool) -> Bool
     /// Like `readIfIdle`, but may run `work` even while the executor is busy. It is for reads that need not come after the enqueued work.
-    func readBeside(_ work: () -> Bool) -> Bool
+    func readConcurrently(_ work: () -> Bool) -> Bool
     /// Runs `work` and returns how long it took.
     func measure(_ work: () -> Void) -> TimeSpan
     /// Whether the caller is work that was enqueued here, or that `runIfIdle` runs.
@@ -26,7 +26,7 @@ package protocol StorageExecutor: Sendable {
 extension StorageExecutor {
     package func runIfIdle(_ work: () -> Bool) -> Bool { false }
     package func readIfIdle(_ work: () -> Bool) -> Bool { runIfIdle(work) }
-    package func readBeside(_ work: () -> Bool) -> Bool { readIfIdle(work) }
+    package func readConcurrently(_ work: () -> Bool) -> Bool { readIfIdle(work) }
 
     /// True by default: an executor without threads of its own runs all work on its caller's thread.
     package var isOwnedByCaller: Bool { true }

@@ -12,9 +12,9 @@ package final class ThreadPool: Sendable {
     private struct State {
         var threads: [SerialThread] = []
         /// The threads without work, as a stack: the most recently used one is taken first.
-        var idle: [SerialThread] = []
+        var idleThreads: [SerialThread] = []
         /// Queues that have work and no thread.
-        var waiting: Deque<SerialQueue> = []
+        var waitingQueues: Deque<SerialQueue> = []
     }
 
     private let name: String
@@ -30,7 +30,7 @@ package final class ThreadPool: Sendable {
         let first = try SerialThread(name: "\(name) 1")
         state.withLock { state in
             state.threads = [first]
-            state.idle = [first]
+            state.idleThreads = [first]
         }
     }
 
@@ -40,29 +40,29 @@ package final class ThreadPool: Sendable {
     }
 
     /// Gives a thread to a queue that has work: an idle thread, or a new one. If neither is available, the queue waits for a busy one.
-    fileprivate func serve(_ queue: SerialQueue) {
+    fileprivate func assignThread(to queue: SerialQueue) {
         let thread = state.withLock { state -> SerialThread? in
-            if let thread = state.idle.popLast() { return thread }
+            if let thread = state.idleThreads.popLast() { return thread }
             // If no thread can be started, that is no error: the queue waits for one of the existing threads.
             if state.threads.count < threadsMax, let thread = try? SerialThread(name: "\(name) \(state.threads.count + 1)") {
                 state.threads.append(thread)
                 return thread
             }
-            state.waiting.append(queue)
+            state.waitingQueues.append(queue)
             return nil
         }
-        if let thread { thread.enqueue { [self] in work(on: queue, thread) } }
+        if let thread { thread.enqueue { [self] in runQueues(startingWith: queue, on: thread) } }
     }
 
-    private func work(on first: SerialQueue, _ thread: SerialThread) {
+    private func runQueues(startingWith first: SerialQueue, on thread: SerialThread) {
         var queue = first
         while true {
-            let hasMore = queue.work()
+            let hasMore = queue.runPendingWork()
             let next = state.withLock { state -> SerialQueue? in
                 // A queue with more work goes behind the waiting queues, so that it can't starve them.
-                if hasMore { state.waiting.append(queue) }
-                if let next = state.waiting.popFirst() { return next }
-                state.idle.append(thread)
+                if hasMore { state.waitingQueues.append(queue) }
+                if let next = state.waitingQueues.popFirst() { return next }
+                state.idleThreads.append(thread)
                 return nil
             }
             guard let next else { return }
@@ -77,7 +77,7 @@ package final class ThreadPool: Sendable {
 /// Paxos group has in flight.
 package final class SerialQueue: StorageExecutor {
     private struct State {
-        var work: [@Sendable () -> Void] = []
+        var pendingWork: [@Sendable () -> Void] = []
         /// A thread is working on this queue, or soon will be.
         var hasThread = false
         var hasStopped = false
@@ -89,11 +89,11 @@ package final class SerialQueue: StorageExecutor {
     /// lock of `state`.
     private let isIdle = Atomic<Bool>(true)
     /// The thread that runs this queue's work right now, or 0. It is a thread of the pool, or the caller of `runIfIdle`.
-    private let owner = Atomic<pthread_t>(0)
+    private let ownerThread = Atomic<pthread_t>(0)
 
     package init(_ pool: ThreadPool) { self.pool = pool }
 
-    package var isOwnedByCaller: Bool { owner.load(ordering: .relaxed) == pthread_self() }
+    package var isOwnedByCaller: Bool { ownerThread.load(ordering: .relaxed) == pthread_self() }
 
     package func enqueue(_ work: @escaping @Sendable () -> Void) { enqueue(work, isLast: false) }
 
@@ -109,12 +109,12 @@ package final class SerialQueue: StorageExecutor {
             return true
         }
         guard isIdle else { return false }
-        defer { if keepsThread() { pool.serve(self) } }
-        return asOwner(work)
+        defer { if finishTurn() { pool.assignThread(to: self) } }
+        return runAsOwner(work)
     }
 
     package func readIfIdle(_ work: () -> Bool) -> Bool { isIdle.load(ordering: .acquiring) && work() }
-    package func readBeside(_ work: () -> Bool) -> Bool { work() }
+    package func readConcurrently(_ work: () -> Bool) -> Bool { work() }
 
     /// Stops the queue, and returns once all work enqueued so far is done. Later work is dropped, and so is delayed work that is not due
     /// yet. It blocks until a thread of the pool has run that work, so it must not be called on one.
@@ -129,35 +129,35 @@ package final class SerialQueue: StorageExecutor {
         let needsThread = state.withLock { state in
             guard !state.hasStopped else { return false }
             state.hasStopped = isLast
-            state.work.append(work)
+            state.pendingWork.append(work)
             isIdle.store(false, ordering: .relaxed)
             defer { state.hasThread = true }
             return !state.hasThread
         }
-        if needsThread { pool.serve(self) }
+        if needsThread { pool.assignThread(to: self) }
     }
 
     /// Runs the queued work. Returns whether more has arrived meanwhile.
-    fileprivate func work() -> Bool {
+    fileprivate func runPendingWork() -> Bool {
         let work = state.withLock { state in
-            defer { state.work = [] }
-            return state.work
+            defer { state.pendingWork = [] }
+            return state.pendingWork
         }
-        asOwner { for item in work { item() } }
-        return keepsThread()
+        runAsOwner { for item in work { item() } }
+        return finishTurn()
     }
 
-    private func asOwner<Result>(_ work: () -> Result) -> Result {
-        invariant(owner.load(ordering: .relaxed) == 0, "one thread at a time runs a queue's work")
-        owner.store(pthread_self(), ordering: .relaxed)
-        defer { owner.store(0, ordering: .relaxed) }
+    private func runAsOwner<Result>(_ work: () -> Result) -> Result {
+        invariant(ownerThread.load(ordering: .relaxed) == 0, "one thread at a time runs a queue's work")
+        ownerThread.store(pthread_self(), ordering: .relaxed)
+        defer { ownerThread.store(0, ordering: .relaxed) }
         return work()
     }
 
     /// Ends a thread's turn on this queue. Returns true if more work has arrived, so that the queue still needs a thread.
-    private func keepsThread() -> Bool {
+    private func finishTurn() -> Bool {
         state.withLock { state in
-            state.hasThread = !state.work.isEmpty
+            state.hasThread = !state.pendingWork.isEmpty
             isIdle.store(!state.hasThread && !state.hasStopped, ordering: .releasing)
             return state.hasThread
         }

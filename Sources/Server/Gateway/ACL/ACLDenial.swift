@@ -27,7 +27,7 @@ package enum ACLDenial: Hashable, Sendable {
     }
 
     /// The reason and the object that `ACL LOG` shows for this denial. Keys and channels are truncated to 128 bytes.
-    var logged: (reason: ACLLog.Reason, object: String) {
+    var logFields: (reason: ACLLog.Reason, object: String) {
         switch self {
         case .command(let name): (.command, name)
         case .database(let number): (.database, String(number))

@@ -7,38 +7,38 @@ struct ACLSelector: Hashable, Sendable {
     struct KeyPattern: Hashable, Sendable {
         let text: String
         let glob: Glob
-        var use: KeyUse.Access
+        var access: KeyUse.Access
 
-        static let all = KeyPattern(text: "*", glob: Glob(Array("*".utf8)), use: .readWrite)
+        static let all = KeyPattern(text: "*", glob: Glob(Array("*".utf8)), access: .readWrite)
 
-        var rule: String { (use == .readWrite ? "~" : use == .read ? "%R~" : "%W~") + text }
+        var rule: String { (access == .readWrite ? "~" : access == .read ? "%R~" : "%W~") + text }
     }
 
     /// The allowed commands, each identified by its `CommandSpecification` object. `commandRules` has the rules that led to them, in order.
-    private(set) var commands: Set<ObjectIdentifier> = []
+    private(set) var allowedCommands: Set<ObjectIdentifier> = []
     private var commandRules = ["-@all"]
     /// For each command that is not allowed as a whole, the first arguments that allow it, as in `+select|0`. They are in lower case.
-    private var firstArguments: [ObjectIdentifier: Set<Bytes>] = [:]
-    private var keys: [KeyPattern] = []
+    private var allowedFirstArguments: [ObjectIdentifier: Set<Bytes>] = [:]
+    private var keyPatterns: [KeyPattern] = []
     /// Whether the key check can be skipped. Only `~*` and `allkeys` set this. `%R~*` together with `%W~*` does not.
     private(set) var allowsAllKeys = false
-    private var channels: [String] = []
+    private var channelPatterns: [String] = []
     /// The numbers of the allowed databases. Nil if all are allowed.
     private var databases: Set<Int64>?
 
-    static let everything = ACLSelector(
-        commands: allCommands, commandRules: ["+@all"], keys: [.all], allowsAllKeys: true, channels: ["*"])
+    static let unrestricted = ACLSelector(
+        allowedCommands: allCommands, commandRules: ["+@all"], keyPatterns: [.all], allowsAllKeys: true, channelPatterns: ["*"])
 
     /// The command rules as `ACL GETUSER` prints them. `keyText` and `channelText` do the same for keys and channels.
     var commandText: String { commandRules.joined(separator: " ") }
-    var keyText: String { keys.map(\.rule).joined(separator: " ") }
-    var channelText: String { channels.map { "&" + $0 }.joined(separator: " ") }
+    var keyText: String { keyPatterns.map(\.rule).joined(separator: " ") }
+    var channelText: String { channelPatterns.map { "&" + $0 }.joined(separator: " ") }
 
     private var databaseText: String? {
         databases.map { $0.isEmpty ? "resetdbs" : "db=" + $0.sorted().map(String.init).joined(separator: ",") }
     }
 
-    var text: String {
+    var ruleText: String {
         // As in Redis, `resetchannels` precedes the channel patterns, to show that no other channel is allowed.
         let parts = [keyText, allowsAllChannels ? "" : "resetchannels", channelText, databaseText ?? "", commandText]
         return parts.filter { !$0.isEmpty }.joined(separator: " ")
@@ -46,16 +46,16 @@ struct ACLSelector: Hashable, Sendable {
 
     /// The first command rule that releases below feature level 4 can't parse, or nil if there is none. Such a rule names a first argument,
     /// or a subcommand that those releases do not know.
-    var fourthLevelRule: String? {
+    var ruleNeedingFeatureLevel4: String? {
         commandRules.first { rule in
             let subject = String(rule.dropFirst())
-            return Self.commandAndArgument(in: subject) != nil || Self.fourthLevelCommands.contains(subject)
+            return Self.commandAndArgument(in: subject) != nil || Self.commandsNeedingFeatureLevel4.contains(subject)
         }
     }
 
-    private static let fourthLevelCommands: Set<String> = ["decree|relay", "decree|resetclock", "decree|waits", "sentinel|reset"]
+    private static let commandsNeedingFeatureLevel4: Set<String> = ["decree|relay", "decree|resetclock", "decree|waits", "sentinel|reset"]
 
-    private var allowsAllChannels: Bool { channels == ["*"] }
+    private var allowsAllChannels: Bool { channelPatterns == ["*"] }
     var isUnrestricted: Bool { commandRules == ["+@all"] && allowsAllKeys && allowsAllChannels && databases == nil }
 
     // MARK: - Rules
@@ -66,26 +66,26 @@ struct ACLSelector: Hashable, Sendable {
         let rest = String(rule.dropFirst())
         switch (word, rule.first) {
         case ("allcommands", _), ("+@all", _):
-            commands = Self.allCommands
-            firstArguments = [:]
+            allowedCommands = Self.allCommands
+            allowedFirstArguments = [:]
             commandRules = ["+@all"]
         case ("nocommands", _), ("-@all", _):
-            commands = []
-            firstArguments = [:]
+            allowedCommands = []
+            allowedFirstArguments = [:]
             commandRules = ["-@all"]
         case ("allkeys", _): try allowKeys("*", .readWrite)
         case ("resetkeys", _):
-            keys = []
+            keyPatterns = []
             allowsAllKeys = false
-        case ("allchannels", _), ("&*", _): channels = ["*"]
-        case ("resetchannels", _): channels = []
+        case ("allchannels", _), ("&*", _): channelPatterns = ["*"]
+        case ("resetchannels", _): channelPatterns = []
         case ("alldbs", _): databases = nil
         case ("resetdbs", _): databases = []
         case _ where word.hasPrefix("db="):
             let numbers: [Int64?] = word.dropFirst(3).split(separator: ",", omittingEmptySubsequences: false).map { Int64($0) }
             guard numbers.allSatisfy({ $0 ?? -1 >= 0 }) else { throw RuleProblem("write db=0,1 with the numbers of databases") }
             databases = Set(numbers.compactMap(\.self))
-        case (_, "+"), (_, "-"): try allow(String(decoding: Self.lowercased(rest.utf8), as: UTF8.self), rule.first == "+")
+        case (_, "+"), (_, "-"): try applyCommandRule(String(decoding: Self.lowercased(rest.utf8), as: UTF8.self), rule.first == "+")
         case (_, "~"): try allowKeys(rest, .readWrite)
         case (_, "%"):
             let uses: [String: KeyUse.Access] = ["R": .read, "W": .write, "RW": .readWrite, "WR": .readWrite]
@@ -95,17 +95,17 @@ struct ACLSelector: Hashable, Sendable {
             try allowKeys(String(rest[rest.index(after: tilde)...]), use)
         case (_, "&"):
             guard !allowsAllChannels else { throw RuleProblem("all channels are allowed already: begin with resetchannels") }
-            if !channels.contains(where: { $0.utf8.elementsEqual(rest.utf8) }) { channels.append(rest) }
+            if !channelPatterns.contains(where: { $0.utf8.elementsEqual(rest.utf8) }) { channelPatterns.append(rest) }
         default: throw RuleProblem("there is no such rule")
         }
     }
 
     /// Allows or forbids `subject`, which is a command such as `get`, a subcommand such as `client|list`, a category such as `@read`, or a
     /// command with a first argument such as `select|0`.
-    private mutating func allow(_ subject: String, _ isAllowed: Bool) throws(RuleProblem) {
+    private mutating func applyCommandRule(_ subject: String, _ isAllowed: Bool) throws(RuleProblem) {
         let affected: [CommandSpecification]
         if subject.hasPrefix("@"), let category = CommandDescription.Category(rawValue: String(subject.dropFirst())) {
-            affected = CommandTable.withSubcommands.filter { $0.categories.contains(category) }
+            affected = CommandTable.allWithSubcommands.filter { $0.categories.contains(category) }
         } else if let command = CommandTable.named(subject) {
             affected = [command] + command.subcommands
         } else if let (name, argument) = Self.commandAndArgument(in: subject) {
@@ -113,15 +113,15 @@ struct ACLSelector: Hashable, Sendable {
             guard !argument.isEmpty, !argument.contains(where: { $0 <= UInt8(ascii: " ") || $0 == UInt8(ascii: "|") }) else {
                 throw RuleProblem("write one first argument without spaces, as in +select|0")
             }
-            if let command = CommandTable.named(name) { firstArguments[ObjectIdentifier(command), default: []].insert(argument) }
+            if let command = CommandTable.named(name) { allowedFirstArguments[ObjectIdentifier(command), default: []].insert(argument) }
             affected = []
         } else {
-            guard ForeignCommands.contains(subject) else { throw RuleProblem("there is no such command or category") }
+            guard UnsupportedRedisCommands.contains(subject) else { throw RuleProblem("there is no such command or category") }
             affected = []
         }
         let identifiers = affected.map(ObjectIdentifier.init)
-        if isAllowed { commands.formUnion(identifiers) } else { commands.subtract(identifiers) }
-        for identifier in identifiers { firstArguments[identifier] = nil }
+        if isAllowed { allowedCommands.formUnion(identifiers) } else { allowedCommands.subtract(identifiers) }
+        for identifier in identifiers { allowedFirstArguments[identifier] = nil }
         commandRules.removeAll { $0.dropFirst() == subject || $0.dropFirst().hasPrefix(subject + "|") }
         commandRules.append((isAllowed ? "+" : "-") + subject)
     }
@@ -129,9 +129,11 @@ struct ACLSelector: Hashable, Sendable {
     /// Splits a subject such as `select|0` into the command and its first argument. Returns nil if there is no `|`, or if the command has
     /// subcommands, since the text after the `|` then names a subcommand.
     private static func commandAndArgument(in subject: String) -> (name: String, argument: Bytes)? {
-        guard let bar = subject.firstIndex(of: "|"), !subject.hasPrefix("@"), !ForeignCommands.contains(subject) else { return nil }
+        guard let bar = subject.firstIndex(of: "|"), !subject.hasPrefix("@"), !UnsupportedRedisCommands.contains(subject) else {
+            return nil
+        }
         let name = String(subject[..<bar])
-        guard CommandTable.named(name)?.subcommands.isEmpty ?? ForeignCommands.contains(name) else { return nil }
+        guard CommandTable.named(name)?.subcommands.isEmpty ?? UnsupportedRedisCommands.contains(name) else { return nil }
         return (name, Bytes(subject[bar...].utf8.dropFirst()))
     }
 
@@ -142,34 +144,36 @@ struct ACLSelector: Hashable, Sendable {
 
     private mutating func allowKeys(_ pattern: String, _ use: KeyUse.Access) throws(RuleProblem) {
         if pattern == "*", use == .readWrite {
-            keys = [.all]
+            keyPatterns = [.all]
             allowsAllKeys = true
         } else if allowsAllKeys {
             throw RuleProblem("all keys are allowed already: begin with resetkeys")
-        } else if let same = keys.firstIndex(where: { $0.text.utf8.elementsEqual(pattern.utf8) }) {
+        } else if let same = keyPatterns.firstIndex(where: { $0.text.utf8.elementsEqual(pattern.utf8) }) {
             // As in Redis, rules for the same pattern add up, and those for patterns that only overlap do not.
-            keys[same].use.formUnion(use)
+            keyPatterns[same].access.formUnion(use)
         } else {
-            keys.append(KeyPattern(text: pattern, glob: Glob(Array(pattern.utf8)), use: use))
+            keyPatterns.append(KeyPattern(text: pattern, glob: Glob(Array(pattern.utf8)), access: use))
         }
     }
 
-    private static let allCommands = Set(CommandTable.withSubcommands.map(ObjectIdentifier.init))
+    private static let allCommands = Set(CommandTable.allWithSubcommands.map(ObjectIdentifier.init))
 
     // MARK: - Checks
 
     /// Returns the first thing in the request that this selector does not allow, or nil if it allows the request.
     func denial(of command: CommandSpecification, _ arguments: Arguments, in database: Database) -> ACLDenial? {
         // Commands flagged `noAuth`, such as `AUTH`, `HELLO` and `QUIT`, are always allowed, so that any client can log in and leave.
-        guard commands.contains(ObjectIdentifier(command)) || command.flags.contains(.noAuth) || allowsFirstArgument(of: command, arguments)
+        guard
+            allowedCommands.contains(ObjectIdentifier(command)) || command.flags.contains(.noAuth)
+                || allowsFirstArgument(of: command, arguments)
         else { return .command(command.name) }
-        if let databases, let denied = Self.databases(of: command, arguments, in: database).first(where: { !databases.contains($0) }) {
+        if let databases, let denied = Self.usedDatabases(of: command, arguments, in: database).first(where: { !databases.contains($0) }) {
             return .database(denied)
         }
         if !allowsAllKeys {
             let used = command.usedKeys(arguments)
             if let denied = used.uses.first(where: { !allows($0.key, $0.access) }) { return .key(denied.key) }
-            if let pattern = used.patterns.first, !keys.contains(where: { $0.text == "*" && $0.use.contains(.read) }) {
+            if let pattern = used.patterns.first, !keyPatterns.contains(where: { $0.text == "*" && $0.access.contains(.read) }) {
                 return .key(pattern)
             }
         }
@@ -181,30 +185,30 @@ struct ACLSelector: Hashable, Sendable {
     }
 
     private func allowsFirstArgument(of command: CommandSpecification, _ arguments: Arguments) -> Bool {
-        guard arguments.count > 1, let allowed = firstArguments[ObjectIdentifier(command)] else { return false }
+        guard arguments.count > 1, let allowed = allowedFirstArguments[ObjectIdentifier(command)] else { return false }
         return allowed.contains { $0.count == arguments[1].count } && allowed.contains(Self.lowercased(arguments[1]))
     }
 
     /// Returns the numbers of the databases that the request uses. An argument that is not an integer is skipped here, because the command
     /// itself rejects it later.
-    private static func databases(of command: CommandSpecification, _ arguments: Arguments, in database: Database) -> [Int64] {
+    private static func usedDatabases(of command: CommandSpecification, _ arguments: Arguments, in database: Database) -> [Int64] {
         let own: [Int64] = [Int64(database.number)]
         switch command.name {
         case "select", "swapdb": return (1..<arguments.count).compactMap(arguments.integer)
         case "flushall": return Array(0..<Int64(Database.count))
         case "move": return own + [arguments.integer(2)].compactMap(\.self)
         case "copy": return own + (4..<max(arguments.count, 4)).filter { arguments.isWord($0 - 1, "DB") }.compactMap(arguments.integer)
-        default: return command.data != nil || command.name == "watch" ? own : []
+        default: return command.dataCommand != nil || command.name == "watch" ? own : []
         }
     }
 
     func allows(_ key: [UInt8], _ use: KeyUse.Access) -> Bool {
-        keys.contains { $0.use.isSuperset(of: use) && $0.glob.matches(key) }
+        keyPatterns.contains { $0.access.isSuperset(of: use) && $0.glob.matches(key) }
     }
 
     /// Whether the user may use a channel, or subscribe to a pattern. A pattern has to equal an allowed pattern exactly, because any other
     /// one might also match forbidden channels.
     private func allowsChannel(_ name: [UInt8], isPattern: Bool) -> Bool {
-        channels.contains { isPattern ? Array($0.utf8) == name : Glob(Array($0.utf8)).matches(name) }
+        channelPatterns.contains { isPattern ? Array($0.utf8) == name : Glob(Array($0.utf8)).matches(name) }
     }
 }

@@ -11,11 +11,12 @@ extension Gateway {
     /// Replaces the ACL users on all event loops. Connected clients continue under the new rules. A client is disconnected if its user is
     /// deleted or disabled, or if the new rules forbid its subscriptions, monitoring or tracking. If `endsWait` is true, the commands that
     /// `awaitUsers` holds back resume.
-    package func use(_ users: Users, endsWait: Bool = true) {
+    package func setUsers(_ users: Users, endsWait: Bool = true) {
         let log = NIOLoopBound<(ACLDenial, String) -> Void>(
-            { [weak self] in self?.refused($0.logged.reason, $0.logged.object, nil, user: $1, in: .script) }, eventLoop: eventLoop)
+            { [weak self] in self?.recordDenial($0.logFields.reason, $0.logFields.object, nil, user: $1, in: .script) },
+            eventLoop: eventLoop)
         scripts.engine?.use(users, of: shared) { denial, user in log.eventLoop.execute { log.value(denial, user) } }
-        onEveryLoop { $0.follow(users) }
+        onEveryLoop { $0.applyUsersToClients(users) }
         guard endsWait, shared.options.withLock({ exchange(&$0.awaitsUsers, with: false) }) else { return }
         sharedStateChanged()
     }
@@ -27,36 +28,36 @@ extension Gateway {
     package func awaitUsers() {
         shared.options.withLock { $0.awaitsUsers = true }
         sharedStateChanged()
-        onEveryLoop { $0.endLongWaits() }
+        onEveryLoop { $0.expireRequestsAwaitingUsers() }
     }
 
-    private func endLongWaits() {
+    private func expireRequestsAwaitingUsers() {
         guard options.awaitsUsers else { return }
         let time: NIODeadline = eventLoop.now - .nanoseconds(settings.requestTimeout.nanoseconds)
         for handler in handlers.values { handler.giveUpWaitingForUsers(takenBy: time) }
-        eventLoop.assumeIsolated().scheduleTask(in: .milliseconds(100)) { [weak self] in self?.endLongWaits() }
+        eventLoop.assumeIsolated().scheduleTask(in: .milliseconds(100)) { [weak self] in self?.expireRequestsAwaitingUsers() }
     }
 
-    private func follow(_ users: Users) {
+    private func applyUsersToClients(_ users: Users) {
         self.users = users
         for handler in connections {
             guard let client = handler.client else { continue }
             let former = client.user
             if client.hasAuthenticated, let name = former?.name {
-                client.user = users[name].flatMap { $0.isOn ? $0 : nil }
+                client.user = users[name].flatMap { $0.isEnabled ? $0 : nil }
                 if client.user == nil {
-                    handler.revoke()
+                    handler.closeAndDropRequests()
                     continue
                 }
             } else {
-                client.user = users.unnamed
+                client.user = users.anonymousUser
             }
             guard client.user?.selectors != former?.selectors else { continue }
-            if mayListen(client) {
+            if mayKeepReceivingMessages(client) {
                 trackedUserChanged(client)
-                handler.checkWaitingRequests()
+                handler.reauthorizeWaitingRequests()
             } else {
-                handler.revoke()
+                handler.closeAndDropRequests()
             }
         }
     }
@@ -66,7 +67,7 @@ extension Gateway {
         -> User
     {
         if let user = users[name], user.accepts(password) { return user }
-        refused(.authentication, command, client, user: String(name.prefix(128)), in: .alone)
+        recordDenial(.authentication, command, client, user: String(name.prefix(128)), in: .topLevel)
         throw RequestError("WRONGPASS invalid username-password pair or user is disabled.")
     }
 
@@ -75,21 +76,21 @@ extension Gateway {
         client.user = user
         if isOther { trackedUserChanged(client) }
         // While no users are defined, any password is accepted. Such a login must not remain valid once users are defined.
-        client.hasAuthenticated = !users.isOpen
+        client.hasAuthenticated = !users.isUnconfigured
     }
 
     /// Whether the client's present ACL rules still allow its subscriptions, and `MONITOR` and `CLIENT TRACKING` if it uses them.
-    private func mayListen(_ client: ClientState) -> Bool {
+    private func mayKeepReceivingMessages(_ client: ClientState) -> Bool {
         var requests: [[[UInt8]]] = []
-        for (kind, names) in client.subscriptions { requests += names.map { [Array(kind.names.subscribed.utf8), $0] } }
+        for (kind, names) in client.subscriptions { requests += names.map { [Array(kind.commandNames.subscribed.utf8), $0] } }
         if shared.clients.withLock({ $0.monitors.contains(client.id) }) { requests.append([Array("monitor".utf8)]) }
         if client.tracking != nil { requests.append(["client", "tracking", "on"].map { Array($0.utf8) }) }
-        return requests.allSatisfy { refusal(of: CopiedArguments($0), from: client, in: .alone) == nil }
+        return requests.allSatisfy { checkPermissions(of: CopiedArguments($0), from: client, in: .topLevel) == nil }
     }
 
     /// Checks a request against the ACL rules of the client's user. Returns the error for the client, or nil if the request is allowed. A
     /// denial is counted, and recorded for `ACL LOG`.
-    func refusal(
+    func checkPermissions(
         of command: CommandSpecification, _ arguments: Arguments, from client: ClientState, in context: ACLLog.Context,
         database: Database? = nil
     )
@@ -97,25 +98,28 @@ extension Gateway {
     {
         guard let user = client.user else { return command.flags.contains(.noAuth) ? nil : RequestError("NOAUTH Authentication required.") }
         guard let denial = user.denial(of: command, arguments, in: database ?? client.requestDatabase) else { return nil }
-        let (reason, object) = denial.logged
-        refused(reason, object, client, in: context)
+        let (reason, object) = denial.logFields
+        recordDenial(reason, object, client, in: context)
         return denial.error(for: user.name)
     }
 
     /// Checks a request that was accepted earlier against the present ACL rules. Returns the error, or nil if it is still allowed.
-    func refusal(of request: CopiedArguments, from client: ClientState, in context: ACLLog.Context, database: Database? = nil)
+    func checkPermissions(of request: CopiedArguments, from client: ClientState, in context: ACLLog.Context, database: Database? = nil)
         -> RequestError?
     {
         request.with { arguments in
-            (try? CommandTable.command(of: arguments)).flatMap { refusal(of: $0, arguments, from: client, in: context, database: database) }
+            (try? CommandTable.command(of: arguments)).flatMap {
+                checkPermissions(of: $0, arguments, from: client, in: context, database: database)
+            }
         }
     }
 
     /// Checks each queued request of a transaction against the present ACL rules. At the first denial, clears the client's watched keys and
     /// returns the error for `EXEC`.
-    func refusal(of transaction: QueuedTransaction, from client: ClientState) -> RequestError? {
+    func checkPermissions(of transaction: QueuedTransaction, from client: ClientState) -> RequestError? {
         for request in transaction.requests {
-            guard let refusal = refusal(of: request.sent, from: client, in: .transaction, database: request.database) else { continue }
+            guard let refusal = checkPermissions(of: request.sentArguments, from: client, in: .transaction, database: request.database)
+            else { continue }
             client.unwatch()
             return RequestError("EXECABORT Transaction discarded because of: \(refusal.text)")
         }
@@ -124,7 +128,7 @@ extension Gateway {
 
     /// Counts a denial and adds it to `ACL LOG`. `client` is nil for a denial inside a script, whose client is not known where the script
     /// runs.
-    func refused(_ reason: ACLLog.Reason, _ object: String, _ client: ClientState?, user: String? = nil, in context: ACLLog.Context) {
+    func recordDenial(_ reason: ACLLog.Reason, _ object: String, _ client: ClientState?, user: String? = nil, in context: ACLLog.Context) {
         switch reason {
         case .authentication: counters.refusedAuthentications += 1
         case .command: counters.refusedCommands += 1
@@ -132,7 +136,7 @@ extension Gateway {
         case .channel: counters.refusedChannels += 1
         }
         let name = user ?? client?.user?.name ?? "default"
-        let line = client?.line(at: eventLoop.now) ?? ""
+        let line = client?.clientListLine(at: eventLoop.now) ?? ""
         shared.aclLog.withLock { $0.add(reason, context, object, user: name, client: line, at: eventLoop.now) }
     }
 }

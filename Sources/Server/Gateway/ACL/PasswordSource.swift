@@ -10,7 +10,9 @@ package enum PasswordSource: Hashable, Sendable {
     package typealias Reader = (PasswordSource) throws -> String
 
     /// A `Reader` that always throws. It is used for rules that do not come from a file, and so must not name a password source.
-    package static func refuse(_ source: PasswordSource) throws -> String { throw RuleProblem("only the users' files may have this rule") }
+    package static func refusingReader(_ source: PasswordSource) throws -> String {
+        throw RuleProblem("only the users' files may have this rule")
+    }
 
     /// Parses a `password-env=` or `password-file=` rule. Returns nil for any other rule.
     init?(rule: String) throws(RuleProblem) {

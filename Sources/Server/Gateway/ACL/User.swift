@@ -6,11 +6,11 @@ import DecreeRows
 package final class User: Sendable {
     let name: String
     /// Whether the user is enabled, by the ACL rule `on`. A disabled user can't log in.
-    let isOn: Bool
+    let isEnabled: Bool
     /// Whether any password is accepted, by the ACL rule `nopass`.
     let hasNoPassword: Bool
     /// The SHA-256 hashes of the user's passwords, in hexadecimal, in the order of the rules.
-    let passwords: [String]
+    let passwordHashes: [String]
     /// The user's sets of permissions. A request is allowed if any one selector allows all of it. The first is the root selector, which
     /// always exists.
     let selectors: [ACLSelector]
@@ -18,24 +18,24 @@ package final class User: Sendable {
 
     var definition: UserDefinition {
         UserDefinition(
-            name: name, isOn: isOn, hasNoPassword: hasNoPassword, passwords: passwords, root: selectors[0],
-            selectors: Array(selectors.dropFirst()))
+            name: name, isEnabled: isEnabled, hasNoPassword: hasNoPassword, passwordHashes: passwordHashes, rootSelector: selectors[0],
+            additionalSelectors: Array(selectors.dropFirst()))
     }
 
     init(_ definition: UserDefinition) {
         name = definition.name
-        isOn = definition.isOn
+        isEnabled = definition.isEnabled
         hasNoPassword = definition.hasNoPassword
-        passwords = definition.passwords
-        selectors = [definition.root] + definition.selectors
-        isUnrestricted = definition.root.isUnrestricted
+        passwordHashes = definition.passwordHashes
+        selectors = [definition.rootSelector] + definition.additionalSelectors
+        isUnrestricted = definition.rootSelector.isUnrestricted
     }
 
     func accepts(_ password: UnsafeRawBufferPointer) -> Bool {
-        isOn && (hasNoPassword || passwords.contains(Self.hash(password)))
+        isEnabled && (hasNoPassword || passwordHashes.contains(Self.passwordHash(password)))
     }
 
-    static func hash(_ password: UnsafeRawBufferPointer) -> String {
+    static func passwordHash(_ password: UnsafeRawBufferPointer) -> String {
         SHA256.hash(data: password).map { String($0 >> 4, radix: 16) + String($0 & 15, radix: 16) }.joined()
     }
 
@@ -51,34 +51,34 @@ package final class User: Sendable {
         return denials.first { if case .command = $0 { false } else { true } } ?? denials[0]
     }
 
-    var flags: [String] { [isOn ? "on" : "off"] + (hasNoPassword ? ["nopass"] : []) }
+    var flags: [String] { [isEnabled ? "on" : "off"] + (hasNoPassword ? ["nopass"] : []) }
     var mayUseAllKeys: Bool { selectors.contains(where: \.allowsAllKeys) }
 
     /// Whether any key pattern of the user matches the key, for reading or for writing.
     func mayUse(_ key: [UInt8]) -> Bool { selectors.contains { $0.allows(key, []) } }
 
     /// The user's definition as one line of a Redis ACL file, which is also what `ACL LIST` shows.
-    var text: String {
-        let further = selectors.dropFirst().map { "(\($0.text))" }
-        return (["user", name] + flags + passwords.map { "#" + $0 } + [selectors[0].text] + further).joined(separator: " ")
+    var aclLine: String {
+        let further = selectors.dropFirst().map { "(\($0.ruleText))" }
+        return (["user", name] + flags + passwordHashes.map { "#" + $0 } + [selectors[0].ruleText] + further).joined(separator: " ")
     }
 }
 
 /// The mutable form of a `User`, to which ACL rules are applied one by one.
 struct UserDefinition {
     let name: String
-    var isOn = false
+    var isEnabled = false
     var hasNoPassword = false
-    var passwords: [String] = []
-    var root = ACLSelector()
-    var selectors: [ACLSelector] = []
+    var passwordHashes: [String] = []
+    var rootSelector = ACLSelector()
+    var additionalSelectors: [ACLSelector] = []
 
     /// Applies a rule that a client has sent with `ACL SETUSER`. Removing a password that the user does not have is an error here. In a
     /// file it is not, because files that loaded under earlier releases must still load.
     mutating func apply(requested rule: String) throws(RuleProblem) {
-        let count: Int = passwords.count
+        let count: Int = passwordHashes.count
         try apply(rule)
-        if rule.first == "<" || rule.first == "!", passwords.count == count {
+        if rule.first == "<" || rule.first == "!", passwordHashes.count == count {
             throw RuleProblem("The password you are trying to remove from the user does not exist")
         }
     }
@@ -86,15 +86,15 @@ struct UserDefinition {
     /// Applies one ACL rule, which is a single word or a whole selector in parentheses.
     private mutating func apply(_ rule: String) throws(RuleProblem) {
         switch rule.lowercased() {
-        case "on": isOn = true
-        case "off": isOn = false
+        case "on": isEnabled = true
+        case "off": isEnabled = false
         case "nopass":
             hasNoPassword = true
-            passwords = []
+            passwordHashes = []
         case "resetpass":
             hasNoPassword = false
-            passwords = []
-        case "clearselectors": selectors = []
+            passwordHashes = []
+        case "clearselectors": additionalSelectors = []
         case "reset": self = UserDefinition(name: name)
         // In Redis, these flags choose whether the payload of `RESTORE` is validated. Decree always validates it, so it ignores them.
         case "sanitize-payload", "skip-sanitize-payload": break
@@ -103,47 +103,47 @@ struct UserDefinition {
                 guard rule.hasSuffix(")") else { throw RuleProblem("a selector ends with ')'") }
                 var selector = ACLSelector()
                 for word in rule.dropFirst().dropLast().split(separator: " ") { try selector.apply(String(word)) }
-                selectors.append(selector)
-            } else if try !applyPassword(rule) {
-                try root.apply(rule)
+                additionalSelectors.append(selector)
+            } else if try !applyPasswordRule(rule) {
+                try rootSelector.apply(rule)
             }
         }
     }
 
     /// Applies a rule that adds or removes a password or its hash. Returns false if the rule is of another kind.
-    private mutating func applyPassword(_ rule: String) throws(RuleProblem) -> Bool {
+    private mutating func applyPasswordRule(_ rule: String) throws(RuleProblem) -> Bool {
         let rest = String(rule.dropFirst())
         switch rule.first {
         case ">", "<":
-            let hash = Array(rest.utf8).withUnsafeBytes(User.hash)
-            change(hash, adds: rule.first == ">")
+            let hash = Array(rest.utf8).withUnsafeBytes(User.passwordHash)
+            updatePasswordHashes(hash, adds: rule.first == ">")
         case "#", "!":
             guard rest.utf8.count == 64, rest.allSatisfy({ "0123456789abcdef".contains($0) }) else {
                 throw RuleProblem("a password's hash has 64 digits, 0 to 9 and a to f: SHA-256")
             }
-            change(rest, adds: rule.first == "#")
+            updatePasswordHashes(rest, adds: rule.first == "#")
         default: return false
         }
         return true
     }
 
-    private mutating func change(_ hash: String, adds: Bool) {
-        guard adds else { return passwords.removeAll { $0 == hash } }
+    private mutating func updatePasswordHashes(_ hash: String, adds: Bool) {
+        guard adds else { return passwordHashes.removeAll { $0 == hash } }
         hasNoPassword = false
-        if !passwords.contains(hash) { passwords.append(hash) }
+        if !passwordHashes.contains(hash) { passwordHashes.append(hash) }
     }
 }
 
 extension UserDefinition {
     /// Rules that mark a line as generated: a server writes at least one of them into each line of its ACL file.
-    private static let wordsOfServers: Set<String> = ["sanitize-payload", "skip-sanitize-payload", "resetchannels", "alldbs", "&*"]
+    private static let serverGeneratedRules: Set<String> = ["sanitize-payload", "skip-sanitize-payload", "resetchannels", "alldbs", "&*"]
 
     /// The user's name for error messages, cut off after the first `>`, `<`, `#` or `!`. If the line lacks a name or a space, a password
     /// follows that character, and it must not be shown.
-    var shownName: String { name.firstIndex { "><#!".contains($0) }.map { "\(name[...$0])…" } ?? name }
+    var redactedName: String { name.firstIndex { "><#!".contains($0) }.map { "\(name[...$0])…" } ?? name }
 
     /// Parses a line of the form `user NAME RULE …`.
-    init(line: some StringProtocol, read: PasswordSource.Reader = PasswordSource.refuse) throws(RuleProblem) {
+    init(line: some StringProtocol, read: PasswordSource.Reader = PasswordSource.refusingReader) throws(RuleProblem) {
         let words: [String] = Self.joiningSelectors(line.split { $0 == " " || $0 == "\t" }.map { String($0) })
         guard words.first?.lowercased() == "user", words.count > 1 else { throw RuleProblem("a user's line begins with: user NAME") }
         self.init(name: words[1])
@@ -153,12 +153,12 @@ extension UserDefinition {
                 // the rest of a password with a space, and must not reach the log.
                 let isShown: Bool =
                     "+-~%&".contains(words[index].first ?? " ") && !words[index - 1...index].joined().contains { "><".contains($0) }
-                throw RuleProblem("user \(shownName): \(isShown ? "'\(words[index])'" : "rule \(index - 1)"): \(error.text)")
+                throw RuleProblem("user \(redactedName): \(isShown ? "'\(words[index])'" : "rule \(index - 1)"): \(error.text)")
             }
         }
         // An enabled user without a password can't log in. Reject that as a mistake, unless a server has generated the line.
-        if isOn, !hasNoPassword, passwords.isEmpty, Self.wordsOfServers.isDisjoint(with: words) {
-            throw RuleProblem("user \(shownName) is on and has no password: write one as #HASH, or nopass, or off")
+        if isEnabled, !hasNoPassword, passwordHashes.isEmpty, Self.serverGeneratedRules.isDisjoint(with: words) {
+            throw RuleProblem("user \(redactedName) is on and has no password: write one as #HASH, or nopass, or off")
         }
     }
 
@@ -166,7 +166,7 @@ extension UserDefinition {
         guard let source = try PasswordSource(rule: rule) else { return try apply(rule) }
         let password: String
         do { password = try read(source) } catch { throw RuleProblem("\(error)") }
-        change(Array(password.utf8).withUnsafeBytes(User.hash), adds: true)
+        updatePasswordHashes(Array(password.utf8).withUnsafeBytes(User.passwordHash), adds: true)
     }
 
     /// Returns the words of a line with each parenthesized selector joined into a single word, so that it can be applied as one rule.

@@ -14,13 +14,13 @@ package struct UserChanges: Codable, Hashable, Sendable {
 
     package init() {}
 
-    package var names: [String] { lines.keys.sorted() }
+    package var changedUserNames: [String] { lines.keys.sorted() }
 
     /// Returns a rule of the named changed user, such as `+select|0`, that releases below feature level 4 can't parse. Nil if there is
     /// none.
-    package func fourthLevelRule(for name: String) -> String? {
+    package func ruleNeedingFeatureLevel4(for name: String) -> String? {
         guard let line = lines[name], let definition = try? UserDefinition(line: line) else { return nil }
-        return User(definition).selectors.compactMap(\.fourthLevelRule).first
+        return User(definition).selectors.compactMap(\.ruleNeedingFeatureLevel4).first
     }
 
     /// Returns the users of the files with these changes applied. A changed user whose line this release can't parse is removed, and so can
@@ -47,9 +47,9 @@ package struct UserChanges: Codable, Hashable, Sendable {
                     throw RequestError("ERR Error in ACL SETUSER modifier '\(rule.prefix(128))': \(error.text)")
                 }
             }
-            let line: String = User(definition).text
+            let line: String = User(definition).aclLine
             // Check that the line parses back to the same user. Otherwise a name or a pattern with a space could inject rules.
-            guard let read = try? UserDefinition(line: line), read.name == name, User(read).text == line,
+            guard let read = try? UserDefinition(line: line), read.name == name, User(read).aclLine == line,
                 !line.contains(where: \.isNewline), !rules.contains(where: { "~%&".contains($0.first ?? " ") && $0.contains(" ") })
             else {
                 throw RequestError("ERR Error in ACL SETUSER: a name or a pattern has a space or a parenthesis that an ACL file can't hold")

@@ -6,21 +6,22 @@
 package struct Users: Sendable {
     private let byName: [String: User]
     /// Whether no users are defined, in which case every client may do everything.
-    package let isOpen: Bool
+    package let isUnconfigured: Bool
 
     /// The users of a cluster that defines none: every client is `default`, which needs no password and may do everything.
-    package static let everybody = Users(
-        ["default": User(UserDefinition(name: "default", isOn: true, hasNoPassword: true, root: .everything))], isOpen: true)
+    package static let unrestricted = Users(
+        ["default": User(UserDefinition(name: "default", isEnabled: true, hasNoPassword: true, rootSelector: .unrestricted))],
+        isUnconfigured: true)
 
-    private init(_ byName: [String: User], isOpen: Bool) {
+    private init(_ byName: [String: User], isUnconfigured: Bool) {
         self.byName = byName
-        self.isOpen = isOpen
+        self.isUnconfigured = isUnconfigured
     }
 
     /// Reads lines of the form `user NAME RULE …`, as in Redis's files. Empty lines, and those that begin with `#`, are skipped. Without a
     /// line for `default`, every client has to authenticate.
     package init(
-        text: String, read: PasswordSource.Reader = PasswordSource.refuse
+        text: String, read: PasswordSource.Reader = PasswordSource.refusingReader
     ) throws(UsersProblem) {
         var users: [String: User] = [:]
         for (index, line) in text.split(omittingEmptySubsequences: false, whereSeparator: \.isNewline).enumerated() {
@@ -30,11 +31,11 @@ package struct Users: Sendable {
                 throw UsersProblem(line: index + 1, text: error.text)
             }
             guard users.updateValue(User(definition), forKey: definition.name) == nil else {
-                throw UsersProblem(line: index + 1, text: "user \(definition.shownName) has a line already")
+                throw UsersProblem(line: index + 1, text: "user \(definition.redactedName) has a line already")
             }
         }
         if users["default"] == nil { users["default"] = User(UserDefinition(name: "default")) }
-        self.init(users, isOpen: false)
+        self.init(users, isUnconfigured: false)
     }
 
     /// Validates the text of a users' file, and returns the variables and files that it names for passwords, without reading them.
@@ -53,7 +54,7 @@ package struct Users: Sendable {
         text.split(whereSeparator: \.isNewline).filter { line in (line.first { !$0.isWhitespace } ?? "#") != "#" }.map { line in
             line.split { $0 == " " || $0 == "\t" }.enumerated().map { index, word -> String in
                 guard index >= 2, word.first == ">" || word.first == "<" else { return String(word) }
-                return (word.first == ">" ? "#" : "!") + Array(word.dropFirst().utf8).withUnsafeBytes(User.hash)
+                return (word.first == ">" ? "#" : "!") + Array(word.dropFirst().utf8).withUnsafeBytes(User.passwordHash)
             }
         }
     }
@@ -62,7 +63,7 @@ package struct Users: Sendable {
     func replacing(_ changed: [String: User?]) -> Users {
         var users: [String: User] = byName
         for (name, user) in changed { users[name] = user }
-        return Users(users, isOpen: false)
+        return Users(users, isUnconfigured: false)
     }
 
     /// All users, sorted by name, with `default` first.
@@ -74,20 +75,20 @@ package struct Users: Sendable {
     /// authenticated.
     package func allowsStatus(to login: (name: String, password: [UInt8])?) -> Bool {
         let named: User? = login.flatMap { login in byName[login.name].flatMap { login.password.withUnsafeBytes($0.accepts) ? $0 : nil } }
-        guard let user = login == nil ? unnamed : named, let status = CommandTable.named("decree|status") else { return false }
-        return user.selectors.contains { $0.commands.contains(ObjectIdentifier(status)) }
+        guard let user = login == nil ? anonymousUser : named, let status = CommandTable.named("decree|status") else { return false }
+        return user.selectors.contains { $0.allowedCommands.contains(ObjectIdentifier(status)) }
     }
 
     subscript(name: String) -> User? { byName[name] }
 
-    package var needsLogin: Bool { unnamed == nil }
+    package var needsLogin: Bool { anonymousUser == nil }
 
     /// Whether ACLs can deny anything. False only if the sole user is `default` with all rights and no password, as when no users are
     /// defined.
-    package var restrictsAnybody: Bool { byName.count > 1 || needsLogin || unnamed?.isUnrestricted != true }
+    package var restrictsAnybody: Bool { byName.count > 1 || needsLogin || anonymousUser?.isUnrestricted != true }
 
     /// The user of a client that has not authenticated. Nil if authentication is required.
-    var unnamed: User? { byName["default"].flatMap { $0.isOn && $0.hasNoPassword ? $0 : nil } }
+    var anonymousUser: User? { byName["default"].flatMap { $0.isEnabled && $0.hasNoPassword ? $0 : nil } }
 }
 
 /// An error in the text that defines the users. `line` is its line number, counted from 1.

@@ -6,7 +6,7 @@ import DecreeShardState
 struct KeyspaceEvents: Hashable {
     /// The event letters that `A` stands for, in the order in which Redis prints them. `lettersOutsideA` follow them.
     private static let letters = "g$lshzxetd"
-    private static let others = "KEmn"
+    private static let lettersOutsideA = "KEmn"
 
     private let letters: Set<Character>
 
@@ -16,12 +16,12 @@ struct KeyspaceEvents: Hashable {
     /// Parses a value of `notify-keyspace-events`. Returns nil if it has an unknown letter.
     init?(_ text: String) {
         letters = Set(text.flatMap { $0 == "A" ? Self.letters : String($0) })
-        guard letters.isSubset(of: Self.letters + Self.others) else { return nil }
+        guard letters.isSubset(of: Self.letters + Self.lettersOutsideA) else { return nil }
     }
 
     var text: String {
         let hasAll = letters.isSuperset(of: Self.letters)
-        return (hasAll ? "A" : Self.letters.filter(letters.contains)) + Self.others.filter(letters.contains)
+        return (hasAll ? "A" : Self.letters.filter(letters.contains)) + Self.lettersOutsideA.filter(letters.contains)
     }
 
     var isOff: Bool { letters.isDisjoint(with: "KE") || letters.isDisjoint(with: Self.letters + "n") }

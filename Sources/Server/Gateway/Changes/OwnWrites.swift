@@ -9,7 +9,7 @@ import DecreeShardState
 /// as the client's command would have left it.
 struct OwnWrites {
     private static let bytesMax: Int = 16 << 20
-    private static let writesOfKeyMax: Int = 1024
+    private static let writesPerKeyMax: Int = 1024
 
     private var writes: [Key: [(client: UInt64, mutation: Mutation)]] = [:]
     /// The size of all writes that were added since `writes` was last empty. Removing a write does not lower it.
@@ -23,7 +23,7 @@ struct OwnWrites {
             byteCount = 0
         }
         byteCount += mutation.byteCount + 128
-        if writes[key]?.count ?? 0 < Self.writesOfKeyMax { writes[key, default: []].append((client, mutation)) }
+        if writes[key]?.count ?? 0 < Self.writesPerKeyMax { writes[key, default: []].append((client, mutation)) }
     }
 
     mutating func forget(_ key: Key) { writes[key] = nil }

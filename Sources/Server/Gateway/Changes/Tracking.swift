@@ -7,7 +7,7 @@ struct Tracking {
     struct Mode: Hashable {
         enum Kind: Hashable {
             /// The keys that the client has read are tracked.
-            case reads
+            case allReads
             /// Only the keys that the client reads right after `CLIENT CACHING YES` are tracked.
             case optIn
             /// The keys that the client reads are tracked, except right after `CLIENT CACHING NO`.
@@ -20,108 +20,108 @@ struct Tracking {
         /// The id of the client that gets the invalidations instead of this one (`REDIRECT`).
         var redirect: UInt64?
         /// Whether the next command's keys are cached, as chosen by `CLIENT CACHING`. Nil if the client has made no choice.
-        var isNextCached: Bool?
+        var cachesNextCommand: Bool?
         /// Whether the command to which `CLIENT CACHING` applies has begun, so that the choice ends with the command after it.
-        var isCachingSpent: Bool = false
+        var isCachingChoiceUsed: Bool = false
         /// Whether the client wants no invalidations for its own writes (`NOLOOP`).
         var ignoresOwnWrites: Bool = false
         /// A token that the client's scripts carry, so that their changes can be attributed to it. It is random and not the client's id,
         /// since other nodes' clients have the same ids.
-        var tracker: UInt64 = 0
+        var scriptToken: UInt64 = 0
 
         var isBroadcast: Bool { if case .broadcast = kind { true } else { false } }
 
         /// Expires the choice of `CLIENT CACHING` after one command or transaction, even if that read nothing.
         mutating func beginCommand() {
-            if isCachingSpent { isNextCached = nil }
-            isCachingSpent = true
+            if isCachingChoiceUsed { cachesNextCommand = nil }
+            isCachingChoiceUsed = true
         }
     }
 
     private var readers = KeyReaders()
-    private var broadcasts: [UInt64: [[UInt8]]] = [:]
+    private var broadcastPrefixes: [UInt64: [[UInt8]]] = [:]
     /// Each tracking client's options, as they were when it turned tracking on.
     private(set) var modes: [UInt64: Mode] = [:]
     /// The ACL user of each tracking client that may not use all keys, by the client's id.
-    private var restrictions: [UInt64: User] = [:]
+    private var restrictedUsers: [UInt64: User] = [:]
 
     var ownWrites = OwnWrites()
-    var recent = RecentChanges()
+    var recentChanges = RecentChanges()
     /// The ids of the clients with `NOLOOP`, by their `scriptToken`.
-    private(set) var writers: [UInt64: UInt64] = [:]
+    private(set) var clientsByScriptToken: [UInt64: UInt64] = [:]
 
-    var keyCount: Int { readers.byKey.count }
+    var keyCount: Int { readers.clientsByKey.count }
     var itemCount: Int { readers.pairCount }
-    var prefixCount: Int { Set(broadcasts.values.joined()).count }
+    var prefixCount: Int { Set(broadcastPrefixes.values.joined()).count }
 
     /// Sets a client's tracking options. A nil `mode` ends its tracking.
     mutating func set(_ mode: Mode?, for client: UInt64, of user: User?) {
-        if let earlier = modes[client] { writers[earlier.tracker] = nil }
-        if let mode, mode.ignoresOwnWrites { writers[mode.tracker] = client }
+        if let earlier = modes[client] { clientsByScriptToken[earlier.scriptToken] = nil }
+        if let mode, mode.ignoresOwnWrites { clientsByScriptToken[mode.scriptToken] = client }
         modes[client] = mode
         if mode == nil { readers.remove(client) }
         if modes.isEmpty {
             ownWrites = OwnWrites()
-            recent.stop()
+            recentChanges.stopRecording()
         }
-        restrictions[client] = mode != nil && user?.mayUseAllKeys == false ? user : nil
-        broadcasts[client] = if case .broadcast(let prefixes)? = mode?.kind { prefixes } else { nil }
+        restrictedUsers[client] = mode != nil && user?.mayUseAllKeys == false ? user : nil
+        broadcastPrefixes[client] = if case .broadcast(let prefixes)? = mode?.kind { prefixes } else { nil }
     }
 
     /// Tracks keys that a client is about to read. Tracking begins before the read is sent, so that no change is missed.
-    mutating func reads(_ client: UInt64, _ keys: [[UInt8]]) {
+    mutating func trackRead(_ client: UInt64, _ keys: [[UInt8]]) {
         for key in keys { readers.add(client, to: key) }
     }
 
     /// Tracks what a script has read. Returns the keys that may have changed since the mark, and so are not tracked.
-    mutating func hasRead(_ client: UInt64, _ keys: [Key], since mark: UInt64) -> [Key] {
+    mutating func trackScriptRead(_ client: UInt64, _ keys: [Key], since mark: UInt64) -> [Key] {
         var changed: [Key] = []
         for key in keys {
-            if recent.mayHaveChanged(key, since: mark, for: client) {
+            if recentChanges.mayHaveChanged(key, since: mark, for: client) {
                 changed.append(key)
-            } else if broadcasts[client] == nil {
-                reads(client, [key])
+            } else if broadcastPrefixes[client] == nil {
+                trackRead(client, [key])
             }
         }
-        guard let prefixes = broadcasts[client] else { return changed }
+        guard let prefixes = broadcastPrefixes[client] else { return changed }
         return changed.filter { key in prefixes.contains { key.starts(with: $0) } }
     }
 
     /// Returns the tracked keys beyond `keysMax`, which the caller evicts by invalidating them. A `keysMax` of 0 allows any number, as in
     /// Redis.
-    func surplus(over keysMax: Int) -> [[UInt8]] {
-        keysMax > 0 && keyCount > keysMax ? Array(readers.byKey.keys.prefix(keyCount - keysMax)) : []
+    func keysToEvict(over keysMax: Int) -> [[UInt8]] {
+        keysMax > 0 && keyCount > keysMax ? Array(readers.clientsByKey.keys.prefix(keyCount - keysMax)) : []
     }
 
     /// Ends a read, and returns those of its keys that have changed since it began: the reply may still have their old values. A client in
     /// broadcast mode stops tracking the keys here.
-    mutating func hasRead(_ client: UInt64, _ keys: [[UInt8]]) -> [[UInt8]] {
-        let changed = keys.filter { readers.byKey[$0]?.contains(client) != true }
-        guard broadcasts[client] != nil else { return changed }
+    mutating func finishRead(_ client: UInt64, _ keys: [[UInt8]]) -> [[UInt8]] {
+        let changed = keys.filter { readers.clientsByKey[$0]?.contains(client) != true }
+        guard broadcastPrefixes[client] != nil else { return changed }
         for key in keys { readers.remove(client, from: key) }
         return changed
     }
 
     /// Stops tracking these changed keys, and returns the invalidations to send. A client gets them only for keys that its user may use.
     /// The `writer` gets none, and goes on tracking the keys, since it may have cached what it has written.
-    mutating func changed(_ keys: [[UInt8]], by writer: UInt64? = nil) -> [(client: UInt64, keys: [[UInt8]])] {
+    mutating func takeInvalidations(_ keys: [[UInt8]], by writer: UInt64? = nil) -> [(client: UInt64, keys: [[UInt8]])] {
         var read: [UInt64: [[UInt8]]] = [:]
         for key in keys {
-            for client in readers.removeAll(of: key) where broadcasts[client] == nil {
+            for client in readers.removeAll(of: key) where broadcastPrefixes[client] == nil {
                 if client == writer { readers.add(client, to: key) } else { read[client, default: []].append(key) }
             }
         }
         var invalidations = read.map { (client: $0.key, keys: $0.value) }
         // As in Redis, each prefix has a message of its own.
-        for (client, prefixes) in broadcasts where client != writer {
+        for (client, prefixes) in broadcastPrefixes where client != writer {
             for prefix in prefixes {
                 let named = keys.filter { $0.starts(with: prefix) }
                 if !named.isEmpty { invalidations.append((client, named)) }
             }
         }
-        guard !restrictions.isEmpty else { return invalidations }
+        guard !restrictedUsers.isEmpty else { return invalidations }
         return invalidations.compactMap { client, keys -> (client: UInt64, keys: [[UInt8]])? in
-            guard let user = restrictions[client] else { return (client, keys) }
+            guard let user = restrictedUsers[client] else { return (client, keys) }
             let allowed = keys.filter { user.mayUse(Database.name(of: $0)) }
             return allowed.isEmpty ? nil : (client, allowed)
         }
@@ -130,6 +130,6 @@ struct Tracking {
     mutating func forgetKeys() {
         readers = KeyReaders()
         ownWrites = OwnWrites()
-        recent.forget()
+        recentChanges.forgetAll()
     }
 }

@@ -13,7 +13,7 @@ struct ClusterEmulation {
     private let gateway: Gateway
     private let client: ClientState
 
-    private static let noPeers: Reply = .error("CLUSTERDOWN this node does not know its peers yet")
+    private static let peersUnknownError: Reply = .error("CLUSTERDOWN this node does not know its peers yet")
     /// How long the nodes take to replace a primary whose connections have closed.
     private static let failoverTime: TimeAmount = .milliseconds(400)
 
@@ -26,21 +26,23 @@ struct ClusterEmulation {
 
     /// Whether this node is the primary assigned to the client's host. `READONLY` is ignored there, because some libraries send it on every
     /// connection and still expect the newest data from their primary.
-    var isAtPrimary: Bool { map.map { $0.topology.isAssigned && $0.topology.primary.node == $0.topology.own.node } ?? false }
+    var isAtPrimary: Bool {
+        slotMap.map { $0.topology.hasAssignedPrimary && $0.topology.primary.node == $0.topology.ownMember.node } ?? false
+    }
 
     /// Builds a reply from the slot map as it is, without assigning a primary to the client's host. This serves the commands that
     /// monitoring agents send, which need no primary.
-    func describe(_ reply: (SlotMap) -> Reply) -> Reply { map.map(reply) ?? Self.noPeers }
+    func replyFromKnownSlotMap(_ reply: (SlotMap) -> Reply) -> Reply { slotMap.map(reply) ?? Self.peersUnknownError }
 
     /// Assigns a primary to the client's host if it has none, and builds the reply once all nodes have had time to learn of that
     /// assignment.
-    func discover(_ reply: @escaping (SlotMap) -> Reply) -> Action {
+    func replyAfterAssigningPrimary(_ reply: @escaping (SlotMap) -> Reply) -> Action {
         .gathering { completion in
             gateway.sentinelClients.whenStarted {
-                _ = gateway.sentinelClients.topology(for: client)
-                whenSettled {
+                _ = gateway.sentinelClients.requestPrimary(for: client)
+                whenPrimaryIsSettled {
                     if isAtPrimary { client.readsLocally = false }
-                    completion(describe(reply))
+                    completion(replyFromKnownSlotMap(reply))
                 }
             }
         }
@@ -49,32 +51,33 @@ struct ClusterEmulation {
     /// Returns the `MOVED` or `CLUSTERDOWN` error with which a node that can't serve sends a client away. Most libraries ask for a new slot
     /// map only after one of these two errors, or when they can't connect.
     func redirection(of command: CommandSpecification, _ arguments: Arguments) -> Action {
-        guard let map = map, map.topology.primary.node != map.topology.own.node, let key = command.usedKeys(arguments).uses.first?.key
+        guard let map = slotMap, map.topology.primary.node != map.topology.ownMember.node,
+            let key = command.usedKeys(arguments).uses.first?.key
         else {
             return .lastReply(.error("CLUSTERDOWN this node reaches no majority, or not all shards: nothing has happened"))
         }
-        return .lastReply(map.moved(key))
+        return .lastReply(map.movedError(key))
     }
 
     /// Returns a `MOVED` error for a write on a `READONLY` connection, or nil if the write may run here. A cluster client sends such a
     /// write only if its slot map is outdated. ioredis then uses any node, and would go on reading stale data until a `MOVED` makes it ask
     /// again.
     func redirection(ofWriteAfterReadonly command: CommandSpecification, _ arguments: Arguments) -> Action? {
-        guard let map = map, map.topology.isAssigned, let key = command.usedKeys(arguments).uses.first?.key else { return nil }
+        guard let map = slotMap, map.topology.hasAssignedPrimary, let key = command.usedKeys(arguments).uses.first?.key else { return nil }
         if isAtPrimary { client.readsLocally = false }
-        return .reply(map.moved(key))
+        return .reply(map.movedError(key))
     }
 
     /// Runs `body` once the primary of the client's host is settled. If that primary is unreachable, waits for the failover first, because
     /// a library that is given a dead primary may take seconds to ask again.
-    private func whenSettled(_ body: @escaping () -> Void) {
-        guard let view = gateway.options.sentinel, view.serves, let primary = map?.topology.primary.node, primary != view.own,
-            !view.reached.contains(primary.id)
+    private func whenPrimaryIsSettled(_ body: @escaping () -> Void) {
+        guard let view = gateway.options.sentinel, view.isServing, let primary = slotMap?.topology.primary.node, primary != view.ownNode,
+            !view.reachedPeers.contains(primary.id)
         else { return gateway.sentinelClients.whenSettled(for: client, body) }
         gateway.eventLoop.assumeIsolated().scheduleTask(in: Self.failoverTime, body)
     }
 
-    private var map: SlotMap? {
+    private var slotMap: SlotMap? {
         gateway.sentinelClients.knownTopology(for: client).map {
             SlotMap(topology: $0, offersTLS: gateway.shared.offersTLS.load(ordering: .relaxed))
         }

@@ -12,47 +12,47 @@ struct SlotMap {
     let topology: ClientTopology
     let offersTLS: Bool
 
-    private static let bounds: [Reply] = [.integer(0), .integer(Int64(HashSlot.count - 1))]
+    private static let fullSlotRange: [Reply] = [.integer(0), .integer(Int64(HashSlot.count - 1))]
 
-    var shardID: String { String(decoding: SHA1.hexadecimal(Array(topology.cluster.utf8)), as: UTF8.self) }
+    var shardID: String { String(decoding: SHA1.hexadecimal(Array(topology.clusterName.utf8)), as: UTF8.self) }
 
     /// The reply to `CLUSTER SLOTS`.
-    var slots: Reply {
+    var slotsReply: Reply {
         let nodes: [Reply] = members.filter(isOnline).map { member -> Reply in
-            .array([.text(member.client.host), .integer(Int64(member.client.port)), .text(member.id), .map([])])
+            .array([.text(member.clientAddress.host), .integer(Int64(member.clientAddress.port)), .text(member.id), .map([])])
         }
-        return .array([.array(Self.bounds + nodes)])
+        return .array([.array(Self.fullSlotRange + nodes)])
     }
 
     /// The reply to `CLUSTER SHARDS`.
-    var shards: Reply {
+    var shardsReply: Reply {
         let nodes: [Reply] = members.map { member -> Reply in
-            var fields: [(String, Reply)] = [("id", .text(member.id)), ("port", .integer(Int64(member.client.port)))]
+            var fields: [(String, Reply)] = [("id", .text(member.id)), ("port", .integer(Int64(member.clientAddress.port)))]
             // Over TLS, the valkey-swift library reads the port only from `tls-port`.
-            if offersTLS { fields.append(("tls-port", .integer(Int64(member.client.port)))) }
-            fields += [("ip", .text(member.client.host)), ("endpoint", .text(member.client.host))]
+            if offersTLS { fields.append(("tls-port", .integer(Int64(member.clientAddress.port)))) }
+            fields += [("ip", .text(member.clientAddress.host)), ("endpoint", .text(member.clientAddress.host))]
             fields.append(("role", .text(isPrimary(member) ? "master" : "replica")))
             // Report a nonzero offset, because the Lettuce library does not read from a replica whose offset is 0.
             fields.append(("replication-offset", .integer(1)))
             fields.append(("health", .text(isOnline(member) ? "online" : "fail")))
             return .map(fields.flatMap { [.text($0), $1] })
         }
-        return .array([.map([.text("slots"), .array(Self.bounds), .text("nodes"), .array(nodes)])])
+        return .array([.map([.text("slots"), .array(Self.fullSlotRange), .text("nodes"), .array(nodes)])])
     }
 
     /// The text of the reply to `CLUSTER NODES`.
-    var nodes: String { members.map { line(of: $0) + "\n" }.joined() }
+    var nodesText: String { members.map { nodeLine(of: $0) + "\n" }.joined() }
 
     /// Returns the reply to `CLUSTER REPLICAS` for the node with this id.
-    func replicas(of id: String) -> Reply {
+    func replicasReply(of id: String) -> Reply {
         guard let member = members.first(where: { $0.id == id }) else { return .error("ERR Unknown node \(id)") }
         guard isPrimary(member) else { return .error("ERR The specified node is not a master") }
-        return .array(topology.replicas.map { .text(line(of: $0)) })
+        return .array(topology.replicas.map { .text(nodeLine(of: $0)) })
     }
 
     /// The text of the reply to `CLUSTER INFO`.
-    var info: String {
-        let serves: Bool = topology.own.serves
+    var infoText: String {
+        let serves: Bool = topology.ownMember.isServing
         let servedCount: Int = serves ? HashSlot.count : 0
         let numbers: [(String, Int)] = [
             ("slots_assigned", HashSlot.count), ("slots_ok", servedCount), ("slots_pfail", 0), ("slots_fail", HashSlot.count - servedCount),
@@ -63,7 +63,7 @@ struct SlotMap {
     }
 
     /// The error that sends a command for this key to the primary.
-    func moved(_ key: [UInt8]) -> Reply { .error("MOVED \(HashSlot.of(key)) \(endpoint(of: topology.primary))") }
+    func movedError(_ key: [UInt8]) -> Reply { .error("MOVED \(HashSlot.of(key)) \(endpoint(of: topology.primary))") }
 
     private var members: [Member] { [topology.primary] + topology.replicas }
     private var epoch: Int { Int(topology.epoch) + 1 }
@@ -72,13 +72,13 @@ struct SlotMap {
 
     /// Whether to report the member as online. The primary always is: a node that is cut off can only guess at a primary, and the client
     /// has to try that guess.
-    private func isOnline(_ member: Member) -> Bool { member.serves || isPrimary(member) }
+    private func isOnline(_ member: Member) -> Bool { member.isServing || isPrimary(member) }
 
     /// Returns `host:port`. An IPv6 host gets no brackets, because Redis writes none.
-    private func endpoint(of member: Member) -> String { "\(member.client.host):\(member.client.port)" }
+    private func endpoint(of member: Member) -> String { "\(member.clientAddress.host):\(member.clientAddress.port)" }
 
-    private func line(of member: Member) -> String {
-        let isOwn: Bool = member.node == topology.own.node
+    private func nodeLine(of member: Member) -> String {
+        let isOwn: Bool = member.node == topology.ownMember.node
         var flags: [String] = isOwn ? ["myself"] : []
         flags.append(isPrimary(member) ? "master" : "slave")
         if !isOnline(member) { flags.append("fail") }

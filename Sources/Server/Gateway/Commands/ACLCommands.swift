@@ -24,9 +24,9 @@ enum ACLCommands {
             guard let category = CommandDescription.Category(rawValue: arguments.text(2).lowercased()) else {
                 throw RequestError("ERR Unknown category '\(arguments.prefix(2))'")
             }
-            return .reply(.array(CommandTable.withSubcommands.filter { $0.categories.contains(category) }.map { .text($0.name) }))
+            return .reply(.array(CommandTable.allWithSubcommands.filter { $0.categories.contains(category) }.map { .text($0.name) }))
         },
-        change("acl|deluser", arity: -3, "Deletes users on all nodes, and closes their connections.") { arguments in
+        userChangeCommand("acl|deluser", arity: -3, "Deletes users on all nodes, and closes their connections.") { arguments in
             .delete(names: (2..<arguments.count).map(arguments.text))
         },
         // `ACL DRYRUN user command argument …`
@@ -54,19 +54,19 @@ enum ACLCommands {
         },
         CommandSpecification(
             "acl|getuser", arity: 3, .administrative, .server, since: "6.0.0", "Describes one user."
-        ) { arguments, _, gateway in .reply(gateway.users[arguments.text(2)].map(description) ?? .null) },
+        ) { arguments, _, gateway in .reply(gateway.users[arguments.text(2)].map(getUserReply) ?? .null) },
         .help("acl", .server, since: "6.0.0"),
         CommandSpecification(
             "acl|list", arity: 2, .administrative, .server, since: "6.0.0", "Lists the users with their rules."
-        ) { _, _, gateway in .reply(.array(gateway.users.all.map { .text($0.text) })) },
+        ) { _, _, gateway in .reply(.array(gateway.users.all.map { .text($0.aclLine) })) },
         CommandSpecification(
-            "acl|log", arity: -2, .administrative, .server, since: "6.0.0", "Lists what this node has refused lately.", handler: log),
-        change("acl|load", arity: 2, "Takes back what SETUSER and DELUSER have done, so that the files hold.") { _ in .reload },
+            "acl|log", arity: -2, .administrative, .server, since: "6.0.0", "Lists what this node has refused lately.", handler: handleLog),
+        userChangeCommand("acl|load", arity: 2, "Takes back what SETUSER and DELUSER have done, so that the files hold.") { _ in .reload },
         CommandSpecification(
             "acl|save", arity: 2, .administrative, .server, since: "6.0.0", "Answers OK: changes of users are durable at once."
         ) { _, _, _ in .reply(.ok) },
-        change("acl|setuser", arity: -3, "Creates or changes a user on all nodes.") { arguments in
-            .set(name: try text(arguments, 2), rules: try (3..<arguments.count).map { try rule(arguments, $0) })
+        userChangeCommand("acl|setuser", arity: -3, "Creates or changes a user on all nodes.") { arguments in
+            .set(name: try utf8Argument(arguments, 2), rules: try (3..<arguments.count).map { try ruleWithHashedPassword(arguments, $0) })
         },
         CommandSpecification(
             "acl|users", arity: 2, .administrative, .server, since: "6.0.0", "Lists the users' names."
@@ -78,7 +78,7 @@ enum ACLCommands {
 
     /// Defines an `ACL` subcommand that changes the users. The client's next request waits for the reply, since it may be an `AUTH` that
     /// depends on the change.
-    private static func change(
+    private static func userChangeCommand(
         _ name: String, arity: Int, _ summary: String, request: @escaping @Sendable (Arguments) throws -> UsersRequest
     )
         -> CommandSpecification
@@ -92,7 +92,7 @@ enum ACLCommands {
         }
     }
 
-    private static func text(_ arguments: Arguments, _ index: Int) throws -> String {
+    private static func utf8Argument(_ arguments: Arguments, _ index: Int) throws -> String {
         guard let text = String(validating: arguments[index], as: UTF8.self), !text.utf8.contains(0) else {
             throw RequestError("ERR the names and rules of users are text in UTF-8")
         }
@@ -101,9 +101,9 @@ enum ACLCommands {
 
     /// Returns the ACL rule at `index`, with a plain password replaced by its hash. So a password may contain any bytes, and is never
     /// passed on or stored.
-    private static func rule(_ arguments: Arguments, _ index: Int) throws -> String {
-        guard let first = arguments[index].first, "><".utf8.contains(first) else { return try text(arguments, index) }
-        return (first == UInt8(ascii: ">") ? "#" : "!") + User.hash(UnsafeRawBufferPointer(rebasing: arguments[index].dropFirst()))
+    private static func ruleWithHashedPassword(_ arguments: Arguments, _ index: Int) throws -> String {
+        guard let first = arguments[index].first, "><".utf8.contains(first) else { return try utf8Argument(arguments, index) }
+        return (first == UInt8(ascii: ">") ? "#" : "!") + User.passwordHash(UnsafeRawBufferPointer(rebasing: arguments[index].dropFirst()))
     }
 
     /// Handles `AUTH [user] password`. If no users are defined, `AUTH default password` succeeds with any password, as in Redis.
@@ -120,17 +120,19 @@ enum ACLCommands {
         return .reply(.ok)
     }
 
-    private static func description(of user: User) -> Reply {
+    private static func getUserReply(of user: User) -> Reply {
         func fields(_ selector: ACLSelector) -> [Reply] {
             ["commands", selector.commandText, "keys", selector.keyText, "channels", selector.channelText].map(Reply.text)
         }
-        let login: [Reply] = [.text("flags"), .set(user.flags.map(Reply.text)), .text("passwords"), .array(user.passwords.map(Reply.text))]
+        let login: [Reply] = [
+            .text("flags"), .set(user.flags.map(Reply.text)), .text("passwords"), .array(user.passwordHashes.map(Reply.text)),
+        ]
         let further = Reply.array(user.selectors.dropFirst().map { .map(fields($0)) })
         return .map(login + fields(user.selectors[0]) + [.text("selectors"), further])
     }
 
     /// Handles `ACL LOG [count | RESET]`.
-    private static func log(_ arguments: Arguments, _: ClientState, _ gateway: Gateway) throws(RequestError) -> Action {
+    private static func handleLog(_ arguments: Arguments, _: ClientState, _ gateway: Gateway) throws(RequestError) -> Action {
         guard arguments.count <= 3 else { throw .wrongArity("acl|log") }
         if arguments.count == 3, arguments.isWord(2, "RESET") {
             gateway.shared.aclLog.withLock { $0.removeAll() }
@@ -147,8 +149,8 @@ enum ACLCommands {
                 .text("context"), .text(entry.context.rawValue), .text("object"), .text(entry.object),
                 .text("username"), .text(entry.user),
                 .text("age-seconds"), .text(String(Double((now - entry.updatedAt).nanoseconds / 1_000_000) / 1000)),
-                .text("client-info"), .text(entry.client), .text("entry-id"), .integer(Int64(entry.id)),
-                .text("timestamp-created"), time(entry.begunAt), .text("timestamp-last-updated"), time(entry.updatedAt),
+                .text("client-info"), .text(entry.clientInfo), .text("entry-id"), .integer(Int64(entry.id)),
+                .text("timestamp-created"), time(entry.createdAt), .text("timestamp-last-updated"), time(entry.updatedAt),
             ])
         }
         return .reply(.array(items))

@@ -9,11 +9,11 @@ enum ClientCommands {
         container: "client", .connection, since: "2.4.0", "A container for client connection commands.", subcommands)
 
     private static let subcommands: [CommandSpecification] = [
-        TrackingCommands.caching,
+        TrackingCommands.cachingCommand,
         CommandSpecification(
             "client|getname", arity: 2, .anytime, .connection, since: "2.6.9", "Returns the name of the connection."
         ) { _, client, _ in .reply(client.name.isEmpty ? .null : .text(client.name)) },
-        TrackingCommands.getRedirect,
+        TrackingCommands.getRedirectCommand,
         .help("client", .connection, categories: [.connection]),
         CommandSpecification(
             "client|kill", arity: -3, .administrative, .connection, since: "2.4.0", complexity: "O(N)",
@@ -24,7 +24,7 @@ enum ClientCommands {
         CommandSpecification(
             "client|info", arity: 2, .anytime, .connection, tips: [.anyOutput], since: "6.2.0",
             "Returns information about the connection."
-        ) { _, client, gateway in .reply(.verbatim(client.line(at: gateway.eventLoop.now) + "\n")) },
+        ) { _, client, gateway in .reply(.verbatim(client.clientListLine(at: gateway.eventLoop.now) + "\n")) },
         CommandSpecification(
             "client|list", arity: -2, .administrative, .connection, tips: [.anyOutput], since: "2.4.0", complexity: "O(N)",
             "Lists the open connections of this node, or those of a TYPE, or with an ID.", handler: listClients),
@@ -55,19 +55,19 @@ enum ClientCommands {
             "client|reply", arity: 3, .anytime, .connection, since: "3.2.0", "Says whether the connection wants replies."
         ) { arguments, client, _ in
             if arguments.isWord(2, "ON") {
-                client.replies = .on
+                client.replyMode = .on
             } else if arguments.isWord(2, "OFF") {
-                client.replies = .off
+                client.replyMode = .off
             } else if arguments.isWord(2, "SKIP") {
                 // Skip two replies: that of this command, and that of the next.
-                if client.replies != .off { client.replies = .skipping(2) }
+                if client.replyMode != .off { client.replyMode = .skipping(2) }
             } else {
                 throw RequestError.syntax
             }
             return .reply(.ok)
         },
-        TrackingCommands.tracking,
-        TrackingCommands.trackingInfo,
+        TrackingCommands.trackingCommand,
+        TrackingCommands.trackingInfoCommand,
         // `CLIENT UNBLOCK id [TIMEOUT | ERROR]`
         CommandSpecification(
             "client|unblock", arity: -3, .administrative, .connection, since: "5.0.0", complexity: "O(log(N))",
@@ -80,7 +80,7 @@ enum ClientCommands {
             let withError = arguments.count == 4 && arguments.isWord(3, "ERROR")
             return .gathering { reply in
                 gateway.gather { gateway in
-                    gateway.handlers[UInt64(clamping: id)]?.waiting.blocked?.unblock(withError: withError) ?? false
+                    gateway.handlers[UInt64(clamping: id)]?.waitingRequests.blockedCommand?.unblock(withError: withError) ?? false
                 } completion: { areUnblocked in
                     reply(.integer(areUnblocked.contains(true) ? 1 : 0))
                 }
@@ -97,9 +97,9 @@ enum ClientCommands {
             "client|setinfo", arity: 4, .anytime, .connection, since: "7.2.0", "Sets the name or version of the client's library."
         ) { arguments, client, _ in
             if arguments.isWord(2, "LIB-NAME") {
-                client.libraryName = try printable(arguments, 3, "lib-name")
+                client.libraryName = try validatedName(arguments, 3, "lib-name")
             } else if arguments.isWord(2, "LIB-VER") {
-                client.libraryVersion = try printable(arguments, 3, "lib-ver")
+                client.libraryVersion = try validatedName(arguments, 3, "lib-ver")
             } else {
                 throw RequestError("ERR Unrecognized option '\(arguments.text(2))'")
             }
@@ -108,7 +108,7 @@ enum ClientCommands {
         CommandSpecification(
             "client|setname", arity: 3, .anytime, .connection, since: "2.6.9", "Sets the name of the connection."
         ) { arguments, client, _ in
-            client.name = try printable(arguments, 2)
+            client.name = try validatedName(arguments, 2)
             return .reply(.ok)
         },
     ]
@@ -120,7 +120,7 @@ enum ClientCommands {
 
     /// Returns the argument as a name for a client or its library. `CLIENT LIST` prints these names, so one that is too long, or has
     /// characters that would break its lines, is rejected.
-    static func printable(_ arguments: Arguments, _ index: Int, _ noun: String = "Client names") throws(RequestError) -> String {
+    static func validatedName(_ arguments: Arguments, _ index: Int, _ noun: String = "Client names") throws(RequestError) -> String {
         guard arguments[index].allSatisfy({ (UInt8(ascii: "!")...UInt8(ascii: "~")).contains($0) }) else {
             throw RequestError("ERR \(noun) cannot contain spaces, newlines or special characters.")
         }
@@ -130,9 +130,9 @@ enum ClientCommands {
 
     /// Handles `CLIENT LIST [TYPE type | ID id [id …]]`.
     private static func listClients(_ arguments: Arguments, _: ClientState, _ gateway: Gateway) throws(RequestError) -> Action {
-        if arguments.count == 2 { return list(gateway) { _ in true } }
+        if arguments.count == 2 { return listMatchingClients(gateway) { _ in true } }
         if arguments.isWord(2, "TYPE"), arguments.count == 4 {
-            return list(gateway, where: try clients(ofType: arguments.text(3)))
+            return listMatchingClients(gateway, where: try clientFilter(ofType: arguments.text(3)))
         }
         guard arguments.isWord(2, "ID"), arguments.count > 3 else { throw .syntax }
         var ids = Set<UInt64>()
@@ -140,13 +140,15 @@ enum ClientCommands {
             guard let id = arguments.integer(index), id > 0 else { throw RequestError("ERR Invalid client ID") }
             ids.insert(UInt64(id))
         }
-        return list(gateway) { [ids] in ids.contains($0.id) }
+        return listMatchingClients(gateway) { [ids] in ids.contains($0.id) }
     }
 
-    private static func list(_ gateway: Gateway, where isWanted: @escaping ClientFilter) -> Action {
+    private static func listMatchingClients(_ gateway: Gateway, where isWanted: @escaping ClientFilter) -> Action {
         .gathering { reply in
             gateway.gather { gateway in
-                gateway.handlers.values.compactMap(\.client).filter(isWanted).map { (id: $0.id, text: $0.line(at: gateway.eventLoop.now)) }
+                gateway.handlers.values.compactMap(\.client).filter(isWanted).map {
+                    (id: $0.id, text: $0.clientListLine(at: gateway.eventLoop.now))
+                }
             } completion: { lines in
                 reply(.verbatim(lines.joined().sorted { $0.id < $1.id }.map { $0.text + "\n" }.joined()))
             }
@@ -157,7 +159,8 @@ enum ClientCommands {
     private static func killClients(_ arguments: Arguments, _ client: ClientState, _ gateway: Gateway) throws(RequestError) -> Action {
         guard arguments.count > 3 else {
             let address = arguments.text(2)
-            return kill(client, gateway, where: { $0.remoteAddress == address }, reply: { $0 > 0 ? .ok : .error("ERR No such client") })
+            return killMatchingClients(
+                client, gateway, where: { $0.remoteAddress == address }, reply: { $0 > 0 ? .ok : .error("ERR No such client") })
         }
         var sparesSelf = true
         var isWanted: [ClientFilter] = []
@@ -174,7 +177,7 @@ enum ClientCommands {
                 let since = gateway.eventLoop.now - .seconds(age)
                 isWanted.append { $0.connectedAt <= since }
             } else if arguments.isWord(index, "TYPE") {
-                isWanted.append(try clients(ofType: value))
+                isWanted.append(try clientFilter(ofType: value))
             } else if arguments.isWord(index, "USER") {
                 guard gateway.users[value] != nil else { throw RequestError("ERR No such user '\(value)'") }
                 isWanted.append { $0.user?.name == value }
@@ -189,12 +192,13 @@ enum ClientCommands {
             }
         }
         if sparesSelf { isWanted.append { [own = client.id] in $0.id != own } }
-        return kill(client, gateway, where: { [isWanted] other in isWanted.allSatisfy { $0(other) } }, reply: { .integer(Int64($0)) })
+        return killMatchingClients(
+            client, gateway, where: { [isWanted] other in isWanted.allSatisfy { $0(other) } }, reply: { .integer(Int64($0)) })
     }
 
     /// Closes the matching connections on all event loops. `reply` builds the reply from their number. A client that kills itself still
     /// gets the reply before its connection closes.
-    private static func kill(
+    private static func killMatchingClients(
         _ client: ClientState, _ gateway: Gateway, where isWanted: @escaping ClientFilter, reply: @escaping (Int) -> Reply
     ) -> Action {
         .gathering(isLast: isWanted(client)) { completion in
@@ -208,7 +212,7 @@ enum ClientCommands {
         }
     }
 
-    private static func clients(ofType text: String) throws(RequestError) -> ClientFilter {
+    private static func clientFilter(ofType text: String) throws(RequestError) -> ClientFilter {
         switch text.lowercased() {
         case "normal": { !$0.isSubscriber }
         case "pubsub": { $0.isSubscriber }

@@ -8,78 +8,84 @@ enum ClusterCommands {
     static let all: [CommandSpecification] = [
         CommandSpecification(
             "asking", arity: 1, [.fast], .cluster, categories: [.connection], since: "3.0.0", "Answers OK: every node takes every key."
-        ) { _, _, gateway in gateway.settings.clusterMode == .emulated ? .reply(.ok) : .error(disabled) },
+        ) { _, _, gateway in gateway.settings.clusterMode == .emulated ? .reply(.ok) : .error(clusterDisabledError) },
         CommandSpecification(
             container: "cluster", .cluster, since: "3.0.0", "A container for the questions of Redis Cluster's clients.",
-            questions + refused),
+            supportedSubcommands + refusedSubcommands),
     ]
 
     /// Redis's exact error for a server without cluster mode. Client libraries look for this text.
-    private static let disabled: String = "ERR This instance has cluster support disabled"
+    private static let clusterDisabledError: String = "ERR This instance has cluster support disabled"
 
-    private static let questions: [CommandSpecification] = [
+    private static let supportedSubcommands: [CommandSpecification] = [
         .help("cluster", .cluster),
-        command("info", "Says whether this node serves, and how many nodes there are.") { cluster, _ in
-            .reply(cluster.describe { .verbatim($0.info) })
+        subcommand("info", "Says whether this node serves, and how many nodes there are.") { cluster, _ in
+            .reply(cluster.replyFromKnownSlotMap { .verbatim($0.infoText) })
         },
-        command("keyslot", arity: 3, tips: [], "Returns the hash slot of a key.") { _, arguments in
+        subcommand("keyslot", arity: 3, tips: [], "Returns the hash slot of a key.") { _, arguments in
             .reply(.integer(Int64(HashSlot.of(arguments.copy(2)))))
         },
-        command("links", since: "7.0.0", "Returns an empty list: there is no cluster bus.") { _, _ in .reply(.array([])) },
-        command("myid", tips: [], "Returns the ID of this node.") { cluster, _ in .reply(cluster.describe { .text($0.topology.own.id) }) },
-        command("myshardid", since: "7.2.0", "Returns an ID that all nodes have in common.") { cluster, _ in
-            .reply(cluster.describe { .text($0.shardID) })
+        subcommand("links", since: "7.0.0", "Returns an empty list: there is no cluster bus.") { _, _ in .reply(.array([])) },
+        subcommand("myid", tips: [], "Returns the ID of this node.") { cluster, _ in
+            .reply(cluster.replyFromKnownSlotMap { .text($0.topology.ownMember.id) })
         },
-        command("nodes", "Describes all nodes.") { cluster, _ in cluster.discover { .verbatim($0.nodes) } },
-        replicas("replicas", since: "5.0.0"),
-        command("shards", since: "7.0.0", "Describes one shard with all slots and nodes.") { cluster, _ in cluster.discover(\.shards) },
-        replicas("slaves", since: "3.0.0"),
-        command("slots", "Names a primary for all slots, and the other nodes that serve.") { cluster, _ in cluster.discover(\.slots) },
+        subcommand("myshardid", since: "7.2.0", "Returns an ID that all nodes have in common.") { cluster, _ in
+            .reply(cluster.replyFromKnownSlotMap { .text($0.shardID) })
+        },
+        subcommand("nodes", "Describes all nodes.") { cluster, _ in cluster.replyAfterAssigningPrimary { .verbatim($0.nodesText) } },
+        replicasSubcommand("replicas", since: "5.0.0"),
+        subcommand("shards", since: "7.0.0", "Describes one shard with all slots and nodes.") { cluster, _ in
+            cluster.replyAfterAssigningPrimary(\.shardsReply)
+        },
+        replicasSubcommand("slaves", since: "3.0.0"),
+        subcommand("slots", "Names a primary for all slots, and the other nodes that serve.") { cluster, _ in
+            cluster.replyAfterAssigningPrimary(\.slotsReply)
+        },
     ]
 
-    private static let refused: [CommandSpecification] = [
-        refusal("addslots", arity: -3),
-        refusal("addslotsrange", arity: -4, since: "7.0.0"),
-        refusal("bumpepoch", arity: 2, tips: [.anyOutput]),
-        refusal("count-failure-reports", arity: 3, [.admin, .stale], tips: [.anyOutput], instead: "decree status"),
-        refusal("countkeysinslot", arity: 3, [.stale], instead: "DBSIZE"),
-        refusal("delslots", arity: -3),
-        refusal("delslotsrange", arity: -4, since: "7.0.0"),
-        refusal("failover", arity: -2),
-        refusal("flushslots", arity: 2),
-        refusal("forget", arity: 3),
-        refusal("getkeysinslot", arity: 4, [.stale], tips: [.anyOutput], instead: "SCAN"),
-        refusal("meet", arity: -4),
-        refusal("replicate", arity: 3),
-        refusal("reset", arity: -2, [.admin, .noscript, .stale]),
-        refusal("saveconfig", arity: 2),
-        refusal("set-config-epoch", arity: 3),
-        refusal("setslot", arity: -4),
+    private static let refusedSubcommands: [CommandSpecification] = [
+        refusedSubcommand("addslots", arity: -3),
+        refusedSubcommand("addslotsrange", arity: -4, since: "7.0.0"),
+        refusedSubcommand("bumpepoch", arity: 2, tips: [.anyOutput]),
+        refusedSubcommand("count-failure-reports", arity: 3, [.admin, .stale], tips: [.anyOutput], instead: "decree status"),
+        refusedSubcommand("countkeysinslot", arity: 3, [.stale], instead: "DBSIZE"),
+        refusedSubcommand("delslots", arity: -3),
+        refusedSubcommand("delslotsrange", arity: -4, since: "7.0.0"),
+        refusedSubcommand("failover", arity: -2),
+        refusedSubcommand("flushslots", arity: 2),
+        refusedSubcommand("forget", arity: 3),
+        refusedSubcommand("getkeysinslot", arity: 4, [.stale], tips: [.anyOutput], instead: "SCAN"),
+        refusedSubcommand("meet", arity: -4),
+        refusedSubcommand("replicate", arity: 3),
+        refusedSubcommand("reset", arity: -2, [.admin, .noscript, .stale]),
+        refusedSubcommand("saveconfig", arity: 2),
+        refusedSubcommand("set-config-epoch", arity: 3),
+        refusedSubcommand("setslot", arity: -4),
     ]
 
-    private static func command(
+    private static func subcommand(
         _ name: String, arity: Int = 2, flags: [CommandDescription.Flag] = [.stale], tips: [CommandDescription.Tip] = [.anyOutput],
         since: String = "3.0.0", _ summary: String, action: @escaping @Sendable (ClusterEmulation, Arguments) -> Action
     ) -> CommandSpecification {
         CommandSpecification("cluster|\(name)", arity: arity, flags, .cluster, tips: tips, since: since, summary) {
             arguments, client, gateway in
-            guard let cluster = ClusterEmulation(gateway, client) else { return .error(disabled) }
+            guard let cluster = ClusterEmulation(gateway, client) else { return .error(clusterDisabledError) }
             return action(cluster, arguments)
         }
     }
 
-    private static func replicas(_ name: String, since: String) -> CommandSpecification {
-        command(name, arity: 3, flags: [.admin, .stale], since: since, "Describes all nodes but the primary.") { cluster, arguments in
+    private static func replicasSubcommand(_ name: String, since: String) -> CommandSpecification {
+        subcommand(name, arity: 3, flags: [.admin, .stale], since: since, "Describes all nodes but the primary.") { cluster, arguments in
             let id: String = arguments.prefix(2)
-            return .reply(cluster.describe { $0.replicas(of: id) })
+            return .reply(cluster.replyFromKnownSlotMap { $0.replicasReply(of: id) })
         }
     }
 
-    private static func refusal(
+    private static func refusedSubcommand(
         _ name: String, arity: Int, _ flags: [CommandDescription.Flag] = [.admin, .noAsyncLoading, .stale],
         tips: [CommandDescription.Tip] = [], since: String = "3.0.0", instead: String = "decree apply"
     ) -> CommandSpecification {
-        command(name, arity: arity, flags: flags, tips: tips, since: since, "Is refused: use \(instead).") { _, _ in
+        subcommand(name, arity: arity, flags: flags, tips: tips, since: since, "Is refused: use \(instead).") { _, _ in
             .error("ERR Redis Cluster is only emulated, and shards are key ranges: use \(instead)")
         }
     }

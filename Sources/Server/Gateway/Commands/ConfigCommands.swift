@@ -38,11 +38,13 @@ enum ConfigCommands {
             "Changes maxclients of this node; the other settings are those of the cluster file."
         ) { arguments, _, gateway in
             guard arguments.count.isMultiple(of: 2) else { throw RequestError.wrongArity("config|set") }
-            try gateway.shared.options.withLock { (options) throws(RequestError) in options = try changed(options, by: arguments, gateway) }
+            try gateway.shared.options.withLock { (options) throws(RequestError) in
+                options = try updatedOptions(options, by: arguments, gateway)
+            }
             gateway.sharedStateChanged()
             let options = gateway.options
-            gateway.shared.slowLog.withLock { $0.shorten(to: options.slowLog.length) }
-            gateway.withClients { $0.evictTrackedKeys(over: options.trackedKeysMax) }
+            gateway.shared.slowLog.withLock { $0.shorten(to: options.slowLog.entriesMax) }
+            gateway.withClientDirectory { $0.evictTrackedKeys(over: options.trackedKeysMax) }
             return .reply(.ok)
         },
     ]
@@ -51,13 +53,13 @@ enum ConfigCommands {
     /// constants that describe Decree's behaviour in Redis's terms.
     private static func parameters(of gateway: Gateway) -> [(String, String)] {
         let settings = gateway.settings
-        let socket: UnixSocket? = gateway.options.sentinel?.own.socket
+        let socket: UnixSocket? = gateway.options.sentinel?.ownNode.socket
         return [
             ("appendonly", "yes"),
             ("cluster-enabled", settings.clusterMode == .emulated ? "yes" : "no"),
             ("databases", String(Database.count)),
             ("key-bytes", String(settings.keyBytesMax)),
-            ("latency-monitor-threshold", String(gateway.options.slowLog.latencyMilliseconds)),
+            ("latency-monitor-threshold", String(gateway.options.slowLog.latencyThresholdMilliseconds)),
             ("maxclients", String(gateway.options.clientsMax)),
             ("maxmemory", "0"),
             ("maxmemory-policy", "noeviction"),
@@ -68,7 +70,7 @@ enum ConfigCommands {
             ("request-timeout", String(settings.requestTimeout.nanoseconds / 1_000_000)),
             ("save", ""),
             ("slowlog-log-slower-than", String(gateway.options.slowLog.thresholdMicroseconds ?? -1)),
-            ("slowlog-max-len", String(gateway.options.slowLog.length)),
+            ("slowlog-max-len", String(gateway.options.slowLog.entriesMax)),
             ("staleness", String(settings.stalenessMax.nanoseconds / 1_000_000)),
             ("timeout", "0"),
             ("tracking-table-max-keys", String(gateway.options.trackedKeysMax)),
@@ -79,7 +81,7 @@ enum ConfigCommands {
         ] + gateway.options.encodings.parameters
     }
 
-    private static func changed(_ options: SharedGateway.Options, by arguments: Arguments, _ gateway: Gateway) throws(RequestError)
+    private static func updatedOptions(_ options: SharedGateway.Options, by arguments: Arguments, _ gateway: Gateway) throws(RequestError)
         -> SharedGateway.Options
     {
         let current = Dictionary(parameters(of: gateway), uniquingKeysWith: { $1 })
@@ -100,8 +102,8 @@ enum ConfigCommands {
             switch name {
             case "maxclients": options.clientsMax = try number(in: 1...gateway.limits.clientsMax)
             case "tracking-table-max-keys": options.trackedKeysMax = try number(in: 0...Int.max)
-            case "latency-monitor-threshold": options.slowLog.latencyMilliseconds = try number(in: 0...Int.max)
-            case "slowlog-max-len": options.slowLog.length = try number(in: 0...SlowLog.lengthMax)
+            case "latency-monitor-threshold": options.slowLog.latencyThresholdMilliseconds = try number(in: 0...Int.max)
+            case "slowlog-max-len": options.slowLog.entriesMax = try number(in: 0...SlowLog.lengthMax)
             case "slowlog-log-slower-than":
                 let threshold = try number(in: -1...Int.max / 1000)
                 options.slowLog.thresholdMicroseconds = threshold < 0 ? nil : Int64(threshold)

@@ -9,7 +9,7 @@ import DecreeSharding
 enum ConnectionCommands {
     static let all: [CommandSpecification] = [
         CommandSpecification(
-            "echo", arity: 2, .quick, .connection, since: "1.0.0", "Returns the given string.",
+            "echo", arity: 2, .fastWhileLoadingOrStale, .connection, since: "1.0.0", "Returns the given string.",
             scriptRole: .reply({ arguments, _ in echo(arguments) }), prepare: { arguments, _, _ in .reply(echo(arguments)) }
         ) { arguments, _, _ in .reply(echo(arguments)) },
         CommandSpecification(
@@ -17,43 +17,43 @@ enum ConnectionCommands {
             handler: hello),
         CommandSpecification(
             "ping", arity: -1, [.fast], .connection, tips: [.askAllShards, .allSucceed], since: "1.0.0",
-            "Returns the node's liveliness response.", traits: .servesSubscribers,
+            "Returns the node's liveliness response.", traits: .isAllowedToSubscribers,
             scriptRole: .reply({ arguments, _ in pong(arguments) }),
             prepare: { arguments, client, _ in arguments.count == 1 && !client.isSubscriber ? .reply(pong(arguments)) : nil }
         ) { arguments, client, _ in
             guard arguments.count <= 2 else { throw RequestError.wrongArity("ping") }
             // A RESP2 subscriber parses every reply as a Pub/Sub message, so its pong has to be an array too.
-            if client.version == .resp2, client.isSubscriber {
+            if client.protocolVersion == .resp2, client.isSubscriber {
                 return .reply(.array([.text("pong"), .bulk(arguments.count == 2 ? arguments.copy(1) : [])]))
             }
             return .reply(pong(arguments))
         },
         CommandSpecification(
             "quit", arity: -1, .handshake, .connection, since: "1.0.0", "Closes the connection once all replies have gone out.",
-            traits: [.isNeverQueued, .servesSubscribers]
+            traits: [.isNeverQueued, .isAllowedToSubscribers]
         ) { _, _, _ in .lastReply(.ok) },
         CommandSpecification(
-            "readonly", arity: 1, .quick, .cluster, categories: [.connection], since: "3.0.0",
+            "readonly", arity: 1, .fastWhileLoadingOrStale, .cluster, categories: [.connection], since: "3.0.0",
             "Lets this connection's queries be answered by the node's own datacenter, with bounded staleness."
-        ) { _, client, gateway in readLocally(ClusterEmulation(gateway, client)?.isAtPrimary != true, client) },
+        ) { _, client, gateway in setReadsLocally(ClusterEmulation(gateway, client)?.isAtPrimary != true, client) },
         CommandSpecification(
-            "readwrite", arity: 1, .quick, .cluster, categories: [.connection], since: "3.0.0", "Takes READONLY back."
-        ) { _, client, _ in readLocally(false, client) },
+            "readwrite", arity: 1, .fastWhileLoadingOrStale, .cluster, categories: [.connection], since: "3.0.0", "Takes READONLY back."
+        ) { _, client, _ in setReadsLocally(false, client) },
         CommandSpecification(
             "reset", arity: 1, .handshake, .connection, since: "6.2.0", "Resets the connection.",
-            traits: [.isNeverQueued, .servesSubscribers]
+            traits: [.isNeverQueued, .isAllowedToSubscribers]
         ) { _, client, gateway in
             gateway.unsubscribeFromAll(client)
             gateway.stopMonitoring(client)
-            if client.tracking != nil { gateway.track(client, nil) }
+            if client.tracking != nil { gateway.setTracking(client, nil) }
             // Flush pending Pub/Sub messages now, because none may arrive after the reply to `RESET`.
             gateway.sendPushes()
             client.reset()
-            client.user = gateway.users.unnamed
+            client.user = gateway.users.anonymousUser
             return .reply(.simple("RESET"))
         },
         CommandSpecification(
-            "select", arity: 2, .quick, .connection, since: "1.0.0", "Changes the selected database.", scriptRole: .select
+            "select", arity: 2, .fastWhileLoadingOrStale, .connection, since: "1.0.0", "Changes the selected database.", scriptRole: .select
         ) { arguments, client, _ in
             client.database = try Database(selectedBy: arguments)
             return .reply(.ok)
@@ -63,21 +63,21 @@ enum ConnectionCommands {
             "wait", arity: 3, [], .generic, categories: [.connection], tips: [.askAllShards, .minimum], since: "3.0.0",
             "Returns on how many other nodes each write is durable at least when it is answered.", scriptRole: .node
         ) { arguments, _, gateway in
-            try checkWait(arguments)
-            return .acknowledged(.integer(Int64(gateway.service.replicasOfEachWrite)))
+            try validateWaitArguments(arguments)
+            return .replyAfterWrites(.integer(Int64(gateway.service.guaranteedReplicaCount)))
         },
         CommandSpecification(
             "waitaof", arity: 4, [], .generic, categories: [.connection], tips: [.askAllShards, .minimum], since: "7.2.0",
             "Returns 1 for the leader, and on how many other nodes each write is synced at least when it is answered.", scriptRole: .node
         ) { arguments, _, gateway in
-            try checkWait(arguments)
+            try validateWaitArguments(arguments)
             guard arguments.integer(1) ?? 0 <= 1 else { throw RequestError("ERR value is out of range, value must between 0 and 1") }
-            return .acknowledged(.array([.integer(1), .integer(Int64(gateway.service.replicasOfEachWrite))]))
+            return .replyAfterWrites(.array([.integer(1), .integer(Int64(gateway.service.guaranteedReplicaCount))]))
         },
     ]
 
     /// Validates the arguments of `WAIT` or `WAITAOF`: the counts and the final timeout must be non-negative integers.
-    private static func checkWait(_ arguments: Arguments) throws(RequestError) {
+    private static func validateWaitArguments(_ arguments: Arguments) throws(RequestError) {
         for index in 1..<arguments.count - 1 where try arguments.number(at: index) < 0 { throw .notAnInteger }
         guard let timeout = arguments.integer(arguments.count - 1) else {
             throw RequestError("ERR timeout is not an integer or out of range")
@@ -88,21 +88,21 @@ enum ConnectionCommands {
     private static func echo(_ arguments: Arguments) -> Reply { .bulk(arguments.copy(1)) }
     private static func pong(_ arguments: Arguments) -> Reply { arguments.count > 1 ? echo(arguments) : .simple("PONG") }
 
-    private static func readLocally(_ isLocal: Bool, _ client: ClientState) -> Action {
+    private static func setReadsLocally(_ isLocal: Bool, _ client: ClientState) -> Action {
         client.readsLocally = isLocal
         return .reply(.ok)
     }
 
     /// Returns the reply to `WAIT` or `WAITAOF` inside a script, whose counts are always 0. A script can't wait, and its writes reach no
     /// disk before it ends.
-    static func waitInScript(_ arguments: Arguments) -> Reply {
-        do { try checkWait(arguments) } catch { return .error(error.text) }
+    static func waitReplyInScript(_ arguments: Arguments) -> Reply {
+        do { try validateWaitArguments(arguments) } catch { return .error(error.text) }
         return arguments.isWord(0, "WAIT") ? .integer(0) : .array([.integer(0), .integer(0)])
     }
 
     /// Handles `HELLO [version [AUTH user password] [SETNAME name]]`.
     private static func hello(_ arguments: Arguments, _ client: ClientState, _ gateway: Gateway) throws(RequestError) -> Action {
-        var version = client.version
+        var version = client.protocolVersion
         var name: String?
         var user = client.user
         var hasAuthenticated = false
@@ -118,7 +118,7 @@ enum ConnectionCommands {
                 hasAuthenticated = true
                 index += 3
             } else if arguments.isWord(index, "SETNAME"), index + 1 < arguments.count {
-                name = try ClientCommands.printable(arguments, index + 1)
+                name = try ClientCommands.validatedName(arguments, index + 1)
                 index += 2
             } else {
                 throw RequestError("ERR Syntax error in HELLO option '\(arguments.text(index))'")
@@ -130,7 +130,7 @@ enum ConnectionCommands {
             )
         }
         if hasAuthenticated { gateway.logIn(client, as: user) }
-        client.version = version
+        client.protocolVersion = version
         if let name { client.name = name }
         return .reply(
             .map([
@@ -138,7 +138,7 @@ enum ConnectionCommands {
                 .text("version"), .text(Gateway.redisVersion),
                 .text("proto"), .integer(version.rawValue),
                 .text("id"), .integer(Int64(client.id)),
-                .text("mode"), .text(client.entrance == .sentinel ? "sentinel" : gateway.settings.clusterMode.redisName),
+                .text("mode"), .text(client.listenerKind == .sentinel ? "sentinel" : gateway.settings.clusterMode.redisName),
                 .text("role"), .text("master"),
                 .text("modules"), .array([]),
             ]))

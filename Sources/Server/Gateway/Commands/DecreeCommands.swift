@@ -18,7 +18,7 @@ enum DecreeCommands {
         ) { arguments, _, gateway in
             guard arguments.count > 2 else { return .reply(.text(gateway.clusterFile)) }
             guard arguments.count == 3 else { throw RequestError.syntax }
-            return .administration(.node(.takeClusterFile(text: arguments.text(2))))
+            return .administration(.node(.adoptClusterFile(text: arguments.text(2))))
         },
         // `DECREE DECIDE shard transaction COMMIT|ABORT`
         CommandSpecification(
@@ -28,7 +28,7 @@ enum DecreeCommands {
             guard let id = TransactionID(arguments.text(3)), arguments.isWord(4, "COMMIT") || arguments.isWord(4, "ABORT") else {
                 throw RequestError.syntax
             }
-            return .administration(.decide(shard: arguments.text(2), id, commits: arguments.isWord(4, "COMMIT")))
+            return .administration(.decideTransaction(shard: arguments.text(2), id, commits: arguments.isWord(4, "COMMIT")))
         },
         .help("decree", .server),
         // `DECREE LOG END shard`, or `DECREE LOG READ shard slot`
@@ -61,7 +61,7 @@ enum DecreeCommands {
         CommandSpecification(
             "decree|middle", arity: 3, .administrative, .server, since: "7.2.0",
             "Returns the key that halves this node's replica of a shard by size."
-        ) { arguments, _, _ in .administration(.node(.middle(shard: arguments.text(2)))) },
+        ) { arguments, _, _ in .administration(.node(.findMiddleKey(shard: arguments.text(2)))) },
         CommandSpecification(
             "decree|members", arity: -4, .administrative, .server, since: "7.2.0",
             "Changes which nodes have replicas of a shard; asked of the shard's leader, again until it is done."
@@ -90,7 +90,7 @@ enum DecreeCommands {
         CommandSpecification(
             "decree|replace", arity: 4, .administrative, .server, since: "7.2.0",
             "Gives a node's place in a shard's group to its newest life; asked of the shard's leader."
-        ) { arguments, _, _ in .administration(.replace(shard: arguments.text(2), node: arguments.text(3))) },
+        ) { arguments, _, _ in .administration(.replaceMember(shard: arguments.text(2), node: arguments.text(3))) },
         CommandSpecification(
             "decree|resetclock", arity: 2, .administrative, .server, since: "7.2.0", complexity: "O(N)",
             "Sets the time of each shard back that is ahead of the nodes' clocks. Keys keep their remaining TTLs."
@@ -104,7 +104,7 @@ enum DecreeCommands {
             if arguments.count == 3 { return .administration(.makeSnapshot(shard: arguments.text(2))) }
             if arguments.isWord(2, "SAVED"), arguments.count == 4 {
                 guard let age = UInt32(exactly: try arguments.number(at: 3) as Int64) else { throw RequestError.notAnInteger }
-                return .administration(.node(.noteBackup(millisecondsAgo: age)))
+                return .administration(.node(.recordBackup(millisecondsAgo: age)))
             }
             if arguments.isWord(2, "CHECK"), arguments.count == 5 {
                 guard let slot = UInt64(exactly: try arguments.number(at: 4) as Int64) else { throw RequestError.notAnInteger }
@@ -119,7 +119,7 @@ enum DecreeCommands {
         CommandSpecification(
             "decree|calloff", arity: 3, .administrative, .server, since: "7.2.0",
             "Ends the split that was to make a shard, unless its keys have moved; asked of its source's leader."
-        ) { arguments, _, _ in .administration(.callOff(shard: arguments.text(2))) },
+        ) { arguments, _, _ in .administration(.cancelSplit(shard: arguments.text(2))) },
         CommandSpecification(
             "decree|merge", arity: 3, .administrative, .server, since: "7.2.0", complexity: "O(N)",
             "Moves a shard's keys into the one that the cluster file names; asked of its leader, again until OK."
@@ -127,18 +127,18 @@ enum DecreeCommands {
         CommandSpecification(
             "decree|split", arity: 3, .administrative, .server, since: "7.2.0", complexity: "O(N)",
             "Moves a shard's keys there from the one that the cluster file names; asked of that one's leader, again until OK."
-        ) { arguments, _, _ in .administration(.takeKeys(shard: arguments.text(2))) },
+        ) { arguments, _, _ in .administration(.moveKeysFromSource(shard: arguments.text(2))) },
         CommandSpecification(
             "decree|status", arity: 2, .anytime, .server, since: "7.2.0", "Returns the node's view of the cluster as JSON."
         ) { _, _, gateway in .gathering { reply in gateway.service.statusJSON { reply(.text($0)) } } },
         CommandSpecification(
             "decree|waits", arity: 2, .administrative, .server, since: "7.2.0", complexity: "O(N)",
             "Lists the commands that wait at this node, oldest first: where, for what, and for how long."
-        ) { _, _, gateway in .gathering { WaitList.gather(gateway, completion: $0) } },
+        ) { _, _, gateway in .gathering { WaitList.gatherReply(gateway, completion: $0) } },
         CommandSpecification(
             "decree|trust", arity: 4, .administrative, .server, since: "7.2.0",
             "Of a shard's tables that differ, takes this node's for right; asked where status shows them."
-        ) { arguments, _, _ in .administration(.trust(shard: arguments.text(2), node: arguments.text(3))) },
+        ) { arguments, _, _ in .administration(.trustTable(shard: arguments.text(2), node: arguments.text(3))) },
     ]
 }
 

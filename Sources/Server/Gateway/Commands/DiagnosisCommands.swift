@@ -8,28 +8,29 @@ import Synchronization
 /// The `LATENCY` command, and the subcommands of `MEMORY` that describe the node rather than a key.
 enum DiagnosisCommands {
     static let all: [CommandSpecification] = [
-        CommandSpecification(container: "latency", .server, since: "2.8.13", "A container for commands about latency.", latency),
-        CommandSpecification(container: "memory", .server, since: "4.0.0", "A container for commands about memory.", memory),
+        CommandSpecification(container: "latency", .server, since: "2.8.13", "A container for commands about latency.", latencySubcommands),
+        CommandSpecification(container: "memory", .server, since: "4.0.0", "A container for commands about memory.", memorySubcommands),
     ]
 
-    private static let ofEachNode: [CommandDescription.Tip] = [.anyOutput, .askAllNodes, .answerSpecially]
+    private static let perNodeTips: [CommandDescription.Tip] = [.anyOutput, .askAllNodes, .answerSpecially]
 
-    private static let latency: [CommandSpecification] = [
-        event("doctor", arity: 2, "Says in words how slow commands have been.") { _, events, gateway in .verbatim(advice(events, gateway))
+    private static let latencySubcommands: [CommandSpecification] = [
+        latencySubcommand("doctor", arity: 2, "Says in words how slow commands have been.") { _, events, gateway in
+            .verbatim(latencyDoctorText(events, gateway))
         },
-        event("graph", arity: 3, "Draws the latest samples of an event.") { arguments, events, _ in
-            guard arguments.text(2) == LatencyEvents.name, let longest = events.samples.map(\.milliseconds).max() else {
+        latencySubcommand("graph", arity: 3, "Draws the latest samples of an event.") { arguments, events, _ in
+            guard arguments.text(2) == LatencyEvents.eventName, let longest = events.samples.map(\.milliseconds).max() else {
                 return .error("ERR No samples available for event '\(arguments.prefix(2))'")
             }
             let bars: [String] = events.samples.map {
-                "\($0.second) \(String(repeating: "#", count: Int(1 + 59 * $0.milliseconds / max(longest, 1)))) \($0.milliseconds) ms\n"
+                "\($0.unixSecond) \(String(repeating: "#", count: Int(1 + 59 * $0.milliseconds / max(longest, 1)))) \($0.milliseconds) ms\n"
             }
             return .verbatim(bars.joined())
         },
         .help("latency", .server, since: "2.8.13"),
         // `LATENCY HISTOGRAM [command …]`
         CommandSpecification(
-            "latency|histogram", arity: -2, .administrative, .server, tips: ofEachNode, since: "7.0.0", complexity: "O(N)",
+            "latency|histogram", arity: -2, .administrative, .server, tips: perNodeTips, since: "7.0.0", complexity: "O(N)",
             "Returns for each command how many calls took at most 1, 2, 4 … microseconds."
         ) { arguments, _, gateway in
             let names = Set<String>((2..<arguments.count).map { arguments.text($0).lowercased() })
@@ -41,20 +42,23 @@ enum DiagnosisCommands {
                 }
             }
         },
-        event("history", arity: 3, "Returns the latest samples of an event.") { arguments, events, _ in
+        latencySubcommand("history", arity: 3, "Returns the latest samples of an event.") { arguments, events, _ in
             .array(
-                arguments.text(2) == LatencyEvents.name
-                    ? events.samples.map { .array([.integer($0.second), .integer($0.milliseconds)]) } : [])
+                arguments.text(2) == LatencyEvents.eventName
+                    ? events.samples.map { .array([.integer($0.unixSecond), .integer($0.milliseconds)]) } : [])
         },
-        event("latest", arity: 2, "Returns the latest and the longest sample of each event.") { _, events, _ in
+        latencySubcommand("latest", arity: 2, "Returns the latest and the longest sample of each event.") { _, events, _ in
             .array(
                 events.samples.suffix(1).map {
-                    .array([.text(LatencyEvents.name), .integer($0.second), .integer($0.milliseconds), .integer(events.longest)])
+                    .array([
+                        .text(LatencyEvents.eventName), .integer($0.unixSecond), .integer($0.milliseconds),
+                        .integer(events.longestMilliseconds),
+                    ])
                 })
         },
-        event("reset", arity: -2, tips: [.askAllNodes, .allSucceed], "Forgets the samples of some events, or of all.") {
+        latencySubcommand("reset", arity: -2, tips: [.askAllNodes, .allSucceed], "Forgets the samples of some events, or of all.") {
             arguments, events, gateway in
-            guard arguments.count == 2 || (2..<arguments.count).contains(where: { arguments.text($0) == LatencyEvents.name }) else {
+            guard arguments.count == 2 || (2..<arguments.count).contains(where: { arguments.text($0) == LatencyEvents.eventName }) else {
                 return .integer(0)
             }
             gateway.shared.latencyEvents.withLock { $0 = LatencyEvents() }
@@ -62,8 +66,8 @@ enum DiagnosisCommands {
         },
     ]
 
-    private static func event(
-        _ name: String, arity: Int, tips: [CommandDescription.Tip] = ofEachNode, _ summary: String,
+    private static func latencySubcommand(
+        _ name: String, arity: Int, tips: [CommandDescription.Tip] = perNodeTips, _ summary: String,
         reply: @escaping @Sendable (Arguments, LatencyEvents, Gateway) -> Reply
     ) -> CommandSpecification {
         CommandSpecification("latency|\(name)", arity: arity, .administrative, .server, tips: tips, since: "2.8.13", summary) {
@@ -71,30 +75,30 @@ enum DiagnosisCommands {
         }
     }
 
-    private static func advice(_ events: LatencyEvents, _ gateway: Gateway) -> String {
-        let threshold: Int = gateway.options.slowLog.latencyMilliseconds
+    private static func latencyDoctorText(_ events: LatencyEvents, _ gateway: Gateway) -> String {
+        let threshold: Int = gateway.options.slowLog.latencyThresholdMilliseconds
         guard !events.samples.isEmpty else {
             return threshold == 0
                 ? "Nothing is measured. CONFIG SET latency-monitor-threshold MILLISECONDS begins that.\n"
                 : "No command has taken \(threshold) ms.\n"
         }
         return
-            "There were slow commands in \(events.samples.count) seconds, the longest with \(events.longest) ms. A command's time includes "
+            "There were slow commands in \(events.samples.count) seconds, the longest with \(events.longestMilliseconds) ms. A command's time includes "
             + "the way to its leader and to a majority. SLOWLOG GET names the commands, and decree status shows lags and round trips.\n"
     }
 
-    private static let memory: [CommandSpecification] = [
-        usage("doctor", "Says in words what takes the node's memory.") { usage in
+    private static let memorySubcommands: [CommandSpecification] = [
+        memorySubcommand("doctor", "Says in words what takes the node's memory.") { usage in
             .verbatim(
                 "The node has \(usage.resident >> 20) MiB, of which \(usage.clients >> 20) MiB are requests and replies of its clients. "
                     + "Keys are on disk: cache-bytes in the cluster file bounds their caches.\n")
         },
         .help("memory", .server, since: "4.0.0"),
-        usage("malloc-stats", "Says that the allocator has no statistics.") { _ in
+        memorySubcommand("malloc-stats", "Says that the allocator has no statistics.") { _ in
             .verbatim("Stats not supported for the current allocator")
         },
-        usage("purge", tips: [.askAllShards, .allSucceed], "Answers OK: the allocator returns memory by itself.") { _ in .ok },
-        usage("stats", "Returns what takes the node's memory.") { usage in
+        memorySubcommand("purge", tips: [.askAllShards, .allSucceed], "Answers OK: the allocator returns memory by itself.") { _ in .ok },
+        memorySubcommand("stats", "Returns what takes the node's memory.") { usage in
             let fields: [(String, Int)] = [
                 ("peak.allocated", usage.peak), ("total.allocated", usage.resident), ("replication.backlog", 0), ("clients.slaves", 0),
                 ("clients.normal", usage.clients), ("keys.count", usage.keyCount), ("dataset.bytes", 0),
@@ -104,11 +108,11 @@ enum DiagnosisCommands {
         },
     ]
 
-    private typealias Usage = (peak: Int, resident: Int, clients: Int, keyCount: Int)
+    private typealias MemoryUsage = (peak: Int, resident: Int, clients: Int, keyCount: Int)
 
-    private static func usage(
+    private static func memorySubcommand(
         _ name: String, tips: [CommandDescription.Tip] = [.anyOutput, .askAllShards, .answerSpecially], _ summary: String,
-        reply: @escaping @Sendable (Usage) -> Reply
+        reply: @escaping @Sendable (MemoryUsage) -> Reply
     ) -> CommandSpecification {
         CommandSpecification("memory|\(name)", arity: 2, [], .server, tips: tips, since: "4.0.0", summary) { _, _, gateway in
             .gathering { completion in
@@ -118,7 +122,7 @@ enum DiagnosisCommands {
                             sections.lazy.flatMap(\.fields).first { $0.0 == name }.flatMap { Int($0.1) } ?? 0
                         }
                         let memory: ClientMemory = gateway.shared.memory
-                        let clients: Int = memory.unfinishedRequestBytes + memory.requests.bytes + memory.waitingReplyBytes
+                        let clients: Int = memory.unfinishedRequestBytes + memory.requestLimit.bytes + memory.waitingReplyBytes
                         completion(reply((number("used_memory_peak"), number("used_memory"), clients, Int(counts.keyCount))))
                     }
                 }

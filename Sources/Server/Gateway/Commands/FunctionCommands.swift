@@ -9,41 +9,43 @@ import DecreeShardState
 /// The commands `FCALL` and `FUNCTION`. Function libraries are stored in the cluster, as replicated data.
 enum FunctionCommands {
     static let all: [CommandSpecification] = [
-        call("fcall", isReadOnly: false, "Calls a function."),
-        call("fcall_ro", isReadOnly: true, "Calls a function that only reads."),
+        fcallCommand("fcall", isReadOnly: false, "Calls a function."),
+        fcallCommand("fcall_ro", isReadOnly: true, "Calls a function that only reads."),
         CommandSpecification(
             container: "function", .scripting, since: "7.0.0", "A container for commands about functions.", subcommands),
     ]
 
-    private static let onAllShards: [CommandDescription.Tip] = [.askAllShards, .allSucceed]
+    private static let allShardsTips: [CommandDescription.Tip] = [.askAllShards, .allSucceed]
 
     private static let subcommands: [CommandSpecification] = [
         CommandSpecification(
-            "function|delete", arity: 3, [.noscript, .write], .scripting, tips: onAllShards, since: "7.0.0",
+            "function|delete", arity: 3, [.noscript, .write], .scripting, tips: allShardsTips, since: "7.0.0",
             "Deletes a library and its functions."
         ) { arguments, _, _ in .mutation(.changeLibraries(.delete(name: arguments.copy(2))), .ok) },
         CommandSpecification(
             "function|dump", arity: 2, [.noscript], .scripting, since: "7.0.0", complexity: "O(N)",
             "Returns all libraries as one payload."
-        ) { _, _, _ in readLibraries { .bulk(LibraryDump.bytes(of: $0)) } },
+        ) { _, _, _ in readLibraries { .bulk(LibraryDump.encode($0)) } },
         CommandSpecification(
-            "function|flush", arity: -2, [.noscript, .write], .scripting, tips: onAllShards, since: "7.0.0", complexity: "O(N)",
+            "function|flush", arity: -2, [.noscript, .write], .scripting, tips: allShardsTips, since: "7.0.0", complexity: "O(N)",
             "Deletes all libraries and functions."
         ) { arguments, _, _ in
-            guard arguments.count <= 3 else { throw tooManyArguments(arguments) }
-            guard ScriptCommands.isFlush(arguments) else { throw RequestError("ERR FUNCTION FLUSH only supports SYNC|ASYNC option") }
+            guard arguments.count <= 3 else { throw tooManyArgumentsError(arguments) }
+            guard ScriptCommands.hasValidFlushArguments(arguments) else {
+                throw RequestError("ERR FUNCTION FLUSH only supports SYNC|ASYNC option")
+            }
             return .mutation(.changeLibraries(.load([], .flush)), .ok)
         },
         .help("function", .scripting, categories: [.scripting], since: "7.0.0"),
         CommandSpecification(
             "function|kill", arity: 2, [.noscript, .allowBusy], .scripting, tips: [.askAllShards, .oneSucceeds], since: "7.0.0",
-            "Ends the scripts and functions that are running. They have written nothing.", handler: ScriptCommands.kill),
+            "Ends the scripts and functions that are running. They have written nothing.", handler: ScriptCommands.killScripts),
         CommandSpecification(
             "function|list", arity: -2, [.noscript], .scripting, tips: [.anyOrder], since: "7.0.0", complexity: "O(N)",
-            "Returns information about all libraries.", handler: list),
+            "Returns information about all libraries.", handler: listLibraries),
         // `FUNCTION LOAD [REPLACE] source`
         CommandSpecification(
-            "function|load", arity: -3, [.noscript, .write, .denyoom], .scripting, tips: onAllShards, since: "7.0.0",
+            "function|load", arity: -3, [.noscript, .write, .denyoom], .scripting, tips: allShardsTips, since: "7.0.0",
             "Creates a library."
         ) { arguments, _, _ in
             for index in 2..<arguments.count - 1 where !arguments.isWord(index, "REPLACE") {
@@ -52,32 +54,33 @@ enum FunctionCommands {
             return .loadLibraries([arguments.copy(arguments.count - 1)], arguments.count > 3 ? .replace : .append, answersName: true)
         },
         CommandSpecification(
-            "function|restore", arity: -3, [.noscript, .write, .denyoom], .scripting, tips: onAllShards, since: "7.0.0",
-            complexity: "O(N)", "Creates the libraries of a payload.", handler: restore),
+            "function|restore", arity: -3, [.noscript, .write, .denyoom], .scripting, tips: allShardsTips, since: "7.0.0",
+            complexity: "O(N)", "Creates the libraries of a payload.", handler: restoreLibraries),
         CommandSpecification(
             "function|stats", arity: 2, [.noscript, .allowBusy], .scripting, tips: [.anyOutput, .askAllShards, .answerSpecially],
             since: "7.0.0", "Returns how many libraries and functions there are."
-        ) { _, _, _ in readLibraries(statistics) },
+        ) { _, _, _ in readLibraries(statsReply) },
     ]
 
     /// Defines `FCALL` or `FCALL_RO`, whose form is `FCALL function count key … argument …`.
-    private static func call(_ name: String, isReadOnly: Bool, _ summary: String) -> CommandSpecification {
+    private static func fcallCommand(_ name: String, isReadOnly: Bool, _ summary: String) -> CommandSpecification {
         CommandSpecification(
-            name, arity: -3, ScriptCommands.flags(isReadOnly: isReadOnly), keys: ScriptCommands.keys(isReadOnly: isReadOnly), .scripting,
+            name, arity: -3, ScriptCommands.flags(isReadOnly: isReadOnly), keys: ScriptCommands.keyPositions(isReadOnly: isReadOnly),
+            .scripting,
             since: "7.0.0", complexity: "Depends on the function that is executed.", summary,
             scriptRole: .callFunction(isReadOnly: isReadOnly)
         ) { arguments, client, gateway in
-            .procedure(ProcedureRequest(words: CopiedArguments(arguments), keys: try keys(arguments, client, gateway)))
+            .procedure(ProcedureRequest(arguments: CopiedArguments(arguments), keys: try storedKeys(arguments, client, gateway)))
         }
     }
 
     /// Returns the keys of an `FCALL` request in their stored form, which includes the client's database.
-    static func keys(_ arguments: Arguments, _ client: ClientState, _ gateway: Gateway) throws(RequestError) -> [[UInt8]] {
+    static func storedKeys(_ arguments: Arguments, _ client: ClientState, _ gateway: Gateway) throws(RequestError) -> [[UInt8]] {
         let count = try Script.Call(function: arguments).keyCount
         return try gateway.storedKeys(arguments, 3..<3 + count, in: client.requestDatabase)
     }
 
-    private static func tooManyArguments(_ arguments: Arguments) -> RequestError {
+    private static func tooManyArgumentsError(_ arguments: Arguments) -> RequestError {
         RequestError("ERR unknown subcommand or wrong number of arguments for '\(arguments.prefix(1))'. Try FUNCTION HELP.")
     }
 
@@ -87,7 +90,9 @@ enum FunctionCommands {
 
     /// Returns the error for a refused load, which names the library or function that already exists. Returns nil if the stored libraries
     /// no longer conflict with the loaded ones.
-    static func conflict(of loaded: [FunctionLibrary], with stored: [Bytes?], _ policy: LibraryChange.Policy, isRestore: Bool) -> String? {
+    static func conflictError(of loaded: [FunctionLibrary], with stored: [Bytes?], _ policy: LibraryChange.Policy, isRestore: Bool)
+        -> String?
+    {
         func text(_ name: Bytes) -> String { String(decoding: name, as: UTF8.self) }
         let names = Set<Bytes>(loaded.map(\.name))
         let existing: [FunctionLibrary] = stored.compactMap { $0.flatMap { try? FunctionLibrary(bytes: $0) } }
@@ -99,7 +104,7 @@ enum FunctionCommands {
         return functions.first { taken.contains($0.lowercased()) }.map { "ERR Function \($0) already exists" }
     }
 
-    private static func statistics(of libraries: [FunctionLibrary]) -> Reply {
+    private static func statsReply(of libraries: [FunctionLibrary]) -> Reply {
         let counts: [Reply] = [
             .text("libraries_count"), .integer(Int64(libraries.count)),
             .text("functions_count"), .integer(Int64(libraries.reduce(0) { $0 + $1.functions.count })),
@@ -108,7 +113,7 @@ enum FunctionCommands {
     }
 
     /// Handles `FUNCTION LIST [LIBRARYNAME pattern] [WITHCODE]`.
-    private static func list(_ arguments: Arguments, _: ClientState, _: Gateway) throws(RequestError) -> Action {
+    private static func listLibraries(_ arguments: Arguments, _: ClientState, _: Gateway) throws(RequestError) -> Action {
         var pattern = [UInt8]?.none
         var withCode = false
         var index = 2
@@ -131,8 +136,8 @@ enum FunctionCommands {
     }
 
     /// Handles `FUNCTION RESTORE payload [FLUSH | APPEND | REPLACE]`.
-    private static func restore(_ arguments: Arguments, _: ClientState, _ gateway: Gateway) throws -> Action {
-        guard arguments.count <= 4 else { throw tooManyArguments(arguments) }
+    private static func restoreLibraries(_ arguments: Arguments, _: ClientState, _ gateway: Gateway) throws -> Action {
+        guard arguments.count <= 4 else { throw tooManyArgumentsError(arguments) }
         var policy = LibraryChange.Policy.append
         if arguments.count > 3 {
             if arguments.isWord(3, "FLUSH") {
@@ -143,7 +148,7 @@ enum FunctionCommands {
                 throw RequestError("ERR Wrong restore policy given, value should be either FLUSH, APPEND or REPLACE.")
             }
         }
-        if let libraries = LibraryDump.libraries(arguments.copy(2)) {
+        if let libraries = LibraryDump.decode(arguments.copy(2)) {
             return .loadLibraries(libraries.map(\.source), policy, answersName: false)
         }
         let sources: [Bytes] = try DumpPayload.librarySources(in: arguments.copy(2), bytesMax: gateway.limits.commandBytesMax)

@@ -6,12 +6,12 @@ import DecreeRows
 enum IntrospectionCommands {
     /// The most command names in one request. It bounds the reply: a name takes a few bytes, but its description takes thousands.
     private static let namesMax = 256
-    private static var tooManyNames: Action { .error("ERR more than \(namesMax) arguments; without a name all commands are returned") }
+    private static var tooManyNamesError: Action { .error("ERR more than \(namesMax) arguments; without a name all commands are returned") }
 
     static let command = CommandSpecification(
         "command", arity: -1, [.loading, .stale], .server, categories: [.connection], tips: [.anyOrder], since: "2.8.13",
         complexity: "O(N)", "Returns detailed information about all commands.", subcommands: subcommands
-    ) { _, _, _ in .reply(.array(CommandTable.all.map(\.information))) }
+    ) { _, _, _ in .reply(.array(CommandTable.all.map(\.infoReply))) }
 
     private static let subcommands: [CommandSpecification] = [
         CommandSpecification(
@@ -23,10 +23,10 @@ enum IntrospectionCommands {
             "command|docs", arity: -2, [.loading, .stale], .server, categories: [.connection], tips: [.anyOrder], since: "7.0.0",
             complexity: "O(N)", "Returns documentary information about one, multiple or all commands."
         ) { arguments, _, _ in
-            guard arguments.count - 2 <= namesMax else { return tooManyNames }
+            guard arguments.count - 2 <= namesMax else { return tooManyNamesError }
             let commands =
                 arguments.count > 2 ? (2..<arguments.count).compactMap { CommandTable.named(arguments.text($0)) } : CommandTable.all
-            return .reply(.map(commands.flatMap { [.text($0.name), $0.documentation] }))
+            return .reply(.map(commands.flatMap { [.text($0.name), $0.docsReply] }))
         },
         // `COMMAND GETKEYS command [argument …]`
         CommandSpecification(
@@ -46,18 +46,20 @@ enum IntrospectionCommands {
             "command|info", arity: -2, [.loading, .stale], .server, categories: [.connection], tips: [.anyOrder], since: "2.8.13",
             complexity: "O(N)", "Returns information about one, multiple or all commands."
         ) { arguments, _, _ in
-            guard arguments.count - 2 <= namesMax else { return tooManyNames }
-            guard arguments.count > 2 else { return .reply(.array(CommandTable.all.map(\.information))) }
-            return .reply(.array((2..<arguments.count).map { CommandTable.named(arguments.text($0))?.information ?? .null }))
+            guard arguments.count - 2 <= namesMax else { return tooManyNamesError }
+            guard arguments.count > 2 else { return .reply(.array(CommandTable.all.map(\.infoReply))) }
+            return .reply(.array((2..<arguments.count).map { CommandTable.named(arguments.text($0))?.infoReply ?? .null }))
         },
         CommandSpecification(
             "command|list", arity: -2, [.loading, .stale], .server, categories: [.connection], tips: [.anyOrder], since: "7.0.0",
-            complexity: "O(N)", "Returns a list of command names, or FILTERBY ACLCAT, MODULE or PATTERN.", handler: list),
+            complexity: "O(N)", "Returns a list of command names, or FILTERBY ACLCAT, MODULE or PATTERN.", handler: listCommands),
     ]
 
     private static func keys(of request: Arguments) throws(RequestError) -> [(key: Key, flags: [KeyPositions.Access])] {
         guard let command = CommandTable.find(request[0]) else { throw RequestError("ERR Invalid command specified") }
-        guard command.takes(request.count) else { throw RequestError("ERR Invalid number of arguments specified for command") }
+        guard command.acceptsArgumentCount(request.count) else {
+            throw RequestError("ERR Invalid number of arguments specified for command")
+        }
         let named: CommandSpecification = try CommandTable.command(of: request) ?? command
         let used: RequestKeys = named.usedKeys(request)
         // A command with a key count, such as `EVAL`, may name zero keys, so an empty list is no error for it.
@@ -68,8 +70,8 @@ enum IntrospectionCommands {
     }
 
     /// Handles `COMMAND LIST [FILTERBY <MODULE name | ACLCAT category | PATTERN pattern>]`.
-    private static func list(_ arguments: Arguments, _: ClientState, _: Gateway) throws(RequestError) -> Action {
-        if arguments.count == 2 { return .reply(.array(CommandTable.withSubcommands.map { .text($0.name) })) }
+    private static func listCommands(_ arguments: Arguments, _: ClientState, _: Gateway) throws(RequestError) -> Action {
+        if arguments.count == 2 { return .reply(.array(CommandTable.allWithSubcommands.map { .text($0.name) })) }
         guard arguments.count == 5, arguments.isWord(2, "FILTERBY") else { throw .syntax }
         let isWanted: (CommandSpecification) -> Bool
         if arguments.isWord(3, "PATTERN") {
@@ -83,13 +85,13 @@ enum IntrospectionCommands {
         } else {
             throw .syntax
         }
-        return .reply(.array(CommandTable.withSubcommands.filter(isWanted).map { .text($0.name) }))
+        return .reply(.array(CommandTable.allWithSubcommands.filter(isWanted).map { .text($0.name) }))
     }
 }
 
 extension CommandSpecification {
     /// This command's entry in the reply to `COMMAND` or `COMMAND INFO`.
-    fileprivate var information: Reply {
+    fileprivate var infoReply: Reply {
         let name = self.name
         let arity = self.arity
         let flags = self.flags
@@ -100,18 +102,18 @@ extension CommandSpecification {
             .text(name), .integer(Int64(arity)), .set(flags.map { .simple($0.rawValue) }),
             .integer(Int64(keys.first)), .integer(Int64(keys.last)), .integer(Int64(keys.step)),
             .set(categories.map { .simple("@" + $0.rawValue) }), .set(tips.map { .text($0.rawValue) }),
-            .set(keys.runs.map(\.specification)), .set(subcommands.map(\.information)),
+            .set(keys.runs.map(\.keySpecificationReply)), .set(subcommands.map(\.infoReply)),
         ])
     }
 
     /// This command's entry in the reply to `COMMAND DOCS`.
-    fileprivate var documentation: Reply {
+    fileprivate var docsReply: Reply {
         var items: [Reply] = [
             .text("summary"), .text(self.summary), .text("since"), .text(self.since), .text("group"), .text(self.group.rawValue),
             .text("complexity"), .text(self.complexity),
         ]
         if !subcommands.isEmpty {
-            items += [.text("subcommands"), .map(subcommands.flatMap { [.text($0.name), $0.documentation] })]
+            items += [.text("subcommands"), .map(subcommands.flatMap { [.text($0.name), $0.docsReply] })]
         }
         return .map(items)
     }
@@ -119,20 +121,24 @@ extension CommandSpecification {
 
 extension KeyPositions.Run {
     /// These key positions as a Redis 7 key specification. `lastkey` counts from the first key or, if negative, from the end.
-    fileprivate var specification: Reply {
+    fileprivate var keySpecificationReply: Reply {
         .map([
             .text("flags"), .set(access.map { .simple($0.rawValue) }),
             .text("begin_search"),
-            .map([.text("type"), .text(isAfterStreams ? "keyword" : "index"), .text("spec"), .map(isAfterStreams ? behindWord : atIndex)]),
+            .map([
+                .text("type"), .text(isAfterStreams ? "keyword" : "index"), .text("spec"),
+                .map(isAfterStreams ? beginSearchByKeyword : beginSearchByIndex),
+            ]),
             .text("find_keys"),
-            .map([.text("type"), .text(isCounted ? "keynum" : "range"), .text("spec"), .map(isCounted ? afterTheirNumber : inRange)]),
+            .map([.text("type"), .text(isCounted ? "keynum" : "range"), .text("spec"), .map(isCounted ? findKeysByCount : findKeysByRange)]
+            ),
         ])
     }
 
-    private var atIndex: [Reply] { [.text("index"), .integer(Int64(first))] }
-    private var behindWord: [Reply] { [.text("keyword"), .text("STREAMS"), .text("startfrom"), .integer(1)] }
+    private var beginSearchByIndex: [Reply] { [.text("index"), .integer(Int64(first))] }
+    private var beginSearchByKeyword: [Reply] { [.text("keyword"), .text("STREAMS"), .text("startfrom"), .integer(1)] }
 
-    private var inRange: [Reply] {
+    private var findKeysByRange: [Reply] {
         [
             .text("lastkey"), .integer(Int64(isAfterStreams ? -1 : last < 0 ? last : last - first)), .text("keystep"),
             .integer(Int64(step)),
@@ -140,7 +146,7 @@ extension KeyPositions.Run {
         ]
     }
 
-    private var afterTheirNumber: [Reply] {
+    private var findKeysByCount: [Reply] {
         [.text("keynumidx"), .integer(0), .text("firstkey"), .integer(1), .text("keystep"), .integer(Int64(step))]
     }
 }

@@ -8,52 +8,53 @@ import Synchronization
 /// Publishing, subscribing, and `PUBSUB`.
 enum PubSubCommands {
     static let all: [CommandSpecification] = [
-        subscribe(.channel, since: "2.0.0", "Listens for messages published to the given channels."),
-        subscribe(.pattern, since: "2.0.0", "Listens for messages published to channels that match one of the given patterns."),
-        subscribe(.shardChannel, since: "7.0.0", "Listens for messages published to the given shard channels."),
-        unsubscribe(.channel, since: "2.0.0", "Stops listening for messages to the given channels, or to all."),
-        unsubscribe(.pattern, since: "2.0.0", "Stops listening for messages to the given patterns, or to all."),
-        unsubscribe(.shardChannel, since: "7.0.0", "Stops listening for messages to the given shard channels, or to all."),
-        publish(
+        subscribeCommand(.channel, since: "2.0.0", "Listens for messages published to the given channels."),
+        subscribeCommand(.pattern, since: "2.0.0", "Listens for messages published to channels that match one of the given patterns."),
+        subscribeCommand(.shardChannel, since: "7.0.0", "Listens for messages published to the given shard channels."),
+        unsubscribeCommand(.channel, since: "2.0.0", "Stops listening for messages to the given channels, or to all."),
+        unsubscribeCommand(.pattern, since: "2.0.0", "Stops listening for messages to the given patterns, or to all."),
+        unsubscribeCommand(.shardChannel, since: "7.0.0", "Stops listening for messages to the given shard channels, or to all."),
+        publishCommand(
             "publish", isSharded: false, since: "2.0.0", complexity: "O(N+M)",
             "Sends a message to the subscribers of a channel on all nodes, and returns how many there are."),
-        publish(
+        publishCommand(
             "spublish", isSharded: true, since: "7.0.0", complexity: "O(N)",
             "Sends a message to the subscribers of a shard channel on all nodes, and returns how many there are."),
         CommandSpecification(
             container: "pubsub", .pubsub, since: "2.8.0", "A container for Pub/Sub commands.", subcommands),
     ]
 
-    private static let asking: [CommandDescription.Flag] = [.pubsub, .loading, .stale]
+    private static let introspectionFlags: [CommandDescription.Flag] = [.pubsub, .loading, .stale]
 
     private static let subcommands: [CommandSpecification] = [
-        question("pubsub|channels", since: "2.8.0", "Returns the channels that have subscribers on any node."),
+        introspectionSubcommand("pubsub|channels", since: "2.8.0", "Returns the channels that have subscribers on any node."),
         .help("pubsub", .pubsub, since: "6.2.0"),
-        question("pubsub|numpat", arity: 2, since: "2.8.0", "Returns how many patterns have subscribers on any node."),
-        question("pubsub|numsub", since: "2.8.0", "Returns how many subscribers each channel has on all nodes."),
-        question("pubsub|shardchannels", since: "7.0.0", "Returns the shard channels that have subscribers on any node."),
-        question("pubsub|shardnumsub", since: "7.0.0", "Returns how many subscribers each shard channel has on all nodes."),
+        introspectionSubcommand("pubsub|numpat", arity: 2, since: "2.8.0", "Returns how many patterns have subscribers on any node."),
+        introspectionSubcommand("pubsub|numsub", since: "2.8.0", "Returns how many subscribers each channel has on all nodes."),
+        introspectionSubcommand("pubsub|shardchannels", since: "7.0.0", "Returns the shard channels that have subscribers on any node."),
+        introspectionSubcommand("pubsub|shardnumsub", since: "7.0.0", "Returns how many subscribers each shard channel has on all nodes."),
     ]
 
-    private static func subscribe(_ kind: SubscriptionKind, since: String, _ summary: String) -> CommandSpecification {
+    private static func subscribeCommand(_ kind: SubscriptionKind, since: String, _ summary: String) -> CommandSpecification {
         CommandSpecification(
-            kind.names.subscribed, arity: -2, [.pubsub] + .anytime, keys: kind == .shardChannel ? .all(.notKey) : .none, .pubsub,
-            since: since, complexity: "O(N)", summary, traits: [.servesSubscribers, kind == .pattern ? .namesPatterns : .namesChannels],
+            kind.commandNames.subscribed, arity: -2, [.pubsub] + .anytime, keys: kind == .shardChannel ? .all(.notKey) : .none, .pubsub,
+            since: since, complexity: "O(N)", summary,
+            traits: [.isAllowedToSubscribers, kind == .pattern ? .namesPatterns : .namesChannels],
             prepare: { _, client, _ in
-                client.transaction?.subscribes = true
+                client.transaction?.hasSubscribeCommand = true
                 return nil
             },
-            handler: { arguments, client, gateway in .subscription(.subscribe(try names(arguments, client, gateway)), kind) })
+            handler: { arguments, client, gateway in .subscription(.subscribe(try validatedTopicNames(arguments, client, gateway)), kind) })
     }
 
-    private static func unsubscribe(_ kind: SubscriptionKind, since: String, _ summary: String) -> CommandSpecification {
+    private static func unsubscribeCommand(_ kind: SubscriptionKind, since: String, _ summary: String) -> CommandSpecification {
         CommandSpecification(
-            kind.names.unsubscribed, arity: -1, [.pubsub] + .anytime, keys: kind == .shardChannel ? .all(.notKey) : .none, .pubsub,
-            since: since, complexity: "O(N)", summary, traits: .servesSubscribers
-        ) { arguments, client, gateway in .subscription(.unsubscribe(try names(arguments, client, gateway)), kind) }
+            kind.commandNames.unsubscribed, arity: -1, [.pubsub] + .anytime, keys: kind == .shardChannel ? .all(.notKey) : .none, .pubsub,
+            since: since, complexity: "O(N)", summary, traits: .isAllowedToSubscribers
+        ) { arguments, client, gateway in .subscription(.unsubscribe(try validatedTopicNames(arguments, client, gateway)), kind) }
     }
 
-    private static func publish(_ name: String, isSharded: Bool, since: String, complexity: String, _ summary: String)
+    private static func publishCommand(_ name: String, isSharded: Bool, since: String, complexity: String, _ summary: String)
         -> CommandSpecification
     {
         @Sendable func publication(_ arguments: Arguments, _ gateway: Gateway) throws(RequestError) -> Publication {
@@ -63,15 +64,17 @@ enum PubSubCommands {
             return try Publication(request: arguments, isSharded: isSharded)
         }
         return CommandSpecification(
-            name, arity: 3, [.pubsub] + .quick, keys: isSharded ? .one(.notKey) : .none, .pubsub, since: since, complexity: complexity,
+            name, arity: 3, [.pubsub] + .fastWhileLoadingOrStale, keys: isSharded ? .one(.notKey) : .none, .pubsub, since: since,
+            complexity: complexity,
             summary, traits: .namesOneChannel, scriptRole: .publish(isSharded: isSharded),
             prepare: { arguments, _, gateway in (try? publication(arguments, gateway)).map { .publication($0) } },
             handler: { arguments, _, gateway in .publish(try publication(arguments, gateway)) })
     }
 
-    private static func question(_ name: String, arity: Int = -2, since: String, _ summary: String) -> CommandSpecification {
+    private static func introspectionSubcommand(_ name: String, arity: Int = -2, since: String, _ summary: String) -> CommandSpecification {
         CommandSpecification(
-            name, arity: arity, asking, .pubsub, since: since, complexity: arity < 0 ? "O(N)" : "O(1)", summary, scriptRole: .node
+            name, arity: arity, introspectionFlags, .pubsub, since: since, complexity: arity < 0 ? "O(N)" : "O(1)", summary,
+            scriptRole: .node
         ) {
             arguments, client, gateway in
             // In cluster mode, a node that the client uses as a replica reports 0 subscribers. Socket.IO adds up the counts of the primary
@@ -87,7 +90,7 @@ enum PubSubCommands {
     static func reply(to arguments: Arguments, _ shared: SharedGateway) -> Reply {
         let name: String = arguments.text(1).lowercased()
         let kind: SubscriptionKind = name.hasPrefix("shard") ? .shardChannel : .channel
-        if name == "numpat" { return .integer(Int64(shared.clients.withLock { $0.subscriptions.count(of: .pattern) })) }
+        if name == "numpat" { return .integer(Int64(shared.clients.withLock { $0.subscriptions.topicCount(of: .pattern) })) }
         if name.hasSuffix("numsub") {
             return .array(
                 (2..<arguments.count).map(arguments.copy).flatMap { name -> [Reply] in
@@ -101,7 +104,9 @@ enum PubSubCommands {
 
     /// Returns the channels or patterns that a request names, after checking the limits. A name has the same length limit as a key, because
     /// each subscription keeps its name in memory. Names get no database prefix, since all databases share the same channels.
-    private static func names(_ arguments: Arguments, _ client: ClientState, _ gateway: Gateway) throws(RequestError) -> [[UInt8]] {
+    private static func validatedTopicNames(_ arguments: Arguments, _ client: ClientState, _ gateway: Gateway) throws(RequestError)
+        -> [[UInt8]]
+    {
         let names = try (1..<arguments.count).map { (index) throws(RequestError) in try gateway.parser.name(arguments, index) }
         guard client.subscriptions.values.reduce(0, { $0 + $1.count }) + names.count <= gateway.limits.subscriptionsMax else {
             throw RequestError("ERR a connection may have \(gateway.limits.subscriptionsMax) subscriptions")

@@ -10,10 +10,10 @@ import NIOCore
 /// The commands `EVAL`, `EVALSHA` and `SCRIPT`.
 enum ScriptCommands {
     static let all: [CommandSpecification] = [
-        evaluate("eval", .source(isReadOnly: false), "Executes a Lua script."),
-        evaluate("eval_ro", .source(isReadOnly: true), "Executes a Lua script that only reads."),
-        evaluate("evalsha", .hash(isReadOnly: false), "Executes a Lua script by the SHA-1 of its source."),
-        evaluate("evalsha_ro", .hash(isReadOnly: true), "Executes a Lua script that only reads, by the SHA-1 of its source."),
+        evalCommand("eval", .source(isReadOnly: false), "Executes a Lua script."),
+        evalCommand("eval_ro", .source(isReadOnly: true), "Executes a Lua script that only reads."),
+        evalCommand("evalsha", .hash(isReadOnly: false), "Executes a Lua script by the SHA-1 of its source."),
+        evalCommand("evalsha_ro", .hash(isReadOnly: true), "Executes a Lua script that only reads, by the SHA-1 of its source."),
         CommandSpecification(
             container: "script", .scripting, since: "2.6.0", "A container for commands about Lua scripts.", subcommands),
     ]
@@ -29,17 +29,17 @@ enum ScriptCommands {
             "script|flush", arity: -2, [.noscript], .scripting, tips: [.askAllNodes, .allSucceed], since: "2.6.0", complexity: "O(N)",
             "Forgets all scripts, on all nodes."
         ) { arguments, _, gateway in
-            guard isFlush(arguments) else { throw RequestError("ERR SCRIPT FLUSH only support SYNC|ASYNC option") }
+            guard hasValidFlushArguments(arguments) else { throw RequestError("ERR SCRIPT FLUSH only support SYNC|ASYNC option") }
             gateway.scripts.flush()
             return .reply(.ok)
         },
         .help("script", .scripting, categories: [.scripting]),
         CommandSpecification(
             "script|kill", arity: 2, [.noscript, .allowBusy], .scripting, tips: [.askAllShards, .oneSucceeds], since: "2.6.0",
-            "Ends the scripts that are running. They have written nothing.", handler: kill),
+            "Ends the scripts that are running. They have written nothing.", handler: killScripts),
         CommandSpecification(
             "script|load", arity: 3, [.noscript, .stale], .scripting, tips: [.askAllNodes, .allSucceed], since: "2.6.0",
-            complexity: "O(N)", "Keeps a script for EVALSHA, on all nodes, and returns the SHA-1 of its source.", prepare: queueLoad
+            complexity: "O(N)", "Keeps a script for EVALSHA, on all nodes, and returns the SHA-1 of its source.", prepare: queueScriptLoad
         ) { arguments, _, gateway in
             guard let engine = gateway.scripts.engine else { return .error("ERR this node runs no scripts") }
             let source: Bytes = arguments.copy(2)
@@ -61,18 +61,18 @@ enum ScriptCommands {
     ]
 
     /// Defines one variant of `EVAL source count key … argument …` or `EVALSHA hash …`.
-    private static func evaluate(_ name: String, _ reference: Script.Reference, _ summary: String) -> CommandSpecification {
+    private static func evalCommand(_ name: String, _ reference: Script.Reference, _ summary: String) -> CommandSpecification {
         let isReadOnly = reference.isReadOnly
         return CommandSpecification(
-            name, arity: -3, flags(isReadOnly: isReadOnly), keys: keys(isReadOnly: isReadOnly), .scripting,
+            name, arity: -3, flags(isReadOnly: isReadOnly), keys: keyPositions(isReadOnly: isReadOnly), .scripting,
             since: isReadOnly ? "7.0.0" : "2.6.0", complexity: "Depends on the script that is executed.", summary,
             scriptRole: .evaluate(reference)
-        ) { arguments, client, gateway in .procedure(try request(arguments, reference, client, gateway)) }
+        ) { arguments, client, gateway in .procedure(try procedureRequest(arguments, reference, client, gateway)) }
     }
 
     /// Handles `SCRIPT LOAD` inside `MULTI`. The nodes cache the script only after the commit, so until then the transaction keeps it for
     /// its own `EVALSHA`.
-    private static func queueLoad(_ arguments: Arguments, _ client: ClientState, _: Gateway) -> QueuedTransaction.Part? {
+    private static func queueScriptLoad(_ arguments: Arguments, _ client: ClientState, _: Gateway) -> QueuedTransaction.Step? {
         client.transaction?.load(script: arguments.copy(2))
         return nil
     }
@@ -81,16 +81,16 @@ enum ScriptCommands {
         (isReadOnly ? [.readonly] : []) + [.noscript, .stale, .skipMonitor, .noMandatoryKeys, .movableKeys]
     }
 
-    static func keys(isReadOnly: Bool) -> KeyPositions {
+    static func keyPositions(isReadOnly: Bool) -> KeyPositions {
         isReadOnly ? .counted(at: 2, .readOnly, .access) : .counted(at: 2, .readWrite, .access, .update)
     }
 
     /// Whether the arguments of `SCRIPT FLUSH` or `FUNCTION FLUSH` are valid: none, `ASYNC` or `SYNC`.
-    static func isFlush(_ arguments: Arguments) -> Bool {
+    static func hasValidFlushArguments(_ arguments: Arguments) -> Bool {
         arguments.count == 2 || arguments.count == 3 && (arguments.isWord(2, "ASYNC") || arguments.isWord(2, "SYNC"))
     }
 
-    static func kill(_: Arguments, _: ClientState, _ gateway: Gateway) throws(RequestError) -> Action {
+    static func killScripts(_: Arguments, _: ClientState, _ gateway: Gateway) throws(RequestError) -> Action {
         guard gateway.scripts.isAnyRunning else { throw RequestError("NOTBUSY No scripts in execution right now.") }
         gateway.scripts.kill()
         return .reply(.ok)
@@ -98,7 +98,7 @@ enum ScriptCommands {
 
     /// Builds the request that the shard's leader gets for a script. The call is rewritten as `EVALSHA` with the script's hash, and its
     /// keys are converted to their stored form.
-    static func request(_ arguments: Arguments, _ reference: Script.Reference, _ client: ClientState, _ gateway: Gateway)
+    static func procedureRequest(_ arguments: Arguments, _ reference: Script.Reference, _ client: ClientState, _ gateway: Gateway)
         throws(RequestError) -> ProcedureRequest
     {
         let call = try Script.Call(arguments, reference)
@@ -114,7 +114,7 @@ enum ScriptCommands {
         }
         guard let text = source.text else { throw .noScript }
         let keys: [Key] = try gateway.storedKeys(arguments, 3..<3 + call.keyCount, in: client.requestDatabase)
-        let command: Bytes = reference.isReadOnly ? readOnlyName : name
+        let command: Bytes = reference.isReadOnly ? readOnlyEvalshaName : evalshaName
         let wordBytes: Int = command.count + source.hash.count + arguments.dropFirst(2).byteCount
         let byteCount: Int = text.count + wordBytes + 3 * arguments.count
         let bound = gateway.limits.commandBytesMax
@@ -124,9 +124,9 @@ enum ScriptCommands {
         let words = CopiedArguments(count: arguments.count, byteCount: wordBytes) { index, copy in
             if index < 2 { (index == 0 ? command : source.hash).withUnsafeBytes(copy) } else { copy(arguments[index]) }
         }
-        return ProcedureRequest(words: words, source: source, keys: keys)
+        return ProcedureRequest(arguments: words, source: source, keys: keys)
     }
 
-    private static let name = Bytes("EVALSHA".utf8)
-    private static let readOnlyName = Bytes("EVALSHA_RO".utf8)
+    private static let evalshaName = Bytes("EVALSHA".utf8)
+    private static let readOnlyEvalshaName = Bytes("EVALSHA_RO".utf8)
 }

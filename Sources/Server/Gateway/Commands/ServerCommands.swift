@@ -12,14 +12,14 @@ enum ServerCommands {
             scriptRole: .node
         ) { arguments, client, gateway in
             let sections = Set((1..<arguments.count).map { arguments.text($0).lowercased() })
-            return SentinelRoles(gateway, client).info(sections)
+            return SentinelRoles(gateway, client).answerInfo(sections)
         },
-        save("bgrewriteaof", arity: 1),
-        save("bgsave", arity: -1),
+        noOpSaveCommand("bgrewriteaof", arity: 1),
+        noOpSaveCommand("bgsave", arity: -1),
         CommandSpecification(
-            "lastsave", arity: 1, .quick, .server, categories: [.admin, .dangerous], tips: [.anyOutput], since: "1.0.0",
+            "lastsave", arity: 1, .fastWhileLoadingOrStale, .server, categories: [.admin, .dangerous], tips: [.anyOutput], since: "1.0.0",
             "Returns the time: everything up to now is durable."
-        ) { _, _, gateway in .acknowledged(.integer(Int64(gateway.wallClockMicroseconds() / 1_000_000))) },
+        ) { _, _, gateway in .replyAfterWrites(.integer(Int64(gateway.wallClockMicroseconds() / 1_000_000))) },
         CommandSpecification(
             container: "module", .server, since: "4.0.0", "A container for commands about modules.",
             [
@@ -38,21 +38,21 @@ enum ServerCommands {
         CommandSpecification(
             "role", arity: 1, .anytime + [.fast], .server, categories: [.admin, .dangerous], since: "2.8.12",
             "Returns the role that this node has for the client. Every node takes writes."
-        ) { _, client, gateway in SentinelRoles(gateway, client).role() },
-        save("save", arity: 1, [.noMulti]),
+        ) { _, client, gateway in SentinelRoles(gateway, client).answerRole() },
+        noOpSaveCommand("save", arity: 1, [.noMulti]),
         CommandSpecification(
             "shutdown", arity: -1, [.admin, .noscript, .loading, .stale, .noMulti, .allowBusy], .server, since: "1.0.0",
             "Is refused: a node ends when its process gets SIGTERM."
         ) { _, _, _ in throw RequestError("ERR clients can't stop a node: send SIGTERM to its process") },
         CommandSpecification(
-            "time", arity: 1, .quick, .server, tips: [.anyOutput], since: "2.6.0", "Returns the node's wall clock.",
-            scriptRole: .reply({ _, parser in time(parser.wallClockMicroseconds()) })
-        ) { _, _, gateway in .reply(time(gateway.wallClockMicroseconds())) },
+            "time", arity: 1, .fastWhileLoadingOrStale, .server, tips: [.anyOutput], since: "2.6.0", "Returns the node's wall clock.",
+            scriptRole: .reply({ _, parser in timeReply(parser.wallClockMicroseconds()) })
+        ) { _, _, gateway in .reply(timeReply(gateway.wallClockMicroseconds())) },
         CommandSpecification(
-            container: "slowlog", .server, since: "2.2.12", "A container for commands about slow commands.", slowLog),
+            container: "slowlog", .server, since: "2.2.12", "A container for commands about slow commands.", slowLogSubcommands),
     ]
 
-    private static let slowLog: [CommandSpecification] = [
+    private static let slowLogSubcommands: [CommandSpecification] = [
         // `SLOWLOG GET [count]`. A count of -1 returns all entries.
         CommandSpecification(
             "slowlog|get", arity: -2, [.admin, .loading, .stale], .server, tips: [.askAllNodes, .anyOutput], since: "2.2.12",
@@ -78,14 +78,14 @@ enum ServerCommands {
         },
     ]
 
-    private static func save(_ name: String, arity: Int, _ flags: [CommandDescription.Flag] = []) -> CommandSpecification {
+    private static func noOpSaveCommand(_ name: String, arity: Int, _ flags: [CommandDescription.Flag] = []) -> CommandSpecification {
         CommandSpecification(
             name, arity: arity, [.admin, .noscript, .noAsyncLoading] + flags, .server, since: "1.0.0",
             "Answers OK: what has been acknowledged is durable."
-        ) { _, _, _ in .acknowledged(.ok) }
+        ) { _, _, _ in .replyAfterWrites(.ok) }
     }
 
-    private static func time(_ microseconds: UInt64) -> Reply {
+    private static func timeReply(_ microseconds: UInt64) -> Reply {
         .array([.text(String(microseconds / 1_000_000)), .text(String(microseconds % 1_000_000))])
     }
 }

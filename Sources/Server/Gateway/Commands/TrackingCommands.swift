@@ -3,12 +3,12 @@ import DecreeRESP
 
 /// The subcommands of `CLIENT` for client-side caching.
 enum TrackingCommands {
-    static let tracking = CommandSpecification(
+    static let trackingCommand = CommandSpecification(
         "client|tracking", arity: -3, .anytime, .connection, since: "6.0.0", "Tells the client when a key changes that it has read.",
-        handler: track)
+        handler: handleTracking)
 
     /// `CLIENT CACHING <YES | NO>` turns tracking on or off for the keys of the client's next command.
-    static let caching = CommandSpecification(
+    static let cachingCommand = CommandSpecification(
         "client|caching", arity: 3, .anytime, .connection, since: "6.0.0",
         "Says whether the client keeps what the next command reads."
     ) { arguments, client, _ in
@@ -22,18 +22,18 @@ enum TrackingCommands {
             let (word, needed) = isCached ? ("YES", "OPTIN") : ("NO", "OPTOUT")
             throw RequestError("ERR CLIENT CACHING \(word) is only valid when tracking is enabled in \(needed) mode.")
         }
-        mode.isNextCached = isCached
-        mode.isCachingSpent = false
+        mode.cachesNextCommand = isCached
+        mode.isCachingChoiceUsed = false
         client.tracking = mode
         return .reply(.ok)
     }
 
-    static let getRedirect = CommandSpecification(
+    static let getRedirectCommand = CommandSpecification(
         "client|getredir", arity: 2, .anytime, .connection, since: "6.0.0",
         "Returns which client is told of changed keys instead of this one."
-    ) { _, client, _ in .reply(redirect(of: client)) }
+    ) { _, client, _ in .reply(redirectIDReply(of: client)) }
 
-    static let trackingInfo = CommandSpecification(
+    static let trackingInfoCommand = CommandSpecification(
         "client|trackinginfo", arity: 2, .anytime, .connection, since: "6.2.0",
         "Returns what the connection has said about tracking."
     ) { _, client, gateway in
@@ -41,30 +41,30 @@ enum TrackingCommands {
         var prefixes: [[UInt8]] = []
         switch client.tracking?.kind {
         case nil: flags = ["off"]
-        case .reads: flags = ["on"]
+        case .allReads: flags = ["on"]
         case .optIn: flags = ["on", "optin"]
         case .optOut: flags = ["on", "optout"]
         case .broadcast(let all):
             flags = ["on", "bcast"]
             prefixes = all
         }
-        if let next = client.tracking?.isNextCached { flags.append(next ? "caching-yes" : "caching-no") }
+        if let next = client.tracking?.cachesNextCommand { flags.append(next ? "caching-yes" : "caching-no") }
         if client.tracking?.ignoresOwnWrites == true { flags.append("noloop") }
         if let redirect = client.tracking?.redirect, !gateway.isConnected(redirect) { flags.append("broken_redirect") }
         return .reply(
             .map([
-                .text("flags"), .set(flags.map { .text($0) }), .text("redirect"), redirect(of: client),
+                .text("flags"), .set(flags.map { .text($0) }), .text("redirect"), redirectIDReply(of: client),
                 .text("prefixes"), .array(prefixes.map { .bulk($0) }),
             ]))
     }
 
     /// Returns the id of the client that gets this client's invalidations: 0 if they are not redirected, and -1 if tracking is off.
-    private static func redirect(of client: ClientState) -> Reply { .integer(client.tracking.map { Int64($0.redirect ?? 0) } ?? -1) }
+    private static func redirectIDReply(of client: ClientState) -> Reply { .integer(client.tracking.map { Int64($0.redirect ?? 0) } ?? -1) }
 
     /// Handles `CLIENT TRACKING <ON | OFF> [REDIRECT id] [PREFIX prefix …] [BCAST] [OPTIN] [OPTOUT] [NOLOOP]`.
-    private static func track(_ arguments: Arguments, _ client: ClientState, _ gateway: Gateway) throws(RequestError) -> Action {
+    private static func handleTracking(_ arguments: Arguments, _ client: ClientState, _ gateway: Gateway) throws(RequestError) -> Action {
         if arguments.isWord(2, "OFF") {
-            gateway.track(client, nil)
+            gateway.setTracking(client, nil)
             return .reply(.ok)
         }
         guard arguments.isWord(2, "ON") else { throw .syntax }
@@ -106,9 +106,9 @@ enum TrackingCommands {
         let kind: Tracking.Mode.Kind
         if isBroadcast {
             let earlier: [[UInt8]] = if case .broadcast(let prefixes)? = before { prefixes } else { [] }
-            kind = .broadcast(prefixes: try joined(earlier, prefixes))
+            kind = .broadcast(prefixes: try mergedPrefixes(earlier, prefixes))
         } else {
-            kind = isOptIn ? .optIn : isOptOut ? .optOut : .reads
+            kind = isOptIn ? .optIn : isOptOut ? .optOut : .allReads
         }
         let switchesBroadcast = client.tracking.map { $0.isBroadcast != isBroadcast } ?? false
         if switchesBroadcast || isOptIn && before == .optOut || isOptOut && before == .optIn {
@@ -116,14 +116,14 @@ enum TrackingCommands {
             throw RequestError(
                 "ERR You can't switch \(what) before disabling tracking for this client, and then re-enabling it with a different mode.")
         }
-        gateway.track(
-            client, Tracking.Mode(kind: kind, redirect: redirect, ignoresOwnWrites: ignoresOwnWrites, tracker: gateway.parser.random()))
+        gateway.setTracking(
+            client, Tracking.Mode(kind: kind, redirect: redirect, ignoresOwnWrites: ignoresOwnWrites, scriptToken: gateway.parser.random()))
         return .reply(.ok)
     }
 
     /// Returns the client's earlier `BCAST` prefixes with the new ones added, and throws if any two overlap. With no prefix at all, the
     /// result is the empty prefix, which matches all keys.
-    private static func joined(_ earlier: [[UInt8]], _ prefixes: [[UInt8]]) throws(RequestError) -> [[UInt8]] {
+    private static func mergedPrefixes(_ earlier: [[UInt8]], _ prefixes: [[UInt8]]) throws(RequestError) -> [[UInt8]] {
         let known = Set<[UInt8]>(earlier)
         let all: [[UInt8]] = prefixes.isEmpty && earlier.isEmpty ? [[]] : earlier + prefixes.filter { !known.contains($0) }
         // Sort and compare only neighbours: if any two prefixes overlap, two adjacent ones do. Comparing all pairs would stall the event

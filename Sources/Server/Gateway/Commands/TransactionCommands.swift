@@ -25,8 +25,8 @@ enum TransactionCommands {
                 throw RequestError("EXECABORT Transaction discarded because of previous errors.")
             }
             // The user's ACL rules may have changed since the commands were queued.
-            if !client.isUnrestricted, let refusal = gateway.refusal(of: transaction, from: client) { throw refusal }
-            return .execute(transaction)
+            if !client.isUnrestricted, let refusal = gateway.checkPermissions(of: transaction, from: client) { throw refusal }
+            return .executeTransaction(transaction)
         },
         CommandSpecification(
             "multi", arity: 1, flags, .transactions, since: "1.2.0", "Starts a transaction.",

@@ -19,10 +19,10 @@ final class Admission {
     }
 
     /// The work that one connection has in flight.
-    struct Share {
+    struct ConnectionShare {
         fileprivate var work: Int = 0
         /// The load of the commands that have not been routed yet, or that went to no single shard.
-        fileprivate var unrouted = Load()
+        fileprivate var unroutedLoad = Load()
         /// The shard of the connection's last command. The next command is judged by this shard's load, since it will probably go there
         /// too.
         fileprivate var lastShard: Int?
@@ -30,52 +30,54 @@ final class Admission {
 
     /// The extra work that a script counts for. A leader runs scripts one after the other, so each costs as much as several commands.
     static let scriptWork: Int = 8
-    private static let bytesOfWork: Int = 2048
+    private static let bytesPerWorkUnit: Int = 2048
 
     private let workMax: Int
-    private var byShard: [Load] = []
-    private var total = Load()
+    private var loadByShard: [Load] = []
+    private var totalLoad = Load()
     /// How many connections have work in flight.
-    private var connectionCount: Int = 0
+    private var busyConnectionCount: Int = 0
 
     /// Divides the node's limit among its event loops, but gives each loop at least enough for one connection's full pipeline of short
     /// commands.
-    init(_ limits: GatewayLimits, loopCount: Int) { workMax = max(limits.workMax / loopCount, min(limits.workMax, limits.outstandingMax)) }
+    init(_ limits: GatewayLimits, loopCount: Int) {
+        workMax = max(limits.workInFlightMax / loopCount, min(limits.workInFlightMax, limits.outstandingMax))
+    }
 
     /// Returns a request's work. A short `SET` counts 1, and about every two further arguments add 1, as does every 2 KiB.
-    static func work(of arguments: Arguments, byteCount: Int) -> Int { max(1, arguments.count / 2) + byteCount / bytesOfWork }
+    static func work(of arguments: Arguments, byteCount: Int) -> Int { max(1, arguments.count / 2) + byteCount / bytesPerWorkUnit }
 
     /// Whether the connection may begin another command. Once the shard has half of the limit in flight, only connections with less than an
     /// equal share of the limit may.
-    func admits(_ share: Share) -> Bool {
+    func admits(_ share: ConnectionShare) -> Bool {
         guard share.work > 0 else { return true }
-        let (shard, own) = share.lastShard.map { (byShard[$0], share.unrouted) } ?? (total, Load())
+        let (shard, own) = share.lastShard.map { (loadByShard[$0], share.unroutedLoad) } ?? (totalLoad, Load())
         // Equal shares alone do not bound the total, since earlier connections may still hold larger ones. So there is also a hard limit,
         // on the number of commands, which is what the shard's queues count.
         guard shard.commandCount + own.commandCount < workMax / 2 * 3 else { return false }
-        return shard.work + own.work < workMax / 2 || share.work * connectionCount < workMax
+        return shard.work + own.work < workMax / 2 || share.work * busyConnectionCount < workMax
     }
 
-    func began(_ work: Int, _ share: inout Share) { add(work, at: nil, &share) }
+    func commandBegan(_ work: Int, _ share: inout ConnectionShare) { add(work, at: nil, &share) }
 
-    func routed(_ work: Int, to shard: Int?, _ share: inout Share) {
+    func commandRouted(_ work: Int, to shard: Int?, _ share: inout ConnectionShare) {
         share.lastShard = shard
         guard let shard else { return }
-        while byShard.count <= shard { byShard.append(Load()) }
-        share.unrouted.add(-work)
-        byShard[shard].add(work)
+        while loadByShard.count <= shard { loadByShard.append(Load()) }
+        share.unroutedLoad.add(-work)
+        loadByShard[shard].add(work)
     }
 
-    func ended(_ command: CommandInFlight, _ share: inout Share) {
+    func commandEnded(_ command: CommandInFlight, _ share: inout ConnectionShare) {
         if command.work > 0 { add(-command.work, at: command.shard, &share) }
     }
 
-    private func add(_ change: Int, at shard: Int?, _ share: inout Share) {
-        if share.work > 0 { connectionCount -= 1 }
+    private func add(_ change: Int, at shard: Int?, _ share: inout ConnectionShare) {
+        if share.work > 0 { busyConnectionCount -= 1 }
         share.work += change
         invariant(share.work >= 0, "a command's work is released once")
-        if share.work > 0 { connectionCount += 1 }
-        total.add(change)
-        if let shard { byShard[shard].add(change) } else { share.unrouted.add(change) }
+        if share.work > 0 { busyConnectionCount += 1 }
+        totalLoad.add(change)
+        if let shard { loadByShard[shard].add(change) } else { share.unroutedLoad.add(change) }
     }
 }

@@ -22,7 +22,7 @@ package final class ClientHandler: ChannelDuplexHandler {
     let gateway: Gateway
     let reader: RequestReader
     let replies: ReplyWriter
-    private(set) lazy var reads = ImmediateReads(gateway, replies: replies) { [unowned self] in
+    private(set) lazy var immediateReads = ImmediateReads(gateway, replies: replies) { [unowned self] in
         updateMemoryAccount()
         return hasCapacity(for: $0)
     }
@@ -31,8 +31,8 @@ package final class ClientHandler: ChannelDuplexHandler {
 
     private(set) var connection: ConnectionID = .node
     private(set) var flow: ClientFlow
-    var order = PipelineOrder()
-    var waiting = WaitingRequests()
+    var pipelineOrder = PipelineOrder()
+    var waitingRequests = WaitingRequests()
     /// Whether the client has sent `DECREE RELAY`, after which all its input is forwarded to another node.
     private(set) var isRelaying: Bool = false
     private var relay: NodeRelay?
@@ -40,34 +40,34 @@ package final class ClientHandler: ChannelDuplexHandler {
     /// The context of the channel. Nil once the connection has released its resources, which is what `isOpen` tests.
     private var context: ChannelHandlerContext?
     private var schedule = ProcessingSchedule()
-    private var account: MemoryAccount
+    private var memoryAccount: MemoryAccount
     /// Whether backpressure has suppressed a `read` of the channel, which has to be made up for once reading is allowed again.
     private var isReadHeldBack: Bool = false
-    private let stall = StallWatch()
+    private let stallWatch = StallWatch()
     private let isOnlyHandler: Bool
-    let entrance: Entrance
+    let listenerKind: ListenerKind
 
     /// `isOnlyHandler`: the channel has no other handler, so replies may go directly to the socket.
-    package init(gateway: Gateway, entrance: Entrance = .client, isOnlyHandler: Bool = false) {
-        self.entrance = entrance
+    package init(gateway: Gateway, listenerKind: ListenerKind = .client, isOnlyHandler: Bool = false) {
+        self.listenerKind = listenerKind
         self.gateway = gateway
         self.isOnlyHandler = isOnlyHandler
         reader = RequestReader(gateway)
         replies = ReplyWriter(gateway)
         flow = ClientFlow(outstandingMax: gateway.limits.outstandingMax, waitingInputBytesMax: gateway.limits.waitingInputBytesMax)
-        account = MemoryAccount(estimate: gateway.replyEstimate)
+        memoryAccount = MemoryAccount(replyEstimate: gateway.replyEstimate)
     }
 
     var isOpen: Bool { context != nil }
     var client: ClientState? { interpreter?.client }
     var sender: CommandSender { CommandSender(handler: self) }
-    private var hasBarrier: Bool { replies.barrier != nil || reader.isParsing || isRelaying }
+    private var isBehindBarrier: Bool { replies.barrierSequence != nil || reader.isParsing || isRelaying }
 
     // MARK: - Events of the channel
 
     package func handlerAdded(context: ChannelHandlerContext) {
         self.context = context
-        if isOnlyHandler { replies.output.direct = DirectSender(context.channel) }
+        if isOnlyHandler { replies.output.directSender = DirectSender(context.channel) }
     }
 
     package func channelActive(context: ChannelHandlerContext) {
@@ -75,7 +75,7 @@ package final class ClientHandler: ChannelDuplexHandler {
         if let client = gateway.admit(self, context.channel) {
             interpreter = CommandInterpreter(gateway: gateway, client: client)
             replies.client = client
-            connection = client.connection
+            connection = client.connectionID
         } else {
             end(with: "ERR max number of clients reached")
             process()
@@ -95,7 +95,7 @@ package final class ClientHandler: ChannelDuplexHandler {
     package func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
         if case ChannelEvent.inputClosed? = event as? ChannelEvent {
             // Treat a blocked client's half-close as a disconnect.
-            guard waiting.blocked == nil else {
+            guard waitingRequests.blockedCommand == nil else {
                 flush()
                 return context.close(promise: nil)
             }
@@ -108,15 +108,15 @@ package final class ClientHandler: ChannelDuplexHandler {
         gateway.loop.takePosted()
         var bytes: ByteBuffer = unwrapInboundIn(data)
         gateway.counters.inputBytes += UInt64(bytes.readableBytes)
-        guard !flow.isLastTaken else { return }
+        guard !flow.hasTakenLastRequest else { return }
         if let relay { return relay.send(bytes) }
         schedule.isReading = true
-        stall.hasSent = true
-        flow.received()
+        stallWatch.hasClientSentInput = true
+        flow.inputReceived()
         reader.append(&bytes)
         takeRequests()
         updateMemoryAccount()
-        limitUnfinishedRequest()
+        enforceIncompleteRequestLimit()
     }
 
     package func channelReadComplete(context: ChannelHandlerContext) {
@@ -126,7 +126,7 @@ package final class ClientHandler: ChannelDuplexHandler {
         if flow.readCompleted() { gateway.scheduler.throttle(self) }
         // If other connections are active, replies wait for the loop's next batch, because a send that wakes a client costs more than
         // answering a read.
-        let isAlone: Bool = gateway.scheduler.isOnlyReader(self)
+        let isAlone: Bool = gateway.scheduler.recordRead(by: self)
         if replies.output.isEmpty || isAlone { process() } else { scheduleProcessing() }
     }
 
@@ -137,7 +137,7 @@ package final class ClientHandler: ChannelDuplexHandler {
     package func channelWritabilityChanged(context: ChannelHandlerContext) {
         replies.output.isWritable = context.channel.isWritable
         if replies.output.isWritable {
-            if !flow.isClosing { stall.cancel() }
+            if !flow.isClosing { stallWatch.cancel() }
             scheduleProcessing()
         } else {
             watchForStall(context)
@@ -151,17 +151,17 @@ package final class ClientHandler: ChannelDuplexHandler {
         schedule.beginProcessing()
         guard isOpen else { return }
         takeRequests()
-        sender.sendDue()
-        if waiting.next == nil { order.inputEnded() }
+        sender.sendReleasedCommands()
+        if waitingRequests.nextAction == nil { pipelineOrder.inputEnded() }
         flush()
         updateMemoryAccount()
         // The flush may have closed the connection.
         guard let context else { return }
-        if account.isOverLimit { return abandon(context) }
-        if flow.pause == .output { isOutputBehind ? waitForMemory(context) : scheduleProcessing() }
-        if flow.pause == .yielding { gateway.scheduler.yieldToOthers(self) }
+        if memoryAccount.isOverLimit { return dropConnection(context) }
+        if flow.pauseReason == .replyBacklog { isReplyBacklogTooLarge ? waitForMemory(context) : scheduleProcessing() }
+        if flow.pauseReason == .yielding { gateway.scheduler.yieldToOthers(self) }
         closeIfDone(context)
-        relay?.clientWasProcessed()
+        relay?.followClientState()
         if isReadHeldBack, mayRead {
             isReadHeldBack = false
             context.read()
@@ -169,30 +169,30 @@ package final class ClientHandler: ChannelDuplexHandler {
     }
 
     func scheduleProcessing() {
-        guard isOpen, schedule.enqueue() else { return }
+        guard isOpen, schedule.markQueuedIfNeeded() else { return }
         gateway.scheduler.schedule(self)
     }
 
     /// Takes no further request, answers the outstanding ones, and then closes the connection.
     func stop() {
-        flow.takeNoMore()
-        waiting.next = nil
+        flow.stopTakingRequests()
+        waitingRequests.nextAction = nil
         reader.discardInput()
         updateMemoryAccount()
         scheduleProcessing()
     }
 
-    func hasWaited() {
-        flow.hasWaited()
+    func endThrottling() {
+        flow.endThrottling()
         process()
     }
 
     func closeNow() { context?.close(promise: nil) }
 
     private var mayRead: Bool {
-        if let relay, !flow.isLastTaken { return relay.takesInput }
+        if let relay, !flow.hasTakenLastRequest { return relay.canAcceptInput }
         return flow.mayRead(waitingBytes: reader.bufferedBytes) {
-            memory.requests.allowsMore(than: reader.bufferedBytes, clients: gateway.connectedClients)
+            memory.requestLimit.allowsMore(than: reader.bufferedBytes, clients: gateway.connectedClients)
         }
     }
 
@@ -200,56 +200,57 @@ package final class ClientHandler: ChannelDuplexHandler {
 
     private func takeRequests() {
         // Return early if there is no request to take. Most calls come from `process`, only to send a reply.
-        if reader.bufferedBytes == 0, waiting.next == nil, flow.pause == .input { return }
+        if reader.bufferedBytes == 0, waitingRequests.nextAction == nil, flow.pauseReason == .awaitingInput { return }
         guard !schedule.isTakingRequests, isOpen, let interpreter else { return }
         schedule.isTakingRequests = true
         defer { schedule.isTakingRequests = false }
-        reader.current.startedAt = gateway.eventLoop.now
+        reader.currentRequest.startedAt = gateway.eventLoop.now
         flow.beginBatch()
         let dispatcher = ActionDispatcher(handler: self, client: interpreter.client)
-        let reads: ImmediateReads = reads
+        let reads: ImmediateReads = immediateReads
         reads.forgetLease()
-        var isWaiting: Bool = waiting.next != nil
+        var isWaiting: Bool = waitingRequests.nextAction != nil
         requests: repeat {
-            let limit: ClientFlow.Pause? = flow.reasonToPause(
-                awaitsOtherKind: isWaiting && order.inFlight > 0, owedReplies: replies.ring.count)
-            flow.pauses(for: limit ?? pauseForOtherWork ?? pauseForMemory ?? .input)
-            guard flow.pause == .input else { break }
-            let waited: RequestReader.Taken? = isWaiting ? waiting.next.take().map(RequestReader.Taken.action) : nil
+            let limit: ClientFlow.PauseReason? = flow.reasonToPause(
+                awaitsOtherKind: isWaiting && pipelineOrder.inFlightCount > 0, owedReplies: replies.ring.count)
+            flow.setPauseReason(limit ?? pauseForOtherWork ?? pauseForMemory ?? .awaitingInput)
+            guard flow.pauseReason == .awaitingInput else { break }
+            let waited: RequestReader.NextRequest? =
+                isWaiting ? waitingRequests.nextAction.take().map(RequestReader.NextRequest.action) : nil
             switch waited ?? reader.takeRequest(interpreter, for: self) {
-            case .nothing: break requests
+            case .notReady: break requests
             case .empty: isWaiting = false
-            case .answered:
-                flow.took()
-                observeReply(reads.lastByteCount, isQuery: true)
+            case .answeredInline:
+                flow.countTakenRequest()
+                observeReplySize(reads.lastReplyByteCount, isQuery: true)
             case .action(let action):
                 reads.forgetLease()
                 // A client that has half-closed must not block: it may be gone, and an element popped for it would be lost.
-                start(flow.isInputClosed ? action.withoutWaiting : action, dispatcher)
-                isWaiting = waiting.next != nil
+                start(flow.isInputClosed ? action.nonBlocking : action, dispatcher)
+                isWaiting = waitingRequests.nextAction != nil
             }
         } while !isWaiting
-        if isWaiting || hasBarrier { flow.waitsForOtherKind() }
-        if reader.bufferedBytes == 0 || flow.isLastTaken { reader.discardInput() }
+        if isWaiting || isBehindBarrier { flow.pauseForEarlierCommands() }
+        if reader.bufferedBytes == 0 || flow.hasTakenLastRequest { reader.discardInput() }
     }
 
     private func start(_ action: Action, _ dispatcher: ActionDispatcher) {
-        guard !gateway.pauses(action) else {
-            waiting.next = action
+        guard !gateway.isPaused(action) else {
+            waitingRequests.nextAction = action
             return gateway.scheduler.pause(self)
         }
-        flow.took()
+        flow.countTakenRequest()
         replies.beginAction(of: dispatcher.client)
         switch dispatcher.dispatch(action) {
         case .started: break
-        case .waits: waiting.next = action
-        case .last: flow.takeNoMore()
-        case .relays: isRelaying = true
-        case .blocks(let command):
-            waiting.beginBlocking(command)
+        case .mustWait: waitingRequests.nextAction = action
+        case .lastRequest: flow.stopTakingRequests()
+        case .relaying: isRelaying = true
+        case .blocked(let command):
+            waitingRequests.beginBlocking(command)
             command.begin(for: dispatcher.client)
         }
-        replies.endAction(isDeferred: waiting.next != nil)
+        replies.endAction(isDeferred: waitingRequests.nextAction != nil)
     }
 
     func relayOpened(_ opened: NodeRelay) {
@@ -260,31 +261,34 @@ package final class ClientHandler: ChannelDuplexHandler {
 
     /// Why the next request has to wait for earlier commands or for other event loops, or nil if it need not. No request is taken behind a
     /// blocked command, since an `AUTH` would change the user for whom that command waits.
-    private var pauseForOtherWork: ClientFlow.Pause? {
-        if hasBarrier || order.isFull || waiting.blocked != nil || !replies.admitsCommand { return .outstanding }
+    private var pauseForOtherWork: ClientFlow.PauseReason? {
+        if isBehindBarrier || pipelineOrder.isAtProcedureLimit || waitingRequests.blockedCommand != nil || !replies.admitsCommand {
+            return .tooManyOutstanding
+        }
         return gateway.loop.all.isAnyBehind ? .yielding : nil
     }
 
-    private var pauseForMemory: ClientFlow.Pause? {
-        guard isOutputBehind else { return nil }
+    private var pauseForMemory: ClientFlow.PauseReason? {
+        guard isReplyBacklogTooLarge else { return nil }
         // If the memory is only set aside for replies still to come, wait for those: their arrival processes the connection again.
-        return replies.heldBytes > SharedBound.uncountedBytes ? .output : .outstanding
+        return replies.heldBytes > SharedBound.uncountedBytes ? .replyBacklog : .tooManyOutstanding
     }
 
-    private var isOutputBehind: Bool {
-        let bytes: Int = replies.heldBytes + expectedBytes
+    private var isReplyBacklogTooLarge: Bool {
+        let bytes: Int = replies.heldBytes + expectedReplyBytes
         guard bytes > SharedBound.uncountedBytes else { return false }
         updateMemoryAccount()
-        return !memory.replies.allowsMore(than: bytes, clients: gateway.connectedClients)
+        return !memory.replyLimit.allowsMore(than: bytes, clients: gateway.connectedClients)
     }
 
     /// Ends the connection if it holds a partly received request while such requests of all clients together exceed their limit.
-    private func limitUnfinishedRequest() {
-        guard account.counted.unfinishedRequest > 0, memory.unfinishedRequestBytes > gateway.limits.unfinishedBytesMax, !flow.isLastTaken
+    private func enforceIncompleteRequestLimit() {
+        guard memoryAccount.reportedBytes.unfinishedRequest > 0, memory.unfinishedRequestBytes > gateway.limits.incompleteRequestBytesMax,
+            !flow.hasTakenLastRequest
         else {
             return
         }
-        end(with: "BUSY unfinished requests of all clients take more than \(gateway.limits.unfinishedBytesMax) bytes")
+        end(with: "BUSY unfinished requests of all clients take more than \(gateway.limits.incompleteRequestBytesMax) bytes")
         reader.discardInput()
         updateMemoryAccount()
     }
@@ -299,27 +303,29 @@ package final class ClientHandler: ChannelDuplexHandler {
 
     /// The estimated size of the replies to commands in flight. A blocked command does not count, so that clients which only wait for work
     /// do not use up the capacity for other clients' replies.
-    private var expectedBytes: Int { waiting.blocked == nil ? order.inFlight * account.estimate.bytes : 0 }
+    private var expectedReplyBytes: Int {
+        waitingRequests.blockedCommand == nil ? pipelineOrder.inFlightCount * memoryAccount.replyEstimate.bytes : 0
+    }
 
     /// Reports the connection's buffered requests and replies to the node's totals.
     private func updateMemoryAccount() {
         var held = HeldBytes()
         if isOpen {
-            if replies.heldBytes + expectedBytes > SharedBound.uncountedBytes {
+            if replies.heldBytes + expectedReplyBytes > SharedBound.uncountedBytes {
                 held.replies = replies.heldBytes
-                held.expectedReplies = expectedBytes
+                held.expectedReplies = expectedReplyBytes
             }
             if reader.bufferedBytes > gateway.limits.waitingInputBytesMax {
-                if flow.pause == .input {
+                if flow.pauseReason == .awaitingInput {
                     held.unfinishedRequest = reader.bufferedBytes
                 } else {
                     held.waitingRequests = reader.bufferedBytes
                 }
             }
         }
-        guard held != account.counted else { return }
+        guard held != memoryAccount.reportedBytes else { return }
         client?.heldBytes = held
-        if account.count(held, in: memory) { gateway.onEveryLoop { $0.scheduler.memoryFreed() } }
+        if memoryAccount.report(held, to: memory) { gateway.onEveryLoop { $0.scheduler.memoryFreed() } }
     }
 
     private func waitForMemory(_ context: ChannelHandlerContext) {
@@ -330,8 +336,8 @@ package final class ClientHandler: ChannelDuplexHandler {
     // MARK: - Replies
 
     /// Records the shard to which a command has gone. `shard` is nil for several shards, or none.
-    func routed(_ sequence: Int, to shard: Int?) {
-        if isOpen { replies.routed(sequence, to: shard) }
+    func commandRouted(_ sequence: Int, to shard: Int?) {
+        if isOpen { replies.commandRouted(sequence, to: shard) }
     }
 
     func completed(_ sequence: Int, _ reply: ServiceReply, isQuery: Bool) {
@@ -341,71 +347,71 @@ package final class ClientHandler: ChannelDuplexHandler {
 
     /// Completes a command with a reply that the gateway has made. The size of that reply says nothing about the next ones.
     func completed(_ sequence: Int, withOwnReply reply: Reply) {
-        order.completed()
-        fill(sequence, .reply(reply), reply.byteCount, isQuery: true)
+        pipelineOrder.commandCompleted()
+        storeReply(sequence, .reply(reply), reply.byteCount, isQuery: true)
     }
 
     func completed(_ sequence: Int, _ answer: ReplyRing.Answer, isQuery: Bool) {
         // The worker encodes a reply with many items. A reply above the output limit is left unencoded, since it will be refused: its items
         // may share memory now, and encoding would copy each of them.
         if answer.hasItems(atLeast: gateway.limits.longReplyItems), answer.byteCount <= gateway.limits.outputBytesMax,
-            let work = LongWork(gateway),
+            let work = WorkerOffload(gateway),
             let slot = replies.ring.waitingSlot(sequence)
         {
             return work.encode(answer, for: slot) { [self] in completed(sequence, .encoded($0), isQuery: isQuery) }
         }
-        if case .service(.failed(.busy)) = answer { flow.refused() }
-        order.completed()
+        if case .service(.failed(.busy)) = answer { flow.countRefusal() }
+        pipelineOrder.commandCompleted()
         let byteCount: Int = answer.byteCount
-        observeReply(byteCount, isQuery: isQuery)
-        fill(sequence, answer, byteCount, isQuery: isQuery)
+        observeReplySize(byteCount, isQuery: isQuery)
+        storeReply(sequence, answer, byteCount, isQuery: isQuery)
     }
 
     /// Updates the estimates of the next replies' sizes with the size of a shard's answer.
-    private func observeReply(_ byteCount: Int, isQuery: Bool) {
-        account.estimate.observe(byteCount)
+    private func observeReplySize(_ byteCount: Int, isQuery: Bool) {
+        memoryAccount.replyEstimate.observe(byteCount)
         gateway.replyEstimate.observe(byteCount)
-        if isQuery { order.readEnded(byteCount: byteCount) }
+        if isQuery { pipelineOrder.readEnded(byteCount: byteCount) }
     }
 
     /// Stores the reply if the memory limits allow it. Otherwise a query gets an error instead. The reply to a mutation can't be replaced
     /// by an error, so its connection is marked to be closed.
-    private func fill(_ sequence: Int, _ answer: ReplyRing.Answer, _ byteCount: Int, isQuery: Bool) {
-        guard replies.heldBytes + byteCount > SharedBound.uncountedBytes else { return fill(sequence, answer) }
+    private func storeReply(_ sequence: Int, _ answer: ReplyRing.Answer, _ byteCount: Int, isQuery: Bool) {
+        guard replies.heldBytes + byteCount > SharedBound.uncountedBytes else { return storeReply(sequence, answer) }
         updateMemoryAccount()
         // A small reply is always accepted, since an error in its place would take as much memory.
-        if byteCount <= 128 || hasCapacity(for: byteCount) { return fill(sequence, answer) }
+        if byteCount <= 128 || hasCapacity(for: byteCount) { return storeReply(sequence, answer) }
         guard isQuery else {
-            account.isOverLimit = true
-            return fill(sequence, answer)
+            memoryAccount.isOverLimit = true
+            return storeReply(sequence, answer)
         }
         // A reply above this limit fits only if the node has no other client. So the error says that it is too large, and not to retry.
-        guard byteCount <= memory.replies.bytesMax else {
-            let text: String = "a reply of \(byteCount) bytes is over the limit of \(memory.replies.bytesMax): ask for less"
-            return fill(sequence, .service(.failed(.tooLarge(text))))
+        guard byteCount <= memory.replyLimit.bytesMax else {
+            let text: String = "a reply of \(byteCount) bytes is over the limit of \(memory.replyLimit.bytesMax): ask for less"
+            return storeReply(sequence, .service(.failed(.tooLarge(text))))
         }
         let text: String =
             "a reply of \(byteCount) bytes does not fit: \(gateway.limits.outputBytesMax) bytes of replies may wait for all clients"
-        fill(sequence, .service(.failed(.busy(text))))
+        storeReply(sequence, .service(.failed(.busy(text))))
     }
 
-    func fill(_ sequence: Int, _ answer: ReplyRing.Answer) {
-        guard isOpen else { return sender.sendDue() }
+    func storeReply(_ sequence: Int, _ answer: ReplyRing.Answer) {
+        guard isOpen else { return sender.sendReleasedCommands() }
         scheduleProcessing()
         replies.fill(sequence, answer)
     }
 
     /// Takes no further request, and makes this error the connection's last reply.
     private func end(with error: String) {
-        flow.takeNoMore()
-        replies.append(.error(error), client?.version ?? .resp2)
+        flow.stopTakingRequests()
+        replies.append(.error(error), client?.protocolVersion ?? .resp2)
     }
 
     private func flush() {
         guard let context, !replies.output.isEmpty else { return }
         let byteCount: Int = replies.output.flush(context) { [self] in
             updateMemoryAccount()
-            if flow.pause == .output { scheduleProcessing() }
+            if flow.pauseReason == .replyBacklog { scheduleProcessing() }
         }
         gateway.counters.outputBytes += UInt64(byteCount)
     }
@@ -414,13 +420,13 @@ package final class ClientHandler: ChannelDuplexHandler {
 
     func push(_ message: Reply) {
         var bytes = ByteBuffer()
-        bytes.write(message, as: client?.version ?? .resp2)
+        bytes.write(message, as: client?.protocolVersion ?? .resp2)
         push(bytes)
     }
 
     /// Sends a message that the client has subscribed to, between its replies.
     func push(_ message: ByteBuffer) {
-        guard isOpen, !flow.isLastTaken, relay == nil else { return }
+        guard isOpen, !flow.hasTakenLastRequest, relay == nil else { return }
         if replies.heldBytes + message.readableBytes > SharedBound.uncountedBytes {
             updateMemoryAccount()
             let isWithinLimit: Bool = replies.heldBytes + message.readableBytes <= gateway.limits.subscriberBytesMax
@@ -431,7 +437,7 @@ package final class ClientHandler: ChannelDuplexHandler {
     }
 
     private func dropSlowSubscriber() {
-        gateway.counters.cutSubscribers += 1
+        gateway.counters.droppedSlowSubscribers += 1
         dropSubscriber(
             with: "ERR more than \(gateway.limits.subscriberBytesMax) bytes of messages were waiting for this client: it has missed some")
     }
@@ -447,8 +453,8 @@ package final class ClientHandler: ChannelDuplexHandler {
 
     private func closeIfDone(_ context: ChannelHandlerContext) {
         // A relay stays open after the client's half-close, since the other node still owes its replies.
-        guard relay == nil || flow.isLastTaken else { return }
-        guard flow.beginsClosing(hasReplies: !replies.ring.isEmpty || !replies.output.isEmpty) else { return }
+        guard relay == nil || flow.hasTakenLastRequest else { return }
+        guard flow.beginClosingIfDone(hasReplies: !replies.ring.isEmpty || !replies.output.isEmpty) else { return }
         watchForStall(context)
         // Close only after all is sent, since closing drops the bytes that the socket has not accepted yet.
         replies.output.afterAllSent(context) { [self] in closeNow() }
@@ -456,19 +462,21 @@ package final class ClientHandler: ChannelDuplexHandler {
 
     /// Closes a client that reads none of its replies for a while, unless it keeps sending and the gateway keeps reading.
     private func watchForStall(_ context: ChannelHandlerContext) {
-        stall.start(context, replies.output, for: gateway.limits.stalledOutputTime) { [self] isTaking in
-            guard let context = self.context, flow.isClosing || flow.pause == .output || !replies.output.isWritable else { return }
+        stallWatch.start(context, replies.output, for: gateway.limits.stalledOutputTimeout) { [self] isTaking in
+            guard let context = self.context, flow.isClosing || flow.pauseReason == .replyBacklog || !replies.output.isWritable else {
+                return
+            }
             // A suppressed read counts as sending, since the client had no chance to send. That excuse holds only if the gateway can go on
             // with the client now, for example because closed connections have freed memory.
-            let isHeldBack: Bool = flow.pause == .output && isOutputBehind && !mayRead
-            let isSending: Bool = (stall.hasSent || isReadHeldBack) && !isHeldBack
-            guard isTaking || isSending else { return abandon(context) }
+            let isHeldBack: Bool = flow.pauseReason == .replyBacklog && isReplyBacklogTooLarge && !mayRead
+            let isSending: Bool = (stallWatch.hasClientSentInput || isReadHeldBack) && !isHeldBack
+            guard isTaking || isSending else { return dropConnection(context) }
             watchForStall(context)
             scheduleProcessing()
         }
     }
 
-    private func abandon(_ context: ChannelHandlerContext) {
+    private func dropConnection(_ context: ChannelHandlerContext) {
         gateway.counters.stalledConnections += 1
         // Free the client's memory now, without waiting for the close, because other clients may be about to be closed for lack of memory.
         releaseResources()
@@ -476,17 +484,17 @@ package final class ClientHandler: ChannelDuplexHandler {
     }
 
     private func releaseResources() {
-        waiting.blocked?.clientHasLeft()
-        waiting.endBlocking()
-        flow.takeNoMore()
+        waitingRequests.blockedCommand?.clientDisconnected()
+        waitingRequests.endBlocking()
+        flow.stopTakingRequests()
         if isOpen { replies.releaseAdmission() }
         context = nil
         relay.take()?.close()
         reader.discardInput()
         replies.discardOutput()
-        waiting.next = nil
+        waitingRequests.nextAction = nil
         updateMemoryAccount()
-        stall.cancel()
-        sender.sendDue()
+        stallWatch.cancel()
+        sender.sendReleasedCommands()
     }
 }

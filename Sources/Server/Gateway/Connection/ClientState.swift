@@ -11,13 +11,13 @@ final class ClientState {
     let id: UInt64
     let remoteAddress: String
     let localAddress: String
-    let entrance: Entrance
-    var sentinel = SentinelRoles.ConnectionState()
+    let listenerKind: ListenerKind
+    var sentinelState = SentinelRoles.ConnectionState()
 
     let connectedAt: NIODeadline
     var lastRequestAt: NIODeadline
     var lastCommand: CommandSpecification?
-    var version = ProtocolVersion.resp2
+    var protocolVersion = ProtocolVersion.resp2
     var name = ""
     var libraryName = ""
     var libraryVersion = ""
@@ -29,31 +29,31 @@ final class ClientState {
     var requestDatabase: Database { transaction?.database ?? database }
     /// Whether the client has sent `READONLY`, which lets this datacenter's replica answer its reads.
     var readsLocally = false
-    var replies = Replies.on
+    var replyMode = ReplyMode.on
     /// The ACL user that the client acts as. Nil if authentication is required and has not happened yet.
-    var user: User? { didSet { isUnrestricted = entrance != .sentinel && user?.isUnrestricted == true } }
+    var user: User? { didSet { isUnrestricted = listenerKind != .sentinel && user?.isUnrestricted == true } }
     /// Whether the client may run every command, so that access checks can be skipped: its user has all rights, and it has not connected to
     /// the Sentinel port.
     private(set) var isUnrestricted: Bool
     /// The name of the user whose ACL rules the client's scripts have to obey. Nil if the client may do everything.
-    var restrictedName: [UInt8]? { isUnrestricted ? nil : Array((user?.name ?? "").utf8) }
+    var restrictedUserName: [UInt8]? { isUnrestricted ? nil : Array((user?.name ?? "").utf8) }
     /// Whether the client has logged in as a defined user.
     var hasAuthenticated = false
 
     /// Whether the client wants replies, as set by `CLIENT REPLY`.
-    enum Replies: Hashable {
+    enum ReplyMode: Hashable {
         case on, off
         /// The value is how many of the next commands get no reply.
         case skipping(Int)
     }
 
     /// Returns whether `CLIENT REPLY` suppresses the reply to the command that begins now, and counts that command as skipped.
-    func takeSilence() -> Bool {
-        switch replies {
+    func takeReplySuppression() -> Bool {
+        switch replyMode {
         case .on: return false
         case .off: return true
         case .skipping(let count):
-            replies = count > 1 ? .skipping(count - 1) : .on
+            replyMode = count > 1 ? .skipping(count - 1) : .on
             return true
         }
     }
@@ -61,12 +61,12 @@ final class ClientState {
     /// What the client has sent since `MULTI`; nil if it has sent none.
     var transaction: QueuedTransaction?
     /// The keys that the client watches, each with the version that it had at the `WATCH`.
-    private(set) var watched: [WatchedKey] = []
+    private(set) var watchedVersions: [WatchedKey] = []
     private var watchedKeys: Set<Key> = []
     /// The total size of the watched keys, including those of a `WATCH` that has no answer yet.
     var watchedByteCount: Int = 0
     /// Increases each time the client stops watching. A `WATCH` that was sent under an earlier value is ignored when its answer comes.
-    private(set) var watchNumber = 0
+    private(set) var watchGeneration = 0
 
     /// The names of the channels and patterns that the client has subscribed to.
     var subscriptions: [SubscriptionKind: Set<[UInt8]>] = [:]
@@ -74,7 +74,7 @@ final class ClientState {
     var tracking: Tracking.Mode?
 
     /// The latest `XREADGROUP` that ran before it blocked, in order to register its consumer with the group, and when it did.
-    var announcedRead: (command: Command, at: NIODeadline)?
+    var lastConsumerRegistration: (command: Command, at: NIODeadline)?
 
     var isSubscriber: Bool { !subscriptions.isEmpty && subscriptions.values.contains { !$0.isEmpty } }
 
@@ -88,21 +88,21 @@ final class ClientState {
     /// Adds the keys of an answered `WATCH`, unless the client has stopped watching since it was sent in generation `number`. A key that is
     /// watched already keeps its earlier version.
     func watch(_ keys: [WatchedKey], number: Int) {
-        guard number == watchNumber else { return }
-        for key in keys where watchedKeys.insert(key.key).inserted { watched.append(key) }
+        guard number == watchGeneration else { return }
+        for key in keys where watchedKeys.insert(key.key).inserted { watchedVersions.append(key) }
     }
 
     func unwatch() {
-        watched = []
+        watchedVersions = []
         watchedKeys = []
         watchedByteCount = 0
-        watchNumber += 1
+        watchGeneration += 1
     }
 
-    init(id: UInt64, entrance: Entrance, remoteAddress: String, localAddress: String, connectedAt: NIODeadline, user: User?) {
+    init(id: UInt64, listenerKind: ListenerKind, remoteAddress: String, localAddress: String, connectedAt: NIODeadline, user: User?) {
         self.user = user
-        self.entrance = entrance
-        isUnrestricted = entrance != .sentinel && user?.isUnrestricted == true
+        self.listenerKind = listenerKind
+        isUnrestricted = listenerKind != .sentinel && user?.isUnrestricted == true
         self.id = id
         self.remoteAddress = remoteAddress
         self.localAddress = localAddress
@@ -112,23 +112,23 @@ final class ClientState {
 
     /// `RESET`: back to the state after connecting. The library's name and version stay, as in Redis.
     func reset() {
-        version = .resp2
+        protocolVersion = .resp2
         name = ""
         database = .first
         readsLocally = false
-        replies = .on
+        replyMode = .on
         transaction = nil
         hasAuthenticated = false
         unwatch()
     }
 
     /// A line of `CLIENT LIST`.
-    func line(at now: NIODeadline) -> String {
+    func clientListLine(at now: NIODeadline) -> String {
         let age = (now - connectedAt).nanoseconds / 1_000_000_000
         let idle = (now - lastRequestAt).nanoseconds / 1_000_000_000
         var flags: String =
             (readsLocally ? "r" : "") + (isSubscriber ? "P" : "") + (tracking == nil ? "" : "t") + (transaction == nil ? "" : "x")
-        if entrance == .socket { flags += "U" }
+        if listenerKind == .socket { flags += "U" }
         let counts = [SubscriptionKind.channel, .pattern, .shardChannel].map { subscriptions[$0]?.count ?? 0 }
         let held = heldBytes.waitingRequests + heldBytes.unfinishedRequest
         // Some clients read these fields by their positions in Redis 7.
@@ -137,7 +137,7 @@ final class ClientState {
             + " multi=\(transaction?.requests.count ?? -1) qbuf=\(held) qbuf-free=0 argv-mem=0"
             + " multi-mem=\(transaction?.byteCount ?? 0) rbs=0 rbp=0 obl=0 oll=0 omem=\(heldBytes.replies) tot-mem=\(held + heldBytes.replies)"
             + " events=r cmd=\(lastCommand?.name ?? "NULL") user=\(PrintableText.line(user?.name ?? "default")) redir=\(tracking?.redirect.map { String($0) } ?? "-1")"
-            + " resp=\(version.rawValue) lib-name=\(libraryName) lib-ver=\(libraryVersion) watch=\(watched.count)"
+            + " resp=\(protocolVersion.rawValue) lib-name=\(libraryName) lib-ver=\(libraryVersion) watch=\(watchedVersions.count)"
     }
 }
 

@@ -18,59 +18,59 @@ struct CommandSender {
 
     /// Whether a read of these keys is sent through the log, so that it keeps its order behind the connection's writes without waiting for
     /// them. `query` is nil for a transaction.
-    func logsRead(_ query: Query? = nil, of keys: @autoclosure () -> [Key]) -> Bool {
-        guard handler.order.takesOthers, case let keys = keys(), let first = keys.first else { return false }
+    func sendsReadThroughLog(_ query: Query? = nil, of keys: @autoclosure () -> [Key]) -> Bool {
+        guard handler.pipelineOrder.allowsOthersAmongWrites, case let keys = keys(), let first = keys.first else { return false }
         // A node without a table needs a higher feature level, since it gets the answer from the leader. Below level 5, a leader would
         // limit that answer's size as it does a write's. Anything but `GET` needs level 6: every replica computes the answer, and those of
         // release 0.5.0 would hold up the log for a long one.
         let isGet = if case .get? = query { true } else { false }
         let needed: FeatureLevel = service.hasTable(for: first) ? .v3 : isGet ? .v5 : .v6
-        let hasCredit = service.hasTable(for: first) || handler.order.hasReadCredit(for: handler.client?.lastCommand?.ordinal ?? 0)
+        let hasCredit = service.hasTable(for: first) || handler.pipelineOrder.hasReadCredit(for: handler.client?.lastCommand?.ordinal ?? 0)
         guard hasCredit, query?.isLong != true else { return false }
         return service.featureLevel(of: first) >= needed.rawValue && service.placement(of: keys) == .oneShard
     }
 
     /// Whether the shard keeps this procedure in order with the connection's later commands. Below feature level 3 it does not: a procedure
     /// that meets a conflict is sent again behind them.
-    func keepsOrder(of procedure: Procedure) -> Bool { service.featureLevel(of: procedure.keys.first) >= FeatureLevel.v3.rawValue }
+    func shardKeepsOrder(of procedure: Procedure) -> Bool { service.featureLevel(of: procedure.keys.first) >= FeatureLevel.v3.rawValue }
 
     /// Sends a read or a write whose reply is reserved. If it spans shards, or follows a command that does, it is held until the earlier
     /// commands are answered.
     func execute(_ request: ServiceRequest, _ sequence: Int, completion: @escaping (ServiceReply) -> Void) {
         if case .command(let command) = request,
-            handler.order.holdIfCrossShard((command, completion), isPlainRead: { service.isPlainRead($0) })
+            handler.pipelineOrder.holdIfCrossShard((command, completion), isPlainRead: { service.isPlainRead($0) })
         {
-            return handler.routed(sequence, to: nil)
+            return handler.commandRouted(sequence, to: nil)
         }
-        handler.routed(sequence, to: service.execute(request, connection: connection, completion: completion))
+        handler.commandRouted(sequence, to: service.execute(request, connection: connection, completion: completion))
     }
 
-    func sendHeldBeforeWrite() { while let step = handler.order.takeStepBeforeWrite() { perform(step) } }
+    func sendHeldBeforeWrite() { while let step = handler.pipelineOrder.takeStepBeforeWrite() { perform(step) } }
 
     /// Sends the held commands that no longer have to wait. Scripts and commands across shards are sent even after the connection has
     /// closed, since a client need not wait for the replies to its writes.
-    func sendDue() {
-        guard handler.order.inFlight > 0 else { return }
-        if let commands = handler.order.takeCrossShard(isPlainRead: { service.isPlainRead($0) }) {
+    func sendReleasedCommands() {
+        guard handler.pipelineOrder.inFlightCount > 0 else { return }
+        if let commands = handler.pipelineOrder.takeCrossShard(isPlainRead: { service.isPlainRead($0) }) {
             service.execute(inOrder: commands, connection: connection)
         }
-        while let step = handler.order.takeScriptStep() { perform(step) }
-        while handler.isOpen, let step = handler.order.takeStep(firstOwed: handler.replies.ring.head) { perform(step) }
+        while let step = handler.pipelineOrder.takeScriptStep() { perform(step) }
+        while handler.isOpen, let step = handler.pipelineOrder.takeStep(firstOwed: handler.replies.ring.oldestSequence) { perform(step) }
     }
 
     private func perform(_ step: PipelineOrder.Step) {
         switch step {
-        case .log(let reads): log(reads[...])
-        case .read(let reads):
+        case .sendReadsThroughLog(let reads): sendThroughLog(reads[...])
+        case .sendPlainReads(let reads):
             for (query, sequence) in reads {
                 execute(.command(.query(query)), sequence) { handler.completed(sequence, $0, isQuery: true) }
             }
-            sendDue()
+            sendReleasedCommands()
         case .run(let script, let position):
             script.procedure.position = position
             send(.command(.mutation(.procedure(script.procedure))), for: script)
         case .tryAsRead(let script): tryAsRead(script)
-        case .answer(let script, let reply): received(reply, for: script)
+        case .answer(let script, let reply): handleReply(reply, for: script)
         case .runAcrossShards(let script):
             script.isAcrossShards = true
             send(.needsOtherShard(script.procedure), for: script)
@@ -79,10 +79,10 @@ struct CommandSender {
         }
     }
 
-    private func log(_ all: ArraySlice<PipelineOrder.Read>) {
+    private func sendThroughLog(_ all: ArraySlice<PipelineOrder.Read>) {
         var rest: ArraySlice<PipelineOrder.Read> = all
         while let first = rest.first?.query.keys.first {
-            let group = rest.prefix(PipelineOrder.readsOfEntryMax).prefix {
+            let group = rest.prefix(PipelineOrder.readsPerEntryMax).prefix {
                 service.placement(of: [first] + $0.query.keys.all) == .oneShard
             }
             // The group is empty if the map has changed since the first read was taken. That read is then sent alone, and gets its error
@@ -91,14 +91,14 @@ struct CommandSender {
             rest = rest.dropFirst(reads.count)
             let transaction = Transaction(conditions: [], commands: reads.map { .query($0.query) })
             let shard = service.execute(.command(.mutation(.transaction(transaction))), connection: connection) { finish(reads, with: $0) }
-            for read in reads { handler.routed(read.sequence, to: shard) }
+            for read in reads { handler.commandRouted(read.sequence, to: shard) }
         }
     }
 
     private func finish(_ reads: [PipelineOrder.Read], with reply: ServiceReply) {
-        handler.order.loggedReadsEnded(count: reads.count)
+        handler.pipelineOrder.loggedReadsEnded(count: reads.count)
         for (index, read) in reads.enumerated() {
-            var readReply = reply.ofLoggedRead
+            var readReply = reply.adjustedForLoggedRead
             if case .outcome(.transaction(let outcomes?)) = reply, index < outcomes.count { readReply = .outcome(outcomes[index]) }
             handler.completed(read.sequence, readReply, isQuery: true)
         }
@@ -110,36 +110,36 @@ struct CommandSender {
     /// or holds it for `PipelineOrder`.
     func run(_ script: PendingScript) {
         let record = gateway.scripts.history[script.procedure.name]
-        let keepsOrder = keepsOrder(of: script.procedure)
+        let keepsOrder = shardKeepsOrder(of: script.procedure)
         script.procedure.notes = gateway.procedureNotes
-        script.isNew = record.missingReads == nil && !script.procedure.isTransaction && !script.procedure.scriptNames.isEmpty
-        script.isAcrossShards = handler.order.kind == .alone && service.placement(of: script.procedure.keys) != .oneShard
-        if keepsOrder, !script.isAcrossShards, record.isReader || script.isNew { script.state = .probablyReads }
-        handler.order.began(script)
+        script.isFirstRun = record.readOnlyRunsNeeded == nil && !script.procedure.isTransaction && !script.procedure.scriptNames.isEmpty
+        script.isAcrossShards = handler.pipelineOrder.currentKind == .alone && service.placement(of: script.procedure.keys) != .oneShard
+        if keepsOrder, !script.isAcrossShards, record.isReader || script.isFirstRun { script.state = .probablyReadOnly }
+        handler.pipelineOrder.scriptBegan(script)
 
-        if !keepsOrder, let older = olderForm(of: script.procedure) {
+        if !keepsOrder, let older = formBelowLevel3(of: script.procedure) {
             sendHeldBeforeWrite()
             send(.command(.mutation(.procedure(older))), for: script)
-        } else if handler.order.kind == .mutation {
+        } else if handler.pipelineOrder.currentKind == .mutation {
             perform(.run(script, at: .amongCommands))
-        } else if record.isReader, handler.order.inFlight == 1, let (outcome, shard) = service.answerInline(script.procedure) {
-            handler.routed(script.sequence, to: shard)
-            received(.outcome(outcome), for: script)
+        } else if record.isReader, handler.pipelineOrder.inFlightCount == 1, let (outcome, shard) = service.answerInline(script.procedure) {
+            handler.commandRouted(script.sequence, to: shard)
+            handleReply(.outcome(outcome), for: script)
         } else {
-            handler.order.hold(script)
+            handler.pipelineOrder.hold(script)
         }
     }
 
     /// Sends the procedure that a read has turned out to need. Later writes of the connection wait for its answer.
     func run(fallback script: PendingScript) {
-        handler.order.began(script)
+        handler.pipelineOrder.scriptBegan(script)
         perform(.run(script, at: nil))
     }
 
     /// Returns the procedure in the form for feature levels below 3, in which each call carries its script's source. Returns nil if that
     /// form is too large and this node knows the shard's level. The caller then uses the newer form, which waits for the level: a new shard
     /// reaches it in a moment.
-    private func olderForm(of procedure: Procedure) -> Procedure? {
+    private func formBelowLevel3(of procedure: Procedure) -> Procedure? {
         let older = procedure.withSourcesInRequests
         let fits = Command.mutation(.procedure(older)).byteCount <= gateway.limits.commandBytesMax
         return fits || service.featureLevel(of: procedure.keys.first) == 0 ? older : nil
@@ -148,28 +148,28 @@ struct CommandSender {
     private func tryAsRead(_ script: PendingScript) {
         var procedure = script.procedure
         procedure.position = .amongProcedures
-        if !script.isNew { procedure.dropTexts() }
+        if !script.isFirstRun { procedure.dropTexts() }
         let shard = service.execute(.command(.query(.script(ScriptRead(procedure)))), connection: connection) { reply in
             switch reply {
             // An unavailable shard is final too: a second attempt through the log would wait for it just as long again.
-            case .outcome(.value), .failed(.unavailable): handler.order.readEnded(script, with: reply)
-            default: handler.order.readEnded(script, with: nil)
+            case .outcome(.value), .failed(.unavailable): handler.pipelineOrder.readEnded(script, with: reply)
+            default: handler.pipelineOrder.readEnded(script, with: nil)
             }
-            if handler.isOpen { handler.scheduleProcessing() } else { sendDue() }
+            if handler.isOpen { handler.scheduleProcessing() } else { sendReleasedCommands() }
         }
-        handler.routed(script.sequence, to: shard)
+        handler.commandRouted(script.sequence, to: shard)
     }
 
     private func send(_ request: ServiceRequest, for script: PendingScript) {
         gateway.shared.scriptsInFlight.add(1, ordering: .relaxed)
         let shard = service.execute(request, connection: connection) { reply in
             gateway.shared.scriptsInFlight.subtract(1, ordering: .relaxed)
-            received(reply, for: script)
+            handleReply(reply, for: script)
         }
-        handler.routed(script.sequence, to: shard)
+        handler.commandRouted(script.sequence, to: shard)
     }
 
-    private func received(_ reply: ServiceReply, for script: PendingScript) {
+    private func handleReply(_ reply: ServiceReply, for script: PendingScript) {
         let hasStrayed: Bool = reply == .needsOtherShard
         if service.shardCount > 1, case .outcome = reply {
             for name in script.procedure.scriptNames {
@@ -177,25 +177,25 @@ struct CommandSender {
             }
         }
         guard hasStrayed else { return finish(script, with: reply) }
-        if handler.order.hold(strayed: script) { return handler.scheduleProcessing() }
+        if handler.pipelineOrder.hold(strayed: script) { return handler.scheduleProcessing() }
         let text = "the script has needed another shard for the first time, with later commands behind it: nothing happened, send it again"
         finish(script, with: .failed(.unavailable(text)))
     }
 
     private func finish(_ script: PendingScript, with reply: ServiceReply) {
-        handler.order.ended(script)
+        handler.pipelineOrder.scriptEnded(script)
         guard case .outcome(.value(let bytes?)) = reply, let answer = try? ProcedureReply(bytes: bytes) else {
-            if case .failed = reply, let client = handler.client { gateway.scriptHasFailed(client) }
+            if case .failed = reply, let client = handler.client { gateway.invalidateAfterFailedScript(client) }
             return handler.completed(script.sequence, reply, isQuery: false)
         }
         // A run across shards is not recorded here, because the coordinator adds it to the history.
         if !script.isAcrossShards { gateway.scripts.history.update(script.procedure.name) { $0.addRun(isRead: answer.couldBeRead) } }
-        gateway.show(callsOf: answer)
-        if let reads = answer.reads { handler.replies.ring.waitingSlot(script.sequence)?.tracked?.scriptKeys = reads.keys }
+        gateway.sendToMonitors(callsOf: answer)
+        if let reads = answer.reads { handler.replies.ring.waitingSlot(script.sequence)?.trackedCommand?.scriptKeys = reads.keys }
         let wasHolding: Bool = handler.replies.holdPushes()
         defer { if !wasHolding { handler.replies.releasePushes() } }
-        handler.order.estimate.observe(answer.reply.count)
-        let steps = script.parts(of: answer)
+        handler.pipelineOrder.replyEstimate.observe(answer.reply.count)
+        let steps = script.transactionSteps(of: answer)
         if steps == nil || answer.origins.isEmpty {
             for publication in answer.publications { _ = gateway.publish(publication) }
         }

@@ -5,14 +5,14 @@ final class ConnectionScheduler {
     private let eventLoop: any EventLoop
     private let clock: CommandClock
     private let throttleTime: TimeAmount
-    private var ready: [ClientHandler] = []
+    private var readyConnections: [ClientHandler] = []
     /// The connections that are being processed. This array is swapped with `readyConnections`, so that neither has to be allocated again.
     private var batch: [ClientHandler] = []
     private var lastReader: ObjectIdentifier?
-    private var yielded: [ClientHandler] = []
-    private var throttled: [ClientHandler] = []
+    private var yieldedConnections: [ClientHandler] = []
+    private var throttledConnections: [ClientHandler] = []
     /// The connections that `CLIENT PAUSE` holds up, by their clients' ids. They resume in the order of their positions.
-    private var paused: [UInt64: (position: Int, handler: ClientHandler)] = [:]
+    private var pausedConnections: [UInt64: (position: Int, handler: ClientHandler)] = [:]
     private var lastPausePosition: Int = 0
     private var waitingForMemory: [UInt64: ClientHandler] = [:]
 
@@ -22,21 +22,21 @@ final class ConnectionScheduler {
         self.throttleTime = throttleTime
     }
 
-    var isBatchScheduled: Bool { !ready.isEmpty }
+    var isBatchScheduled: Bool { !readyConnections.isEmpty }
 
     /// Records that this connection's socket was just read. Returns true if the loop's previous read was of the same connection, in which
     /// case there are probably no other replies to batch with its own.
-    func isOnlyReader(_ handler: ClientHandler) -> Bool {
+    func recordRead(by handler: ClientHandler) -> Bool {
         exchange(&lastReader, with: ObjectIdentifier(handler)) == ObjectIdentifier(handler)
     }
 
     /// Processes the connection after the event loop's current work, so that the replies of one iteration leave in one flush.
     func schedule(_ handler: ClientHandler) {
-        ready.append(handler)
-        guard ready.count == 1 else { return }
+        readyConnections.append(handler)
+        guard readyConnections.count == 1 else { return }
         eventLoop.assumeIsolated().execute { [self] in
-            clock.batchBegins()
-            swap(&ready, &batch)
+            clock.discardCachedTime()
+            swap(&readyConnections, &batch)
             for handler in batch { handler.process() }
             batch.removeAll(keepingCapacity: true)
         }
@@ -45,31 +45,31 @@ final class ConnectionScheduler {
     /// Processes the connection after the event loop has read from other clients. This uses a timer and not a task, because the loop reads
     /// from sockets only when no task is ready.
     func yieldToOthers(_ handler: ClientHandler) {
-        yielded.append(handler)
-        guard yielded.count == 1 else { return }
+        yieldedConnections.append(handler)
+        guard yieldedConnections.count == 1 else { return }
         eventLoop.assumeIsolated().scheduleTask(in: .milliseconds(1)) { [self] in
-            for handler in exchange(&yielded, with: []) { handler.process() }
+            for handler in exchange(&yieldedConnections, with: []) { handler.process() }
         }
     }
 
     /// Delays a connection whose commands were refused. Connections that are refused soon after each other continue together.
     func throttle(_ handler: ClientHandler) {
-        throttled.append(handler)
-        guard throttled.count == 1 else { return }
+        throttledConnections.append(handler)
+        guard throttledConnections.count == 1 else { return }
         eventLoop.assumeIsolated().scheduleTask(in: throttleTime) { [self] in
-            for handler in exchange(&throttled, with: []) { handler.hasWaited() }
+            for handler in exchange(&throttledConnections, with: []) { handler.endThrottling() }
         }
     }
 
     func pause(_ handler: ClientHandler) {
-        guard let client = handler.client, paused[client.id] == nil else { return }
+        guard let client = handler.client, pausedConnections[client.id] == nil else { return }
         lastPausePosition += 1
-        paused[client.id] = (position: lastPausePosition, handler: handler)
+        pausedConnections[client.id] = (position: lastPausePosition, handler: handler)
     }
 
     /// Schedules all paused connections, in the order in which they were paused. One that a pause still applies to calls `pause` again.
     func resumePaused() {
-        let resumed = exchange(&paused, with: [:]).values.sorted { $0.position < $1.position }
+        let resumed = exchange(&pausedConnections, with: [:]).values.sorted { $0.position < $1.position }
         for entry in resumed { entry.handler.scheduleProcessing() }
     }
 
@@ -79,6 +79,6 @@ final class ConnectionScheduler {
 
     func remove(_ client: UInt64) {
         waitingForMemory[client] = nil
-        paused[client] = nil
+        pausedConnections[client] = nil
     }
 }

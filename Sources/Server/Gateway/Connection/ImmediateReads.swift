@@ -18,12 +18,12 @@ final class ImmediateReads {
     private let replies: ReplyWriter
     private var lease: CheckedLease?
     /// Holds the key of the current `GET`. It is reused, so that a `GET` allocates nothing.
-    private var name: [UInt8] = []
+    private var keyBuffer: [UInt8] = []
     /// Tells whether the node's memory limit allows a reply of this size. It is asked only once the output exceeds
     /// `SharedBound.uncountedBytes`.
     private let hasCapacity: (_ byteCount: Int) -> Bool
     /// The approximate size of the last reply.
-    private(set) var lastByteCount: Int = 0
+    private(set) var lastReplyByteCount: Int = 0
 
     init(_ gateway: Gateway, replies: ReplyWriter, hasCapacity: @escaping (_ byteCount: Int) -> Bool) {
         self.hasCapacity = hasCapacity
@@ -40,26 +40,32 @@ final class ImmediateReads {
 
     /// Answers `GET` by writing the value straight from the table to the output, without an intermediate copy.
     func answer(stringAt argument: UnsafeRawBufferPointer, _ client: ClientState) -> Bool {
-        guard argument.count <= min(Self.keyBytesMax, gateway.parser.keyBytesMax), isPossible(for: client),
-            fits(ReadPoint.lentBytesMax)
+        guard argument.count <= min(Self.keyBytesMax, gateway.parser.keyBytesMax), canAnswerInline(for: client),
+            fitsInOutput(ReadPoint.lentBytesMax)
         else { return false }
-        if name.count != argument.count { name = [UInt8](argument) } else { name.withUnsafeMutableBytes { $0.copyMemory(from: argument) } }
-        let key: Key = client.database.stored(name)
+        if keyBuffer.count != argument.count {
+            keyBuffer = [UInt8](argument)
+        } else {
+            keyBuffer.withUnsafeMutableBytes { $0.copyMemory(from: argument) }
+        }
+        let key: Key = client.database.stored(keyBuffer)
         gateway.service.checkLease(of: key, &lease)
         guard let table = lease?.table else { return false }
-        let version: ProtocolVersion = client.version
+        let version: ProtocolVersion = client.protocolVersion
         return table.lendString(of: key) { value in
             gateway.counters.countRead(isHit: value != nil)
-            lastByteCount = value?.count ?? 0
+            lastReplyByteCount = value?.count ?? 0
             replies.append(string: value, version)
         }
     }
 
     func answer(_ parsed: ParsedCommand, _ client: ClientState) -> Bool {
         switch parsed {
-        case .get(let key): return isPossible(for: client) && answer(.get(key: key), of: key, .value, client)
+        case .get(let key): return canAnswerInline(for: client) && answer(.get(key: key), of: key, .value, client)
         case .read(let read, let form):
-            guard isPossible(for: client), !read.hasProcedureFallback, let key = firstKey(ofOneShard: read.routedKeys) else { return false }
+            guard canAnswerInline(for: client), !read.hasProcedureFallback, let key = firstKey(ofOneShard: read.routedKeys) else {
+                return false
+            }
             return answer(.read(read), of: key, form, client)
         case .write, .blocking, .keyspace, .reply: return false
         }
@@ -68,22 +74,24 @@ final class ImmediateReads {
     private func answer(_ query: Query, of key: Key, _ form: ReplyForm, _ client: ClientState) -> Bool {
         gateway.service.checkLease(of: key, &lease)
         guard let outcome = lease?.table?.answer(query) else { return false }
-        lastByteCount = ServiceReply.outcome(outcome).byteCount
-        guard fits(lastByteCount) else { return false }
+        lastReplyByteCount = ServiceReply.outcome(outcome).byteCount
+        guard fitsInOutput(lastReplyByteCount) else { return false }
         gateway.counters.count(read: outcome)
         let reply: Reply = form.reply(to: outcome)
         if case .error(let text) = reply { gateway.clock.countError(text.utf8, command: client.lastCommand?.ordinal) }
-        replies.append(reply, client.version)
+        replies.append(reply, client.protocolVersion)
         return true
     }
 
     /// Whether the client's next read may be answered inline. No reply may be owed, since the read would overtake commands in flight. The
     /// other conditions rule out features that only the `ActionDispatcher` handles.
-    private func isPossible(for client: ClientState) -> Bool {
-        replies.ring.isEmpty && client.replies == .on && client.tracking == nil && !client.readsLocally && !gateway.holdsBackClients
+    private func canAnswerInline(for client: ClientState) -> Bool {
+        replies.ring.isEmpty && client.replyMode == .on && client.tracking == nil && !client.readsLocally && !gateway.mayHoldBackCommands
     }
 
-    private func fits(_ byteCount: Int) -> Bool { replies.heldBytes + byteCount <= SharedBound.uncountedBytes || hasCapacity(byteCount) }
+    private func fitsInOutput(_ byteCount: Int) -> Bool {
+        replies.heldBytes + byteCount <= SharedBound.uncountedBytes || hasCapacity(byteCount)
+    }
 
     private func firstKey(ofOneShard keys: CommandKeys) -> Key? {
         switch keys {

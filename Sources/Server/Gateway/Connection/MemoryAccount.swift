@@ -1,17 +1,17 @@
 /// Tracks how much one connection contributes to the node's totals in `ClientMemory`.
 struct MemoryAccount {
     /// The expected size of the connection's next reply.
-    var estimate: ReplyEstimate
+    var replyEstimate: ReplyEstimate
     /// Whether the reply to a mutation has exceeded the memory limit. No error can replace that reply, so the connection has to close.
     var isOverLimit: Bool = false
     /// The bytes that the node's totals include for this connection.
-    private(set) var counted = HeldBytes()
+    private(set) var reportedBytes = HeldBytes()
 
-    init(estimate: ReplyEstimate) { self.estimate = estimate }
+    init(replyEstimate: ReplyEstimate) { self.replyEstimate = replyEstimate }
 
     /// Replaces the connection's contribution to the totals. Returns true if connections that wait for memory may continue.
-    mutating func count(_ held: HeldBytes, in memory: ClientMemory) -> Bool {
-        let earlier: HeldBytes = exchange(&counted, with: held)
-        return memory.count(held, insteadOf: earlier)
+    mutating func report(_ held: HeldBytes, to memory: ClientMemory) -> Bool {
+        let earlier: HeldBytes = exchange(&reportedBytes, with: held)
+        return memory.update(held, insteadOf: earlier)
     }
 }

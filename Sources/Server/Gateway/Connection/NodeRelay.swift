@@ -43,7 +43,7 @@ final class NodeRelay: ChannelDuplexHandler {
             return fail("ERR this node has no sockets")
         }
         bootstrap.connectTimeout(connectTimeout).connect(host: address.host, port: address.port).assumeIsolated().whenComplete { result in
-            do { try NodeRelay(client, result.get()).start(sequence) } catch { fail("UNAVAILABLE \(address): \(reason(error))") }
+            do { try NodeRelay(client, result.get()).start(sequence) } catch { fail("UNAVAILABLE \(address): \(failureReason(error))") }
         }
     }
 
@@ -57,9 +57,9 @@ final class NodeRelay: ChannelDuplexHandler {
         client.relayOpened(self)
     }
 
-    private static func reason(_ error: any Error) -> String {
+    private static func failureReason(_ error: any Error) -> String {
         switch error {
-        case let error as NIOConnectionError: error.connectionErrors.first.map { reason($0.error) } ?? "there is no such host"
+        case let error as NIOConnectionError: error.connectionErrors.first.map { failureReason($0.error) } ?? "there is no such host"
         case ChannelError.connectTimeout: "no answer in time"
         default: Listening.reason(error)
         }
@@ -67,13 +67,13 @@ final class NodeRelay: ChannelDuplexHandler {
 
     // MARK: - From the client
 
-    var takesInput: Bool { node.isWritable }
+    var canAcceptInput: Bool { node.isWritable }
 
     func send(_ bytes: ByteBuffer) { node.writeAndFlush(bytes, promise: nil) }
 
     func close() { node.close(promise: nil) }
 
-    func clientWasProcessed() {
+    func followClientState() {
         if client.flow.isInputClosed, !exchange(&isHalfClosed, with: true) {
             // Pass the client's half-close on once all its bytes are sent. An empty write completes after all writes before it.
             node.writeAndFlush(ByteBuffer()).whenComplete { [node] _ in node.close(mode: .output, promise: nil) }
@@ -88,7 +88,7 @@ final class NodeRelay: ChannelDuplexHandler {
     }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
-        guard !client.flow.isLastTaken else { return }
+        guard !client.flow.hasTakenLastRequest else { return }
         client.replies.push(unwrapInboundIn(data))
         client.scheduleProcessing()
     }

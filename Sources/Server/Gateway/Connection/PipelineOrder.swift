@@ -31,8 +31,8 @@ package struct PipelineOrder {
     typealias Read = (query: Query, sequence: Int)
 
     enum Step {
-        case log([Read])
-        case read([Read])
+        case sendReadsThroughLog([Read])
+        case sendPlainReads([Read])
         case run(PendingScript, at: Procedure.Position?)
         case tryAsRead(PendingScript)
         case answer(PendingScript, ServiceReply)
@@ -42,7 +42,7 @@ package struct PipelineOrder {
 
     /// Up to this many consecutive reads share one log entry. If a pipeline ends with more, they wait for its writes instead, and then need
     /// no entry.
-    static let readsOfEntryMax: Int = 8
+    static let readsPerEntryMax: Int = 8
     /// Limits the estimated size of the answers to a connection's logged reads and procedures. Every replica computes the answers of log
     /// entries, and holds them in memory until its batch ends.
     private static let loggedBytesMax: Int = 8 << 20
@@ -53,106 +53,110 @@ package struct PipelineOrder {
     /// `GET` say nothing about the size of those to `LRANGE`.
     private static let inheritedCreditMax = 12
 
-    private(set) var kind: Kind = .query
+    private(set) var currentKind: Kind = .query
     /// How many commands have begun and are not answered, including those that are held here.
-    package private(set) var inFlight: Int = 0
+    package private(set) var inFlightCount: Int = 0
     private var procedureCount: Int = 0
     /// How many of the procedures need a log entry. While there is one, the other procedures go through the log too, to keep their order.
-    private var writerCount = 0
+    private var loggedProcedureCount = 0
     private var loggedReadCount: Int = 0
     /// The reply sequence of the last command that has begun.
     private var lastSequence: Int = 0
     /// The estimated size of a reply to a read or a procedure. Its initial value lets a new connection have about 32 of them among its
     /// writes (`loggedBytesMax`).
-    var estimate = ReplyEstimate(valueBytesMax: 256 << 10)
+    var replyEstimate = ReplyEstimate(valueBytesMax: 256 << 10)
     /// How many more reads may go through the log if this node has no table of the shard. Their answers come from the leader on the stream
     /// that carries the outcomes of all writes, so a pipeline has to earn this credit with small replies.
     private var remoteReadCredit: Int = 1
     /// The commands that have read since the last large reply, as one bit for each command ordinal modulo 64.
-    private var readCommands: UInt64 = 0
+    private var recentReadCommandBits: UInt64 = 0
 
-    private var reads: [Read] = []
-    private var scripts: Deque<PendingScript> = []
+    private var heldReads: [Read] = []
+    private var heldScripts: Deque<PendingScript> = []
     /// The scripts that have been sent as reads, in the hope that they write nothing. In the pipeline they come before `heldScripts`.
-    private var tried: Deque<PendingScript> = []
-    private var publications: Deque<(publication: Publication, sequence: Int)> = []
+    private var scriptsSentAsReads: Deque<PendingScript> = []
+    private var heldPublications: Deque<(publication: Publication, sequence: Int)> = []
     /// A command across shards, and the commands that follow it. They are held until all earlier commands are answered.
-    private var crossShard: [PipelinedCommand] = []
+    private var heldCrossShardCommands: [PipelinedCommand] = []
     /// Whether a command across shards is held or may be in flight.
     private var hasCrossShard: Bool = false
     /// A script that has turned out to need keys of another shard. It runs again, across shards, once all earlier commands are answered.
-    private var strayed: PendingScript?
+    private var scriptNeedingOtherShard: PendingScript?
 
     package init() {}
 
-    var isFull: Bool { procedureCount >= Self.proceduresMax }
+    var isAtProcedureLimit: Bool { procedureCount >= Self.proceduresMax }
 
     /// Whether writes are in flight, or will be once the held procedures are sent.
-    private var hasWrites: Bool { inFlight > 0 && (kind == .mutation || kind == .procedure && inFlight == scripts.count) }
+    private var hasWrites: Bool {
+        inFlightCount > 0 && (currentKind == .mutation || currentKind == .procedure && inFlightCount == heldScripts.count)
+    }
 
     /// Whether a read or a procedure may be sent along with the writes. Otherwise it waits for their answers, which slows its client down.
-    var takesOthers: Bool { hasWrites && (reads.count + loggedReadCount + procedureCount) * estimate.bytes < Self.loggedBytesMax }
+    var allowsOthersAmongWrites: Bool {
+        hasWrites && (heldReads.count + loggedReadCount + procedureCount) * replyEstimate.bytes < Self.loggedBytesMax
+    }
 
     /// Whether a real write is in flight, and not only logged reads and procedures. Behind logged reads alone, a read waits: on a busy
     /// connection each would otherwise draw the next into the log, for ever.
-    var hasPlainWrites: Bool { kind == .mutation && inFlight > reads.count + loggedReadCount + procedureCount }
+    var hasPlainWrites: Bool { currentKind == .mutation && inFlightCount > heldReads.count + loggedReadCount + procedureCount }
 
     /// Whether a `PUBLISH` is held. A later script or transaction then has to wait: it publishes when it is answered, and so would overtake
     /// the held messages.
-    var holdsPublications: Bool { !publications.isEmpty }
+    var holdsPublications: Bool { !heldPublications.isEmpty }
 
     func hasReadCredit(for ordinal: Int) -> Bool {
-        remoteReadCredit > 0 && (remoteReadCredit <= Self.inheritedCreditMax || readCommands & (1 &<< UInt64(ordinal)) != 0)
+        remoteReadCredit > 0 && (remoteReadCredit <= Self.inheritedCreditMax || recentReadCommandBits & (1 &<< UInt64(ordinal)) != 0)
     }
 
     /// Whether a command of this kind need not wait for those in flight.
-    func admits(_ next: Kind) -> Bool { inFlight == 0 || next == kind && next != .alone || next == .mutation && hasWrites }
+    func admits(_ next: Kind) -> Bool { inFlightCount == 0 || next == currentKind && next != .alone || next == .mutation && hasWrites }
 
     // MARK: Events
 
     /// Counts a command as in flight. Returns false instead if it has to wait for earlier commands.
     package mutating func begin(_ next: Kind, sequence: Int) -> Bool {
         guard admits(next) else { return false }
-        if inFlight == 0 { hasCrossShard = false }
-        kind = next
-        inFlight += 1
+        if inFlightCount == 0 { hasCrossShard = false }
+        currentKind = next
+        inFlightCount += 1
         lastSequence = sequence
         return true
     }
 
-    package mutating func completed() {
-        invariant(inFlight > 0, "a command is answered once")
-        inFlight -= 1
+    package mutating func commandCompleted() {
+        invariant(inFlightCount > 0, "a command is answered once")
+        inFlightCount -= 1
     }
 
-    mutating func began(_ script: PendingScript) {
+    mutating func scriptBegan(_ script: PendingScript) {
         procedureCount += 1
-        if script.state == .needsEntry { writerCount += 1 }
+        if script.state == .needsLogEntry { loggedProcedureCount += 1 }
     }
 
-    mutating func ended(_ script: PendingScript) {
+    mutating func scriptEnded(_ script: PendingScript) {
         procedureCount -= 1
-        if script.state == .needsEntry { writerCount -= 1 }
-        invariant(0 <= writerCount && writerCount <= procedureCount, "a script ends once")
+        if script.state == .needsLogEntry { loggedProcedureCount -= 1 }
+        invariant(0 <= loggedProcedureCount && loggedProcedureCount <= procedureCount, "a script ends once")
     }
 
     /// Records the result of a script that was sent as a read. `reply` is nil if the script has turned out to need a log entry.
     mutating func readEnded(_ script: PendingScript, with reply: ServiceReply?) {
-        guard script.state == .probablyReads else { return }
-        if let reply { script.state = .hasRead(reply) } else { recallTried() }
+        guard script.state == .probablyReadOnly else { return }
+        if let reply { script.state = .answeredAsRead(reply) } else { recallScriptsSentAsReads() }
     }
 
     /// Takes back all scripts that were sent as reads, to send them through the log, where they keep their order with a script that writes.
     /// A read has no effect, so their answers can be ignored.
-    private mutating func recallTried() {
-        while let script = tried.popLast() {
-            script.state = .needsEntry
-            writerCount += 1
-            scripts.prepend(script)
+    private mutating func recallScriptsSentAsReads() {
+        while let script = scriptsSentAsReads.popLast() {
+            script.state = .needsLogEntry
+            loggedProcedureCount += 1
+            heldScripts.prepend(script)
         }
     }
 
-    mutating func readBegan(ordinal: Int) { readCommands |= 1 &<< UInt64(ordinal) }
+    mutating func readBegan(ordinal: Int) { recentReadCommandBits |= 1 &<< UInt64(ordinal) }
 
     mutating func spendReadCredit() { remoteReadCredit = max(remoteReadCredit - 1, 0) }
     mutating func loggedReadsEnded(count: Int) {
@@ -160,29 +164,29 @@ package struct PipelineOrder {
         invariant(loggedReadCount >= 0, "a logged read ends once")
     }
 
-    mutating func inputEnded() { if inFlight == 0 { remoteReadCredit = 1 } }
+    mutating func inputEnded() { if inFlightCount == 0 { remoteReadCredit = 1 } }
 
     mutating func readEnded(byteCount: Int) {
-        estimate.observe(byteCount)
+        replyEstimate.observe(byteCount)
         remoteReadCredit = byteCount > 64 << 10 ? 0 : min(remoteReadCredit + 4, 256)
-        if remoteReadCredit == 0 { readCommands = 0 }
+        if remoteReadCredit == 0 { recentReadCommandBits = 0 }
     }
 
     mutating func hold(_ query: Query) {
-        reads.append((query, lastSequence))
+        heldReads.append((query, lastSequence))
         spendReadCredit()
     }
 
-    mutating func hold(_ script: PendingScript) { scripts.append(script) }
+    mutating func hold(_ script: PendingScript) { heldScripts.append(script) }
 
     /// Holds a `PUBLISH` until all earlier commands are answered. Later writes do not wait for it.
-    mutating func hold(_ publication: Publication) { publications.append((publication, lastSequence)) }
+    mutating func hold(_ publication: Publication) { heldPublications.append((publication, lastSequence)) }
 
     /// Holds a command that spans shards, or follows one that does. Returns false for any other command.
     mutating func holdIfCrossShard(_ command: PipelinedCommand, isPlainRead: (Command) -> Bool) -> Bool {
-        guard kind == .crossShard || kind == .query, hasCrossShard || !isPlainRead(command.command) else { return false }
+        guard currentKind == .crossShard || currentKind == .query, hasCrossShard || !isPlainRead(command.command) else { return false }
         hasCrossShard = true
-        crossShard.append(command)
+        heldCrossShardCommands.append(command)
         return true
     }
 
@@ -190,8 +194,8 @@ package struct PipelineOrder {
     /// second run would then come after them.
     mutating func hold(strayed script: PendingScript) -> Bool {
         guard script.sequence == lastSequence else { return false }
-        strayed = script
-        kind = .alone
+        scriptNeedingOtherShard = script
+        currentKind = .alone
         return true
     }
 
@@ -199,44 +203,46 @@ package struct PipelineOrder {
 
     mutating func takeScriptStep() -> Step? {
         guard procedureCount > 0 else { return nil }
-        if case .hasRead(let reply)? = tried.first?.state { return .answer(tried.removeFirst(), reply) }
-        if kind == .mutation || writerCount > 0 {
-            recallTried()
-            let position: Procedure.Position = kind == .mutation ? .amongCommands : .amongProcedures
-            return scripts.popFirst().map { .run($0, at: position) }
+        if case .answeredAsRead(let reply)? = scriptsSentAsReads.first?.state { return .answer(scriptsSentAsReads.removeFirst(), reply) }
+        if currentKind == .mutation || loggedProcedureCount > 0 {
+            recallScriptsSentAsReads()
+            let position: Procedure.Position = currentKind == .mutation ? .amongCommands : .amongProcedures
+            return heldScripts.popFirst().map { .run($0, at: position) }
         }
         // The held scripts are tried as reads. Like other reads, they wait until the scripts that went through the log are answered.
-        guard procedureCount == tried.count + scripts.count, let script = scripts.popFirst() else { return nil }
-        tried.append(script)
+        guard procedureCount == scriptsSentAsReads.count + heldScripts.count, let script = heldScripts.popFirst() else { return nil }
+        scriptsSentAsReads.append(script)
         return .tryAsRead(script)
     }
 
     /// Returns what has to be sent before the next write, one step with each call.
     mutating func takeStepBeforeWrite() -> Step? {
         if let step = takeScriptStep() { return step }
-        guard !reads.isEmpty else { return nil }
-        loggedReadCount += reads.count
-        return .log(exchange(&reads, with: []))
+        guard !heldReads.isEmpty else { return nil }
+        loggedReadCount += heldReads.count
+        return .sendReadsThroughLog(exchange(&heldReads, with: []))
     }
 
     /// Returns the next step for the held commands when no further request can be taken, or nil if they have to wait. `firstOwed` is the
     /// sequence number of the oldest reply that has not been written.
     mutating func takeStep(firstOwed: Int) -> Step? {
-        if strayed?.sequence == firstOwed { return strayed.take().map(Step.runAcrossShards) }
-        if publications.first?.sequence == firstOwed { return .publish(publications.removeFirst().publication, sequence: firstOwed) }
-        guard !reads.isEmpty else { return nil }
-        guard inFlight == reads.count else {
-            let followsWrite: Bool = inFlight > reads.count + loggedReadCount
-            return followsWrite && reads.count <= Self.readsOfEntryMax ? takeStepBeforeWrite() : nil
+        if scriptNeedingOtherShard?.sequence == firstOwed { return scriptNeedingOtherShard.take().map(Step.runAcrossShards) }
+        if heldPublications.first?.sequence == firstOwed {
+            return .publish(heldPublications.removeFirst().publication, sequence: firstOwed)
         }
-        kind = .query
-        return .read(exchange(&reads, with: []))
+        guard !heldReads.isEmpty else { return nil }
+        guard inFlightCount == heldReads.count else {
+            let followsWrite: Bool = inFlightCount > heldReads.count + loggedReadCount
+            return followsWrite && heldReads.count <= Self.readsPerEntryMax ? takeStepBeforeWrite() : nil
+        }
+        currentKind = .query
+        return .sendPlainReads(exchange(&heldReads, with: []))
     }
 
     /// Returns the held commands across shards, once all earlier ones are answered.
     mutating func takeCrossShard(isPlainRead: (Command) -> Bool) -> [PipelinedCommand]? {
-        guard !crossShard.isEmpty, inFlight == crossShard.count else { return nil }
-        hasCrossShard = crossShard.contains { !isPlainRead($0.command) }
-        return exchange(&crossShard, with: [])
+        guard !heldCrossShardCommands.isEmpty, inFlightCount == heldCrossShardCommands.count else { return nil }
+        hasCrossShard = heldCrossShardCommands.contains { !isPlainRead($0.command) }
+        return exchange(&heldCrossShardCommands, with: [])
     }
 }

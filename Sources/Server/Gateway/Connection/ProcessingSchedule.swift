@@ -8,7 +8,7 @@ struct ProcessingSchedule {
     private var isQueued: Bool = false
 
     /// Marks the connection as queued, and returns true if the caller has to queue it. Returns false if it is about to be processed anyway.
-    mutating func enqueue() -> Bool {
+    mutating func markQueuedIfNeeded() -> Bool {
         guard !isQueued, !isReading, !isTakingRequests else { return false }
         isQueued = true
         return true

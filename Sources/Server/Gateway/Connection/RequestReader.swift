@@ -6,13 +6,13 @@ import NIOCore
 ///
 /// This is a class because a command may close its own connection, which discards the input, while its request is being interpreted.
 final class RequestReader {
-    var current = CurrentRequest()
+    var currentRequest = CurrentRequest()
 
     private let gateway: Gateway
     private var input = ByteBuffer()
     private var scanner: RequestScanner
     /// The long request at the start of the input, once the worker has parsed it.
-    private var parsed: ParsedRequest?
+    private var parsedLongRequest: ParsedRequest?
     private(set) var isParsing: Bool = false
 
     init(_ gateway: Gateway) {
@@ -36,23 +36,23 @@ final class RequestReader {
 
     func takeInput() -> ByteBuffer { exchange(&input, with: ByteBuffer()) }
 
-    enum Taken {
+    enum NextRequest {
         /// The input holds no complete request, or the worker has begun to parse it.
-        case nothing
+        case notReady
         /// The request was empty, and gets no reply.
         case empty
         /// The request was a read that was answered inline. Its reply is in the output already.
-        case answered
+        case answeredInline
         case action(Action)
     }
 
-    func takeRequest(_ interpreter: CommandInterpreter, for handler: ClientHandler) -> Taken {
-        guard input.readableBytes > 0 else { return .nothing }
+    func takeRequest(_ interpreter: CommandInterpreter, for handler: ClientHandler) -> NextRequest {
+        guard input.readableBytes > 0 else { return .notReady }
         scanner.isRestricted = interpreter.client.user == nil
-        let taken: Taken = input.withUnsafeReadableBytes { bytes in
+        let taken: NextRequest = input.withUnsafeReadableBytes { bytes in
             do throws(ProtocolError) {
                 switch try scanner.scan(bytes) {
-                case .incomplete: return .nothing
+                case .incomplete: return .notReady
                 case .empty: return .empty
                 case .request: break
                 }
@@ -61,10 +61,10 @@ final class RequestReader {
                 return .action(.lastReply(.error("ERR Protocol error: \(error.text)")))
             }
             let byteCount: Int = scanner.position
-            if byteCount >= gateway.limits.longRequestBytes, beginParsing(for: interpreter.client, handler) { return .nothing }
+            if byteCount >= gateway.limits.longRequestBytes, beginParsing(for: interpreter.client, handler) { return .notReady }
             return scanner.withArguments(in: bytes) { interpret($0, byteCount: byteCount, interpreter, handler) }
         }
-        if case .nothing = taken { return taken }
+        if case .notReady = taken { return taken }
         // The request may have closed its connection and so discarded the input, hence the `min`.
         input.moveReaderIndex(forwardBy: min(scanner.position, input.readableBytes))
         scanner.reset()
@@ -74,32 +74,35 @@ final class RequestReader {
     /// Hands a long request to the worker for parsing, and returns whether that worked. The request stays in the input, and is checked and
     /// counted only when it is taken.
     private func beginParsing(for client: ClientState, _ handler: ClientHandler) -> Bool {
-        guard parsed == nil, let work = LongWork(gateway) else { return false }
+        guard parsedLongRequest == nil, let work = WorkerOffload(gateway) else { return false }
         isParsing = work.parse(input, scanner, of: client) { [self] request in
-            parsed = request
+            parsedLongRequest = request
             isParsing = false
             handler.scheduleProcessing()
         }
         return isParsing
     }
 
-    private func interpret(_ arguments: Arguments, byteCount: Int, _ interpreter: CommandInterpreter, _ handler: ClientHandler) -> Taken {
+    private func interpret(_ arguments: Arguments, byteCount: Int, _ interpreter: CommandInterpreter, _ handler: ClientHandler)
+        -> NextRequest
+    {
         let client: ClientState = interpreter.client
-        current.countWork(of: arguments, byteCount: byteCount, isInTransaction: client.transaction != nil)
-        client.lastRequestAt = current.startedAt
-        let reads: ImmediateReads = handler.reads
-        let action: Action? = interpreter.interpret(arguments, parsed: parsed.take(), reads: reads)
-        if gateway.hasMonitors, client.lastCommand?.flags.contains(.admin) == false { gateway.show(arguments, of: client) }
+        currentRequest.countWork(of: arguments, byteCount: byteCount, isInTransaction: client.transaction != nil)
+        client.lastRequestAt = currentRequest.startedAt
+        let reads: ImmediateReads = handler.immediateReads
+        let action: Action? = interpreter.interpret(arguments, parsed: parsedLongRequest.take(), reads: reads)
+        if gateway.hasMonitors, client.lastCommand?.flags.contains(.admin) == false { gateway.sendToMonitors(arguments, of: client) }
         guard let action else {
-            current.startedAt = gateway.clock.answeredInline(arguments, since: current.startedAt, client, readOf: reads.shard)
-            return .answered
+            currentRequest.startedAt = gateway.clock.recordInlineReply(
+                arguments, since: currentRequest.startedAt, client, readOf: reads.shard)
+            return .answeredInline
         }
-        handler.waiting.keepArguments(arguments, of: action, gateway)
+        handler.waitingRequests.keepArguments(arguments, of: action, gateway)
         if case .reply(.error(let text)) = action { gateway.clock.countError(text.utf8, command: client.lastCommand?.ordinal) }
-        if action.isAnswered {
-            current.startedAt = gateway.clock.answeredInline(arguments, since: current.startedAt, client)
-        } else if gateway.clock.slowLog.thresholdMicroseconds != nil {
-            current.keepCopy(of: arguments, isOnlyRequest: handler.replies.ring.isEmpty)
+        if action.isAnsweredByGateway {
+            currentRequest.startedAt = gateway.clock.recordInlineReply(arguments, since: currentRequest.startedAt, client)
+        } else if gateway.clock.slowLogSettings.thresholdMicroseconds != nil {
+            currentRequest.copyForSlowLog(of: arguments, isOnlyRequest: handler.replies.ring.isEmpty)
         }
         return .action(action)
     }

@@ -12,11 +12,11 @@ package struct GatewayCounters: Hashable, Sendable {
     /// The number of clients that were disconnected because they did not read their replies.
     package internal(set) var stalledConnections: UInt64 = 0
     /// The number of subscribers that were disconnected because they did not read their messages.
-    package internal(set) var cutSubscribers: UInt64 = 0
+    package internal(set) var droppedSlowSubscribers: UInt64 = 0
     /// Subscribers that were disconnected because messages from another node were lost.
-    package internal(set) var subscribersWithLosses: UInt64 = 0
+    package internal(set) var subscribersWithLostMessages: UInt64 = 0
     /// The number of connections that were refused because they did not use TLS where it is required.
-    package internal(set) var refusedPlain: UInt64 = 0
+    package internal(set) var refusedPlaintextConnections: UInt64 = 0
     /// The number of logins that failed because of a wrong user name or password.
     package internal(set) var refusedAuthentications: UInt64 = 0
     /// The number of requests that ACLs denied because of the command. The next two count denials because of a key or database, and a
@@ -26,25 +26,26 @@ package struct GatewayCounters: Hashable, Sendable {
     package internal(set) var refusedChannels: UInt64 = 0
 
     /// The number of key reads that found something. `keyspaceMisses` counts those that found nothing.
-    private(set) var hits: UInt64 = 0
-    private(set) var misses: UInt64 = 0
+    private(set) var keyspaceHits: UInt64 = 0
+    private(set) var keyspaceMisses: UInt64 = 0
 
-    mutating func countRead(isHit: Bool) { if isHit { hits += 1 } else { misses += 1 } }
+    mutating func countRead(isHit: Bool) { if isHit { keyspaceHits += 1 } else { keyspaceMisses += 1 } }
 
     mutating func count(read outcome: Outcome) {
         switch outcome {
-        case .value(nil), .values([]), .items([]), .integer(0), .type(nil): misses += 1
+        case .value(nil), .values([]), .items([]), .integer(0), .type(nil): keyspaceMisses += 1
         case .failed: break
-        default: hits += 1
+        default: keyspaceHits += 1
         }
     }
 
     mutating func add(_ other: GatewayCounters) {
         let counters: [WritableKeyPath<GatewayCounters, UInt64>] = [
             \.connections, \.rejectedConnections, \.commands, \.protocolErrors, \.inputBytes, \.outputBytes, \.stalledConnections,
-            \.cutSubscribers, \.subscribersWithLosses, \.refusedPlain, \.refusedAuthentications, \.refusedCommands, \.refusedKeys,
-            \.refusedChannels, \.hits,
-            \.misses,
+            \.droppedSlowSubscribers, \.subscribersWithLostMessages, \.refusedPlaintextConnections, \.refusedAuthentications,
+            \.refusedCommands, \.refusedKeys,
+            \.refusedChannels, \.keyspaceHits,
+            \.keyspaceMisses,
         ]
         for counter in counters { self[keyPath: counter] += other[keyPath: counter] }
     }

@@ -16,22 +16,22 @@ final class ServerInfo {
     private typealias Sections = [(section: String, fields: Fields)]
 
     /// The statistics of one event loop, which are summed over all loops for the reply.
-    private struct LoopNumbers {
+    private struct LoopStatistics {
         let counters: GatewayCounters
         let totals: CommandTotals
-        let blocked: [(keys: [[UInt8]], awaitsGroup: Bool)]
+        let blockedClients: [(keys: [[UInt8]], awaitsGroup: Bool)]
         let subscriberCount: Int
         let watcherCount: Int
-        let rate: Int
+        let commandsPerSecond: Int
     }
 
     private let version: String
     private let startedAt: NIODeadline
     /// How many requests for key counts the replicas have not answered yet.
-    private var countsInFlight: Int = 0
+    private var keyCountRequestsInFlight: Int = 0
 
-    private static let countsMax: Int = 8
-    private static let countTimeMax: TimeAmount = .milliseconds(250)
+    private static let keyCountRequestsMax: Int = 8
+    private static let keyCountTimeout: TimeAmount = .milliseconds(250)
 
     init(version: String, startedAt: NIODeadline) {
         self.version = version
@@ -42,22 +42,22 @@ final class ServerInfo {
     /// sections, which are all but the per-command statistics.
     func text(of sections: Set<String>, _ gateway: Gateway, completion: @escaping (String) -> Void) {
         let showsKeys: Bool = sections.isEmpty || !sections.isDisjoint(with: ["keyspace", "default", "all", "everything"])
-        guard showsKeys else { return gather(sections, gateway, completion: completion) }
-        countKeys(gateway) { [self] _ in gather(sections, gateway, completion: completion) }
+        guard showsKeys else { return gatherFromLoops(sections, gateway, completion: completion) }
+        countKeys(gateway) { [self] _ in gatherFromLoops(sections, gateway, completion: completion) }
     }
 
-    private func gather(_ sections: Set<String>, _ gateway: Gateway, completion: @escaping (String) -> Void) {
+    private func gatherFromLoops(_ sections: Set<String>, _ gateway: Gateway, completion: @escaping (String) -> Void) {
         gateway.gather { gateway in
-            LoopNumbers(
+            LoopStatistics(
                 counters: gateway.counters, totals: gateway.clock.totals,
-                blocked: gateway.handlers.values.compactMap { handler in
-                    if let command = handler.waiting.blocked { return (command.keys, command.awaitsGroup) }
+                blockedClients: gateway.handlers.values.compactMap { handler in
+                    if let command = handler.waitingRequests.blockedCommand { return (command.keys, command.isConsumerGroupRead) }
                     // As in Redis, a client that `CLIENT PAUSE` holds up counts as blocked.
-                    return handler.waiting.next.map(gateway.pauses) == true ? ([], false) : nil
+                    return handler.waitingRequests.nextAction.map(gateway.isPaused) == true ? ([], false) : nil
                 },
                 subscriberCount: gateway.handlers.values.count { $0.client?.isSubscriber ?? false },
-                watcherCount: gateway.handlers.values.count { $0.client?.watched.isEmpty == false },
-                rate: gateway.rate.value(at: gateway.eventLoop.now))
+                watcherCount: gateway.handlers.values.count { $0.client?.watchedVersions.isEmpty == false },
+                commandsPerSecond: gateway.commandRate.commandsPerSecond(at: gateway.eventLoop.now))
         } completion: { [self] loops in
             gateway.service.info { [self] in completion(text(of: sections, loops, gateway, ofService: $0)) }
         }
@@ -72,24 +72,24 @@ final class ServerInfo {
             deadline?.cancel()
             waiting.take()?(gateway.shared.keyCounts.withLock { $0 })
         }
-        guard countsInFlight < Self.countsMax else { return finish() }
-        countsInFlight += 1
+        guard keyCountRequestsInFlight < Self.keyCountRequestsMax else { return finish() }
+        keyCountRequestsInFlight += 1
         gateway.service.execute(.keyCounts) { [self] reply in
-            countsInFlight -= 1
+            keyCountRequestsInFlight -= 1
             if case .outcome(let outcome) = reply, let counts = KeyCounts(outcome) { gateway.shared.keyCounts.withLock { $0 = counts } }
             finish()
         }
-        if waiting != nil { deadline = gateway.eventLoop.assumeIsolated().scheduleTask(in: Self.countTimeMax, finish) }
+        if waiting != nil { deadline = gateway.eventLoop.assumeIsolated().scheduleTask(in: Self.keyCountTimeout, finish) }
     }
 
-    private func text(of sections: Set<String>, _ loops: [LoopNumbers], _ gateway: Gateway, ofService: Sections) -> String {
+    private func text(of sections: Set<String>, _ loops: [LoopStatistics], _ gateway: Gateway, ofService: Sections) -> String {
         let isWhole = !sections.isDisjoint(with: ["all", "everything"])
         let isUsual = isWhole || sections.isEmpty || sections.contains("default")
         func isWanted(_ section: String, isUsual: Bool) -> Bool { isUsual || sections.contains(section.lowercased()) }
         let totals = loops.reduce(into: CommandTotals()) { $0.add($1.totals) }
         let errors: Sections = [("Stats", [("total_error_replies", String(totals.errorCount))]), ("Errorstats", totals.errorFields)]
-        var all = (ownSections(loops, gateway) + errors + ofService).filter { isWanted($0.section, isUsual: isUsual) }
-        if isWanted("Commandstats", isUsual: isWhole) { all.append(("Commandstats", totals.fields)) }
+        var all = (gatewaySections(loops, gateway) + errors + ofService).filter { isWanted($0.section, isUsual: isUsual) }
+        if isWanted("Commandstats", isUsual: isWhole) { all.append(("Commandstats", totals.commandStatsFields)) }
         if isWanted("Latencystats", isUsual: isWhole) { all.append(("Latencystats", totals.percentileFields)) }
         var text = ""
         var written = Set<String>()
@@ -102,21 +102,21 @@ final class ServerInfo {
         return text
     }
 
-    private func ownSections(_ loops: [LoopNumbers], _ gateway: Gateway) -> Sections {
+    private func gatewaySections(_ loops: [LoopStatistics], _ gateway: Gateway) -> Sections {
         let seconds = String(gateway.wallClockMicroseconds() / 1_000_000)
         return [
             ("Server", serverFields(loops, gateway)),
             ("Clients", clientFields(loops, gateway)),
-            ("Memory", [("number_of_cached_scripts", String(gateway.scripts.cache.count))] + FixedInfo.memory),
+            ("Memory", [("number_of_cached_scripts", String(gateway.scripts.cache.count))] + FixedInfo.memoryFields),
             // Every acknowledged write is durable, so the last save is now.
-            ("Persistence", FixedInfo.persistence + [("rdb_last_save_time", seconds)]),
+            ("Persistence", FixedInfo.persistenceFields + [("rdb_last_save_time", seconds)]),
             ("Cluster", [("cluster_enabled", gateway.settings.clusterMode == .emulated ? "1" : "0")]),
             ("Keyspace", keyspaceFields(gateway.shared)),
-            ("Stats", statisticsFields(loops, gateway) + messageFields(gateway) + FixedInfo.statistics),
+            ("Stats", statisticsFields(loops, gateway) + pubSubAndTrackingFields(gateway) + FixedInfo.statisticsFields),
         ]
     }
 
-    private func serverFields(_ loops: [LoopNumbers], _ gateway: Gateway) -> Fields {
+    private func serverFields(_ loops: [LoopStatistics], _ gateway: Gateway) -> Fields {
         let uptime: Int64 = (gateway.eventLoop.now - startedAt).nanoseconds / 1_000_000_000
         return [
             ("redis_version", Gateway.redisVersion), ("decree_version", version), ("redis_mode", gateway.settings.clusterMode.redisName),
@@ -125,9 +125,9 @@ final class ServerInfo {
         ]
     }
 
-    private func clientFields(_ loops: [LoopNumbers], _ gateway: Gateway) -> Fields {
+    private func clientFields(_ loops: [LoopStatistics], _ gateway: Gateway) -> Fields {
         let memory: ClientMemory = gateway.shared.memory
-        let blocked: [(keys: [[UInt8]], awaitsGroup: Bool)] = loops.flatMap(\.blocked)
+        let blocked: [(keys: [[UInt8]], awaitsGroup: Bool)] = loops.flatMap(\.blockedClients)
         let numbers: [(String, Int)] = [
             ("connected_clients", gateway.connectedClients), ("maxclients", gateway.options.clientsMax),
             ("blocked_clients", blocked.count),
@@ -137,7 +137,7 @@ final class ServerInfo {
             ("pubsub_clients", loops.reduce(0) { $0 + $1.subscriberCount }),
             ("watching_clients", loops.reduce(0) { $0 + $1.watcherCount }),
             ("unfinished_request_bytes", memory.unfinishedRequestBytes),
-            ("waiting_request_bytes", memory.requests.bytes),
+            ("waiting_request_bytes", memory.requestLimit.bytes),
             ("waiting_reply_bytes", memory.waitingReplyBytes),
         ]
         return numbers.map { ($0, String($1)) }
@@ -155,7 +155,7 @@ final class ServerInfo {
         }
     }
 
-    private func statisticsFields(_ loops: [LoopNumbers], _ gateway: Gateway) -> Fields {
+    private func statisticsFields(_ loops: [LoopStatistics], _ gateway: Gateway) -> Fields {
         let counters: GatewayCounters = loops.reduce(into: GatewayCounters()) { $0.add($1.counters) }
         let uptime: TimeAmount = gateway.eventLoop.now - startedAt
         let traffic: TrafficRate = gateway.shared.trafficRate.withLock { rate in
@@ -164,24 +164,25 @@ final class ServerInfo {
         }
         let totals: [(String, UInt64)] = [
             ("total_connections_received", counters.connections), ("total_commands_processed", counters.commands),
-            ("keyspace_hits", counters.hits), ("keyspace_misses", counters.misses),
+            ("keyspace_hits", counters.keyspaceHits), ("keyspace_misses", counters.keyspaceMisses),
             ("total_net_input_bytes", counters.inputBytes), ("total_net_output_bytes", counters.outputBytes),
             ("rejected_connections", counters.rejectedConnections), ("stalled_connections", counters.stalledConnections),
-            ("protocol_errors", counters.protocolErrors), ("refused_plain_connections", counters.refusedPlain),
+            ("protocol_errors", counters.protocolErrors), ("refused_plain_connections", counters.refusedPlaintextConnections),
             ("acl_access_denied_auth", counters.refusedAuthentications), ("acl_access_denied_cmd", counters.refusedCommands),
             ("acl_access_denied_key", counters.refusedKeys), ("acl_access_denied_channel", counters.refusedChannels),
-            ("cut_subscribers", counters.cutSubscribers),
-            ("client_output_buffer_limit_disconnections", counters.cutSubscribers + counters.stalledConnections),
+            ("cut_subscribers", counters.droppedSlowSubscribers),
+            ("client_output_buffer_limit_disconnections", counters.droppedSlowSubscribers + counters.stalledConnections),
         ]
         let rates: Fields = [
-            ("instantaneous_ops_per_sec", String(loops.reduce(0) { $0 + $1.rate })),
-            ("instantaneous_input_kbps", traffic.input.text(decimals: 2)), ("instantaneous_output_kbps", traffic.output.text(decimals: 2)),
+            ("instantaneous_ops_per_sec", String(loops.reduce(0) { $0 + $1.commandsPerSecond })),
+            ("instantaneous_input_kbps", traffic.inputKiBPerSecond.text(decimals: 2)),
+            ("instantaneous_output_kbps", traffic.outputKiBPerSecond.text(decimals: 2)),
         ]
         return totals.map { ($0, String($1)) } + rates
     }
 
     /// Returns the `Stats` fields about Pub/Sub and client-side caching.
-    private func messageFields(_ gateway: Gateway) -> Fields {
+    private func pubSubAndTrackingFields(_ gateway: Gateway) -> Fields {
         let subscriptions: [(String, Int)] = [
             ("pubsub_channels", gateway.subscriptionCount(of: .channel)), ("pubsub_patterns", gateway.subscriptionCount(of: .pattern)),
             ("pubsubshard_channels", gateway.subscriptionCount(of: .shardChannel)),

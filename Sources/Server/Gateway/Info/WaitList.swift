@@ -8,29 +8,30 @@ import NIOCore
 
 /// Builds the reply to `DECREE WAITS`, which lists the commands that wait at this node, oldest first (docs/internals/waiting.md).
 enum WaitList {
-    private static let countMax: Int = 1000
+    private static let entriesMax: Int = 1000
 
-    static func gather(_ gateway: Gateway, completion: @escaping (Reply) -> Void) {
+    static func gatherReply(_ gateway: Gateway, completion: @escaping (Reply) -> Void) {
         gateway.gather { gateway in
-            oldest(of: gateway.service.waits + gateway.handlers.values.compactMap(wait))
+            oldest(of: gateway.service.waits + gateway.handlers.values.compactMap(currentWait))
         } completion: { loops in
             completion(.array(oldest(of: loops.flatMap(\.self)).map(reply)))
         }
     }
 
-    private static func oldest(of waits: [Wait]) -> [Wait] { Array(waits.sorted { $0.age > $1.age }.prefix(countMax)) }
+    private static func oldest(of waits: [Wait]) -> [Wait] { Array(waits.sorted { $0.age > $1.age }.prefix(entriesMax)) }
 
     /// Returns what a connection is waiting for, if it is in a blocking command or has requests that it can't start yet. Otherwise nil.
-    private static func wait(of handler: ClientHandler) -> Wait? {
+    private static func currentWait(of handler: ClientHandler) -> Wait? {
         guard let client = handler.client else { return nil }
         let age = TimeSpan(nanoseconds: (handler.gateway.eventLoop.now - client.lastRequestAt).nanoseconds)
-        if let blocked = handler.waiting.blocked {
-            return Wait(.connection, for: .elements, age: age, key: blocked.keys.first, connection: client.connection)
+        if let blocked = handler.waitingRequests.blockedCommand {
+            return Wait(.connection, for: .elements, age: age, key: blocked.keys.first, connection: client.connectionID)
         }
-        switch handler.flow.pause {
-        case .kind: return Wait(.connection, for: .earlierCommand, age: age, key: nil, connection: client.connection)
-        case .outstanding, .output: return Wait(.connection, for: .capacity, age: age, key: nil, connection: client.connection)
-        case .input, .yielding, .end: return nil
+        switch handler.flow.pauseReason {
+        case .awaitingEarlierCommands: return Wait(.connection, for: .earlierCommand, age: age, key: nil, connection: client.connectionID)
+        case .tooManyOutstanding, .replyBacklog:
+            return Wait(.connection, for: .capacity, age: age, key: nil, connection: client.connectionID)
+        case .awaitingInput, .yielding, .lastRequestTaken: return nil
         }
     }
 
@@ -50,5 +51,5 @@ enum WaitList {
 }
 
 extension ClientState {
-    var connection: ConnectionID { ConnectionID(rawValue: id) }
+    var connectionID: ConnectionID { ConnectionID(rawValue: id) }
 }

@@ -16,26 +16,26 @@ extension Gateway {
     }
 
     /// Subscribes or unsubscribes the client, and returns one confirmation for each channel or pattern.
-    func change(_ change: SubscriptionChange, _ kind: SubscriptionKind, of client: ClientState) -> [Reply] {
+    func changeSubscriptions(_ change: SubscriptionChange, _ kind: SubscriptionKind, of client: ClientState) -> [Reply] {
         defer { subscriptionsChanged() }
         switch change {
         case .subscribe(let names):
-            withClients { clients in
-                if !client.isSubscriber { clients.subscriptions.startTimes[client.id] = eventLoop.now }
+            withClientDirectory { clients in
+                if !client.isSubscriber { clients.subscriptions.subscriberSince[client.id] = eventLoop.now }
                 // Do not register subscribers at the Sentinel port: they get only `SentinelEvents`, and no published messages.
-                for name in names where client.entrance != .sentinel { clients.subscriptions.subscribe(client.id, to: name, kind) }
+                for name in names where client.listenerKind != .sentinel { clients.subscriptions.subscribe(client.id, to: name, kind) }
             }
             return names.map { name in
                 client.subscriptions[kind, default: []].insert(name)
-                return confirmation(kind.names.subscribed, name, kind, client)
+                return subscriptionConfirmation(kind.commandNames.subscribed, name, kind, client)
             }
         case .unsubscribe(let names):
             let names = names.isEmpty ? Array(client.subscriptions[kind] ?? []) : names
-            guard !names.isEmpty else { return [confirmation(kind.names.unsubscribed, nil, kind, client)] }
-            withClients { for name in names { $0.subscriptions.unsubscribe(client.id, from: name, kind) } }
+            guard !names.isEmpty else { return [subscriptionConfirmation(kind.commandNames.unsubscribed, nil, kind, client)] }
+            withClientDirectory { for name in names { $0.subscriptions.unsubscribe(client.id, from: name, kind) } }
             return names.map { name in
                 client.subscriptions[kind]?.remove(name)
-                return confirmation(kind.names.unsubscribed, name, kind, client)
+                return subscriptionConfirmation(kind.commandNames.unsubscribed, name, kind, client)
             }
         }
     }
@@ -45,7 +45,7 @@ extension Gateway {
         for (kind, names) in client.subscriptions {
             shared.clients.withLock { for name in names { $0.subscriptions.unsubscribe(client.id, from: name, kind) } }
         }
-        shared.clients.withLock { $0.subscriptions.startTimes[client.id] = nil }
+        shared.clients.withLock { $0.subscriptions.subscriberSince[client.id] = nil }
         client.subscriptions = [:]
         subscriptionsChanged()
     }
@@ -53,9 +53,9 @@ extension Gateway {
     private func subscriptionsChanged() { on(PubSubExchange.loopIndex) { $0.pubSub?.scheduleFlush() } }
 
     /// Returns how many channels or patterns of this kind have subscribers on this node.
-    func subscriptionCount(of kind: SubscriptionKind) -> Int { shared.clients.withLock { $0.subscriptions.localCount(of: kind) } }
+    func subscriptionCount(of kind: SubscriptionKind) -> Int { shared.clients.withLock { $0.subscriptions.localTopicCount(of: kind) } }
 
-    private func confirmation(_ word: String, _ name: [UInt8]?, _ kind: SubscriptionKind, _ client: ClientState) -> Reply {
+    private func subscriptionConfirmation(_ word: String, _ name: [UInt8]?, _ kind: SubscriptionKind, _ client: ClientState) -> Reply {
         .push([.text(word), name.map { .bulk($0) } ?? .null, .integer(Int64(client.subscriptionCount(with: kind)))])
     }
 
@@ -68,20 +68,20 @@ extension Gateway {
                 if let exchange = gateway.pubSub { exchange.publish(publication) } else { gateway.broadcast(.published(publication)) }
             }
         }
-        return deliver(publication)
+        return deliverToLocalSubscribers(publication)
     }
 
-    package func received(_ message: Broadcast) {
+    package func handleBroadcast(_ message: Broadcast) {
         switch message {
         case .published(let publication) where NodeNotice(publication) == .sentinelHosts:
-            sentinelClients.received(publication.payload)
+            sentinelClients.handlePeerMessage(publication.payload)
         case .published(let publication) where NodeNotice(publication) == .users: service.administer(.node(.users(nil))) { _ in }
         // Drop a forged Sentinel event. Nodes never broadcast real ones, so this one is from a client of a node with an older release.
         case .published(let publication) where publication.isSentinelEvent: break
         case .published(let publication):
             // Drop the message if the loops are overloaded, because its sender runs an older release that can't be slowed down.
-            if takesMessages { _ = deliver(publication) }
-        case .pubSub(let packet): pubSub?.received(packet)
+            if hasCapacityForPeerMessages { _ = deliverToLocalSubscribers(publication) }
+        case .pubSub(let packet): pubSub?.handlePacket(packet)
         case .script(let source): scripts.cache.insert(source)
         case .scriptsForgotten: scripts.cache.removeAll()
         case .scriptsKilled: scripts.engine?.kill()
@@ -89,7 +89,7 @@ extension Gateway {
     }
 
     /// Whether every event loop's inbox has capacity for messages from other nodes.
-    var takesMessages: Bool { !(0..<loop.all.count).contains { loop.all.isFull($0) } }
+    var hasCapacityForPeerMessages: Bool { !(0..<loop.all.count).contains { loop.all.isFull($0) } }
 
-    func deliver(_ publication: Publication) -> Int { withClients { $0.publish(publication) } }
+    func deliverToLocalSubscribers(_ publication: Publication) -> Int { withClientDirectory { $0.publish(publication) } }
 }

@@ -9,14 +9,14 @@ package enum NodeNotice: String {
     /// `ACL SETUSER` or one of its relatives has changed the users.
     case users
 
-    private static let prefix: Bytes = [0xFF] + "decree:".utf8
+    private static let channelPrefix: Bytes = [0xFF] + "decree:".utf8
 
     init?(_ publication: Publication) {
-        guard publication.isSharded, publication.channel.starts(with: Self.prefix) else { return nil }
-        self.init(rawValue: String(decoding: publication.channel.dropFirst(Self.prefix.count), as: UTF8.self))
+        guard publication.isSharded, publication.channel.starts(with: Self.channelPrefix) else { return nil }
+        self.init(rawValue: String(decoding: publication.channel.dropFirst(Self.channelPrefix.count), as: UTF8.self))
     }
 
-    package func broadcast(_ payload: [UInt8] = []) -> Broadcast {
-        .published(Publication(channel: Self.prefix + rawValue.utf8, payload: payload, isSharded: true))
+    package func makeBroadcast(_ payload: [UInt8] = []) -> Broadcast {
+        .published(Publication(channel: Self.channelPrefix + rawValue.utf8, payload: payload, isSharded: true))
     }
 }

@@ -4,15 +4,15 @@ import DecreeRows
 /// Finds the subscribed patterns that match a channel, without testing all of them. Patterns are indexed by their literal prefix or suffix,
 /// so a channel is compared only with those that begin or end as it does.
 struct PatternIndex {
-    private var byPrefix = PatternsByStart()
-    private var bySuffix = PatternsByStart()
+    private var byPrefix = PatternsByPrefix()
+    private var bySuffix = PatternsByPrefix()
 
-    mutating func insert(_ pattern: Bytes) { change(pattern) { $0.insert(pattern, $1, at: $2) } }
-    mutating func remove(_ pattern: Bytes) { change(pattern) { index, _, start in index.remove(pattern, at: start) } }
+    mutating func insert(_ pattern: Bytes) { withIndexForPattern(pattern) { $0.insert(pattern, $1, at: $2) } }
+    mutating func remove(_ pattern: Bytes) { withIndexForPattern(pattern) { index, _, start in index.remove(pattern, at: start) } }
 
     /// Calls `body` with the index that the pattern belongs in, and its key there. The longer of its literal prefix and suffix is used,
     /// since that leaves fewer candidates for a channel.
-    private mutating func change(_ pattern: Bytes, _ body: (inout PatternsByStart, Glob, Bytes) -> Void) {
+    private mutating func withIndexForPattern(_ pattern: Bytes, _ body: (inout PatternsByPrefix, Glob, Bytes) -> Void) {
         let glob = Glob(pattern)
         let prefix: Bytes = glob.literalPrefix
         let suffix: Bytes = glob.reversedLiteralSuffix
@@ -21,39 +21,39 @@ struct PatternIndex {
 
     func patterns(matching channel: Bytes) -> [Bytes] {
         byPrefix.patterns(matching: channel, start: channel)
-            + bySuffix.patterns(matching: channel, start: channel.suffix(PatternsByStart.bytesMax).reversed())
+            + bySuffix.patterns(matching: channel, start: channel.suffix(PatternsByPrefix.prefixBytesMax).reversed())
     }
 }
 
 /// Patterns grouped by their literal prefix. The index of suffixes uses the same type, with the bytes reversed.
-private struct PatternsByStart {
+private struct PatternsByPrefix {
     /// Prefixes are truncated to this length, because matching a channel costs one look-up for each prefix length in use.
-    static let bytesMax: Int = 64
+    static let prefixBytesMax: Int = 64
 
     private var patterns: [ArraySlice<UInt8>: [Bytes: Glob]] = [:]
     /// How many distinct prefixes there are of each length, indexed by the length.
-    private var counts: [Int] = Array(repeating: 0, count: bytesMax + 1)
+    private var prefixCountsByLength: [Int] = Array(repeating: 0, count: prefixBytesMax + 1)
 
     mutating func insert(_ pattern: Bytes, _ glob: Glob, at literal: Bytes) {
-        let start: ArraySlice<UInt8> = literal.prefix(Self.bytesMax)
-        if patterns[start] == nil { counts[start.count] += 1 }
+        let start: ArraySlice<UInt8> = literal.prefix(Self.prefixBytesMax)
+        if patterns[start] == nil { prefixCountsByLength[start.count] += 1 }
         patterns[start, default: [:]][pattern] = glob
     }
 
     mutating func remove(_ pattern: Bytes, at literal: Bytes) {
-        let start: ArraySlice<UInt8> = literal.prefix(Self.bytesMax)
+        let start: ArraySlice<UInt8> = literal.prefix(Self.prefixBytesMax)
         patterns[start]?[pattern] = nil
         guard patterns[start]?.isEmpty == true else { return }
         patterns[start] = nil
-        counts[start.count] -= 1
-        invariant(counts[start.count] >= 0, "each indexed prefix is counted under its length")
+        prefixCountsByLength[start.count] -= 1
+        invariant(prefixCountsByLength[start.count] >= 0, "each indexed prefix is counted under its length")
     }
 
     func patterns(matching channel: Bytes, start: @autoclosure () -> Bytes) -> [Bytes] {
         guard !patterns.isEmpty else { return [] }
         let start: Bytes = start()
         var found: [Bytes] = []
-        for length in 0...min(start.count, Self.bytesMax) where counts[length] > 0 {
+        for length in 0...min(start.count, Self.prefixBytesMax) where prefixCountsByLength[length] > 0 {
             for (pattern, glob) in patterns[start[..<length]] ?? [:] where glob.matches(channel) { found.append(pattern) }
         }
         return found

@@ -10,7 +10,7 @@ enum SubscriptionKind: UInt8, Hashable, Sendable {
     case shardChannel = 2
 
     /// The names of the subscribe and unsubscribe commands for this kind. Their confirmation replies begin with the same words.
-    var names: (subscribed: String, unsubscribed: String) {
+    var commandNames: (subscribed: String, unsubscribed: String) {
         switch self {
         case .channel: ("subscribe", "unsubscribe")
         case .pattern: ("psubscribe", "punsubscribe")
@@ -27,10 +27,10 @@ struct Subscriptions {
     private var patterns = PatternIndex()
     private var localTopicCounts: [SubscriptionKind: Int] = [:]
     /// The topics whose local subscriber counts have changed and are not yet sent to the other nodes. Nil until `startRecordingChanges`.
-    private var changed: Set<Topic>?
+    private var changedTopics: Set<Topic>?
     /// When each client became a subscriber, by client id. A message that arrives late skips the clients that subscribed after it was
     /// published.
-    var startTimes: [UInt64: NIODeadline] = [:]
+    var subscriberSince: [UInt64: NIODeadline] = [:]
 
     struct Subscribers {
         var clients: Set<UInt64> = []
@@ -41,7 +41,7 @@ struct Subscriptions {
 
     // MARK: The whole cluster
 
-    func count(of kind: SubscriptionKind) -> Int { topics[kind]?.count ?? 0 }
+    func topicCount(of kind: SubscriptionKind) -> Int { topics[kind]?.count ?? 0 }
 
     /// Returns the names of this kind that have subscribers on any node. A channel that only a pattern matches is not included.
     func names(of kind: SubscriptionKind) -> [Bytes] { Array(topics[kind, default: [:]].keys) }
@@ -58,15 +58,15 @@ struct Subscriptions {
         return found
     }
 
-    mutating func addRemote(_ count: Int, to topic: Topic) { update(topic) { $0.remoteCount += count } }
+    mutating func addRemoteSubscribers(_ count: Int, to topic: Topic) { update(topic) { $0.remoteCount += count } }
 
     // MARK: This node
 
-    func localCount(of kind: SubscriptionKind) -> Int { localTopicCounts[kind] ?? 0 }
+    func localTopicCount(of kind: SubscriptionKind) -> Int { localTopicCounts[kind] ?? 0 }
 
-    var localCounts: [TopicCount] {
+    var localSubscriberCounts: [TopicCount] {
         var counts: [TopicCount] = []
-        forEachLocal { counts.append(($0, $1.count)) }
+        forEachLocalTopic { counts.append(($0, $1.count)) }
         return counts
     }
 
@@ -74,11 +74,11 @@ struct Subscriptions {
     func clients(of channel: Topic?) -> Set<UInt64> {
         if let channel { return Set(receivers(of: channel).flatMap(\.subscribers.clients)) }
         var all: Set<UInt64> = []
-        forEachLocal { if !$0.isForNodeEvents { all.formUnion($1) } }
+        forEachLocalTopic { if !$0.isForNodeEvents { all.formUnion($1) } }
         return all
     }
 
-    func wasSubscriber(_ client: UInt64, at time: NIODeadline) -> Bool { (startTimes[client] ?? time) <= time }
+    func wasSubscriber(_ client: UInt64, at time: NIODeadline) -> Bool { (subscriberSince[client] ?? time) <= time }
 
     mutating func subscribe(_ client: UInt64, to name: Bytes, _ kind: SubscriptionKind) {
         update(Topic(kind: kind, name: name)) { $0.clients.insert(client) }
@@ -88,16 +88,16 @@ struct Subscriptions {
         update(Topic(kind: kind, name: name)) { $0.clients.remove(client) }
     }
 
-    mutating func recordChanges() { changed = [] }
+    mutating func startRecordingChanges() { changedTopics = [] }
 
     /// Returns the local subscriber counts of the topics that have changed since the last call, and clears the record of changes.
-    mutating func takeChanges() -> [TopicCount] {
-        guard let taken = changed, !taken.isEmpty else { return [] }
-        changed = []
+    mutating func takeChangedCounts() -> [TopicCount] {
+        guard let taken = changedTopics, !taken.isEmpty else { return [] }
+        changedTopics = []
         return taken.map { (topic: $0, count: topics[$0.kind]?[$0.name]?.clients.count ?? 0) }
     }
 
-    private func forEachLocal(_ body: (Topic, Set<UInt64>) -> Void) {
+    private func forEachLocalTopic(_ body: (Topic, Set<UInt64>) -> Void) {
         for (kind, names) in topics {
             for (name, subscribers) in names where !subscribers.clients.isEmpty { body(Topic(kind: kind, name: name), subscribers.clients) }
         }
@@ -116,7 +116,7 @@ struct Subscriptions {
         }
         guard subscribers.clients.count != localBefore else { return }
         localTopicCounts[topic.kind, default: 0] += subscribers.clients.count.signum() - localBefore.signum()
-        invariant(localCount(of: topic.kind) >= 0, "each topic with local subscribers is counted")
-        changed?.insert(topic)
+        invariant(localTopicCount(of: topic.kind) >= 0, "each topic with local subscribers is counted")
+        changedTopics?.insert(topic)
     }
 }

@@ -7,12 +7,12 @@ struct Topic: Hashable, Sendable {
     let kind: SubscriptionKind
     let name: Bytes
 
-    private static let nodePrefixes: [Bytes] = ["__keyspace@", "__keyevent@", "__redis__:"].map { Bytes($0.utf8) }
+    private static let nodeEventPrefixes: [Bytes] = ["__keyspace@", "__keyevent@", "__redis__:"].map { Bytes($0.utf8) }
 
     /// Whether the topic is for events that each node generates for its own clients: keyspace notifications, cache invalidations and
     /// Sentinel events.
     var isForNodeEvents: Bool {
-        Self.nodePrefixes.contains { name.starts(with: $0) } || Publication(channel: name, payload: []).isSentinelEvent
+        Self.nodeEventPrefixes.contains { name.starts(with: $0) } || Publication(channel: name, payload: []).isSentinelEvent
     }
 }
 

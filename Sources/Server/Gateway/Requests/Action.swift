@@ -7,7 +7,7 @@ import DecreeSharding
 
 /// A request that the shard's leader runs as a procedure: a script, a function, or a command that can't go into the log as it is.
 struct ProcedureRequest {
-    let words: CopiedArguments
+    let arguments: CopiedArguments
     /// The source of the script that the request names by its hash.
     var source: Procedure.Source?
     let keys: [Key]
@@ -21,7 +21,7 @@ enum Action {
     indirect case blocked(BlockedRequest)
     /// `WATCH`: reads the slot at which each of these keys was last written, for `EXEC` to compare.
     case watch([[UInt8]])
-    indirect case execute(QueuedTransaction)
+    indirect case executeTransaction(QueuedTransaction)
     indirect case subscription(Gateway.SubscriptionChange, SubscriptionKind)
     indirect case publish(Publication)
     indirect case procedure(ProcedureRequest)
@@ -34,9 +34,9 @@ enum Action {
     indirect case relay(to: Address)
     case reply(Reply)
     /// A reply that comes once other event loops have contributed to it. `isLast` closes the connection after it.
-    case gathered(GatheredReply, isLast: Bool)
+    case gatheredReply(GatheredReply, isLast: Bool)
     /// A reply that is given only once the client's earlier writes are answered, as for `WAIT`.
-    case acknowledged(Reply)
+    case replyAfterWrites(Reply)
     /// Sends the reply, then closes the connection.
     case lastReply(Reply)
     /// Closes the connection without an answer.
@@ -69,28 +69,28 @@ enum Action {
 
     var mayWrite: Bool {
         switch self {
-        case .mutation, .blocked, .execute, .procedure, .publish, .loadLibraries: true
+        case .mutation, .blocked, .executeTransaction, .procedure, .publish, .loadLibraries: true
         default: false
         }
     }
 
     var concernsKeys: Bool {
         switch self {
-        case .query, .watch, .keys, .acknowledged: true
+        case .query, .watch, .keys, .replyAfterWrites: true
         default: mayWrite
         }
     }
 
     /// Whether the gateway answers the request itself, without asking a shard.
-    var isAnswered: Bool {
+    var isAnsweredByGateway: Bool {
         switch self {
-        case .reply, .gathered, .lastReply, .hangUp, .acknowledged, .publish, .subscription: true
+        case .reply, .gatheredReply, .lastReply, .hangUp, .replyAfterWrites, .publish, .subscription: true
         default: false
         }
     }
 
     /// This action, with a blocking command replaced by its non-blocking form, as within a transaction.
-    var withoutWaiting: Action {
+    var nonBlocking: Action {
         guard case .blocked(let request) = self else { return self }
         return Action(request.command, request.form)
     }

@@ -10,48 +10,50 @@ final class CommandInterpreter {
     let client: ClientState
     /// Whether `EXEC` is running a queued request. Such a request is exempt from the restrictions on subscribers: as in Redis, a
     /// transaction that has subscribed still carries out its other requests.
-    private var runsQueuedRequest: Bool = false
+    private var isRunningQueuedRequest: Bool = false
 
     init(gateway: Gateway, client: ClientState) {
         self.gateway = gateway
         self.client = client
     }
 
-    var queue: TransactionQueue { TransactionQueue(gateway: gateway, client: client) }
+    var transactionQueue: TransactionQueue { TransactionQueue(gateway: gateway, client: client) }
 
     /// Returns the action for a request, or nil if `reads` has answered the request inline. `parsed` is given if the worker has parsed the
     /// request already.
     func interpret(_ arguments: Arguments, parsed: ParsedRequest? = nil, reads: ImmediateReads? = nil) -> Action? {
         gateway.counters.commands += 1
-        gateway.rate.add(at: client.lastRequestAt)
+        gateway.commandRate.add(at: client.lastRequestAt)
         // Reset this first, so that an unknown command is not attributed to the command before it.
         client.lastCommand = nil
         if client.transaction == nil { client.tracking?.beginCommand() }
         do {
-            guard let command = try command(arguments) else {
+            guard let command = try lookUpCommand(for: arguments) else {
                 client.transaction?.isAborted = true
                 return unknownCommand(arguments)
             }
             client.lastCommand = command
             if !client.isUnrestricted {
-                if client.entrance == .sentinel, let refusal = SentinelPort.refusal(of: command, gateway) { return refusal }
+                if client.listenerKind == .sentinel, let refusal = SentinelPort.refusal(of: command, gateway) { return refusal }
                 try checkACL(command, arguments)
             }
             try checkAllowedToSubscriber(command)
-            if client.transaction != nil, !command.traits.contains(.isNeverQueued) { return queue.enqueue(command, arguments) }
+            if client.transaction != nil, !command.traits.contains(.isNeverQueued) { return transactionQueue.enqueue(command, arguments) }
             if command.traits.contains(.returnsString), reads?.answer(stringAt: arguments[1], client) == true { return nil }
             guard let action = try perform(command, arguments, parsed, reads) else { return nil }
             if client.readsLocally, let cluster = ClusterEmulation(gateway, client), action.mayWrite {
                 return cluster.redirection(ofWriteAfterReadonly: command, arguments) ?? action
             }
-            guard gateway.namesOtherNode, let refusal = gateway.sentinelClients.refusal(of: action, from: client) else { return action }
+            guard gateway.sendsClientsToOtherNode, let refusal = gateway.sentinelClients.refusal(of: action, from: client) else {
+                return action
+            }
             return ClusterEmulation(gateway, client)?.redirection(of: command, arguments) ?? refusal
         } catch {
             return .error(error.text)
         }
     }
 
-    private func command(_ arguments: Arguments) throws(RequestError) -> CommandSpecification? {
+    private func lookUpCommand(for arguments: Arguments) throws(RequestError) -> CommandSpecification? {
         do throws(RequestError) { return try CommandTable.command(of: arguments) } catch {
             client.transaction?.isAborted = true
             throw error
@@ -61,14 +63,14 @@ final class CommandInterpreter {
     private func perform(_ command: CommandSpecification, _ arguments: Arguments, _ known: ParsedRequest?, _ reads: ImmediateReads?)
         throws(RequestError) -> Action?
     {
-        if let data = command.data {
+        if let data = command.dataCommand {
             let parsed: ParsedCommand =
                 if let known { try known.result.get() } else { try gateway.parse(data, arguments, in: client.database) }
             if reads?.answer(parsed, client) == true { return nil }
             let action = Action(parsed, isLocal: client.readsLocally)
             guard parsed.hasProcedureFallback else { return action }
             if let keys = gateway.keysForProcedure(parsed, isInTransaction: false) {
-                return .procedure(ProcedureRequest(words: CopiedArguments(arguments), keys: keys))
+                return .procedure(ProcedureRequest(arguments: CopiedArguments(arguments), keys: keys))
             }
             guard case .query(let request, let form, _) = action else { return action }
             return .query(request, form, orElse: CopiedArguments(arguments))
@@ -80,31 +82,33 @@ final class CommandInterpreter {
     /// Carries out a queued command that does not concern keys, and returns its reply. If other event loops have to contribute to the
     /// reply, it is passed to `later`, and null is returned as a placeholder.
     func reply(to arguments: Arguments, later: (GatheredReply) -> Void) -> Reply {
-        runsQueuedRequest = true
-        defer { runsQueuedRequest = false }
+        isRunningQueuedRequest = true
+        defer { isRunningQueuedRequest = false }
         switch interpret(arguments) {
-        case .reply(let reply)?, .lastReply(let reply)?, .acknowledged(let reply)?: return reply
-        case .gathered(let gathered, _)?:
+        case .reply(let reply)?, .lastReply(let reply)?, .replyAfterWrites(let reply)?: return reply
+        case .gatheredReply(let gathered, _)?:
             later(gathered)
             return .null
         // Subscribe only if the connection is still open, since nothing would remove the subscription of a closed one.
         case .subscription(let change, let kind)? where gateway.handlers[client.id] != nil:
             // As in Redis, each channel has a reply, although the transaction counts only one.
-            return .written(gateway.change(change, kind, of: client).flatMap { $0.bytes(as: client.version) })
+            return .written(gateway.changeSubscriptions(change, kind, of: client).flatMap { $0.bytes(as: client.protocolVersion) })
         default: return .error("ERR this command can't be part of a transaction")
         }
     }
 
     /// Throws if the client's user may not run the command. A denial after `MULTI` also aborts the transaction.
     private func checkACL(_ command: CommandSpecification, _ arguments: Arguments) throws(RequestError) {
-        let context: ACLLog.Context = client.transaction == nil ? .alone : .transaction
-        guard let refusal = gateway.refusal(of: command, arguments, from: client, in: context) else { return }
+        let context: ACLLog.Context = client.transaction == nil ? .topLevel : .transaction
+        guard let refusal = gateway.checkPermissions(of: command, arguments, from: client, in: context) else { return }
         client.transaction?.isAborted = true
         throw refusal
     }
 
     private func checkAllowedToSubscriber(_ command: CommandSpecification) throws(RequestError) {
-        guard client.version == .resp2, client.isSubscriber, !runsQueuedRequest, !command.traits.contains(.servesSubscribers) else {
+        guard client.protocolVersion == .resp2, client.isSubscriber, !isRunningQueuedRequest,
+            !command.traits.contains(.isAllowedToSubscribers)
+        else {
             return
         }
         throw RequestError(

@@ -25,7 +25,7 @@ struct CommandName: Equatable, Sendable {
 
     /// A cheap hash for `CommandTable`. A multiplication is good enough, since clients can't choose the names in that table and so can't
     /// force collisions.
-    var quickHash: Int { Int(truncatingIfNeeded: ((low ^ middle &* 31 ^ high) &* 0x9E37_79B9_7F4A_7C15) >> 40) }
+    var tableHash: Int { Int(truncatingIfNeeded: ((low ^ middle &* 31 ^ high) &* 0x9E37_79B9_7F4A_7C15) >> 40) }
 
     init?(_ name: String) {
         let packed = Array(name.utf8).withUnsafeBytes { CommandName($0) }

@@ -16,7 +16,7 @@ final class CommandSpecification: Sendable {
         static let isNeverQueued = Traits(rawValue: 1)
         /// The command is allowed for a RESP2 client that has subscribed. Most commands are not, since such a client can't tell their
         /// replies from messages.
-        static let servesSubscribers = Traits(rawValue: 2)
+        static let isAllowedToSubscribers = Traits(rawValue: 2)
         /// ACLs check the command's first argument as a channel. With the next two traits, they check all arguments as channels or as
         /// patterns.
         static let namesOneChannel = Traits(rawValue: 4)
@@ -28,24 +28,24 @@ final class CommandSpecification: Sendable {
 
     let description: CommandDescription
     /// The definition of a command that works on keys. Nil for a command that the gateway implements itself.
-    let data: DataCommand?
+    let dataCommand: DataCommand?
     /// The gateway's own implementation of the command. Nil for a data command, and for a container of subcommands.
     let handler: Handler<Action>?
     /// Returns what the command contributes to a transaction. It runs when the command is queued, and again for `EXEC`. If it is missing or
     /// returns nil, `handler` runs after the commit, and the client's later requests wait until then. Commands that applications pipeline
     /// in transactions define this to avoid that wait.
-    let prepare: Handler<QueuedTransaction.Part?>?
+    let prepare: Handler<QueuedTransaction.Step?>?
     let traits: Traits
     /// How a procedure, such as a script, carries the command out. Nil if it can't.
     let scriptRole: ScriptRole?
     let subcommands: [CommandSpecification]
     /// The command's number among all commands and subcommands, by which the statistics are indexed.
-    let ordinal: Int = CommandSpecification.madeCount.add(1, ordering: .relaxed).oldValue
+    let ordinal: Int = CommandSpecification.nextOrdinal.add(1, ordering: .relaxed).oldValue
 
-    private static let madeCount = Atomic<Int>(0)
+    private static let nextOrdinal = Atomic<Int>(0)
 
     init(_ data: DataCommand) {
-        (description, self.data, scriptRole) = (data.description, data, .data(data))
+        (description, self.dataCommand, scriptRole) = (data.description, data, .data(data))
         handler = nil
         prepare = nil
         traits = data.description.name == "get" ? .returnsString : []
@@ -56,11 +56,11 @@ final class CommandSpecification: Sendable {
         _ name: String, arity: Int, _ flags: [CommandDescription.Flag], keys: KeyPositions = .none, _ group: CommandDescription.Group,
         categories: [CommandDescription.Category]? = nil, tips: [CommandDescription.Tip] = [], since: String, complexity: String = "O(1)",
         _ summary: String, subcommands: [CommandSpecification] = [], traits: Traits = [], scriptRole: ScriptRole? = nil,
-        prepare: Handler<QueuedTransaction.Part?>? = nil, handler: Handler<Action>?
+        prepare: Handler<QueuedTransaction.Step?>? = nil, handler: Handler<Action>?
     ) {
         description = CommandDescription(
             name, arity: arity, flags, keys: keys, group, categories: categories, tips: tips, since: since, complexity: complexity, summary)
-        data = nil
+        dataCommand = nil
         self.handler = handler
         self.prepare = prepare
         self.traits = traits
@@ -85,7 +85,7 @@ final class CommandSpecification: Sendable {
         ) { _, _, _ in
             var lines = ["\(name.uppercased()) <subcommand> [<arg> ...]. Subcommands are:"]
             for command in CommandTable.named(name)?.subcommands ?? [] {
-                lines += [command.lastName.uppercased(), "    " + command.summary]
+                lines += [command.subcommandName.uppercased(), "    " + command.summary]
             }
             return .reply(.array(lines.map { .simple($0) }))
         }
@@ -93,9 +93,9 @@ final class CommandSpecification: Sendable {
 
     subscript<Value>(dynamicMember path: KeyPath<CommandDescription, Value>) -> Value { description[keyPath: path] }
 
-    func takes(_ argumentCount: Int) -> Bool { description.takes(argumentCount) }
+    func acceptsArgumentCount(_ argumentCount: Int) -> Bool { description.takes(argumentCount) }
 
-    func usedKeys(_ arguments: Arguments) -> RequestKeys { RequestKeys(description, data, arguments) }
+    func usedKeys(_ arguments: Arguments) -> RequestKeys { RequestKeys(description, dataCommand, arguments) }
 
     func usedChannels(_ arguments: Arguments) -> (indexes: Range<Int>, isPattern: Bool) {
         if traits.contains(.namesOneChannel) { return (1..<2, false) }
@@ -103,13 +103,13 @@ final class CommandSpecification: Sendable {
     }
 
     /// The last part of a subcommand's name: `setname` of `client|setname`.
-    var lastName: Substring { description.name.split(separator: "|").last ?? "" }
+    var subcommandName: Substring { description.name.split(separator: "|").last ?? "" }
 }
 
 extension [CommandDescription.Flag] {
     static let anytime: Self = [.noscript, .loading, .stale]
     static let administrative: Self = [.admin] + anytime
-    static let quick: Self = [.loading, .stale, .fast]
+    static let fastWhileLoadingOrStale: Self = [.loading, .stale, .fast]
     /// A client may send such a command before it authenticates, and while the server is busy.
     static let handshake: Self = anytime + [.fast, .noAuth, .allowBusy]
 }

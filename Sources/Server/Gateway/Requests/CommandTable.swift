@@ -4,25 +4,26 @@ import DecreeRESP
 /// Every command that the gateway answers.
 enum CommandTable {
     static let all: [CommandSpecification] = [
-        ConnectionCommands.all, data, containers, TransactionCommands.all, PubSubCommands.all, ScriptCommands.all, FunctionCommands.all,
+        ConnectionCommands.all, dataCommands, containers, TransactionCommands.all, PubSubCommands.all, ScriptCommands.all,
+        FunctionCommands.all,
         ACLCommands.all, ServerCommands.all, DiagnosisCommands.all, ClusterCommands.all, [SentinelCommands.container],
         [ClientCommands.container, IntrospectionCommands.command, ConfigCommands.container, DecreeCommands.container],
     ].flatMap { (commands: [CommandSpecification]) in commands }
 
     /// Each command, followed by its subcommands.
-    static let withSubcommands: [CommandSpecification] = all.flatMap { [$0] + $0.subcommands }
+    static let allWithSubcommands: [CommandSpecification] = all.flatMap { [$0] + $0.subcommands }
 
-    private static let placeCount: Int = 1024
+    private static let bucketCount: Int = 1024
 
     /// A hash table of the commands, with open addressing and linear probing. A `Dictionary`'s hash function would cost a tenth of a
     /// pipelined read.
     private static let byName: [(name: CommandName, command: CommandSpecification)?] = {
-        precondition(all.count <= placeCount / 2, "a look-up soon meets an empty place")
-        var table: [(name: CommandName, command: CommandSpecification)?] = Array(repeating: nil, count: placeCount)
+        precondition(all.count <= bucketCount / 2, "a look-up soon meets an empty place")
+        var table: [(name: CommandName, command: CommandSpecification)?] = Array(repeating: nil, count: bucketCount)
         for command in all {
             guard let name = CommandName(command.name) else { continue }
-            var bucket: Int = name.quickHash % placeCount
-            while table[bucket] != nil { bucket = (bucket + 1) % placeCount }
+            var bucket: Int = name.tableHash % bucketCount
+            while table[bucket] != nil { bucket = (bucket + 1) % bucketCount }
             table[bucket] = (name, command)
         }
         return table
@@ -31,10 +32,10 @@ enum CommandTable {
     static func find(_ bytes: UnsafeRawBufferPointer) -> CommandSpecification? { CommandName(bytes).flatMap(find) }
 
     private static func find(_ name: CommandName) -> CommandSpecification? {
-        var bucket: Int = name.quickHash % placeCount
+        var bucket: Int = name.tableHash % bucketCount
         while let entry = byName[bucket] {
             if entry.name == name { return entry.command }
-            bucket = (bucket + 1) % placeCount
+            bucket = (bucket + 1) % bucketCount
         }
         return nil
     }
@@ -49,18 +50,20 @@ enum CommandTable {
     /// number of arguments.
     static func command(of arguments: Arguments) throws(RequestError) -> CommandSpecification? {
         guard let command = find(arguments[0]) else { return nil }
-        guard command.takes(arguments.count) else { throw .wrongArity(command.name) }
+        guard command.acceptsArgumentCount(arguments.count) else { throw .wrongArity(command.name) }
         guard !command.subcommands.isEmpty, arguments.count > 1 else { return command }
-        guard let subcommand = command.subcommands.first(where: { arguments.text(1).lowercased() == $0.lastName }) else {
+        guard let subcommand = command.subcommands.first(where: { arguments.text(1).lowercased() == $0.subcommandName }) else {
             throw RequestError("ERR unknown subcommand '\(arguments.prefix(1))'. Try \(command.name.uppercased()) HELP.")
         }
-        guard subcommand.takes(arguments.count) else { throw .wrongArity(subcommand.name) }
+        guard subcommand.acceptsArgumentCount(arguments.count) else { throw .wrongArity(subcommand.name) }
         return subcommand
     }
 
     private static func find(_ name: String) -> CommandSpecification? { CommandName(name).flatMap(find) }
 
-    private static let data: [CommandSpecification] = Catalog.commands.filter { !$0.description.name.contains("|") }.map { .init($0) }
+    private static let dataCommands: [CommandSpecification] = Catalog.commands.filter { !$0.description.name.contains("|") }.map {
+        .init($0)
+    }
 
     private static let containers: [CommandSpecification] = [
         CommandSpecification(

@@ -15,7 +15,7 @@ package final class EmbeddedRequest {
     private let gateway: Gateway
     private let client: ClientState
     private var completion: ((ServiceReply) -> Void)?
-    private var blocked: BlockedCommand?
+    private var blockedCommand: BlockedCommand?
     private var mayWrite = false
 
     /// `completion` gets a failure, or a value with the reply in RESP2.
@@ -23,19 +23,19 @@ package final class EmbeddedRequest {
         self.gateway = gateway
         self.completion = completion
         client = ClientState(
-            id: ConnectionID.node.rawValue, entrance: .socket, remoteAddress: "", localAddress: "", connectedAt: gateway.eventLoop.now,
-            user: Users.everybody.unnamed)
+            id: ConnectionID.node.rawValue, listenerKind: .socket, remoteAddress: "", localAddress: "", connectedAt: gateway.eventLoop.now,
+            user: Users.unrestricted.anonymousUser)
         start(words.isEmpty ? .error("ERR a command needs a name") : CopiedArguments(words).with(interpret))
     }
 
     /// Ends the request with a cancellation. A blocking pop that is already in flight still delivers its element, so that none is lost.
     package func cancel() {
-        guard let command = blocked else { return finish(.failed(.cancelled(mayHaveWritten: mayWrite))) }
+        guard let command = blockedCommand else { return finish(.failed(.cancelled(mayHaveWritten: mayWrite))) }
         command.refuse(RequestError(ServiceFailure.cancelled(mayHaveWritten: false).errorText))
     }
 
     private func interpret(_ arguments: Arguments) -> Action? {
-        if let command = try? CommandTable.command(of: arguments), command.data == nil {
+        if let command = try? CommandTable.command(of: arguments), command.dataCommand == nil {
             switch command.scriptRole {
             case .evaluate?, .callFunction?: break
             default: return .error("ERR \(command.name.uppercased()) is no command on keys: send it to the node's client port")
@@ -52,13 +52,15 @@ package final class EmbeddedRequest {
         case .query(let request, let form, let words)?:
             gateway.service.execute(request) { [self] reply in
                 guard let words, reply == .outcome(.failed(.needsProcedure)) else { return finish(reply, in: form) }
-                run(ProcedureRequest(words: words, keys: request.keys))
+                run(ProcedureRequest(arguments: words, keys: request.keys))
             }
         case .procedure(let request)?: run(request)
         case .blocked(let request)?: block(request)
         case .keys(let pattern, let database)?:
             let isWanted = { self.completion != nil }
-            KeysCollection(gateway: gateway, pattern: pattern, in: database, isLocal: false, isWanted: isWanted) { self.finish($0) }.begin()
+            KeysCommandScan(gateway: gateway, pattern: pattern, in: database, readsLocally: false, isStillWanted: isWanted) {
+                self.finish($0)
+            }.begin()
         default: finish(.error("ERR this command needs a connection: send it to the node's client port"))
         }
     }
@@ -70,13 +72,13 @@ package final class EmbeddedRequest {
             case .failure(let error): finish(.error(error.text))
             }
         }
-        blocked = command
+        blockedCommand = command
         command.begin(for: client)
     }
 
     private func run(_ request: ProcedureRequest) {
         var procedure = Procedure(
-            requests: [request.words], sources: request.source.map { [$0] } ?? [], keys: request.keys, position: .amongProcedures)
+            requests: [request.arguments], sources: request.source.map { [$0] } ?? [], keys: request.keys, position: .amongProcedures)
         if gateway.service.featureLevel(of: request.keys.first) < FeatureLevel.v3.rawValue { procedure = procedure.withSourcesInRequests }
         gateway.service.execute(.command(.mutation(.procedure(procedure)))) { [self] reply in
             guard reply == .needsOtherShard else { return finishScript(reply) }
@@ -103,7 +105,7 @@ package final class EmbeddedRequest {
     private func finish(_ reply: Reply) { finish(.outcome(.value(reply.bytes(as: .resp2)))) }
 
     private func finish(_ reply: ServiceReply) {
-        blocked = nil
+        blockedCommand = nil
         completion.take()?(reply)
     }
 }

@@ -5,21 +5,21 @@ import DecreeShardState
 /// Encodes and decodes the payload of `FUNCTION DUMP` and `FUNCTION RESTORE`. It consists of `DF1`, the number of libraries, each library
 /// with its length, and the SHA-1 of all that.
 enum LibraryDump {
-    private static let mark = Array("DF1".utf8)
+    private static let magic = Array("DF1".utf8)
 
-    static func bytes(of libraries: [FunctionLibrary]) -> [UInt8] {
+    static func encode(_ libraries: [FunctionLibrary]) -> [UInt8] {
         var writer = ByteWriter()
-        writer.write(raw: mark)
+        writer.write(raw: magic)
         writer.write(list: libraries.map(\.bytes))
         return writer.bytes + SHA1.hash(writer.bytes)
     }
 
-    static func libraries(_ bytes: [UInt8]) -> [FunctionLibrary]? {
-        guard bytes.count > mark.count + 20, bytes.starts(with: mark), SHA1.hash(Array(bytes.dropLast(20))) == Array(bytes.suffix(20))
+    static func decode(_ bytes: [UInt8]) -> [FunctionLibrary]? {
+        guard bytes.count > magic.count + 20, bytes.starts(with: magic), SHA1.hash(Array(bytes.dropLast(20))) == Array(bytes.suffix(20))
         else {
             return nil
         }
-        return try? ByteReader.reading(Array(bytes[mark.count..<bytes.count - 20])) { (reader) throws(CodingError) in
+        return try? ByteReader.reading(Array(bytes[magic.count..<bytes.count - 20])) { (reader) throws(CodingError) in
             try reader.readList { (reader) throws(CodingError) in try FunctionLibrary(bytes: reader.readCounted()) }
         }
     }

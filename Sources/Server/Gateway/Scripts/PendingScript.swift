@@ -8,24 +8,24 @@ import DecreeShardState
 final class PendingScript {
     enum State: Equatable {
         /// The script is tried as a read, since it has written nothing lately or is new.
-        case probablyReads
+        case probablyReadOnly
         /// The script has been answered as a read. This reply is used only once the scripts before it have been answered too.
-        case hasRead(ServiceReply)
+        case answeredAsRead(ServiceReply)
         /// The script goes through the log, because it may write or has to keep its order with one that does.
-        case needsEntry
+        case needsLogEntry
     }
 
-    var state: State = .needsEntry
+    var state: State = .needsLogEntry
     /// Whether this is a single script or function that has never run. It is then sent with its source, which a replica may lack.
-    var isNew = false
+    var isFirstRun = false
     var isAcrossShards = false
     var procedure: Procedure
     let sequence: Int
     /// For each request of a transaction, what the gateway does after the commit, or nil if only the leader runs that request. The array is
     /// nil unless some request needs the gateway.
-    let gatewaySteps: [QueuedTransaction.Part?]?
+    let gatewaySteps: [QueuedTransaction.Step?]?
 
-    init(_ procedure: Procedure, _ sequence: Int, gatewaySteps: [QueuedTransaction.Part?]? = nil) {
+    init(_ procedure: Procedure, _ sequence: Int, gatewaySteps: [QueuedTransaction.Step?]? = nil) {
         self.procedure = procedure
         self.sequence = sequence
         self.gatewaySteps = gatewaySteps
@@ -33,7 +33,7 @@ final class PendingScript {
 
     /// Merges the leader's replies and messages with the requests that the gateway runs itself, into one step for each request of the
     /// transaction. Returns nil if the gateway runs none, or the leader's reply does not have one item for each request.
-    func parts(of answer: ProcedureReply) -> [QueuedTransaction.Part]? {
+    func transactionSteps(of answer: ProcedureReply) -> [QueuedTransaction.Step]? {
         guard let gatewaySteps, let items = WrittenReplies.items(of: answer.reply), items.count == gatewaySteps.count else { return nil }
         var messages: [Int: [Publication]] = [:]
         for (origin, publication) in zip(answer.origins, answer.publications) { messages[origin, default: []].append(publication) }

@@ -13,8 +13,9 @@ final class ScriptCommandTable: CommandPort {
     /// Records a call that the ACLs have denied. It is called on the thread that runs scripts.
     private let logDenial: @Sendable (ACLDenial, _ user: String) -> Void
 
-    init(users: Users = .everybody, shared: SharedGateway? = nil, logDenial: @escaping @Sendable (ACLDenial, String) -> Void = { _, _ in })
-    {
+    init(
+        users: Users = .unrestricted, shared: SharedGateway? = nil, logDenial: @escaping @Sendable (ACLDenial, String) -> Void = { _, _ in }
+    ) {
         self.users = users
         self.shared = shared
         self.logDenial = logDenial
@@ -27,10 +28,10 @@ final class ScriptCommandTable: CommandPort {
     }
 
     func reply(to arguments: Arguments) -> Reply {
-        if arguments.isWord(0, "WAIT") || arguments.isWord(0, "WAITAOF") { return ConnectionCommands.waitInScript(arguments) }
+        if arguments.isWord(0, "WAIT") || arguments.isWord(0, "WAITAOF") { return ConnectionCommands.waitReplyInScript(arguments) }
         guard let shared else { return .error("ERR This Redis command is not allowed from script") }
         return arguments.isWord(0, "INFO")
-            ? .verbatim(FixedInfo.forScripts(shared.settings.clusterMode)) : PubSubCommands.reply(to: arguments, shared)
+            ? .verbatim(FixedInfo.textForScripts(shared.settings.clusterMode)) : PubSubCommands.reply(to: arguments, shared)
     }
 
     func monitorLine(of arguments: Arguments, in database: Database) -> String {
@@ -63,7 +64,7 @@ extension ScriptEngine {
         random: @escaping @Sendable () -> UInt64 = { .random(in: .min ... .max) }
     ) {
         var limits = limits
-        limits.fit(cluster.settings)
+        limits.raiseToFit(cluster.settings)
         let parser = CommandParser(cluster.settings, limits, wallClockMicroseconds: wallClockMicroseconds, random: random)
         self.init(
             cluster: cluster, parser: parser, commands: ScriptCommandTable(), keysReplyMax: limits.keysReplyMax, log: log, thread: thread)

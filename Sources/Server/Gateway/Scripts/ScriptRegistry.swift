@@ -17,7 +17,7 @@ package final class ScriptRegistry {
     /// The other nodes to which this one has open streams.
     private var connectedNodes: Set<NodeID> = []
     /// The hashes of the scripts that have yet to be sent to the other nodes.
-    private var unsharedScripts: ArraySlice<[UInt8]> = []
+    private var unsentScriptHashes: ArraySlice<[UInt8]> = []
 
     init(engine: ScriptEngine?, shared: SharedGateway, eventLoop: any EventLoop, broadcast: @escaping (Broadcast) -> Void) {
         self.engine = engine
@@ -53,28 +53,28 @@ package final class ScriptRegistry {
 
     /// Sends the scripts to newly connected nodes.
     package func streamsChanged(with nodes: [NodeID]) {
-        if !connectedNodes.isSuperset(of: nodes) { share() }
+        if !connectedNodes.isSuperset(of: nodes) { sendScriptsToPeers() }
         connectedNodes = Set(nodes)
     }
 
     /// Begins to send all cached scripts to the other nodes. Each new connection to a node triggers this too: a node that restarts quickly
     /// has lost its scripts, although its streams never counted as lost.
-    package func share() {
-        let isSharing = !unsharedScripts.isEmpty
-        unsharedScripts = cache.hashes[...]
-        if !isSharing { shareSomeScripts() }
+    package func sendScriptsToPeers() {
+        let isSharing = !unsentScriptHashes.isEmpty
+        unsentScriptHashes = cache.hashes[...]
+        if !isSharing { sendNextScriptBatch() }
     }
 
     /// Sends about 1 MiB of scripts, and schedules the rest. Sending all in one go would fill the queues to other nodes, which then drop
     /// the excess.
-    private func shareSomeScripts() {
+    private func sendNextScriptBatch() {
         var remaining = 1 << 20
-        while remaining > 0, let hash = unsharedScripts.popFirst() {
+        while remaining > 0, let hash = unsentScriptHashes.popFirst() {
             guard let source = cache.source(of: hash) else { continue }
             broadcast(.script(source))
             remaining -= source.count + hash.count
         }
-        guard !unsharedScripts.isEmpty else { return }
-        eventLoop.assumeIsolated().scheduleTask(in: .milliseconds(50)) { [self] in shareSomeScripts() }
+        guard !unsentScriptHashes.isEmpty else { return }
+        eventLoop.assumeIsolated().scheduleTask(in: .milliseconds(50)) { [self] in sendNextScriptBatch() }
     }
 }

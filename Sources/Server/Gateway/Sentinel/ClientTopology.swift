@@ -6,18 +6,20 @@ import DecreeSharding
 struct ClientTopology {
     struct Member {
         let node: NodeDescription
-        let serves: Bool
+        let isServing: Bool
         /// Whether this node or one of its peers can reach the member.
         let isAlive: Bool
-        fileprivate let cluster: String
+        fileprivate let clusterName: String
         /// The host to report in place of a wildcard such as 0.0.0.0, which would send the client to its own machine.
-        fileprivate let knownHost: String
+        fileprivate let fallbackHost: String
 
-        var id: String { String(decoding: SHA1.hexadecimal(Array("\(cluster) \(node.name)".utf8)), as: UTF8.self) }
-        var client: Address { usable(node.client) }
-        var sentinel: Address { usable(node.sentinel ?? node.client) }
+        var id: String { String(decoding: SHA1.hexadecimal(Array("\(clusterName) \(node.name)".utf8)), as: UTF8.self) }
+        var clientAddress: Address { replacingWildcardHost(node.client) }
+        var sentinelAddress: Address { replacingWildcardHost(node.sentinel ?? node.client) }
 
-        private func usable(_ address: Address) -> Address { address.isWildcard ? Address(host: knownHost, port: address.port) : address }
+        private func replacingWildcardHost(_ address: Address) -> Address {
+            address.isWildcard ? Address(host: fallbackHost, port: address.port) : address
+        }
     }
 
     private let view: SentinelView
@@ -31,22 +33,22 @@ struct ClientTopology {
         localHost = Address.host(of: client.localAddress)
     }
 
-    var cluster: String { view.cluster }
+    var clusterName: String { view.clusterName }
     var epoch: UInt32 { assignment?.epoch ?? 0 }
     /// Whether a primary has been assigned to the client's host, which happens when the host first asks for one.
-    var isAssigned: Bool { assignment != nil }
-    var own: Member { member(view.own) }
+    var hasAssignedPrimary: Bool { assignment != nil }
+    var ownMember: Member { member(view.ownNode) }
     var primary: Member { member(view.primary(for: assignment)) }
     /// All nodes except the primary, including those that do not serve. Those in the primary's datacenter come first.
-    var replicas: [Member] { members(beside: primary.node) }
+    var replicas: [Member] { members(except: primary.node) }
 
-    func members(beside node: NodeDescription) -> [Member] { view.nodes.ordered(near: node).filter { $0.id != node.id }.map(member) }
+    func members(except node: NodeDescription) -> [Member] { view.nodes.ordered(near: node).filter { $0.id != node.id }.map(member) }
 
     func member(_ node: NodeDescription) -> Member {
-        let serves: Bool = view.serving.contains(node.id)
+        let serves: Bool = view.servingNodes.contains(node.id)
         return Member(
-            node: node, serves: serves, isAlive: serves || view.reached.contains(node.id), cluster: view.cluster,
-            knownHost: view.nodes.count == 1 || node.peer.isLocal ? localHost : node.peer.host)
+            node: node, isServing: serves, isAlive: serves || view.reachedPeers.contains(node.id), clusterName: view.clusterName,
+            fallbackHost: view.nodes.count == 1 || node.peer.isLocal ? localHost : node.peer.host)
     }
 }
 
@@ -56,7 +58,7 @@ extension SentinelView {
     func host(of client: ClientState) -> String {
         let host: String = Address.host(of: client.remoteAddress)
         guard host == "127.0.0.1" || host == "::1" else { return host.contains(":") ? "[\(host)]" : host }
-        return own.peer.isLocal ? "127.0.0.1" : own.peer.host
+        return ownNode.peer.isLocal ? "127.0.0.1" : ownNode.peer.host
     }
 }
 

@@ -12,14 +12,14 @@ import Synchronization
 package struct SentinelClients {
     let gateway: Gateway
 
-    package var serves: Bool { gateway.shared.sentinel.withLock { $0.view?.serves ?? false } }
+    package var isServing: Bool { gateway.shared.sentinel.withLock { $0.view?.isServing ?? false } }
     /// Whether some peer reports a shard that does not answer it.
-    package var hasPeerWithGaps: Bool { gateway.shared.sentinel.withLock { $0.health.hasPeerWithGaps } }
+    package var hasPeerWithUnreachableShards: Bool { gateway.shared.sentinel.withLock { $0.health.hasPeerWithUnreachableShards } }
 
     /// Feeds an observation to the Sentinel state, and renews the leases of open connections when that is due. It is called once per
     /// `SentinelObservation.interval` on one gateway, and acts for the clients of all event loops.
     package func observe(_ seen: SentinelObservation) {
-        guard change({ $0.observe(seen) }) else { return }
+        guard updateState({ $0.observe(seen) }) else { return }
         gateway.onEveryLoop { gateway in
             for handler in gateway.handlers.values {
                 if let client = handler.client { gateway.sentinelClients.renewLeases(of: client) }
@@ -29,18 +29,18 @@ package struct SentinelClients {
 
     /// Makes the next observation send all hosts and their primaries to the peers. A peer needs that after each new connection, since it
     /// may have restarted or missed messages.
-    package func shareHosts() { gateway.shared.sentinel.withLock { $0.owesEverything = true } }
+    package func scheduleFullStateBroadcast() { gateway.shared.sentinel.withLock { $0.needsFullStateBroadcast = true } }
 
-    func received(_ bytes: Bytes) {
+    func handlePeerMessage(_ bytes: Bytes) {
         let message = SentinelMessage(bytes)
-        change { $0.received(message) }
+        updateState { $0.handlePeerMessage(message) }
     }
 
     /// Handles a client's request for its primary: assigns one to its host if needed, and returns the topology. Returns nil before the
     /// node's first observation of its peers.
-    func topology(for client: ClientState, mayReturn: Bool = false) -> ClientTopology? {
-        change { state in
-            if let host = state.view?.host(of: client) { state.asked(by: host, mayReturn: mayReturn) }
+    func requestPrimary(for client: ClientState, mayReturn: Bool = false) -> ClientTopology? {
+        updateState { state in
+            if let host = state.view?.host(of: client) { state.handlePrimaryRequest(from: host, mayReturn: mayReturn) }
         }
         return knownTopology(for: client)
     }
@@ -71,24 +71,24 @@ package struct SentinelClients {
 
     /// Runs `body` on the shared Sentinel state under its lock. Then broadcasts the resulting message to the peers, and notifies the
     /// clients.
-    func change<Value: Sendable>(_ body: (inout SentinelState) -> Value) -> Value {
+    func updateState<Value: Sendable>(_ body: (inout SentinelState) -> Value) -> Value {
         let (value, before, after, effects) = gateway.shared.sentinel.withLock {
             state -> (Value, SentinelView?, SentinelView?, SentinelState.Effects) in
             state.now = gateway.eventLoop.now
-            state.wallTime = gateway.wallClockMicroseconds()
+            state.wallClockMicroseconds = gateway.wallClockMicroseconds()
             let before: SentinelView? = state.view
             let value: Value = body(&state)
             return (value, before, state.view, exchange(&state.effects, with: SentinelState.Effects()))
         }
         let bytes: Bytes = effects.message.bytes
-        if !bytes.isEmpty { gateway.broadcast(NodeNotice.sentinelHosts.broadcast(bytes)) }
+        if !bytes.isEmpty { gateway.broadcast(NodeNotice.sentinelHosts.makeBroadcast(bytes)) }
         if after != before {
             gateway.shared.options.withLock { $0.sentinel = after }
             gateway.sharedStateChanged()
         }
         if let before, let after, after != before || effects.changesRoles || !effects.formerPrimaries.isEmpty {
             let events = SentinelEvents(before: before, after: after, formerPrimaries: effects.formerPrimaries)
-            gateway.onEveryLoop { $0.sentinelClients.tellClients(events) }
+            gateway.onEveryLoop { $0.sentinelClients.notifyClients(events) }
         }
         return value
     }
@@ -97,26 +97,26 @@ package struct SentinelClients {
     /// Libraries know this error from demoted Redis primaries.
     func refusal(of action: Action, from client: ClientState) -> Action? {
         var needsCluster: Bool = action.concernsKeys
-        if case .subscription(.subscribe(let names), _) = action { needsCluster = !names.allSatisfy(Self.isOfSentinel) }
-        guard needsCluster, hasToLeave(client) else { return nil }
+        if case .subscription(.subscribe(let names), _) = action { needsCluster = !names.allSatisfy(Self.isSentinelChannel) }
+        guard needsCluster, mustMoveToAnotherNode(client) else { return nil }
         return .lastReply(
             .error("READONLY this node reaches no majority, or not all shards: nothing has happened. Ask a Sentinel for another node"))
     }
 
     private func renewLeases(of client: ClientState) {
         SentinelRoles(gateway, client).renewLeases()
-        guard client.isSubscriber, client.entrance == .sentinel || Self.asksSentinel(client),
+        guard client.isSubscriber, client.listenerKind == .sentinel || Self.isSentinelConnection(client),
             let host = gateway.options.sentinel?.host(of: client)
         else { return }
-        change { $0.keepPrimary(of: host) }
+        updateState { $0.keepPrimary(of: host) }
     }
 
-    private func tellClients(_ events: SentinelEvents) {
+    private func notifyClients(_ events: SentinelEvents) {
         for handler in gateway.connections {
             guard let client = handler.client else { continue }
-            if hasToClose(client, after: events) {
-                handler.revoke()
-            } else if SentinelRoles(gateway, client).isOutdated {
+            if mustCloseConnection(client, after: events) {
+                handler.closeAndDropRequests()
+            } else if SentinelRoles(gateway, client).isReportedRoleOutdated {
                 handler.stop()
             } else if client.isSubscriber {
                 let host: String = events.after.host(of: client)
@@ -126,24 +126,25 @@ package struct SentinelClients {
         }
     }
 
-    private func hasToClose(_ client: ClientState, after events: SentinelEvents) -> Bool {
-        if client.entrance == .sentinel { return events.after.isCutOff }
+    private func mustCloseConnection(_ client: ClientState, after events: SentinelEvents) -> Bool {
+        if client.listenerKind == .sentinel { return events.after.isCutOff }
         // A stopping node does not close data connections here, because it answers the requests in flight first.
-        return !events.after.isStopping && hasToLeave(client) && !events.before.sendsClientsAway && !Self.asksSentinel(client)
+        return !events.after.isStopping && mustMoveToAnotherNode(client) && !events.before.sendsClientsAway
+            && !Self.isSentinelConnection(client)
     }
 
-    private func hasToLeave(_ client: ClientState) -> Bool {
-        guard gateway.namesOtherNode, client.entrance == .client, !client.readsLocally,
+    private func mustMoveToAnotherNode(_ client: ClientState) -> Bool {
+        guard gateway.sendsClientsToOtherNode, client.listenerKind == .client, !client.readsLocally,
             let host = gateway.options.sentinel?.host(of: client)
         else { return false }
         return gateway.shared.sentinel.withLock { $0.hosts.entries[host] != nil }
     }
 
-    private static func isOfSentinel(_ channel: Bytes) -> Bool { channel.first == UInt8(ascii: "+") || channel == [UInt8(ascii: "*")] }
+    private static func isSentinelChannel(_ channel: Bytes) -> Bool { channel.first == UInt8(ascii: "+") || channel == [UInt8(ascii: "*")] }
 
-    private static func asksSentinel(_ client: ClientState) -> Bool {
+    private static func isSentinelConnection(_ client: ClientState) -> Bool {
         client.isSubscriber
-            ? client.subscriptions.values.allSatisfy { $0.allSatisfy(isOfSentinel) }
+            ? client.subscriptions.values.allSatisfy { $0.allSatisfy(isSentinelChannel) }
             : client.lastCommand?.name.hasPrefix("sentinel") ?? false
     }
 }

@@ -7,15 +7,17 @@ import NIOCore
 struct PrimaryAssignment: Hashable, Sendable {
     let node: NodeID
     /// The node that the host asked first, which is assumed to be the nearest to it.
-    let home: NodeID
+    let homeNode: NodeID
     /// Counts the host's changes of primary.
     let epoch: UInt32
     /// When the assignment was made, in microseconds since 1970.
-    let time: UInt64
+    let unixMicroseconds: UInt64
 
     /// Whether this assignment wins over `other`. The higher epoch wins. Within an epoch the earlier one wins, since a client may already
     /// use it.
-    func supersedes(_ other: PrimaryAssignment) -> Bool { (other.epoch, time, node, home) < (epoch, other.time, other.node, other.home) }
+    func supersedes(_ other: PrimaryAssignment) -> Bool {
+        (other.epoch, unixMicroseconds, node, homeNode) < (epoch, other.unixMicroseconds, other.node, other.homeNode)
+    }
 }
 
 /// The hosts whose clients have asked some node for a primary.
@@ -24,7 +26,7 @@ struct SentinelHosts {
         /// The host's primary. Nil if the host has only asked nodes that could not assign one.
         var assignment: PrimaryAssignment?
         var assignedAt: NIODeadline = .distantPast
-        var askedAt: NIODeadline = .distantPast
+        var lastAskedAt: NIODeadline = .distantPast
         /// Replies to the host are delayed until this time, so that the other nodes first learn what this node has decided for it.
         var settlesAt: NIODeadline = .distantPast
     }
@@ -37,10 +39,10 @@ struct SentinelHosts {
 
     /// Updates the host's entry, and creates it if it is new. If the table is full, the eighth of the hosts that asked least recently is
     /// evicted first.
-    mutating func change(_ host: String, _ body: (inout Entry) -> Void) {
+    mutating func updateEntry(_ host: String, _ body: (inout Entry) -> Void) {
         if entries.count >= Self.countMax, entries[host] == nil {
             let ordered: [(key: String, value: Entry)] = entries.sorted {
-                ($0.value.askedAt, $0.value.assignedAt) < ($1.value.askedAt, $1.value.assignedAt)
+                ($0.value.lastAskedAt, $0.value.assignedAt) < ($1.value.lastAskedAt, $1.value.assignedAt)
             }
             for entry in ordered.prefix(Self.countMax / 8) { entries[entry.key] = nil }
         }

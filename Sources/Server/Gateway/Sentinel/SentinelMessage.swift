@@ -9,7 +9,7 @@ import DecreePaxos
 ///     report,NODE,GAPS,SERVING,…            a `NodeHealth.Report`; GAPS is the number of unreachable shards
 struct SentinelMessage {
     var hosts: [(host: String, assignment: PrimaryAssignment?)] = []
-    var audiences: [String] = []
+    var renewedLeases: [String] = []
     var report: NodeHealth.Report?
 
     private static let fieldBytesMax: Int = 300
@@ -19,38 +19,43 @@ struct SentinelMessage {
     /// Parses a message, and skips the words that are malformed or of an unknown form.
     init(_ bytes: [UInt8]) {
         for word in bytes.split(separator: UInt8(ascii: " ")) {
-            add(word.split(separator: UInt8(ascii: ",")).map { String(decoding: $0.prefix(Self.fieldBytesMax), as: UTF8.self) })
+            parseWord(word.split(separator: UInt8(ascii: ",")).map { String(decoding: $0.prefix(Self.fieldBytesMax), as: UTF8.self) })
         }
     }
 
     var bytes: [UInt8] {
-        var words: [String] = audiences.map { "roles,\($0)" }
+        var words: [String] = renewedLeases.map { "roles,\($0)" }
         for (host, assignment) in hosts {
             words.append(host)
             guard let assignment else { continue }
-            words.append("primary,\(host),\(assignment.node.rawValue),\(assignment.home.rawValue),\(assignment.epoch),\(assignment.time)")
+            words.append(
+                "primary,\(host),\(assignment.node.rawValue),\(assignment.homeNode.rawValue),\(assignment.epoch),\(assignment.unixMicroseconds)"
+            )
         }
         if let report {
-            words.append("report,\(report.node.rawValue),\(report.gapCount)" + report.serving.sorted().map { ",\($0.rawValue)" }.joined())
+            words.append(
+                "report,\(report.node.rawValue),\(report.unreachableShardCount)"
+                    + report.servingNodes.sorted().map { ",\($0.rawValue)" }.joined())
         }
         return Array(words.joined(separator: " ").utf8)
     }
 
-    private mutating func add(_ fields: [String]) {
+    private mutating func parseWord(_ fields: [String]) {
         switch (fields.first, fields.count) {
         case (_, 1): hosts.append((fields[0], nil))
-        case ("roles", 2): audiences.append(fields[1])
+        case ("roles", 2): renewedLeases.append(fields[1])
         case ("primary", 6):
-            guard let node = Self.node(fields[2]), let home = Self.node(fields[3]), let epoch = UInt32(fields[4]),
+            guard let node = Self.parseNodeID(fields[2]), let home = Self.parseNodeID(fields[3]), let epoch = UInt32(fields[4]),
                 let time = UInt64(fields[5])
             else { return }
-            hosts.append((fields[1], PrimaryAssignment(node: node, home: home, epoch: epoch, time: time)))
+            hosts.append((fields[1], PrimaryAssignment(node: node, homeNode: home, epoch: epoch, unixMicroseconds: time)))
         case ("report", 3...):
-            guard let node = Self.node(fields[1]), let gapCount = Int(fields[2]) else { return }
-            report = NodeHealth.Report(node: node, gapCount: gapCount, serving: Set(fields[3...].compactMap(Self.node)))
+            guard let node = Self.parseNodeID(fields[1]), let gapCount = Int(fields[2]) else { return }
+            report = NodeHealth.Report(
+                node: node, unreachableShardCount: gapCount, servingNodes: Set(fields[3...].compactMap(Self.parseNodeID)))
         default: break
         }
     }
 
-    private static func node(_ text: String) -> NodeID? { UInt16(text).map { NodeID(rawValue: $0) } }
+    private static func parseNodeID(_ text: String) -> NodeID? { UInt16(text).map { NodeID(rawValue: $0) } }
 }

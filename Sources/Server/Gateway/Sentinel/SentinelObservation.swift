@@ -10,23 +10,24 @@ package struct SentinelObservation: Sendable {
     package static let silenceMax: TimeAmount = .milliseconds(1100)
 
     let cluster: ClusterDescription
-    let own: NodeDescription
+    let ownNode: NodeDescription
     /// The peers to which this node is connected, and from which it has heard recently.
-    let reached: Set<NodeID>
+    let reachedPeers: Set<NodeID>
     /// Whether this node has recently heard from a majority. Unlike `reachedPeers`, this stays true while connections are briefly closed.
     let hasMajority: Bool
     /// How many shards do not answer this node.
-    let gapCount: Int
+    let unreachableShardCount: Int
     let isStopping: Bool
 
     package init(
-        cluster: ClusterDescription, own: NodeDescription, reached: Set<NodeID>, hasMajority: Bool, gapCount: Int, isStopping: Bool
+        cluster: ClusterDescription, ownNode: NodeDescription, reachedPeers: Set<NodeID>, hasMajority: Bool, unreachableShardCount: Int,
+        isStopping: Bool
     ) {
         self.cluster = cluster
-        self.own = own
-        self.reached = reached
+        self.ownNode = ownNode
+        self.reachedPeers = reachedPeers
         self.hasMajority = hasMajority
-        self.gapCount = gapCount
+        self.unreachableShardCount = unreachableShardCount
         self.isStopping = isStopping
     }
 }

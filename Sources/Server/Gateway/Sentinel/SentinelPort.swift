@@ -4,7 +4,7 @@ import DecreeSharding
 
 /// The behaviour of the separate Sentinel port, on which a node acts only as a Sentinel and serves no data.
 enum SentinelPort {
-    private static let commands: Set<Substring> = [
+    private static let allowedCommands: Set<Substring> = [
         "auth", "client", "command", "hello", "info", "ping", "psubscribe", "punsubscribe", "quit", "reset", "role", "sentinel",
         "subscribe",
         "unsubscribe",
@@ -13,7 +13,7 @@ enum SentinelPort {
     /// Returns the error or disconnection for a command that the Sentinel port does not answer, or nil if the command may run.
     static func refusal(of command: CommandSpecification, _ gateway: Gateway) -> Action? {
         let name: Substring = command.name.prefix { $0 != "|" }
-        guard commands.contains(name) else {
+        guard allowedCommands.contains(name) else {
             return .error("ERR unknown command '\(name)' at a Sentinel: send it to the client port, \(gateway.address.port)")
         }
         // A node that is cut off could only guess, so it hangs up. After an error or an empty reply, some libraries would not try their
@@ -21,18 +21,20 @@ enum SentinelPort {
         return gateway.options.sentinel?.isCutOff == true && name != "auth" && command.name != "sentinel|ckquorum" ? .hangUp : nil
     }
 
-    static func role(_ gateway: Gateway) -> Reply { .array([.text("sentinel"), .array([.text(gateway.options.sentinel?.cluster ?? "")])]) }
+    static func roleReply(_ gateway: Gateway) -> Reply {
+        .array([.text("sentinel"), .array([.text(gateway.options.sentinel?.clusterName ?? "")])])
+    }
 
-    static func info(_ sections: Set<String>, _ client: ClientState, _ gateway: Gateway) -> String {
+    static func infoText(_ sections: Set<String>, _ client: ClientState, _ gateway: Gateway) -> String {
         guard let topology = gateway.sentinelClients.knownTopology(for: client) else { return "" }
         let count: Int = topology.replicas.count
         let server: [String] = [
-            "redis_version:\(Gateway.redisVersion)", "redis_mode:sentinel", "run_id:\(topology.own.id)",
-            "tcp_port:\(topology.own.sentinel.port)",
+            "redis_version:\(Gateway.redisVersion)", "redis_mode:sentinel", "run_id:\(topology.ownMember.id)",
+            "tcp_port:\(topology.ownMember.sentinelAddress.port)",
         ]
         let sentinel: [String] = [
             "sentinel_masters:1", "sentinel_tilt:0",
-            "master0:name=\(topology.cluster),status=ok,address=\(topology.primary.client),slaves=\(count),sentinels=\(count + 1)",
+            "master0:name=\(topology.clusterName),status=ok,address=\(topology.primary.clientAddress),slaves=\(count),sentinels=\(count + 1)",
         ]
         let showsAll: Bool = sections.isEmpty || !sections.isDisjoint(with: ["default", "all", "everything"])
         var parts: [String] = []

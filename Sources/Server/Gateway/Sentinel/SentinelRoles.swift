@@ -13,7 +13,7 @@ struct SentinelRoles {
         /// The audiences whose leases are renewed for as long as this connection to the Sentinel port is open.
         fileprivate var audiences: Set<String> = []
         /// Whether StackExchange.Redis, which caches the role, was last told that this node is a replica. Nil if no role was recorded.
-        fileprivate var wasReplica: Bool?
+        fileprivate var wasReportedAsReplica: Bool?
     }
 
     private let gateway: Gateway
@@ -26,22 +26,22 @@ struct SentinelRoles {
 
     /// Whether the role that this connection was told has changed since. The connection then has to be closed, as Redis's Sentinel also
     /// does, because the library asks for the role again only on a new connection.
-    var isOutdated: Bool { client.sentinel.wasReplica.map { $0 != (otherPrimary != nil) } ?? false }
+    var isReportedRoleOutdated: Bool { client.sentinelState.wasReportedAsReplica.map { $0 != (primaryIfReplica != nil) } ?? false }
 
-    func askedForReplicas(isStackExchange: Bool = false) {
-        guard client.entrance == .sentinel else { return }
-        client.sentinel.audiences.insert(audience(isStackExchange: isStackExchange))
+    func recordRequestForReplicas(isStackExchange: Bool = false) {
+        guard client.listenerKind == .sentinel else { return }
+        client.sentinelState.audiences.insert(audience(isStackExchange: isStackExchange))
         renewLeases()
     }
 
     func renewLeases() {
-        for audience in client.sentinel.audiences { gateway.sentinelClients.change { $0.renewLease(of: audience, at: host) } }
+        for audience in client.sentinelState.audiences { gateway.sentinelClients.updateState { $0.renewLease(of: audience, at: host) } }
     }
 
-    func role() -> Action {
-        guard client.entrance != .sentinel else { return .reply(SentinelPort.role(gateway)) }
+    func answerRole() -> Action {
+        guard client.listenerKind != .sentinel else { return .reply(SentinelPort.roleReply(gateway)) }
         return .gathering { reply in
-            tell { primary in
+            reportRole { primary in
                 guard let primary else { return reply(.array([.text("master"), .integer(0), .array([])])) }
                 reply(.array([.text("slave"), .text(primary.host), .integer(Int64(primary.port)), .text("connected"), .integer(0)]))
             }
@@ -49,15 +49,17 @@ struct SentinelRoles {
     }
 
     /// Answers `INFO` with the role that this client should see. The names in `sections` must be in lower case.
-    func info(_ sections: Set<String>) -> Action {
-        guard client.entrance != .sentinel else {
+    func answerInfo(_ sections: Set<String>) -> Action {
+        guard client.listenerKind != .sentinel else {
             // Recognize StackExchange.Redis by this request: it does not send a Sentinel its name, but asks for `replication`, a section
             // that no Sentinel has.
-            if sections == ["replication"] { askedForReplicas(isStackExchange: true) }
-            return .reply(.verbatim(SentinelPort.info(sections, client, gateway)))
+            if sections == ["replication"] { recordRequestForReplicas(isStackExchange: true) }
+            return .reply(.verbatim(SentinelPort.infoText(sections, client, gateway)))
         }
         return .gathering { reply in
-            tell { primary in gateway.info.text(of: sections, gateway) { reply(.verbatim(Self.info($0, below: primary))) } }
+            reportRole { primary in
+                gateway.info.text(of: sections, gateway) { reply(.verbatim(Self.rewritingRole($0, asReplicaOf: primary))) }
+            }
         }
     }
 
@@ -66,26 +68,26 @@ struct SentinelRoles {
     private func audience(isStackExchange: Bool) -> String { isStackExchange ? host + "/SE.Redis" : host }
 
     /// The address of the primary whose replica this node claims to be. Nil if this node presents itself to the client as a primary.
-    private var otherPrimary: Address? {
+    private var primaryIfReplica: Address? {
         let audience: String = audience(isStackExchange: client.isStackExchange)
-        guard client.entrance == .client, gateway.shared.sentinel.withLock({ $0.leases[audience] != nil }),
-            let topology = gateway.sentinelClients.knownTopology(for: client), topology.primary.node != topology.own.node
+        guard client.listenerKind == .client, gateway.shared.sentinel.withLock({ $0.leases[audience] != nil }),
+            let topology = gateway.sentinelClients.knownTopology(for: client), topology.primary.node != topology.ownMember.node
         else { return nil }
-        return topology.primary.client
+        return topology.primary.clientAddress
     }
 
-    private func tell(_ body: @escaping (_ primary: Address?) -> Void) {
+    private func reportRole(_ body: @escaping (_ primary: Address?) -> Void) {
         guard client.isStackExchange, gateway.options.sentinel?.nodes.contains(where: { $0.sentinel != nil }) == true else {
-            return body(otherPrimary)
+            return body(primaryIfReplica)
         }
         gateway.sentinelClients.whenStarted {
-            let primary: Address? = otherPrimary
-            client.sentinel.wasReplica = primary != nil
+            let primary: Address? = primaryIfReplica
+            client.sentinelState.wasReportedAsReplica = primary != nil
             body(primary)
         }
     }
 
-    private static func info(_ text: String, below primary: Address?) -> String {
+    private static func rewritingRole(_ text: String, asReplicaOf primary: Address?) -> String {
         guard let primary else { return text }
         let lines: String = "role:slave\r\nmaster_host:\(primary.host)\r\nmaster_port:\(primary.port)\r\nmaster_link_status:up"
         return text.replacing("\r\nrole:master", with: "\r\n" + lines)
@@ -95,5 +97,7 @@ struct SentinelRoles {
 extension ClientState {
     /// Whether this is a data connection of StackExchange.Redis. Versions that do not send `CLIENT SETINFO` are recognized by their default
     /// connection name.
-    var isStackExchange: Bool { libraryName.hasPrefix("SE.Redis") || (version == .resp2 && name.firstRange(of: "(SE.Redis-") != nil) }
+    var isStackExchange: Bool {
+        libraryName.hasPrefix("SE.Redis") || (protocolVersion == .resp2 && name.firstRange(of: "(SE.Redis-") != nil)
+    }
 }

@@ -13,7 +13,7 @@ enum Push {
     /// Tells a tracking client that the client to which it redirects its invalidations has disconnected.
     case brokenRedirect(UInt64, to: UInt64)
     /// Disconnects a subscriber, because a message for it from another node was lost.
-    case loss(to: UInt64)
+    case messageLost(to: UInt64)
 }
 
 /// A node's clients: on which event loop each one is, what it subscribes to or tracks, and which pushes it has yet to be sent. One lock
@@ -23,24 +23,24 @@ struct ClientDirectory {
     var tracking = Tracking()
     /// The ids of the clients that have sent `MONITOR`.
     var monitors: Set<UInt64> = []
-    private var loops: [UInt64: Int] = [:]
+    private var loopByClient: [UInt64: Int] = [:]
     private var lastID: UInt64 = 0
     /// The pushes that wait for each event loop, with the size of those that were added since that loop was last notified.
-    private var queues: [(pushes: [Push], newBytes: Int)]
+    private var pushQueues: [(pushes: [Push], newBytes: Int)]
 
-    init(loopCount: Int) { queues = Array(repeating: ([], 0), count: loopCount) }
+    init(loopCount: Int) { pushQueues = Array(repeating: ([], 0), count: loopCount) }
 
-    func contains(_ client: UInt64) -> Bool { loops[client] != nil }
+    func contains(_ client: UInt64) -> Bool { loopByClient[client] != nil }
 
     /// Returns the new client's id. Nil if there are `countMax` clients already.
     mutating func add(on loop: Int, countMax: Int) -> UInt64? {
-        guard loops.count < countMax else { return nil }
+        guard loopByClient.count < countMax else { return nil }
         lastID += 1
-        loops[lastID] = loop
+        loopByClient[lastID] = loop
         return lastID
     }
 
-    mutating func remove(_ client: UInt64) { loops[client] = nil }
+    mutating func remove(_ client: UInt64) { loopByClient[client] = nil }
 
     /// Queues a message for this node's subscribers, and returns how many subscribers it has on all nodes. A message that arrives late has
     /// a `time`, and skips the clients that subscribed after it: they may have had it at another node.
@@ -69,25 +69,25 @@ struct ClientDirectory {
         for (channel, time) in losses {
             clients.formUnion(subscriptions.clients(of: channel).filter { subscriptions.wasSubscriber($0, at: time) })
         }
-        for client in clients.sorted() { if let loop = loops[client] { enqueue(.loss(to: client), byteCount: 0, on: loop) } }
+        for client in clients.sorted() { if let loop = loopByClient[client] { enqueue(.messageLost(to: client), byteCount: 0, on: loop) } }
     }
 
     mutating func send(_ message: Reply, to clients: Set<UInt64>) {
         // With many receivers, queue the message for every loop. Nearly every loop has one of them, and finding out would hold the lock for
         // long.
-        for loop in 0..<queues.count where clients.count >= queues.count || clients.contains(where: { loops[$0] == loop }) {
+        for loop in 0..<pushQueues.count where clients.count >= pushQueues.count || clients.contains(where: { loopByClient[$0] == loop }) {
             enqueue(.message(message, to: clients), byteCount: message.byteCount, on: loop)
         }
     }
 
     /// Sends invalidations to the clients that track these keys.
     mutating func invalidate(_ keys: [[UInt8]], by writer: UInt64? = nil) {
-        for (client, keys) in tracking.changed(keys, by: writer) { invalidate(keys, for: client) }
+        for (client, keys) in tracking.takeInvalidations(keys, by: writer) { invalidate(keys, for: client) }
     }
 
     /// Stops tracking the keys beyond the limit, and invalidates them. As in Redis, each key gets an invalidation message of its own.
     mutating func evictTrackedKeys(over keysMax: Int) {
-        for key in tracking.surplus(over: keysMax) { invalidate([key]) }
+        for key in tracking.keysToEvict(over: keysMax) { invalidate([key]) }
     }
 
     mutating func invalidateAll() {
@@ -97,9 +97,9 @@ struct ClientDirectory {
 
     /// Queues an invalidation of these keys for a client, or for the client to which it redirects. Nil keys mean all keys.
     mutating func invalidate(_ keys: [[UInt8]]?, for client: UInt64) {
-        guard let mode = tracking.modes[client], let own = loops[client] else { return }
+        guard let mode = tracking.modes[client], let own = loopByClient[client] else { return }
         let target = mode.redirect ?? client
-        guard let loop = loops[target] else { return enqueue(.brokenRedirect(target, to: client), byteCount: 0, on: own) }
+        guard let loop = loopByClient[target] else { return enqueue(.brokenRedirect(target, to: client), byteCount: 0, on: own) }
         let byteCount = keys?.reduce(0) { $0 + $1.count } ?? 0
         enqueue(.invalidation(keys, to: target, isRedirected: mode.redirect != nil), byteCount: byteCount, on: loop)
     }
@@ -107,15 +107,15 @@ struct ClientDirectory {
     /// Moves the pushes for the loop `own` into `pushes`, and calls `tell` for each other loop that has new ones to fetch.
     mutating func takePushes(of own: Int, into pushes: inout [Push], tell: (_ loop: Int, _ byteCount: Int) -> Void) {
         invariant(pushes.isEmpty, "the array that becomes the loop's queue is empty")
-        swap(&queues[own].pushes, &pushes)
-        for loop in 0..<queues.count where queues[loop].newBytes > 0 {
-            if loop != own { tell(loop, queues[loop].newBytes) }
-            queues[loop].newBytes = 0
+        swap(&pushQueues[own].pushes, &pushes)
+        for loop in 0..<pushQueues.count where pushQueues[loop].newBytes > 0 {
+            if loop != own { tell(loop, pushQueues[loop].newBytes) }
+            pushQueues[loop].newBytes = 0
         }
     }
 
     private mutating func enqueue(_ push: Push, byteCount: Int, on loop: Int) {
-        queues[loop].pushes.append(push)
-        queues[loop].newBytes += MemoryLayout<Push>.stride + byteCount
+        pushQueues[loop].pushes.append(push)
+        pushQueues[loop].newBytes += MemoryLayout<Push>.stride + byteCount
     }
 }

@@ -3,35 +3,35 @@ import Synchronization
 /// Accounts for the memory that a node holds for all its clients, in bytes. Small amounts are not counted.
 final class ClientMemory: Sendable {
     /// The limit on replies that clients have not read yet, together with the estimated replies to commands in flight.
-    let replies: SharedBound
+    let replyLimit: SharedBound
     /// The limit on buffered requests that can't be taken yet.
-    let requests: SharedBound
+    let requestLimit: SharedBound
     private let outputBytesMax: Int
-    private let unfinished = Atomic<Int>(0)
-    private let untaken = Atomic<Int>(0)
+    private let incompleteRequestTotal = Atomic<Int>(0)
+    private let unreadReplyTotal = Atomic<Int>(0)
 
     init(_ limits: GatewayLimits) {
         outputBytesMax = limits.outputBytesMax
-        replies = SharedBound(limits.outputBytesMax / 3 * 2)
-        requests = SharedBound(limits.waitingRequestBytesMax)
+        replyLimit = SharedBound(limits.outputBytesMax / 3 * 2)
+        requestLimit = SharedBound(limits.waitingRequestBytesMax)
     }
 
-    var unfinishedRequestBytes: Int { unfinished.load(ordering: .relaxed) }
-    var waitingReplyBytes: Int { untaken.load(ordering: .relaxed) }
+    var unfinishedRequestBytes: Int { incompleteRequestTotal.load(ordering: .relaxed) }
+    var waitingReplyBytes: Int { unreadReplyTotal.load(ordering: .relaxed) }
 
     /// Whether a client may get another `byteCount` bytes of replies, while `own` bytes are held for it already. The last third of the
     /// limit is for clients that hold little.
     func hasCapacity(for byteCount: Int, besides own: Int, clients: Int) -> Bool {
         let bytes = waitingReplyBytes + byteCount
-        return bytes <= replies.bytesMax || bytes <= outputBytesMax && own + byteCount <= outputBytesMax / max(clients, 1)
+        return bytes <= replyLimit.bytesMax || bytes <= outputBytesMax && own + byteCount <= outputBytesMax / max(clients, 1)
     }
 
     /// Replaces a client's contribution to the totals. Returns true if some clients that had to wait may continue.
-    func count(_ held: HeldBytes, insteadOf earlier: HeldBytes) -> Bool {
-        unfinished.add(held.unfinishedRequest - earlier.unfinishedRequest, ordering: .relaxed)
-        untaken.add(held.replies - earlier.replies, ordering: .relaxed)
-        let hasReplyCapacity = replies.count(held.replies + held.expectedReplies, insteadOf: earlier.replies + earlier.expectedReplies)
-        return requests.count(held.waitingRequests, insteadOf: earlier.waitingRequests) || hasReplyCapacity
+    func update(_ held: HeldBytes, insteadOf earlier: HeldBytes) -> Bool {
+        incompleteRequestTotal.add(held.unfinishedRequest - earlier.unfinishedRequest, ordering: .relaxed)
+        unreadReplyTotal.add(held.replies - earlier.replies, ordering: .relaxed)
+        let hasReplyCapacity = replyLimit.update(held.replies + held.expectedReplies, insteadOf: earlier.replies + earlier.expectedReplies)
+        return requestLimit.update(held.waitingRequests, insteadOf: earlier.waitingRequests) || hasReplyCapacity
     }
 }
 

@@ -10,7 +10,7 @@ extension Gateway {
 
     /// Runs `change` on the node's `ClientDirectory` under its lock. Then sends this loop's clients all pushes that were queued for them up
     /// to that change, and notifies the other loops of theirs.
-    func withClients<Value: Sendable>(_ change: (inout ClientDirectory) -> Value) -> Value {
+    func withClientDirectory<Value: Sendable>(_ change: (inout ClientDirectory) -> Value) -> Value {
         var pushes: [Push] = []
         swap(&pushes, &sparePushes)
         let value = shared.clients.withLock { clients in
@@ -24,27 +24,27 @@ extension Gateway {
         return value
     }
 
-    func sendPushes() { withClients { _ in } }
+    func sendPushes() { withClientDirectory { _ in } }
 
     private func send(_ push: Push) {
         switch push {
         case .message(let message, let clients): send(message, to: clients)
-        case .loss(let id):
+        case .messageLost(let id):
             guard let handler = handlers[id], handler.client?.isSubscriber == true else { return }
-            counters.subscribersWithLosses += 1
+            counters.subscribersWithLostMessages += 1
             handler.dropSubscriber(
                 with: "ERR messages from another node were lost: this client has missed some. Connect and subscribe again")
         case .invalidation(let keys, let id, let isRedirected):
             guard let handler = handlers[id], let client = handler.client else { return }
-            if client.version == .resp3 {
+            if client.protocolVersion == .resp3 {
                 let send: () -> Void = { handler.push(.invalidation(of: keys)) }
-                if !isRedirected, handler.waiting.blocked?.holds(invalidationOf: keys, send: send) == true { return }
-                if isRedirected || handler.replies.ring.firstTracked?.holds(keys) != true { send() }
+                if !isRedirected, handler.waitingRequests.blockedCommand?.deferInvalidation(of: keys, send: send) == true { return }
+                if isRedirected || handler.replies.ring.oldestTrackedCommand?.deferInvalidation(of: keys) != true { send() }
             } else if isRedirected, client.subscriptions[.channel]?.contains(Self.invalidationChannel) ?? false {
                 handler.push(.push([.text("message"), .bulk(Self.invalidationChannel), .names(of: keys)]))
             }
         case .brokenRedirect(let target, let id):
-            guard let handler = handlers[id], handler.client?.version == .resp3 else { return }
+            guard let handler = handlers[id], handler.client?.protocolVersion == .resp3 else { return }
             handler.push(.push([.text("tracking-redir-broken"), .integer(Int64(target))]))
         }
     }
@@ -53,7 +53,7 @@ extension Gateway {
         // The message is encoded once for each protocol version, and not once for each client.
         var written: [ProtocolVersion: ByteBuffer] = [:]
         for id in clients {
-            guard let handler = handlers[id], let version = handler.client?.version else { continue }
+            guard let handler = handlers[id], let version = handler.client?.protocolVersion else { continue }
             if written[version] == nil { written[version, default: ByteBuffer()].write(message, as: version) }
             if let bytes = written[version] { handler.push(bytes) }
         }

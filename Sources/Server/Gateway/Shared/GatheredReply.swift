@@ -16,7 +16,7 @@ extension Action {
             gathered.reply = reply
             gathered.completion(reply)
         }
-        guard let reply = gathered.reply else { return .gathered(gathered, isLast: isLast) }
+        guard let reply = gathered.reply else { return .gatheredReply(gathered, isLast: isLast) }
         return isLast ? .lastReply(reply) : .reply(reply)
     }
 }

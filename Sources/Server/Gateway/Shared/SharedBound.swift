@@ -11,30 +11,30 @@ final class SharedBound: Sendable {
     static let uncountedBytes = 16 << 10
 
     let bytesMax: Int
-    private let sum = Atomic(0)
+    private let totalBytes = Atomic(0)
 
     init(_ bytesMax: Int) { self.bytesMax = bytesMax }
 
-    var bytes: Int { sum.load(ordering: .relaxed) }
+    var bytes: Int { totalBytes.load(ordering: .relaxed) }
 
     /// Whether a client that holds `own` bytes, which are counted already, may hold more.
     func allowsMore(than own: Int, clients: Int) -> Bool {
         if own <= Self.uncountedBytes { return true }
-        return switch stage(at: bytes) {
-        case .free: true
-        case .scarce: own <= bytesMax / 2 / max(clients, 1)
-        case .reached: false
+        return switch pressure(at: bytes) {
+        case .belowHalf: true
+        case .aboveHalf: own <= bytesMax / 2 / max(clients, 1)
+        case .atLimit: false
         }
     }
 
     /// Replaces a client's contribution to the total. Returns true if some clients that had to wait may continue.
-    func count(_ own: Int, insteadOf earlier: Int) -> Bool {
+    func update(_ own: Int, insteadOf earlier: Int) -> Bool {
         guard own != earlier else { return false }
-        let (before, after) = sum.add(own - earlier, ordering: .relaxed)
-        return stage(at: after).rawValue < stage(at: before).rawValue
+        let (before, after) = totalBytes.add(own - earlier, ordering: .relaxed)
+        return pressure(at: after).rawValue < pressure(at: before).rawValue
     }
 
-    private enum Stage: Int { case free, scarce, reached }
+    private enum Pressure: Int { case belowHalf, aboveHalf, atLimit }
 
-    private func stage(at bytes: Int) -> Stage { bytes < bytesMax / 2 ? .free : bytes < bytesMax ? .scarce : .reached }
+    private func pressure(at bytes: Int) -> Pressure { bytes < bytesMax / 2 ? .belowHalf : bytes < bytesMax ? .aboveHalf : .atLimit }
 }

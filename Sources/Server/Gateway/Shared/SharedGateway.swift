@@ -46,7 +46,7 @@ package final class SharedGateway: Sendable {
     let offersTLS = Atomic<Bool>(false)
     let trafficRate = Mutex<TrafficRate>(TrafficRate())
     /// The latest arrival time that a blocking client was given, in microseconds.
-    let lastArrival = Mutex<Int64>(0)
+    let lastBlockedArrivalTime = Mutex<Int64>(0)
     let memory: ClientMemory
     /// Parses long requests and encodes long replies. If it is nil, the event loops do that themselves.
     let worker: GatewayWorker?
@@ -54,7 +54,7 @@ package final class SharedGateway: Sendable {
     package init(loops: LoopSet, settings: ClusterSettings, limits: GatewayLimits = GatewayLimits(), worker: GatewayWorker? = nil) {
         self.worker = worker
         var limits = limits
-        limits.fit(settings)
+        limits.raiseToFit(settings)
         self.limits = limits
         self.settings = settings
         gateways = PerLoop(loops)

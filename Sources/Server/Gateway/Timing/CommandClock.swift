@@ -8,7 +8,7 @@ struct CommandInFlight {
     let startedAt: NIODeadline
     let kind: CommandKind
     /// The command's position in the command table (`CommandSpecification.ordinal`).
-    let ordinal: Int
+    let commandOrdinal: Int
     /// The ordinal of the command's shard. Nil if the command concerns several shards or none.
     var shard: Int?
     /// The command's estimated cost, which `Admission` counts while the command is in flight.
@@ -27,9 +27,9 @@ final class CommandClock {
     var shardCount: Int { didSet { if shardCount != oldValue { times = CommandTimes(shardCount: shardCount) } } }
     private(set) var times: CommandTimes
     private(set) var totals = CommandTotals()
-    var slowLog = SlowLog.Settings()
+    var slowLogSettings = SlowLog.Settings()
     /// The cached time for the current batch of replies, so that the clock is read only once for all of them.
-    private var replyTime: NIODeadline?
+    private var cachedReplyTime: NIODeadline?
 
     init(eventLoop: any EventLoop, shared: SharedGateway, shardCount: Int, wallClockMicroseconds: @escaping @Sendable () -> UInt64) {
         self.eventLoop = eventLoop
@@ -45,46 +45,50 @@ final class CommandClock {
     }
 
     /// Discards the cached time. The scheduler is about to flush a batch of replies, so later replies need a new reading of the clock.
-    func batchBegins() { replyTime = nil }
+    func discardCachedTime() { cachedReplyTime = nil }
 
     /// Records the duration of a command whose reply is ready. `isBatchScheduled` says that `discardCachedTime` will run before the event
     /// loop waits again, so the time may be cached until then.
-    func answered(_ command: CommandInFlight, _ client: ClientState?, isBatchScheduled: Bool) {
-        let now = isBatchScheduled ? replyTime ?? eventLoop.now : eventLoop.now
-        if isBatchScheduled { replyTime = now }
+    func recordReply(_ command: CommandInFlight, _ client: ClientState?, isBatchScheduled: Bool) {
+        let now = isBatchScheduled ? cachedReplyTime ?? eventLoop.now : eventLoop.now
+        if isBatchScheduled { cachedReplyTime = now }
         let nanoseconds = (now - command.startedAt).nanoseconds
         times.add(nanoseconds: nanoseconds, command.kind, shard: command.shard)
-        totals.add(nanoseconds: nanoseconds, command: command.ordinal)
+        totals.add(nanoseconds: nanoseconds, command: command.commandOrdinal)
         // Leave blocking commands, whose `work` is 0, out of `LATENCY`: their clients have asked for the wait.
-        if command.work > 0 { noteLatency(nanoseconds) }
-        if slowLog.isSlow(nanoseconds: nanoseconds), let client, let request = command.request {
-            note(request.arguments, nanoseconds, client)
+        if command.work > 0 { recordLatencySample(nanoseconds) }
+        if slowLogSettings.isSlow(nanoseconds: nanoseconds), let client, let request = command.request {
+            addToSlowLog(request.arguments, nanoseconds, client)
         }
     }
 
-    private func noteLatency(_ nanoseconds: Int64) {
-        guard slowLog.latencyMilliseconds > 0, nanoseconds / 1_000_000 >= slowLog.latencyMilliseconds else { return }
+    private func recordLatencySample(_ nanoseconds: Int64) {
+        guard slowLogSettings.latencyThresholdMilliseconds > 0, nanoseconds / 1_000_000 >= slowLogSettings.latencyThresholdMilliseconds
+        else { return }
         let second = Int64(wallClockMicroseconds() / 1_000_000)
         shared.latencyEvents.withLock { $0.add(second: second, milliseconds: nanoseconds / 1_000_000) }
     }
 
     func countError(_ text: some Swift.Collection<UInt8>, command: Int?) { totals.add(error: text, command: command) }
 
-    func failed(_ failure: ServiceFailure) { times.addFailure(failure) }
+    func recordFailure(_ failure: ServiceFailure) { times.addFailure(failure) }
 
     /// Records the duration of a request that the gateway has answered inline. Returns the current time, which the caller reuses.
-    func answeredInline(_ arguments: Arguments, since start: NIODeadline, _ client: ClientState, readOf shard: Int? = nil) -> NIODeadline {
+    func recordInlineReply(_ arguments: Arguments, since start: NIODeadline, _ client: ClientState, readOf shard: Int? = nil) -> NIODeadline
+    {
         let now = eventLoop.now
         let nanoseconds = (now - start).nanoseconds
         times.add(nanoseconds: nanoseconds, shard == nil ? .other : .read, shard: shard)
-        if shard != nil { noteLatency(nanoseconds) }
+        if shard != nil { recordLatencySample(nanoseconds) }
         if let command = client.lastCommand { totals.add(nanoseconds: nanoseconds, command: command.ordinal) }
-        if slowLog.isSlow(nanoseconds: nanoseconds) { note(RequestCopies().copy(arguments).arguments, nanoseconds, client) }
+        if slowLogSettings.isSlow(nanoseconds: nanoseconds) { addToSlowLog(RequestCopies().copy(arguments).arguments, nanoseconds, client) }
         return now
     }
 
-    private func note(_ arguments: [[UInt8]], _ nanoseconds: Int64, _ client: ClientState) {
+    private func addToSlowLog(_ arguments: [[UInt8]], _ nanoseconds: Int64, _ client: ClientState) {
         let seconds = Int64(wallClockMicroseconds() / 1_000_000)
-        shared.slowLog.withLock { $0.add(seconds: seconds, nanoseconds: nanoseconds, arguments, client, length: slowLog.length) }
+        shared.slowLog.withLock {
+            $0.add(seconds: seconds, nanoseconds: nanoseconds, arguments, client, length: slowLogSettings.entriesMax)
+        }
     }
 }

@@ -16,12 +16,12 @@ package struct CommandTimes: Hashable, Sendable {
 
     /// A flattened table with one column for each `CommandKind`. Row 0 is for commands without a single shard, and row n + 1 for shard n.
     private var histograms: [DurationHistogram]
-    private let hasShards: Bool
-    package private(set) var failures = [UInt64](repeating: 0, count: FailureReason.allCases.count)
+    private let hasPerShardHistograms: Bool
+    package private(set) var failureCounts = [UInt64](repeating: 0, count: FailureReason.allCases.count)
 
     package init(shardCount: Int) {
-        hasShards = shardCount <= Self.shardsMax
-        histograms = Array(repeating: DurationHistogram(), count: CommandKind.allCases.count * (hasShards ? shardCount + 1 : 1))
+        hasPerShardHistograms = shardCount <= Self.shardsMax
+        histograms = Array(repeating: DurationHistogram(), count: CommandKind.allCases.count * (hasPerShardHistograms ? shardCount + 1 : 1))
     }
 
     mutating func add(nanoseconds: Int64, _ kind: CommandKind, shard: Int?) {
@@ -32,10 +32,10 @@ package struct CommandTimes: Hashable, Sendable {
 
     mutating func add(_ other: CommandTimes) {
         for index in histograms.indices where index < other.histograms.count { histograms[index].add(other.histograms[index]) }
-        for index in failures.indices { failures[index] += other.failures[index] }
+        for index in failureCounts.indices { failureCounts[index] += other.failureCounts[index] }
     }
 
-    mutating func addFailure(_ failure: ServiceFailure) { failures[FailureReason(failure).rawValue] += 1 }
+    mutating func addFailure(_ failure: ServiceFailure) { failureCounts[FailureReason(failure).rawValue] += 1 }
 
     /// Returns the histogram for one kind of command at the shard with this ordinal. A nil `shard` selects the commands that concern no
     /// single shard. The result is empty for a shard that was added after these times were collected.
@@ -44,19 +44,19 @@ package struct CommandTimes: Hashable, Sendable {
     }
 
     /// The combined histogram of all reads, writes and scripts.
-    package var ofKeys: DurationHistogram {
+    package var keyCommandHistogram: DurationHistogram {
         histograms.indices.reduce(into: DurationHistogram()) { sum, index in
             if index % CommandKind.allCases.count != CommandKind.other.rawValue { sum.add(histograms[index]) }
         }
     }
 
     /// Returns the combined histogram of the reads, writes and scripts of one shard.
-    package func ofKeys(shard: Int) -> DurationHistogram {
+    package func keyCommandHistogram(shard: Int) -> DurationHistogram {
         [CommandKind.read, .write, .script].reduce(into: DurationHistogram()) { $0.add(histogram($1, shard: shard)) }
     }
 
     private func index(of kind: CommandKind, _ shard: Int?) -> Int {
-        let row = hasShards ? (shard ?? -1) + 1 : 0
+        let row = hasPerShardHistograms ? (shard ?? -1) + 1 : 0
         return row * CommandKind.allCases.count + kind.rawValue
     }
 }

@@ -17,21 +17,21 @@ extension Gateway {
         if hasMonitors, shared.clients.withLock({ $0.monitors.remove(client.id) }) != nil { sharedStateChanged() }
     }
 
-    func show(_ arguments: Arguments, of client: ClientState) {
-        show(Self.monitorLine(of: arguments, in: client.database, from: client.remoteAddress))
+    func sendToMonitors(_ arguments: Arguments, of client: ClientState) {
+        sendToMonitors(Self.monitorLine(of: arguments, in: client.database, from: client.remoteAddress))
     }
 
     var procedureNotes: Procedure.Notes { hasMonitors ? [.run, .calls] : .run }
 
-    func show(callsOf answer: ProcedureReply) {
+    func sendToMonitors(callsOf answer: ProcedureReply) {
         guard hasMonitors else { return }
-        for line in answer.calls.split(separator: UInt8(ascii: "\n")) { show(String(decoding: line, as: UTF8.self)) }
+        for line in answer.calls.split(separator: UInt8(ascii: "\n")) { sendToMonitors(String(decoding: line, as: UTF8.self)) }
     }
 
-    private func show(_ line: String) {
+    private func sendToMonitors(_ line: String) {
         let microseconds = wallClockMicroseconds()
         let fraction = String(1_000_000 + microseconds % 1_000_000).dropFirst()
-        withClients { $0.send(.simple("\(microseconds / 1_000_000).\(fraction) \(line)"), to: $0.monitors) }
+        withClientDirectory { $0.send(.simple("\(microseconds / 1_000_000).\(fraction) \(line)"), to: $0.monitors) }
     }
 
     static func monitorLine(of arguments: Arguments, in database: Database, from source: String) -> String {

@@ -6,7 +6,7 @@ package struct GatewayReport: Sendable {
     package let counters: GatewayCounters
     package let times: CommandTimes
     package let transactions: TransactionCounts
-    package let clients: Int
+    package let clientCount: Int
     package let clientsMax: Int
     /// The bytes buffered for incomplete requests of all clients. Like the next two totals, it leaves out small amounts.
     package let unfinishedRequestBytes: Int
@@ -27,9 +27,9 @@ extension Gateway {
             }
             completion(
                 GatewayReport(
-                    counters: sum.counters, times: sum.times, transactions: sum.transactions, clients: connectedClients,
+                    counters: sum.counters, times: sum.times, transactions: sum.transactions, clientCount: connectedClients,
                     clientsMax: options.clientsMax,
-                    unfinishedRequestBytes: shared.memory.unfinishedRequestBytes, waitingRequestBytes: shared.memory.requests.bytes,
+                    unfinishedRequestBytes: shared.memory.unfinishedRequestBytes, waitingRequestBytes: shared.memory.requestLimit.bytes,
                     waitingReplyBytes: shared.memory.waitingReplyBytes))
         }
     }

@@ -3,25 +3,25 @@ import DecreeInvariants
 /// The samples that `LATENCY` reports: for each second in which a command reached `latency-monitor-threshold`, the longest duration.
 struct LatencyEvents {
     struct Sample {
-        let second: Int64
+        let unixSecond: Int64
         var milliseconds: Int64
     }
 
     /// The name of the only latency event that Decree reports.
-    static let name: String = "command"
+    static let eventName: String = "command"
     private static let samplesMax: Int = 160
 
     /// The most recent samples, oldest first.
     private(set) var samples: [Sample] = []
-    private(set) var longest: Int64 = 0
+    private(set) var longestMilliseconds: Int64 = 0
 
     mutating func add(second: Int64, milliseconds: Int64) {
-        longest = max(longest, milliseconds)
-        guard samples.last?.second != second else {
+        longestMilliseconds = max(longestMilliseconds, milliseconds)
+        guard samples.last?.unixSecond != second else {
             return samples[samples.count - 1].milliseconds = max(samples[samples.count - 1].milliseconds, milliseconds)
         }
         if samples.count == Self.samplesMax { samples.removeFirst() }
-        samples.append(Sample(second: second, milliseconds: milliseconds))
+        samples.append(Sample(unixSecond: second, milliseconds: milliseconds))
         invariant(samples.count <= Self.samplesMax, "the number of samples stays within its limit")
     }
 }

@@ -12,28 +12,28 @@ final class RequestCopies {
     /// The copied arguments. Each is stored as its full length in four bytes, followed by its first `argumentBytesMax` bytes at most.
     private var bytes: [UInt8] = []
     /// How many bytes at the start of `bytes` are in use.
-    private var count: Int = 0
+    private var usedBytes: Int = 0
 
     /// Refers to one copied request, and keeps its buffer alive.
     struct Handle {
         fileprivate let copies: RequestCopies
-        fileprivate let start: Int
+        fileprivate let startOffset: Int
         fileprivate let argumentCount: Int
 
         /// The request's arguments, truncated as in Redis's slow log.
         var arguments: [[UInt8]] { copies.arguments(at: self) }
     }
 
-    var isFull: Bool { count > Self.bytesMax }
+    var isFull: Bool { usedBytes > Self.bytesMax }
 
     /// Empties the buffer for reuse. That invalidates all handles, so it is safe only once every copied request has been answered.
-    func forget() { count = 0 }
+    func removeAll() { usedBytes = 0 }
 
     func copy(_ arguments: Arguments) -> Handle {
-        let start: Int = count
+        let start: Int = usedBytes
         let shown: Range<Int> = 0..<min(arguments.count, Self.argumentsMax)
-        count = shown.reduce(start) { $0 + 4 + min(arguments[$1].count, Self.argumentBytesMax) }
-        if bytes.count < count { bytes += [UInt8](repeating: 0, count: count) }
+        usedBytes = shown.reduce(start) { $0 + 4 + min(arguments[$1].count, Self.argumentBytesMax) }
+        if bytes.count < usedBytes { bytes += [UInt8](repeating: 0, count: usedBytes) }
         bytes.withUnsafeMutableBytes { buffer in
             var position: Int = start
             for index in shown {
@@ -44,11 +44,11 @@ final class RequestCopies {
                 position += 4 + beginning.count
             }
         }
-        return Handle(copies: self, start: start, argumentCount: arguments.count)
+        return Handle(copies: self, startOffset: start, argumentCount: arguments.count)
     }
 
     private func arguments(at handle: Handle) -> [[UInt8]] {
-        var position = handle.start
+        var position = handle.startOffset
         var arguments = (0..<min(handle.argumentCount, Self.argumentsMax)).map { _ in
             let length = bytes.withUnsafeBytes { Int($0.loadUnaligned(fromByteOffset: position, as: UInt32.self)) }
             let shown = min(length, Self.argumentBytesMax)

@@ -4,17 +4,18 @@ import DequeModule
 /// The latest commands that took long, for `SLOWLOG`.
 struct SlowLog {
     struct Entry {
-        let number: Int64
+        let id: Int64
         /// When the command was logged, in seconds since 1970.
-        let seconds: Int64
-        let microseconds: Int64
+        let unixSeconds: Int64
+        let durationMicroseconds: Int64
         let arguments: [[UInt8]]
-        let address: String
-        let name: String
+        let clientAddress: String
+        let clientName: String
 
         var reply: Reply {
             .array([
-                .integer(number), .integer(seconds), .integer(microseconds), .array(arguments.map(Reply.bulk)), .text(address), .text(name),
+                .integer(id), .integer(unixSeconds), .integer(durationMicroseconds), .array(arguments.map(Reply.bulk)),
+                .text(clientAddress), .text(clientName),
             ])
         }
     }
@@ -26,27 +27,27 @@ struct SlowLog {
         /// `slowlog-log-slower-than`, or nil if the slow log is off. The default is above Redis's 10 ms, because Redis counts only its own
         /// work, while here a write also waits for other datacenters.
         var thresholdMicroseconds: Int64? = 100_000
-        var length = 128
+        var entriesMax = 128
         /// The setting `latency-monitor-threshold`. At 0, no latency samples are recorded.
-        var latencyMilliseconds: Int = 0
+        var latencyThresholdMilliseconds: Int = 0
 
         func isSlow(nanoseconds: Int64) -> Bool { thresholdMicroseconds.map { nanoseconds / 1000 >= $0 } ?? false }
     }
 
     /// The logged commands, newest first.
     private(set) var entries: Deque<Entry> = []
-    private var next: Int64 = 0
+    private var nextID: Int64 = 0
 
     mutating func shorten(to length: Int) { entries.removeLast(max(0, entries.count - length)) }
 
     mutating func add(seconds: Int64, nanoseconds: Int64, _ arguments: [[UInt8]], _ client: ClientState, length: Int) {
-        defer { next += 1 }
+        defer { nextID += 1 }
         guard length > 0 else { return }
         shorten(to: length - 1)
         entries.prepend(
             Entry(
-                number: next, seconds: seconds, microseconds: nanoseconds / 1000, arguments: Self.withoutSecrets(arguments),
-                address: client.remoteAddress, name: client.name))
+                id: nextID, unixSeconds: seconds, durationMicroseconds: nanoseconds / 1000, arguments: Self.withoutSecrets(arguments),
+                clientAddress: client.remoteAddress, clientName: client.name))
     }
 
     mutating func reset() { entries = [] }

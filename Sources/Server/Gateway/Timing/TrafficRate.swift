@@ -5,9 +5,9 @@ import NIOCore
 struct TrafficRate {
     private static let intervalMin: TimeAmount = .seconds(1)
 
-    private(set) var input: Double = 0
-    private(set) var output: Double = 0
-    private var last = GatewayCounters()
+    private(set) var inputKiBPerSecond: Double = 0
+    private(set) var outputKiBPerSecond: Double = 0
+    private var lastCounters = GatewayCounters()
     private var lastUptime: TimeAmount = .zero
 
     mutating func update(_ counters: GatewayCounters, uptime: TimeAmount) {
@@ -16,9 +16,9 @@ struct TrafficRate {
         let seconds = Double(interval.nanoseconds) / 1e9
         // A counter below its earlier value was reset by `CONFIG RESETSTAT`, so all its bytes are new.
         func rate(_ bytes: UInt64, _ earlier: UInt64) -> Double { Double(bytes < earlier ? bytes : bytes - earlier) / 1024 / seconds }
-        input = rate(counters.inputBytes, last.inputBytes)
-        output = rate(counters.outputBytes, last.outputBytes)
-        last = counters
+        inputKiBPerSecond = rate(counters.inputBytes, lastCounters.inputBytes)
+        outputKiBPerSecond = rate(counters.outputBytes, lastCounters.outputBytes)
+        lastCounters = counters
         lastUptime = uptime
     }
 }

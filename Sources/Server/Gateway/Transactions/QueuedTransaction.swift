@@ -7,26 +7,26 @@ import DecreeShardState
 /// What a client has sent since `MULTI`.
 struct QueuedTransaction {
     /// What `EXEC` does for one queued request.
-    enum Part {
+    enum Step {
         case command(Command, ReplyForm)
         /// A message to publish once the transaction has committed.
         case publication(Publication)
         /// Any other command that does not concern keys. It runs after the commit, and may depend on the connection's state or change it.
-        case other(CopiedArguments)
+        case connectionCommand(CopiedArguments)
         case reply(Reply)
         /// A script's reply, and the messages that have yet to be sent.
         case script(Reply, [Publication])
 
-        var usesConnection: Bool { if case .other = self { true } else { false } }
+        var usesConnection: Bool { if case .connectionCommand = self { true } else { false } }
         /// Whether the gateway carries the request out only after the shard has answered.
-        var isDeferred: Bool { if case .publication = self { true } else { usesConnection } }
+        var runsAfterCommit: Bool { if case .publication = self { true } else { usesConnection } }
     }
 
     struct Request {
         /// The arguments to run. An `EVAL` has been rewritten to `EVALSHA` here.
         let arguments: CopiedArguments
         /// The arguments as the client sent them, for the ACL checks.
-        let sent: CopiedArguments
+        let sentArguments: CopiedArguments
         /// The database that is selected when the request runs.
         let database: Database
         /// The error in the request's arguments, if any. As in Redis, `EXEC` gives it as this request's reply, and carries out the other
@@ -39,13 +39,13 @@ struct QueuedTransaction {
     var database: Database
     /// The sources that `SCRIPT LOAD` has queued, by their hashes.
     private(set) var loadedScripts: [Bytes: Bytes] = [:]
-    var subscribes: Bool = false
+    var hasSubscribeCommand: Bool = false
     /// Whether the transaction changes the database, or has a command of feature level 4. If it runs as a procedure, that has to wait for
     /// this level.
-    var needsFourthLevel: Bool = false
+    var needsFeatureLevel4: Bool = false
     /// The scripts that the requests call, each once.
-    private(set) var sources: [Procedure.Source] = []
-    private var hashes: Set<Bytes> = []
+    private(set) var scriptSources: [Procedure.Source] = []
+    private var sourceHashes: Set<Bytes> = []
     /// Whether a request is a script, or another command that needs a procedure. The shard's leader then runs the whole transaction as a
     /// procedure.
     private(set) var hasScripts = false
@@ -64,9 +64,9 @@ struct QueuedTransaction {
     mutating func load(script source: Bytes) { if !isAborted { loadedScripts[SHA1.hexadecimal(source)] = source } }
 
     mutating func append(_ request: ProcedureRequest, sentAs sent: CopiedArguments) {
-        append(request.words, sentAs: sent, keys: request.keys, isScript: true)
-        guard let source = request.source, !isAborted, hashes.insert(source.hash).inserted else { return }
-        sources.append(source)
+        append(request.arguments, sentAs: sent, keys: request.keys, isScript: true)
+        guard let source = request.source, !isAborted, sourceHashes.insert(source.hash).inserted else { return }
+        scriptSources.append(source)
         // Count the source only if it is longer than the request, as with `EVALSHA`. The size of an `EVAL` includes its source already.
         if let text = source.text, text.count > sent.byteCount { byteCount += text.count }
     }
@@ -76,7 +76,7 @@ struct QueuedTransaction {
     ) {
         // An aborted transaction keeps no further request, or its memory would have no limit.
         if !isAborted {
-            requests.append(Request(arguments: request, sent: sent ?? request, database: database, error: error))
+            requests.append(Request(arguments: request, sentArguments: sent ?? request, database: database, error: error))
             self.keys += keys
         }
         byteCount += (sent ?? request).byteCount + 16
@@ -89,5 +89,5 @@ enum TransactionReply: Sendable {
     /// The reply is the transaction's next outcome, in this form.
     case outcome(ReplyForm)
     /// The gateway has made the reply itself.
-    case known(Reply)
+    case gatewayReply(Reply)
 }

@@ -12,11 +12,11 @@ struct TransactionExecutor {
 
     private var gateway: Gateway { handler.gateway }
 
-    func watch(_ keys: [[UInt8]], _ dispatcher: ActionDispatcher) -> ActionDispatcher.Progress {
+    func watch(_ keys: [[UInt8]], _ dispatcher: ActionDispatcher) -> ActionDispatcher.DispatchResult {
         // `WATCH` runs alone, so that a later read can't see a state from before the keys were watched.
         dispatcher.begin(.alone, as: .read, .ok) { sequence in
             let client: ClientState = dispatcher.client
-            let number: Int = client.watchNumber
+            let number: Int = client.watchGeneration
             gateway.service.execute(.command(.query(.modifiedSlots(keys: keys)))) { [handler] reply in
                 guard case .outcome(.integers(let slots)) = reply, slots.count == keys.count else {
                     return handler.completed(sequence, .service(reply), isQuery: true)
@@ -28,10 +28,10 @@ struct TransactionExecutor {
     }
 
     /// Starts `EXEC`. A transaction that only reads is ordered with the writes around it like any other read.
-    func execute(_ queued: QueuedTransaction, _ dispatcher: ActionDispatcher) -> ActionDispatcher.Progress {
-        guard let interpreter = handler.interpreter else { return .last }
+    func execute(_ queued: QueuedTransaction, _ dispatcher: ActionDispatcher) -> ActionDispatcher.DispatchResult {
+        guard let interpreter = handler.interpreter else { return .lastRequest }
         let client: ClientState = dispatcher.client
-        let steps: [QueuedTransaction.Part] = queued.hasScripts ? [] : queued.requests.map(interpreter.queue.part)
+        let steps: [QueuedTransaction.Step] = queued.hasScripts ? [] : queued.requests.map(interpreter.transactionQueue.step)
         let commands: [Command] = steps.compactMap { if case .command(let command, _) = $0 { command } else { nil } }
         let concernsAllShards: Bool = gateway.service.shardCount > 1 && commands.contains(where: \.concernsAllKeys)
         // A read of all keys needs a procedure too if there are several shards, since only a procedure can list the keys of all of them.
@@ -39,53 +39,56 @@ struct TransactionExecutor {
             return runAsProcedure(queued, dispatcher)
         }
         let writes: Bool = commands.contains { $0.write != nil }
-        let isPlain: Bool = !steps.contains(where: \.isDeferred)
-        let watched: [WatchedKey] = client.watched
+        let isPlain: Bool = !steps.contains(where: \.runsAfterCommit)
+        let watched: [WatchedKey] = client.watchedVersions
         var keys: [Key] { queued.keys + watched.map(\.key) }
-        let isLogged: Bool = writes || (isPlain && handler.sender.logsRead(of: keys))
+        let isLogged: Bool = writes || (isPlain && handler.sender.sendsReadThroughLog(of: keys))
         // A transaction that subscribes runs alone: a RESP2 client would take a message for the reply to an earlier command.
-        let mustWait: Bool = concernsAllShards || queued.subscribes || (!isPlain && (!writes || handler.order.holdsPublications))
-        var kind: PipelineOrder.Kind = mustWait ? .alone : isLogged ? dispatcher.kind(ofWrite: .several(keys), commands) : .query
+        let mustWait: Bool =
+            concernsAllShards || queued.hasSubscribeCommand || (!isPlain && (!writes || handler.pipelineOrder.holdsPublications))
+        var kind: PipelineOrder.Kind = mustWait ? .alone : isLogged ? dispatcher.orderKind(ofWrite: .several(keys), commands) : .query
         // Transactions across shards are answered in any order. One that publishes or uses the connection after its commit runs alone, so
         // that this keeps its order.
         if kind == .crossShard, !isPlain { kind = .alone }
         return dispatcher.begin(kind, as: kind != .alone && !writes ? .read : .write, .transaction) { sequence in
-            if queued.subscribes { handler.replies.holdPushes(until: sequence) }
+            if queued.hasSubscribeCommand { handler.replies.holdPushes(until: sequence) }
             client.unwatch()
             // Take no later request until this transaction's connection commands have run. A later `MULTI` or `SELECT` takes effect as soon
             // as it is taken, and would overtake them.
             if steps.contains(where: \.usesConnection) { handler.replies.holdRequests(until: sequence) }
             let transaction = Transaction(conditions: watched, commands: commands)
             if client.tracking != nil {
-                let read: [Key] = interpreter.queue.readKeys(of: queued)
+                let read: [Key] = interpreter.transactionQueue.readKeys(of: queued)
                 handler.replies.ring.track(TrackedCommand(reading: read, writing: .transaction(transaction), client, gateway), of: sequence)
             }
             guard !commands.isEmpty || !watched.isEmpty else {
                 return completed(sequence, .outcome(.transaction([])), of: steps, isQuery: true)
             }
-            if isLogged, !writes { handler.order.spendReadCredit() }
+            if isLogged, !writes { handler.pipelineOrder.spendReadCredit() }
             let command: Command = isLogged ? .mutation(.transaction(transaction)) : .query(.transaction(transaction))
             handler.sender.execute(.command(command), sequence) {
-                completed(sequence, writes ? $0 : $0.ofLoggedRead, of: steps, isQuery: !writes)
+                completed(sequence, writes ? $0 : $0.adjustedForLoggedRead, of: steps, isQuery: !writes)
             }
         }
     }
 
-    private func runAsProcedure(_ queued: QueuedTransaction, _ dispatcher: ActionDispatcher) -> ActionDispatcher.Progress {
+    private func runAsProcedure(_ queued: QueuedTransaction, _ dispatcher: ActionDispatcher) -> ActionDispatcher.DispatchResult {
         let client: ClientState = dispatcher.client
-        let requests: [(words: CopiedArguments, own: QueuedTransaction.Part?)] = queued.requests.map(TransactionQueue.split)
-        let own: [QueuedTransaction.Part?] = requests.map(\.own)
-        let keys: [Key] = queued.keys + client.watched.map(\.key)
+        let requests: [(words: CopiedArguments, own: QueuedTransaction.Step?)] = queued.requests.map(TransactionQueue.splitForProcedure)
+        let own: [QueuedTransaction.Step?] = requests.map(\.own)
+        let keys: [Key] = queued.keys + client.watchedVersions.map(\.key)
         let isLocal: Bool = gateway.service.placement(of: queued.keys) == .oneShard
         var procedure = Procedure(
-            watched: client.watched, requests: requests.map(\.words),
-            sources: queued.sources, database: client.database, isTransaction: true, replyVersion: UInt8(client.version.rawValue),
-            keys: isLocal ? queued.keys.prefix(1) + client.watched.map(\.key) : keys, user: client.restrictedName)
-        procedure.needsFourthLevel = queued.needsFourthLevel
-        let mustWait: Bool = queued.subscribes || gateway.service.shardCount > 1 && queued.concernsAllKeys
-        return dispatcher.begin(mustWait ? .alone : dispatcher.kind(of: procedure), as: queued.hasScripts ? .script : .write, .transaction)
-        { sequence in
-            if queued.subscribes { handler.replies.holdPushes(until: sequence) }
+            watched: client.watchedVersions, requests: requests.map(\.words),
+            sources: queued.scriptSources, database: client.database, isTransaction: true,
+            replyVersion: UInt8(client.protocolVersion.rawValue),
+            keys: isLocal ? queued.keys.prefix(1) + client.watchedVersions.map(\.key) : keys, user: client.restrictedUserName)
+        procedure.needsFourthLevel = queued.needsFeatureLevel4
+        let mustWait: Bool = queued.hasSubscribeCommand || gateway.service.shardCount > 1 && queued.concernsAllKeys
+        return dispatcher.begin(
+            mustWait ? .alone : dispatcher.orderKind(of: procedure), as: queued.hasScripts ? .script : .write, .transaction
+        ) { sequence in
+            if queued.hasSubscribeCommand { handler.replies.holdPushes(until: sequence) }
             client.unwatch()
             let hasGatewaySteps: Bool = own.contains { $0 != nil }
             if hasGatewaySteps { handler.replies.holdRequests(until: sequence) }
@@ -93,7 +96,7 @@ struct TransactionExecutor {
         }
     }
 
-    func completed(_ sequence: Int, _ reply: ServiceReply, of steps: [QueuedTransaction.Part], isQuery: Bool) {
+    func completed(_ sequence: Int, _ reply: ServiceReply, of steps: [QueuedTransaction.Step], isQuery: Bool) {
         guard case .outcome(.transaction(let outcomes?)) = reply, let interpreter = handler.interpreter else {
             return handler.completed(sequence, reply, isQuery: isQuery)
         }
@@ -104,13 +107,13 @@ struct TransactionExecutor {
         let replies: [TransactionReply] = steps.indices.map { index -> TransactionReply in
             switch steps[index] {
             case .command(_, let form): return .outcome(form)
-            case .reply(let reply): return .known(reply)
-            case .publication(let publication): return .known(.integer(Int64(gateway.publish(publication))))
+            case .reply(let reply): return .gatewayReply(reply)
+            case .publication(let publication): return .gatewayReply(.integer(Int64(gateway.publish(publication))))
             case .script(let reply, let publications):
                 for publication in publications { _ = gateway.publish(publication) }
-                return .known(reply)
-            case .other(let request):
-                return .known(request.with { arguments in interpreter.reply(to: arguments) { missing.append((index, $0)) } })
+                return .gatewayReply(reply)
+            case .connectionCommand(let request):
+                return .gatewayReply(request.with { arguments in interpreter.reply(to: arguments) { missing.append((index, $0)) } })
             }
         }
         func finish(_ replies: [TransactionReply]) { handler.completed(sequence, .transaction(outcomes, replies), isQuery: isQuery) }
@@ -119,7 +122,7 @@ struct TransactionExecutor {
         var missingCount: Int = missing.count
         for (index, gathered) in missing {
             gathered.completion = { reply in
-                all[index] = .known(reply)
+                all[index] = .gatewayReply(reply)
                 missingCount -= 1
                 if missingCount == 0 { finish(all) }
             }

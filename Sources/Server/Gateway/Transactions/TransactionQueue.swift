@@ -48,36 +48,38 @@ struct TransactionQueue {
         let copy = CopiedArguments(arguments)
         switch command.scriptRole {
         case .evaluate(let reference)?:
-            let request: ProcedureRequest = try ScriptCommands.request(arguments, reference, client, gateway)
-            try checkOwned(request.keys)
+            let request: ProcedureRequest = try ScriptCommands.procedureRequest(arguments, reference, client, gateway)
+            try checkKeysHaveShards(request.keys)
             client.transaction?.append(request, sentAs: copy)
         case .callFunction?:
-            let keys: [Key] = try FunctionCommands.keys(arguments, client, gateway)
-            try checkOwned(keys)
+            let keys: [Key] = try FunctionCommands.storedKeys(arguments, client, gateway)
+            try checkKeysHaveShards(keys)
             client.transaction?.append(copy, keys: keys, isScript: true)
         case .select?:
             let database = try Database(selectedBy: arguments)
             client.transaction?.append(copy, keys: [])
             client.transaction?.database = database
-            if database != client.database { client.transaction?.needsFourthLevel = true }
-        default: try appendPlain(command, arguments, copy)
+            if database != client.database { client.transaction?.needsFeatureLevel4 = true }
+        default: try appendOrdinaryCommand(command, arguments, copy)
         }
     }
 
-    private func appendPlain(_ command: CommandSpecification, _ arguments: Arguments, _ copy: CopiedArguments) throws(RequestError) {
+    private func appendOrdinaryCommand(_ command: CommandSpecification, _ arguments: Arguments, _ copy: CopiedArguments)
+        throws(RequestError)
+    {
         let parsed: ParsedCommand? = try parse(command, arguments, in: client.requestDatabase)
         if case .keyspace? = parsed { client.transaction?.concernsAllKeys = true }
         if (parsed?.operation as? Flush) != nil { client.transaction?.concernsAllKeys = true }
         if case .keyspace(let read, _, _)? = parsed, needsProcedure(read) {
             client.transaction?.append(copy, keys: [], isScript: true)
         } else if let keys = parsed.flatMap({ gateway.keysForProcedure($0, isInTransaction: true) }) {
-            try checkOwned(keys)
+            try checkKeysHaveShards(keys)
             client.transaction?.append(copy, keys: keys, isScript: true)
-        } else if case .command(let command, _) = try part(command, arguments, parsed) {
-            try checkOwned(command.keys.all)
+        } else if case .command(let command, _) = try step(command, arguments, parsed) {
+            try checkKeysHaveShards(command.keys.all)
             client.transaction?.append(copy, keys: command.keys.all)
             client.transaction?.commandByteCount += command.byteCount
-            if command.awaitsFourthLevel { client.transaction?.needsFourthLevel = true }
+            if command.awaitsFourthLevel { client.transaction?.needsFeatureLevel4 = true }
             if case .mutation = command { client.transaction?.hasWrites = true }
         } else {
             client.transaction?.append(copy, keys: [])
@@ -102,24 +104,24 @@ struct TransactionQueue {
 
     /// Splits a request of a transaction that runs as a procedure: `words` goes to the leader, and `own` is what the client's node does
     /// after the commit. A `PING` stands in for a request that the leader does not need.
-    static func split(_ request: QueuedTransaction.Request) -> (words: CopiedArguments, own: QueuedTransaction.Part?) {
+    static func splitForProcedure(_ request: QueuedTransaction.Request) -> (words: CopiedArguments, own: QueuedTransaction.Step?) {
         let ping = CopiedArguments([Bytes("PING".utf8)])
         if let error = request.error { return (ping, .reply(.error(error.text))) }
         let role: ScriptRole? = request.arguments.with { (try? CommandTable.command(of: $0))?.scriptRole }
         switch role {
-        case nil, .node: return (ping, .other(request.arguments))
-        case .select: return (request.arguments, .other(request.arguments))
+        case nil, .node: return (ping, .connectionCommand(request.arguments))
+        case .select: return (request.arguments, .connectionCommand(request.arguments))
         default: return (request.arguments, nil)
         }
     }
 
     /// Returns what `EXEC` does for a queued request.
-    func part(_ request: QueuedTransaction.Request) -> QueuedTransaction.Part {
+    func step(_ request: QueuedTransaction.Request) -> QueuedTransaction.Step {
         if let error = request.error { return .reply(.error(error.text)) }
         return request.arguments.with { arguments in
             do throws(RequestError) {
                 guard let command = try CommandTable.command(of: arguments) else { return .reply(.error("ERR unknown command")) }
-                return try part(command, arguments, try parse(command, arguments, in: request.database))
+                return try step(command, arguments, try parse(command, arguments, in: request.database))
             } catch {
                 return .reply(.error(error.text))
             }
@@ -129,13 +131,13 @@ struct TransactionQueue {
     private func parse(_ command: CommandSpecification, _ arguments: Arguments, in database: Database) throws(RequestError)
         -> ParsedCommand?
     {
-        guard let data = command.data else { return nil }
+        guard let data = command.dataCommand else { return nil }
         return try gateway.parse(data, arguments, in: database)
     }
 
-    private func part(
+    private func step(
         _ command: CommandSpecification, _ arguments: Arguments, _ parsed: ParsedCommand?
-    ) throws(RequestError) -> QueuedTransaction.Part {
+    ) throws(RequestError) -> QueuedTransaction.Step {
         if let (command, form) = parsed?.command { return .command(command, form) }
         switch parsed {
         case .reply(let reply)?: return .reply(reply)
@@ -148,13 +150,13 @@ struct TransactionQueue {
             return .command(.query(.databaseSizes), .integers { $0.count == Database.count ? .number($0[Int(database.number)]) : nil })
         case _?: throw .notInTransaction(command.name)
         case nil:
-            do { return try command.prepare?(arguments, client, gateway) ?? .other(CopiedArguments(arguments)) } catch {
+            do { return try command.prepare?(arguments, client, gateway) ?? .connectionCommand(CopiedArguments(arguments)) } catch {
                 throw RequestError(thrown: error)
             }
         }
     }
 
-    private func checkOwned(_ keys: [[UInt8]]) throws(RequestError) {
+    private func checkKeysHaveShards(_ keys: [[UInt8]]) throws(RequestError) {
         if case .unowned(let failure) = gateway.service.placement(of: keys) { throw RequestError(limit: failure.errorText) }
     }
 }

@@ -84,7 +84,7 @@ struct DirectoryFindings {
             }
             do throws(StorageError) {
                 let replica = try StoredReplica(directory: path)
-                try replica.owner.check(ReplicaOwner(cluster, node, shard), path: path)
+                try replica.owner.checkMatches(ReplicaOwner(cluster, node, shard), path: path)
                 findings.append(finding(replica))
                 if replica.identity.incarnation.isWitness { stored[shard.id] = nil } else { stored[shard.id] = try StoredKeys(replica) }
             } catch {

@@ -15,12 +15,12 @@ package struct LoginPreview {
         let sources: [PasswordSource]
         do throws(ConfigurationProblem) {
             let text: UsersText? = try UsersText(of: cluster, at: configurationPath)
-            users = try text?.users() ?? .everybody
+            users = try text?.users() ?? .unrestricted
             sources = try text?.passwordSources() ?? []
         } catch { throw .configuration("\(error)") }
         let changes = try NodeUsers.copy(in: directory) ?? UserChanges()
         isOpen = !cluster.needsClientCertificates && !changes.applied(to: users).needsLogin
-        isDefaultOverridden = changes.names.contains("default")
+        isDefaultOverridden = changes.changedUserNames.contains("default")
         usesPasswordVariable = sources.contains(.variable(Secret.passwordVariable))
     }
 }

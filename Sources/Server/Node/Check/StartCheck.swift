@@ -70,7 +70,8 @@ package struct StartCheck {
             try protections.checkEncryption(cluster.encryption, users: effective)
         }
         let encryption = files.encryption == nil ? "connections are not encrypted" : "connections are encrypted"
-        return users.isOpen ? .note("\(encryption), and \(AccessFiles.openText(node))") : .intact("\(encryption), and clients need a user")
+        return users.isUnconfigured
+            ? .note("\(encryption), and \(AccessFiles.openText(node))") : .intact("\(encryption), and clients need a user")
     }
 
     /// One finding for each port that the node opens.

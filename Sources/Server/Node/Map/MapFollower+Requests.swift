@@ -14,9 +14,9 @@ extension MapFollower {
         do throws(ExitFailure) {
             switch request {
             case .map(let arguments): return try await reply(toMap: arguments.first?.uppercased(), Array(arguments.dropFirst()))
-            case .middle(let shard): return .bytes(try middle(of: shard))
+            case .findMiddleKey(let shard): return .bytes(try middle(of: shard))
             case .users(let request): return await users.reply(to: request)
-            case .noteBackup(let age):
+            case .recordBackup(let age):
                 try await table.noteBackup(millisecondsAgo: UInt64(age))
                 return .done
             case .recover:
@@ -35,7 +35,7 @@ extension MapFollower {
                     throw .configuration("it has started again, and only its log says whether it has recovered")
                 }
                 return .bytes(Array(try recovery.get().joined(separator: "\n").utf8))
-            case .takeClusterFile(let text):
+            case .adoptClusterFile(let text):
                 guard control != nil else {
                     throw .configuration("this node runs inside another program, whose files it leaves alone: use decree apply")
                 }

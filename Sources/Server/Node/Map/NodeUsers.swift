@@ -66,8 +66,8 @@ actor NodeUsers {
         let folder = "\(directory)/\(ReplicaPaths.mapFolder)"
         guard ReplicaPaths.isReplica(folder) else { return UserChanges() }
         let replica = try StoredReplica(directory: folder)
-        var texts = try StoredUsers.text(inMap: replica.tablePath).map { [$0] } ?? []
-        try replica.log.forEachPage(after: try replica.table().appliedUpTo) { texts += StoredUsers.texts(in: $0) }
+        var texts = try StoredUsers.json(inMap: replica.tablePath).map { [$0] } ?? []
+        try replica.log.forEachPage(after: try replica.table().appliedUpTo) { texts += StoredUsers.proposedJSONTexts(in: $0) }
         return texts.compactMap(decoded).reduce(UserChanges()) { $1.version > $0.version ? $1 : $0 }
     }
 
@@ -119,8 +119,9 @@ actor NodeUsers {
         do { try protections.record(files: files) } catch { log.error("\(Protections.unrecordedText): \(error)") }
         await useCurrent()
         log.notice("the users have been read again")
-        guard !changes.names.isEmpty else { return }
-        log.warning("ACL SETUSER or DELUSER overrides the files for \(changes.names.prefix(8).joined(separator: ", ")), until ACL LOAD")
+        guard !changes.changedUserNames.isEmpty else { return }
+        log.warning(
+            "ACL SETUSER or DELUSER overrides the files for \(changes.changedUserNames.prefix(8).joined(separator: ", ")), until ACL LOAD")
     }
 
     /// Does nothing with changes that are no newer than the copy.
@@ -161,7 +162,7 @@ actor NodeUsers {
             var next: UserChanges = changes
             let reply: Reply
             do { reply = try next.apply(request, files: files) } catch { return .refused(error.text) }
-            if isUpgrading, case .set(let name, _) = request, let rule = next.fourthLevelRule(for: name) {
+            if isUpgrading, case .set(let name, _) = request, let rule = next.ruleNeedingFeatureLevel4(for: name) {
                 return .refused("ERR the rule \(rule.prefix(128)) needs decree \(FeatureLevel.v4.release): upgrade all nodes first")
             }
             let text: String = JSONText.of(next)

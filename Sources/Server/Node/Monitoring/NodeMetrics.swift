@@ -73,16 +73,17 @@ struct NodeMetrics {
             all)
         metrics.counter(
             "decree_commands_failed_total", "Commands without an outcome, by the reason that the client was told.",
-            FailureReason.allCases.map { .init(Double(times.failures[$0.rawValue]), ("reason", "\($0)")) })
+            FailureReason.allCases.map { .init(Double(times.failureCounts[$0.rawValue]), ("reason", "\($0)")) })
         let transactions: TransactionCounts = report.gateway.transactions
         metrics.counter(
             "decree_cross_shard_transactions_total", "Transactions across shards that this node has coordinated, by their end.",
-            [("committed", transactions.committed), ("read", transactions.read), ("failed", transactions.failed)].map {
+            [("committed", transactions.committed), ("read", transactions.readOnly), ("failed", transactions.failed)].map {
                 .init(Double($1), ("result", $0))
             })
         metrics.counter(
             "decree_cross_shard_conflicts_total", "Their attempts that another command has caused to fail.", Double(transactions.conflicts))
-        metrics.counter("decree_cross_shard_waits_total", "Their attempts that have waited for locks first.", Double(transactions.waits))
+        metrics.counter(
+            "decree_cross_shard_waits_total", "Their attempts that have waited for locks first.", Double(transactions.lockWaits))
         metrics.counter(
             "decree_requests_total", "Requests of clients that could be read, also those that were refused.",
             Double(report.gateway.counters.commands))
@@ -91,7 +92,7 @@ struct NodeMetrics {
     private mutating func writeClients() {
         let gateway = report.gateway
         let counters = report.gateway.counters
-        metrics.gauge("decree_clients", "Connected clients.", Double(gateway.clients))
+        metrics.gauge("decree_clients", "Connected clients.", Double(gateway.clientCount))
         metrics.gauge("decree_clients_max", "How many clients may be connected.", Double(gateway.clientsMax))
         metrics.counter("decree_client_connections_total", "Connections of clients, also refused ones.", Double(counters.connections))
         metrics.counter(
@@ -99,10 +100,10 @@ struct NodeMetrics {
             [
                 .init(Double(counters.rejectedConnections), ("reason", "too_many")),
                 .init(Double(counters.stalledConnections), ("reason", "replies_not_taken")),
-                .init(Double(counters.cutSubscribers), ("reason", "messages_not_taken")),
-                .init(Double(counters.subscribersWithLosses), ("reason", "messages_lost")),
+                .init(Double(counters.droppedSlowSubscribers), ("reason", "messages_not_taken")),
+                .init(Double(counters.subscribersWithLostMessages), ("reason", "messages_lost")),
                 .init(Double(counters.protocolErrors), ("reason", "protocol_error")),
-                .init(Double(counters.refusedPlain), ("reason", "not_encrypted")),
+                .init(Double(counters.refusedPlaintextConnections), ("reason", "not_encrypted")),
             ])
         metrics.counter(
             "decree_access_denied_total", "Logins and requests that were refused, by what was wrong or lacking.",
@@ -260,7 +261,10 @@ struct NodeMetrics {
 
 extension ReplicaSizes {
     fileprivate var files: [(String, UInt64)] {
-        [("ledger", ledger), ("ledger_wal", ledgerLog), ("table", table), ("table_wal", tableLog), ("snapshots", snapshots)]
+        [
+            ("ledger", ledgerBytes), ("ledger_wal", ledgerWALBytes), ("table", tableBytes), ("table_wal", tableWALBytes),
+            ("snapshots", snapshotBytes),
+        ]
     }
 }
 

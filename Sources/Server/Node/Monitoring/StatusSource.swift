@@ -68,7 +68,7 @@ final class StatusSource: NodeDescriber {
     /// The ledgers stand for Redis's append-only file.
     private func nodeSections(_ document: StatusDocument) -> [(section: String, fields: [(String, String)])] {
         let expired: ExpiredCounts = parts.storage.expiredTotals.counts
-        let ledgerBytes: UInt64 = parts.disk.sizes.replicas.values.reduce(0) { $0 + $1.ledger + $1.ledgerLog }
+        let ledgerBytes: UInt64 = parts.disk.sizes.replicas.values.reduce(0) { $0 + $1.ledgerBytes + $1.ledgerWALBytes }
         let canWrite: Bool = document.shards.allSatisfy { $0.hasRoom != false && $0.stall == nil }
         return [
             ("Server", [("run_id", parts.facts.runID)]),
@@ -126,15 +126,15 @@ final class StatusSource: NodeDescriber {
         var document = StatusComposer(cluster).document(of: parts.node, map: map, peers: peers, counters) { shard in
             // Another loop may not know a new shard yet.
             StatusComposer.Group(
-                report: states[shard.id]?.report, remoteLeader: states[shard.id]?.remoteLeader, fileBytes: sizes[shard.name]?.total)
+                report: states[shard.id]?.report, remoteLeader: states[shard.id]?.remoteLeader, fileBytes: sizes[shard.name]?.totalBytes)
         }
         for (index, shard) in cluster.shards.enumerated() where document.shards[index].hasReplica {
             guard let files = parts.storage.replica(ofShard: shards.groups.ordinal(shard.id)) else { continue }
-            document.shards[index].stall = files.ledger.stall?.cause ?? files.table.stall?.cause
+            document.shards[index].stall = files.ledger.stall?.blockerDescription ?? files.table.stall?.blockerDescription
             document.shards[index].longReader = parts.disk.sizes.readers.byShard[shard.name]
             guard document.shards[index].hasKeys else { continue }
             document.shards[index].keyCount = files.table.keyCount
-            document.shards[index].tableBytes = sizes[shard.name].map { $0.table + $0.tableLog }
+            document.shards[index].tableBytes = sizes[shard.name].map { $0.tableBytes + $0.tableWALBytes }
         }
         for (index, shard) in cluster.shards.enumerated() where states[shard.id]?.isReopening == true {
             document.shards[index].isCheckingTable = true

@@ -21,16 +21,18 @@ struct TrafficHistory {
         guard let last = samples.last, let start = samples.suffix(Self.recentSteps + 1).first else { return NodeTraffic() }
         let seconds = Double(min(samples.count - 1, Self.recentSteps) * Self.stepSeconds)
         let steps = zip(samples, samples.dropFirst()).map { earlier, later in
-            NodeTraffic.Rate(later.ofKeys.since(earlier.ofKeys), seconds: Double(Self.stepSeconds))
+            NodeTraffic.Rate(later.keyCommandHistogram.since(earlier.keyCommandHistogram), seconds: Double(Self.stepSeconds))
         }
         var shards: [String: NodeTraffic.Rate] = [:]
         if shardNames.count <= CommandTimes.shardsMax {
             for (ordinal, name) in shardNames.enumerated() {
-                shards[name] = NodeTraffic.Rate(last.ofKeys(shard: ordinal).since(start.ofKeys(shard: ordinal)), seconds: seconds)
+                shards[name] = NodeTraffic.Rate(
+                    last.keyCommandHistogram(shard: ordinal).since(start.keyCommandHistogram(shard: ordinal)), seconds: seconds)
             }
         }
         return NodeTraffic(
-            stepSeconds: Self.stepSeconds, steps: steps, recent: NodeTraffic.Rate(last.ofKeys.since(start.ofKeys), seconds: seconds),
+            stepSeconds: Self.stepSeconds, steps: steps,
+            recent: NodeTraffic.Rate(last.keyCommandHistogram.since(start.keyCommandHistogram), seconds: seconds),
             shards: shards)
     }
 }

@@ -56,7 +56,7 @@ struct AccessFiles: Sendable {
     }
 
     private func users(_ cluster: ClusterDescription) throws(ConfigurationProblem) -> Users {
-        try UsersText(of: cluster, at: configurationPath)?.users() ?? .everybody
+        try UsersText(of: cluster, at: configurationPath)?.users() ?? .unrestricted
     }
 
     // MARK: - Changes

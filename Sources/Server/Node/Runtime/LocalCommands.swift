@@ -40,7 +40,7 @@ final class LocalCommands {
         case .words(let words):
             let embedded = EmbeddedRequest(words, gateway, completion: completion)
             waiting[number]?.cancel = embedded.cancel
-        case .map(let command, let isLocal): router.map?.execute(command, isLocal: isLocal, completion: completion)
+        case .map(let command, let isLocal): router.mapGroupExecutor?.execute(command, isLocal: isLocal, completion: completion)
         }
     }
 

@@ -41,7 +41,7 @@ final class LoopReplicas {
         round = LoopRound(eventLoop: eventLoop)
         identifyingShard = parts.groups.cluster.history.identifyingShard
         let now: Instant = BootClock.now
-        elections.started(within: now - parts.storage.lockedAt, at: now)
+        elections.recordStartup(within: now - parts.storage.lockedAt, at: now)
         shards.heartbeats = shards.transport.map(makeHeartbeats)
     }
 
@@ -49,7 +49,7 @@ final class LoopReplicas {
         var limits = ShardLimits()
         limits.logTailSlots = parts.groups.cluster.settings.logSlots
         var group = DecreePaxos.Settings()
-        let share = parts.storage.writeBudget.fixedShare
+        let share = parts.storage.writeBudget.fixedShareBytes
         group.retainedBytesMax = min(group.retainedBytesMax, share)
         group.laggingBytesMax = 4 * share
         let host = ShardHost(

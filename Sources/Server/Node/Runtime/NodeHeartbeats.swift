@@ -21,7 +21,7 @@ final class NodeHeartbeats {
     func received(_ message: NodeMessage, from node: NodeID) { perform(leases.received(message, from: node, timing)) }
 
     private func tick() {
-        let interval = leases.interval.nanoseconds
+        let interval = leases.tickInterval.nanoseconds
         timing.wake(at: Instant(nanoseconds: (timing.now.nanoseconds / interval + 1) * interval))
         perform(leases.tick(timing))
     }

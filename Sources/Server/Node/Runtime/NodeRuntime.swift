@@ -46,12 +46,12 @@ final class NodeRuntime {
         host = replicas.makeHost()
         describer = StatusSource(parts, shards: shards)
         let router = Router(
-            cluster: cluster, shards: host.executors, describer: describer, random: { UInt64.random(in: .min ... .max) },
+            cluster: cluster, shards: host.executors, nodeDescriber: describer, random: { UInt64.random(in: .min ... .max) },
             clock: RouterClock(
                 wallMilliseconds: { WallClock.microseconds() / 1000 },
                 now: { BootClock.now },
-                later: { time, body in eventLoop.assumeIsolated().scheduleTask(in: .nanoseconds(time.nanoseconds), body) }))
-        router.coordinate(with: parts.scripts.crossShardPort(on: eventLoop))
+                runAfter: { time, body in eventLoop.assumeIsolated().scheduleTask(in: .nanoseconds(time.nanoseconds), body) }))
+        router.enableCoordinator(with: parts.scripts.crossShardPort(on: eventLoop))
         host.attach(router)
         let gateway = Gateway(
             loop: loop, shared: shared, service: router, address: node.listening(for: node.client), version: Version.text,
@@ -59,11 +59,11 @@ final class NodeRuntime {
         gateway.clusterFile = parts.fileText
         gateway.pubSub = transport.map { transport in
             PubSubExchange(
-                gateway, node: node.id, process: UInt64.random(in: 1 ... .max),
-                isOlder: { [weak transport] in transport?.needsPlainPublications($0) ?? false },
+                gateway, node: node.id, processID: UInt64.random(in: 1 ... .max),
+                runsOlderRelease: { [weak transport] in transport?.needsPlainPublications($0) ?? false },
                 send: { [weak transport] in transport?.send($0, to: $1) })
         }
-        gateway.pubSub?.use(nodes: cluster.nodes.map(\.id))
+        gateway.pubSub?.setPeers(nodes: cluster.nodes.map(\.id))
         shards.table.gateway = gateway
         ports = transport.map { ($0, GatewayServer(gateway, group: group, encryption: parts.encryption) { log.warning("clients: \($0)") }) }
         localCommands = LocalCommands(router, gateway)
@@ -80,11 +80,12 @@ final class NodeRuntime {
             handlers: TransportHandlers(
                 onEnvelope: { shards.received($0, $1) }, onService: { shards.received($0, from: $1, $2) },
                 onNodeMessage: { shards.heartbeats?.received($0, from: $1) },
-                onBroadcast: { message, _ in shards.gateway?.received(message) }, onStreamsChanged: { shards.streamsChanged(with: $0) },
+                onBroadcast: { message, _ in shards.gateway?.handleBroadcast(message) },
+                onStreamsChanged: { shards.streamsChanged(with: $0) },
                 onConnected: {
-                    shards.gateway?.scripts.share()
-                    shards.gateway?.pubSub?.connected()
-                    shards.gateway?.sentinelClients.shareHosts()
+                    shards.gateway?.scripts.sendScriptsToPeers()
+                    shards.gateway?.pubSub?.peerConnected()
+                    shards.gateway?.sentinelClients.scheduleFullStateBroadcast()
                 }, onClosed: { shards.streamClosed(to: $0) },
                 onRemoved: { [requests = parts.requests] in requests.removed(by: $0, epoch: $1) },
                 onUnknownCaller: { [requests = parts.requests] in requests.called(by: $0) },
@@ -108,7 +109,7 @@ final class NodeRuntime {
 
     /// The map's level covers its replicas, also those that are down. The transport knows the other nodes, if it has met them.
     func hasNode(below level: FeatureLevel) -> Bool {
-        let mapLevel: UInt16 = shards.router?.map?.featureLevel ?? 0
+        let mapLevel: UInt16 = shards.router?.mapGroupExecutor?.featureLevel ?? 0
         return (1..<level.rawValue).contains(mapLevel) || shards.transport?.hasPeer(below: level) == true
     }
 
@@ -130,12 +131,12 @@ final class NodeRuntime {
 
     var newestMapEpochOfPeers: Int { Int(clamping: shards.transport?.newestMapEpochOfPeers ?? 0) }
 
-    func tellPeers(_ notice: NodeNotice) { shards.broadcast(notice.broadcast()) }
+    func tellPeers(_ notice: NodeNotice) { shards.broadcast(notice.makeBroadcast()) }
 
     /// The first phase of a configuration change. No command is routed to the new shards yet.
     func prepare(_ groups: NodeGroups, fileText: String) {
         ports?.peers.usePeers(of: groups.cluster)
-        gateway.pubSub?.use(nodes: groups.cluster.nodes.map(\.id))
+        gateway.pubSub?.setPeers(nodes: groups.cluster.nodes.map(\.id))
         host.prepare(groups)
         // From now on the status names the new nodes, and they may fetch the file.
         gateway.clusterFile = fileText
@@ -166,7 +167,7 @@ final class NodeRuntime {
     /// Once all loops have stopped, the node receives, sends and decides nothing.
     func stop() -> EventLoopFuture<Void> {
         sentinel?.stop()
-        gateway.pubSub?.use(nodes: [])
+        gateway.pubSub?.setPeers(nodes: [])
         mailbox.close()
         replicas.stop()
         localCommands.stop()

@@ -58,7 +58,7 @@ final class NodeShards: LoopMember {
         deliver()
         guard let server = table.servers[ordinal] else { return }
         work(server)
-        if mailbox.expect(server.awaited, of: ordinal) { deliver() }
+        if mailbox.setAwaited(server.awaitedCompletions, of: ordinal) { deliver() }
     }
 
     /// A message for a shard that the cluster file does not have is dropped.

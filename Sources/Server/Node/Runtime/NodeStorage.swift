@@ -83,7 +83,7 @@ final class NodeStorage: Sendable {
             var limits = StorageLimits()
             limits.logBytesMax = cluster.settings.logBytesMax
             limits.snapshotsMax = cluster.settings.snapshotsMax
-            limits.keepFree(UInt64(cluster.settings.diskReserveBytes))
+            limits.setReserve(UInt64(cluster.settings.diskReserveBytes))
             limits.fit(cacheBudget)
             let replicaCount = assignedCount(in: cluster)
             limits.fit(replicaCount: replicaCount)
@@ -92,7 +92,7 @@ final class NodeStorage: Sendable {
             var replica = try ReplicaDirectory(
                 nodeDirectory: directory, owner: ReplicaOwner(cluster, node, shard), folder: shard.folder,
                 makesWitness: isWitness ?? shard.witnesses.contains(node.id))
-            replica.replacesLost = folders.held.contains(shard.name)
+            replica.replacesLostReplica = folders.held.contains(shard.name)
             // The map has the hashes of ACL SETUSER. If this fails, `open` says why.
             if shard.isMap { mkdir("\(directory)/\(shard.folder)", 0o700) }
             var environment = StorageEnvironment.operatingSystem(limits: limits, cacheBudget: cacheBudget)
@@ -113,10 +113,10 @@ final class NodeStorage: Sendable {
         private func handlers(_ ordinal: Int, _ shard: ShardDescription, _ mailbox: StorageMailbox) -> StorageHandlers {
             let shardLog = NodeLog.of(shard.name, log)
             return StorageHandlers(
-                completed: { mailbox.post($0, from: ordinal) },
-                failed: { exit(after: $0, of: shard) },
-                stalled: { shardLog.warning("\($0)") },
-                noticed: { shardLog.warning("\($0)") })
+                onCompletion: { mailbox.post($0, from: ordinal) },
+                onFailure: { exit(after: $0, of: shard) },
+                onStall: { shardLog.warning("\($0)") },
+                onNotice: { shardLog.warning("\($0)") })
         }
 
         /// The process exits without a retry, a reply or cleanup. The next start recovers from the files.

@@ -56,7 +56,7 @@ struct ReplicaFolders: Sendable {
     /// A directory on a volume of its own stays, or the next replica would be on another disk.
     func canSetAside(_ shard: ShardDescription) -> Bool {
         let count = ReplicaPaths.setAside(in: directory).count { ReplicaPaths.isReplica("\($0)/\(shard.folder)") }
-        return count < Self.setAsideMax && files.fileNumber(of: path(of: shard))?.device == files.fileNumber(of: directory)?.device
+        return count < Self.setAsideMax && files.fileIdentity(of: path(of: shard))?.device == files.fileIdentity(of: directory)?.device
     }
 
     /// Returns where the closed replica is now.

@@ -43,12 +43,14 @@ final class SentinelWatch {
         let reached: Set<NodeID> = heard.intersection(shards.transport?.status().filter(\.isConnected).map(\.node) ?? [])
         let isReady: Bool = !gateway.awaitsUsers && hasMajority(heard.union([node]), of: cluster)
         if !gateway.awaitsUsers, !isStopping {
-            gaps.checkIfDue(reaching: isReady && !reached.isEmpty ? heard : nil, hasPeerWithGaps: gateway.sentinelClients.hasPeerWithGaps)
+            gaps.checkIfDue(
+                reaching: isReady && !reached.isEmpty ? heard : nil, hasPeerWithGaps: gateway.sentinelClients.hasPeerWithUnreachableShards)
         }
         gateway.sentinelClients.observe(
             SentinelObservation(
-                cluster: cluster, own: own, reached: reached, hasMajority: isReady, gapCount: gaps.count, isStopping: isStopping))
-        guard exchange(&serves, with: gateway.sentinelClients.serves), !serves, !isStopping else { return }
+                cluster: cluster, ownNode: own, reachedPeers: reached, hasMajority: isReady, unreachableShardCount: gaps.count,
+                isStopping: isStopping))
+        guard exchange(&serves, with: gateway.sentinelClients.isServing), !serves, !isStopping else { return }
         log.warning("reaches \(isReady ? "fewer shards than its peers" : "no majority"): as a Sentinel it names another node")
     }
 

@@ -68,7 +68,8 @@ final class ShardGaps {
                 // Only its replicas see that a shard has no leader. Without a read, this node would seem better than they, and get all clients.
                 return !hasPeerWithGaps && reached.isSuperset(of: shards.groups.cluster.nodes(of: shard)) ? nil : shard.name
             }
-            guard let leader = report.leader, reached.contains(leader), report.ledgerStall == nil, report.fetching == nil else {
+            guard let leader = report.leader, reached.contains(leader), report.ledgerStall == nil, report.snapshotFetchProgress == nil
+            else {
                 return shard.name
             }
             return report.tableStall == nil ? nil : shard.name

@@ -56,7 +56,7 @@ package final class ShardHost {
     /// The router has been made with `executors`.
     package func attach(_ router: Router) {
         router.host = self
-        router.map = executor(ClusterDescription.mapID)
+        router.mapGroupExecutor = executor(ClusterDescription.mapID)
         table.router = router
     }
 
@@ -66,14 +66,14 @@ package final class ShardHost {
         for ordinal in table.executors.indices where table.owns(ordinal) {
             let settings: ShardServer.Settings = settings(ordinal)
             table.accesses[ordinal]?.settings = settings
-            port.withServer(ordinal) { $0.use(settings) }
+            port.withServer(ordinal) { $0.updateSettings(settings) }
         }
         makeNewGroups()
     }
 
     /// The last phase, once all loops have finished the first.
     package func route() {
-        table.router?.use(cluster, shards: executors)
+        table.router?.switchMap(cluster, shards: executors)
         table.gateway?.readMode = cluster.settings.reads.rawValue
         table.gateway?.shardsChanged()
     }
@@ -94,7 +94,7 @@ package final class ShardHost {
     private func makeGroup(_ ordinal: Int) -> any CommandExecutor {
         if let otherLoops, !table.owns(ordinal) { return otherLoops.makeProxy(ordinal) }
         let access: ShardAccess = port.makeAccess(settings: settings(ordinal))
-        if !groups.all[ordinal].isMap { access.onChanges = { [weak table] in table?.gateway?.changed($0) } }
+        if !groups.all[ordinal].isMap { access.onChanges = { [weak table] in table?.gateway?.keysChanged($0) } }
         table.accesses[ordinal] = access
         startServer(ordinal)
         if table.reopening.contains(ordinal), begin(ordinal, { _ in }) { openAgain(ordinal) }
@@ -109,8 +109,8 @@ package final class ShardHost {
         own.replacement = cluster.settings.replacement
         return ShardServer.Settings(
             shard: shard, node: node, nodes: cluster.nodes.map(\.id), cluster: own, group: groupSettings, limits: limits,
-            receivers: cluster.history.receivers(of: shard), target: cluster.history.target(of: shard),
-            firstRange: shard.isMap ? nil : cluster.history.firstRange(of: shard),
+            receivers: cluster.history.receivers(of: shard), mergeTarget: cluster.history.target(of: shard),
+            initialKeyRange: shard.isMap ? nil : cluster.history.firstRange(of: shard),
             history: cluster.history)
     }
 
@@ -118,7 +118,7 @@ package final class ShardHost {
     private func startServer(_ ordinal: Int) {
         table.accesses[ordinal]?.attach { port.makeServer(ordinal, settings: settings(ordinal), client: $0) }
         guard let server = table.accesses[ordinal]?.server else { return }
-        server.shard = { [weak table] in table?.router?.plainShard($0) }
+        server.shard = { [weak table] in table?.router?.directExecutor($0) }
         server.onWrongRole = { [weak self] isWitness in
             // The server is still handling a message.
             self?.port.after(.zero) { [weak self] in

@@ -17,10 +17,10 @@ package enum AdministrationRequest: Hashable, Sendable {
     /// Reads chosen entries; answered by `bytes`, which are a `LogPage`.
     case readLog(shard: String, from: UInt64)
     /// Replaces a member with its node's newest known incarnation; answered by `done` once the change is proposed.
-    case replace(shard: String, node: String)
+    case replaceMember(shard: String, node: String)
     /// Declares the table of `node` to be the correct one, when the replicas' tables differ and no hash has a quorum; answered by `done`
     /// once that is in the log.
-    case trust(shard: String, node: String)
+    case trustTable(shard: String, node: String)
     /// Changes which nodes have replicas of a shard; answered by `done` both while the change is in progress and after it has finished.
     case setMembers(shard: String, nodes: [String])
     /// Creates an empty replica on this node. The replica then waits until the group adds it as a member.
@@ -29,13 +29,13 @@ package enum AdministrationRequest: Hashable, Sendable {
     case removeReplica(shard: String)
     /// Moves the keys of a new shard to it, from the shard that is being split. Answered by `done` once they have moved, and by `progress`
     /// until then.
-    case takeKeys(shard: String)
+    case moveKeysFromSource(shard: String)
     /// Moves all keys of a shard into its merge target. Answered by `done` once they have moved, and by `progress` until then.
     case merge(shard: String)
     /// Cancels the split that was to create this shard; answered by `done`.
-    case callOff(shard: String)
+    case cancelSplit(shard: String)
     /// Commits or aborts a shard's part of a transaction whose other participants are lost; answered by `done`.
-    case decide(shard: String, TransactionID, commits: Bool)
+    case decideTransaction(shard: String, TransactionID, commits: Bool)
     /// Copies the function libraries to a newly added shard. Answered by `done` once it has them, and by `progress` until then.
     case copyLibraries(shard: String)
     /// Sets back the time of every shard that is ahead of the wall clocks; answered by `count`, the number of those shards.
@@ -47,15 +47,15 @@ package enum AdministrationRequest: Hashable, Sendable {
 /// A request of an operator that the node answers away from its event loops.
 package enum NodeRequest: Hashable, Sendable {
     /// Makes the node adopt this cluster file. If that needs a restart, the node answers `done` first.
-    case takeClusterFile(text: String)
+    case adoptClusterFile(text: String)
     /// The arguments of `DECREE MAP`.
     case map([String])
     /// Finds the key that divides this node's replica of the shard into halves; answered by `bytes`.
-    case middle(shard: String)
+    case findMiddleKey(shard: String)
     /// Changes the cluster's users. Nil is no change, but the notice that another node has made one.
     case users(UsersRequest?)
     /// Records that a backup holds all writes that were acknowledged up to `millisecondsAgo`.
-    case noteBackup(millisecondsAgo: UInt32)
+    case recordBackup(millisecondsAgo: UInt32)
     /// Makes the node restart as a cluster of its own. It answers `done` before it stops.
     case recover
     /// Asks for the report of the last `recover`; answered by `bytes`.
@@ -90,25 +90,25 @@ extension Router {
         case .readSnapshot(let shard, let slot, let offset): administer(shard, .readSnapshot(slot: Slot(slot), offset: offset), completion)
         case .findLogEnd(let shard): administer(shard, .findLogEnd, completion)
         case .readLog(let shard, let slot): administer(shard, .readLog(from: Slot(slot)), completion)
-        case .replace(let shard, let name): withNodes([name], completion) { administer(shard, .replace($0[0]), completion) }
-        case .trust(let shard, let name): withNodes([name], completion) { administer(shard, .trust($0[0]), completion) }
+        case .replaceMember(let shard, let name): withNodes([name], completion) { administer(shard, .replace($0[0]), completion) }
+        case .trustTable(let shard, let name): withNodes([name], completion) { administer(shard, .trustTable($0[0]), completion) }
         case .setMembers(let shard, let names): withNodes(names, completion) { administer(shard, .setMembers($0), completion) }
-        case .decide(let shard, let id, let commits): administer(shard, .decide(id, commits: commits), completion)
+        case .decideTransaction(let shard, let id, let commits): administer(shard, .decideTransaction(id, commits: commits), completion)
         case .resetClocks: resetClocks(completion: completion)
-        case .takeKeys(let shard): askSource(of: shard, completion) { .giveKeys(.split(to: $0.rawValue)) }
-        case .callOff(let shard): askSource(of: shard, completion) { .callOff(split: $0) }
+        case .moveKeysFromSource(let shard): administerSource(of: shard, completion) { .startKeyMove(.split(to: $0.rawValue)) }
+        case .cancelSplit(let shard): administerSource(of: shard, completion) { .cancelSplit(split: $0) }
         case .merge(let shard):
             withOrdinal(of: shard, completion) { ordinal in
                 guard let target = group(ordinal).target else {
                     return completion(.error("the cluster file does not say into which shard \(shard) is merged: write into: NAME"))
                 }
-                administer(ordinal, shard, .giveKeys(.mergeInto(target.rawValue)), completion)
+                administer(ordinal, shard, .startKeyMove(.mergeInto(target.rawValue)), completion)
             }
         case .copyLibraries(let shard):
             withOrdinal(of: shard, completion) { ordinal in
                 let origin: Int? = cluster.history.origins.first.flatMap { cluster.ordinal(owning: cluster.history.firstKey(of: $0)) }
                 guard let origin, group(ordinal).isAdded else { return completion(.error("\(shard) does not stand under added:")) }
-                LibraryCopy(from: executor(ofGroup: origin), to: executor(ofGroup: ordinal)).step(completion: completion)
+                LibraryCopy(from: executor(ofGroup: origin), to: executor(ofGroup: ordinal)).removeOneDifference(completion: completion)
             }
         case .addReplica(let shard, let isWitness):
             withOrdinal(of: shard, completion) { host?.addReplica(ofShard: $0, isWitness: isWitness, completion: completion) }
@@ -122,7 +122,7 @@ extension Router {
         }
     }
 
-    private func askSource(of shard: String, _ completion: @escaping (AdministrationReply) -> Void, _ task: (ShardID) -> ShardTask) {
+    private func administerSource(of shard: String, _ completion: @escaping (AdministrationReply) -> Void, _ task: (ShardID) -> ShardTask) {
         withOrdinal(of: shard, completion) { ordinal in
             guard let source = cluster.shards.firstIndex(where: { $0.id == group(ordinal).source }) else {
                 let isRemoved: Bool = cluster.removedShards.contains { $0.id == group(ordinal).source }

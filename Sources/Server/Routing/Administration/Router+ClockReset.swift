@@ -9,7 +9,7 @@ extension Router {
     func resetClocks(completion: @escaping (AdministrationReply) -> Void) {
         let shards: [ShardDescription] = cluster.shards
         gather(shards.count) { index, done in
-            guard let shard = plainShard(shards[index].id) else { return done(.behindSilentShard) }
+            guard let shard = directExecutor(shards[index].id) else { return done(.shardNotAnswering) }
             shard.execute(.query(.transfers), isLocal: false, completion: done)
         } then: { [self] replies in
             for (shard, reply) in zip(shards, replies) {

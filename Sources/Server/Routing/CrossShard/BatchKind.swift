@@ -17,11 +17,11 @@ enum BatchKind {
     static func of(_ command: Command, _ layout: ShardLayout) -> BatchKind? {
         guard let whole = command.asTransaction, whole.conditions.isEmpty else { return nil }
         switch command {
-        case .query(let query): return query.inLog == nil ? nil : .reads
+        case .query(let query): return query.asLoggedTransaction == nil ? nil : .reads
         case .mutation(let mutation):
             if (command.operation as? any PopOperation)?.mayAnswerManyElements == false { return .pops }
             let isShort: Bool = whole.commands.allSatisfy { $0.operation?.hasShortAnswer ?? false }
-            return isShort && !mutation.isFlush && ShardParts(whole, layout) != nil ? .writes : nil
+            return isShort && !mutation.isFlush && SplitTransaction(whole, layout) != nil ? .writes : nil
         }
     }
 }

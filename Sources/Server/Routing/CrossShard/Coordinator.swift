@@ -9,21 +9,21 @@ import DecreeSharding
 package struct TransactionCounts: Hashable, Sendable {
     package var committed: UInt64 = 0
     /// Transactions that have succeeded without writing anything.
-    package var read: UInt64 = 0
+    package var readOnly: UInt64 = 0
     package var failed: UInt64 = 0
     /// Attempts that have failed because another command had changed or locked a key.
     package var conflicts: UInt64 = 0
     /// Attempts that have taken locks before they read or prepared.
-    package var waits: UInt64 = 0
+    package var lockWaits: UInt64 = 0
 
     package init() {}
 
     package mutating func add(_ other: TransactionCounts) {
         committed += other.committed
-        read += other.read
+        readOnly += other.readOnly
         failed += other.failed
         conflicts += other.conflicts
-        waits += other.waits
+        lockWaits += other.lockWaits
     }
 }
 
@@ -48,44 +48,44 @@ final class Coordinator {
     let port: any CrossShardPort
     let clock: RouterClock
     let links: ShardLinks
-    let decisions: Decisions
+    let commitSender: CommitSender
     var counts = TransactionCounts()
     private unowned let router: Router
     private let identity: UInt64
-    private var lastNumber: UInt64 = 0
-    private let lines = KeyLines()
+    private var lastTransactionNumber: UInt64 = 0
+    private let keyQueues = KeyQueues()
     private lazy var libraryChanges = LibraryChanges(self)
     /// The tasks in progress, by number. The numbers ascend, so that the tasks can be ticked in the order in which they began.
     private var tasks: [UInt64: any CoordinatedTask] = [:]
-    private var lastTask: UInt64 = 0
-    private var isTicking: Bool = false
+    private var lastTaskNumber: UInt64 = 0
+    private var isTickScheduled: Bool = false
 
     init(_ router: Router, port: any CrossShardPort, clock: RouterClock, identity: UInt64) {
         self.router = router
         self.port = port
         self.clock = clock
         self.identity = identity
-        links = ShardLinks(clock: clock) { [weak router] in router?.plainShard(ShardID(name: $0)) }
-        decisions = Decisions(links, clock: clock)
-        lines.start = { [unowned self] in start($0) }
+        links = ShardLinks(clock: clock) { [weak router] in router?.directExecutor(ShardID(name: $0)) }
+        commitSender = CommitSender(links, clock: clock)
+        keyQueues.startBatch = { [unowned self] in start($0) }
     }
 
     var requestTimeout: TimeSpan { router.cluster.settings.requestTimeout }
-    var handOverMax: TimeSpan { router.handOverMax }
+    var handOverWaitMax: TimeSpan { router.handOverWaitMax }
     /// How long a write may wait in the `KeyQueues`, and how long a script may take with all its round trips.
     var timeMax: TimeSpan { requestTimeout * 4 }
 
-    var waits: [Wait] { tasks.values.map(\.wait) + lines.waits(at: clock.now()) }
+    var waits: [Wait] { tasks.values.map(\.wait) + keyQueues.waits(at: clock.now()) }
 
     func layout() -> ShardLayout { router.layout() }
 
     func nextID() -> TransactionID {
-        lastNumber &+= 1
-        return TransactionID(number: lastNumber, coordinator: identity)
+        lastTransactionNumber &+= 1
+        return TransactionID(number: lastTransactionNumber, coordinator: identity)
     }
 
     /// Makes all later transaction numbers higher than `floor`, since a shard refuses to prepare any number up to its floor.
-    func pass(floor: UInt64) { lastNumber = max(lastNumber, floor) }
+    func skipTransactionNumbers(floor: UInt64) { lastTransactionNumber = max(lastTransactionNumber, floor) }
 
     /// Executes the command atomically across its shards. The reply is `ServiceReply.belowTransactionLevel` if a shard's feature level is
     /// too low for such transactions. Nothing has happened then.
@@ -93,13 +93,13 @@ final class Coordinator {
         guard case .mutation(let mutation) = command else {
             return CrossShardCommand(command, of: connection, self, completion: completion).begin()
         }
-        let write = KeyLines.Write(mutation, of: connection, layout(), arrivedAt: clock.now(), completion: completion)
-        if isReader(command) { startReader(write) } else { enterLines(write) }
+        let write = KeyQueues.Write(mutation, of: connection, layout(), arrivedAt: clock.now(), completion: completion)
+        if isReadOnlyScript(command) { startReader(write) } else { enqueue(write) }
     }
 
     /// Queues a change of the function libraries. `apply` makes the change, and passes the reply to its argument. It is called while no
     /// other node can change the libraries.
-    func change(
+    func changeLibraries(
         _ change: LibraryChange, of connection: ConnectionID, by apply: @escaping (@escaping Completion) -> Void,
         completion: @escaping Completion
     ) {
@@ -107,63 +107,63 @@ final class Coordinator {
             LibraryChanges.Request(change: change, connection: connection, arrivedAt: clock.now(), apply: apply, completion: completion))
     }
 
-    private func enterLines(_ write: KeyLines.Write) {
-        guard write.shards.contains(where: links.isSilent) else { return lines.add(write) }
+    private func enqueue(_ write: KeyQueues.Write) {
+        guard write.shards.contains(where: links.isSilent) else { return keyQueues.add(write) }
         // One of the shards does not answer. Wait for it outside the queues, so that other writes of the same keys are not held up.
         ShardProbe(write, self) { [self] failure in
-            guard let failure else { return lines.add(write) }
-            if failure != .belowLevel { counts.failed += 1 }
+            guard let failure else { return keyQueues.add(write) }
+            if failure != .belowTransactionLevel { counts.failed += 1 }
             write.completion(failure)
         }.begin()
     }
 
-    private func start(_ batch: KeyLines.Batch) {
+    private func start(_ batch: KeyQueues.Batch) {
         let command = CrossShardCommand(batch.commands.batched, of: batch.connection, self) { [self] in
-            lines.finish(batch, with: $0)
+            keyQueues.finish(batch, with: $0)
         }
-        command.onSilence = { [self] in lines.release(batch) }
+        command.onSilence = { [self] in keyQueues.release(batch) }
         command.begin()
     }
 
     // MARK: Scripts that only read
 
-    func isReader(_ command: Command) -> Bool { command.scriptName.map { port.history[$0].isReader } ?? false }
+    func isReadOnlyScript(_ command: Command) -> Bool { command.scriptName.map { port.history[$0].isReader } ?? false }
 
-    func record(_ command: Command, hasWritten: Bool) {
+    func recordScriptRun(_ command: Command, hasWritten: Bool) {
         guard let name = command.scriptName else { return }
         port.history.update(name) { $0.addRun(isRead: !hasWritten) }
     }
 
     /// Starts all queued calls of this script if it is now known only to read, since readers need not wait for each other.
-    func releaseReaders(like command: Command) {
-        guard isReader(command), let name = command.scriptName else { return }
-        for write in lines.remove(where: { Command.mutation($0.mutation).scriptName == name }) { startReader(write) }
+    func startQueuedReaders(like command: Command) {
+        guard isReadOnlyScript(command), let name = command.scriptName else { return }
+        for write in keyQueues.remove(where: { Command.mutation($0.mutation).scriptName == name }) { startReader(write) }
     }
 
     /// Starts a call of a script that is expected only to read, bypassing the `KeyQueues`. If the script turns out to write, the call goes
     /// back into them. Otherwise each call would queue for locks in the log, ahead of plain commands.
-    private func startReader(_ write: KeyLines.Write) {
+    private func startReader(_ write: KeyQueues.Write) {
         let command = CrossShardCommand(
             .mutation(write.mutation), of: write.connection, self, completion: write.completion)
-        command.onWriting = { [self] in enterLines(write) }
+        command.onWriting = { [self] in enqueue(write) }
         command.begin()
     }
 
     // MARK: Tasks
 
     /// Registers a task for timer ticks, and returns the number with which to unregister it.
-    func begin(_ task: any CoordinatedTask) -> UInt64 {
-        lastTask += 1
-        tasks[lastTask] = task
+    func registerTask(_ task: any CoordinatedTask) -> UInt64 {
+        lastTaskNumber += 1
+        tasks[lastTaskNumber] = task
         scheduleTick()
-        return lastTask
+        return lastTaskNumber
     }
 
-    func end(task number: UInt64) { tasks[number] = nil }
+    func unregister(task number: UInt64) { tasks[number] = nil }
 
     private func scheduleTick() {
-        guard !tasks.isEmpty, !exchange(&isTicking, with: true) else { return }
-        clock.later(Self.tickInterval) { [weak self] in self?.tick() }
+        guard !tasks.isEmpty, !exchange(&isTickScheduled, with: true) else { return }
+        clock.runAfter(Self.tickInterval) { [weak self] in self?.tick() }
     }
 
     private func tick() {
@@ -171,11 +171,11 @@ final class Coordinator {
         for number in tasks.keys.sorted() {
             if let task = tasks[number], now - task.startedAt >= Self.tickInterval { task.tick() }
         }
-        for write in lines.remove(where: { now - $0.arrivedAt >= timeMax }) {
+        for write in keyQueues.remove(where: { now - $0.arrivedAt >= timeMax }) {
             counts.failed += 1
             write.completion(.failed(.busy("earlier commands have used its keys for too long: nothing happened")))
         }
-        isTicking = false
+        isTickScheduled = false
         scheduleTick()
     }
 }
@@ -185,8 +185,8 @@ extension Command {
 }
 
 extension ServiceReply {
-    static let belowLevel: ServiceReply = .failed(.below(.v3))
-    static let behindSilentShard: ServiceReply = .failed(.unavailable("a shard of these keys does not answer: nothing happened"))
+    static let belowTransactionLevel: ServiceReply = .failed(.featureLevelNotReached(.v3))
+    static let shardNotAnswering: ServiceReply = .failed(.unavailable("a shard of these keys does not answer: nothing happened"))
 
     static func scriptError(_ text: String) -> ServiceReply { .outcome(.value(Procedure.reply(error: text))) }
 

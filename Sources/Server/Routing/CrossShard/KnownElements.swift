@@ -3,14 +3,14 @@ package import DecreeRows
 /// A cache of the ranges of one collection that a coordinator has read ahead. Each range is complete, so an element that it lacks is known
 /// to be absent.
 package struct KnownElements {
-    private struct Stretch {
+    private struct CachedRange {
         var lower: Bytes
         var upper: Bytes
         var elements: [Element]
     }
 
     /// The cached ranges, ascending. Ranges that touch are merged, so there is a gap between any two.
-    private var stretches: [Stretch] = []
+    private var cachedRanges: [CachedRange] = []
 
     package init() {}
 
@@ -18,7 +18,7 @@ package struct KnownElements {
     package func elements(in range: ElementRange, limit: Int) -> [Element]? {
         guard !range.isEmpty, limit > 0 else { return [] }
         let start: Bytes = range.isReversed ? range.upper : range.lower
-        guard let stretch = stretches.first(where: { !$0.upper.precedes(start) }), !start.precedes(stretch.lower) else { return nil }
+        guard let stretch = cachedRanges.first(where: { !$0.upper.precedes(start) }), !start.precedes(stretch.lower) else { return nil }
         let all: [Element] = stretch.elements
         let found: ArraySlice<Element> = all[Self.count(of: all, below: range.lower)..<Self.count(of: all, below: range.upper)]
         guard found.count >= limit || !range.lower.precedes(stretch.lower) && !stretch.upper.precedes(range.upper) else { return nil }
@@ -28,9 +28,9 @@ package struct KnownElements {
     /// Returns the nearest uncached range on each side of `subkey`. Each is directed away from `subkey`, so that a page of it starts with
     /// the nearest elements.
     package func gaps(around subkey: Bytes) -> [ElementRange] {
-        let own: Stretch? = stretches.first { !$0.upper.precedes(subkey) && !subkey.precedes($0.lower) }
-        let below: Bytes = stretches.last { $0.upper.precedes(subkey) }?.upper ?? ElementRange.all.lower
-        let above: Bytes = stretches.first { subkey.precedes($0.lower) }?.lower ?? ElementRange.all.upper
+        let own: CachedRange? = cachedRanges.first { !$0.upper.precedes(subkey) && !subkey.precedes($0.lower) }
+        let below: Bytes = cachedRanges.last { $0.upper.precedes(subkey) }?.upper ?? ElementRange.all.lower
+        let above: Bytes = cachedRanges.first { subkey.precedes($0.lower) }?.lower ?? ElementRange.all.upper
         return [ElementRange(from: below, to: own?.lower ?? subkey, isReversed: true), ElementRange(from: own?.upper ?? subkey, to: above)]
             .filter { !$0.isEmpty }
     }
@@ -38,12 +38,14 @@ package struct KnownElements {
     /// Adds `page` to the cache: the first elements of `gap`, in the gap's direction. `isWhole` says that the gap has no more.
     package mutating func add(_ page: [Element], of gap: ElementRange, isWhole: Bool) {
         guard let range = isWhole ? gap : page.last.map({ gap.through($0.subkey) }) else { return }
-        let index: Int = stretches.count { $0.lower.precedes(range.lower) }
-        stretches.insert(Stretch(lower: range.lower, upper: range.upper, elements: gap.isReversed ? page.reversed() : page), at: index)
-        for next in [index + 1, index] where next > 0 && next < stretches.count && stretches[next - 1].upper == stretches[next].lower {
-            let joined: Stretch = stretches.remove(at: next)
-            stretches[next - 1].upper = joined.upper
-            stretches[next - 1].elements += joined.elements
+        let index: Int = cachedRanges.count { $0.lower.precedes(range.lower) }
+        cachedRanges.insert(
+            CachedRange(lower: range.lower, upper: range.upper, elements: gap.isReversed ? page.reversed() : page), at: index)
+        for next in [index + 1, index]
+        where next > 0 && next < cachedRanges.count && cachedRanges[next - 1].upper == cachedRanges[next].lower {
+            let joined: CachedRange = cachedRanges.remove(at: next)
+            cachedRanges[next - 1].upper = joined.upper
+            cachedRanges[next - 1].elements += joined.elements
         }
     }
 

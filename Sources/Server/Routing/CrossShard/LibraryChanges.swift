@@ -24,7 +24,7 @@ final class LibraryChanges: CoordinatedTask {
     private var waiting: [Request] = []
     /// The number under which the coordinator has registered this task. Nil while no change waits or runs.
     private var taskNumber: UInt64?
-    private var attempt: Attempt?
+    private var attempt: TransactionAttempt?
     private(set) var startedAt: Instant = .zero
 
     init(_ coordinator: Coordinator) { self.coordinator = coordinator }
@@ -39,26 +39,26 @@ final class LibraryChanges: CoordinatedTask {
     func add(_ request: Request) {
         waiting.append(request)
         guard taskNumber == nil else { return }
-        taskNumber = coordinator.begin(self)
-        lock()
+        taskNumber = coordinator.registerTask(self)
+        lockForNextRound()
     }
 
-    private func lock() {
+    private func lockForNextRound() {
         guard let first = waiting.first else {
             attempt = nil
-            return taskNumber.take().map(coordinator.end) ?? ()
+            return taskNumber.take().map(coordinator.unregister) ?? ()
         }
         startedAt = first.arrivedAt
-        let attempt = Attempt(coordinator)
+        let attempt = TransactionAttempt(coordinator)
         self.attempt = attempt
         let key: Key = attempt.layout.firstKey
         attempt.layout.locate([key]) { [self] failure in
             if let failure { return refuseAll(failure) }
-            let shard: String = attempt.layout.holder(of: key) ?? ""
-            coordinator.links.check([shard]) { [self] failure in
+            let shard: String = attempt.layout.servingShard(of: key) ?? ""
+            coordinator.links.checkAvailability([shard]) { [self] failure in
                 // A shard below feature level 3 has no locks, so the changes run without one.
-                if let failure { return failure == .belowLevel ? runRound { $0(true) } : refuseAll(failure) }
-                attempt.lock([shard: ReadWriteSet([key], isExclusive: true)], runTime: coordinator.handOverMax) { [self] setback in
+                if let failure { return failure == .belowTransactionLevel ? runRound { $0(true) } : refuseAll(failure) }
+                attempt.lock([shard: ReadWriteSet([key], isExclusive: true)], runTime: coordinator.handOverWaitMax) { [self] setback in
                     guard let setback else { return runRound { Self.unlock(attempt, in: shard, then: $0) } }
                     attempt.release()
                     retry(after: setback)
@@ -70,12 +70,12 @@ final class LibraryChanges: CoordinatedTask {
     private func retry(after setback: Setback) {
         if case .final(let reply) = setback { return refuseAll(reply) }
         guard coordinator.clock.now() - startedAt < coordinator.timeMax else { return refuseAll(.outcome(.failed(.conflict))) }
-        coordinator.clock.later(RouterClock.retryDelay * 4) { [self] in lock() }
+        coordinator.clock.runAfter(RouterClock.retryDelay * 4) { [self] in lockForNextRound() }
     }
 
     private func refuseAll(_ reply: ServiceReply) {
         for request in exchange(&waiting, with: []) { request.completion(reply) }
-        lock()
+        lockForNextRound()
     }
 
     /// Applies the next set of compatible changes, unlocks, and answers them. `unlock` reports whether the lock was held throughout. If
@@ -93,7 +93,7 @@ final class LibraryChanges: CoordinatedTask {
                             !isDone ? reply : !hasLasted ? .failed(.partlyApplied) : index == 0 ? reply : request.change.replyToRepetition)
                     }
                 }
-                lock()
+                lockForNextRound()
             }
         }
     }
@@ -119,8 +119,8 @@ final class LibraryChanges: CoordinatedTask {
 
     /// Releases the lock by committing an empty transaction, and tells `then` whether the lock was still held. The commit shows that, since
     /// a shard refuses the prepare of a transaction whose lock has expired.
-    private static func unlock(_ attempt: Attempt, in shard: String, then: @escaping (Bool) -> Void) {
-        let nothing: Attempt.Part = (Transaction(conditions: [], commands: []), [])
+    private static func unlock(_ attempt: TransactionAttempt, in shard: String, then: @escaping (Bool) -> Void) {
+        let nothing: TransactionAttempt.ShardTransaction = (Transaction(conditions: [], commands: []), [])
         attempt.commit([shard: nothing], mayWait: false, committed: { _ in then(true) }, failed: { _ in then(false) })
     }
 }

@@ -15,18 +15,18 @@ import DequeModule
 final class PipelineRun {
     private struct Batch {
         /// The batch's commands, as ascending indexes into `commands`.
-        var members: [Int]
+        var commandIndexes: [Int]
         var shards: Set<String>
         /// The kind of command that may join the batch. Nil if its command has to run alone.
         let kind: BatchKind?
         /// Whether one of the batch's shards does not answer. Commands that use only healthy shards do not join such a batch.
-        let isDoubtful: Bool
+        let hasSilentShard: Bool
         var byteCount: Int
         /// Whether the batch's commands differ in the shards that they use.
-        var isMixed: Bool = false
+        var hasMixedShards: Bool = false
         /// Whether a read in the batch combines keys of several shards, as `SINTER` does. The coordinator then executes all of the batch's
         /// commands itself, and fetches their elements page by page.
-        var needsRun: Bool = false
+        var runsAtCoordinator: Bool = false
         /// Whether the batch has a read that the shards can execute themselves, and that may use a collection's elements. Such a read is
         /// not batched with one that `runsAtCoordinator`, since its elements would then have to be fetched.
         var readsElements: Bool = false
@@ -41,14 +41,14 @@ final class PipelineRun {
     private let router: Router
     private let coordinator: Coordinator
     /// The index from which all commands are reads of one shard each. Those need no batches, since each shard keeps their order.
-    private let plainFrom: Int
+    private let firstPlainReadIndex: Int
     private var waiting: Deque<Int>
-    private var runningCount: Int = 0
+    private var runningBatchCount: Int = 0
     /// The most commands that a batch may have. A refusal halves the limit, until the command that causes it stands alone, and a success
     /// doubles it.
-    private var membersMax: Int
+    private var batchSizeMax: Int
     /// The most commands in a batch that `runsAtCoordinator`. The limit grows only while such batches finish within `runTimeMax`.
-    private var runMembersMax: Int = 2
+    private var coordinatorBatchSizeMax: Int = 2
     /// Whether `advance` is running. A round can finish while it is being started, and this flag keeps `advance` from recursing.
     private var isStarting: Bool = false
 
@@ -57,17 +57,17 @@ final class PipelineRun {
         self.connection = connection
         self.router = router
         self.coordinator = coordinator
-        plainFrom = commands.lastIndex { !router.isPlainRead($0.command) }.map { $0 + 1 } ?? 0
+        firstPlainReadIndex = commands.lastIndex { !router.isPlainRead($0.command) }.map { $0 + 1 } ?? 0
         waiting = Deque(commands.indices)
-        membersMax = commands.count
+        batchSizeMax = commands.count
     }
 
     func advance() {
         guard !exchange(&isStarting, with: true) else { return }
-        while runningCount == 0, !waiting.isEmpty {
+        while runningBatchCount == 0, !waiting.isEmpty {
             let (batches, plain): ([Batch], [Int]) = takeRound()
             invariant(!batches.isEmpty || !plain.isEmpty, "a round takes at least the first waiting command")
-            runningCount = batches.count
+            runningBatchCount = batches.count
             for batch in batches { start(batch) }
             for index in plain {
                 router.execute(.command(commands[index].command), connection: connection, completion: commands[index].completion)
@@ -78,14 +78,14 @@ final class PipelineRun {
 
     /// Plans the next round. It takes commands from `waiting`, up to the first one that has to wait for an earlier command's answer.
     private func takeRound() -> (batches: [Batch], plain: [Int]) {
-        invariant(runningCount == 0, "a round begins only after all batches of the previous one have finished")
+        invariant(runningBatchCount == 0, "a round begins only after all batches of the previous one have finished")
         let layout: ShardLayout = coordinator.layout()
         var batches: [Batch] = []
         var plain: [Int] = []
         while let index = waiting.first {
             let shards: Set<String> = shards(of: index, layout)
             let earlier: [Batch] = batches.filter { !$0.shards.isDisjoint(with: shards) }
-            if index >= plainFrom {
+            if index >= firstPlainReadIndex {
                 guard earlier.isEmpty else { break }
                 plain.append(index)
             } else {
@@ -102,24 +102,24 @@ final class PipelineRun {
     private func batch(of index: Int, in shards: Set<String>, joining earlier: [Batch], _ layout: ShardLayout) -> Batch? {
         let command: Command = commands[index].command
         var batch = Batch(
-            members: [index], shards: shards, kind: BatchKind.of(command, layout),
-            isDoubtful: shards.contains(where: coordinator.links.isSilent), byteCount: command.byteCount)
+            commandIndexes: [index], shards: shards, kind: BatchKind.of(command, layout),
+            hasSilentShard: shards.contains(where: coordinator.links.isSilent), byteCount: command.byteCount)
         if batch.kind == .reads, let whole = command.asTransaction {
-            batch.needsRun = ShardParts(whole, layout) == nil
-            batch.readsElements = !batch.needsRun && !whole.commands.allSatisfy(Self.readsOnlyRows)
+            batch.runsAtCoordinator = SplitTransaction(whole, layout) == nil
+            batch.readsElements = !batch.runsAtCoordinator && !whole.commands.allSatisfy(Self.readsOnlyRows)
         }
         for other in earlier {
-            batch.needsRun = batch.needsRun || other.needsRun
+            batch.runsAtCoordinator = batch.runsAtCoordinator || other.runsAtCoordinator
             batch.readsElements = batch.readsElements || other.readsElements
-            batch.members = other.members + batch.members
+            batch.commandIndexes = other.commandIndexes + batch.commandIndexes
             batch.shards.formUnion(other.shards)
             batch.byteCount += other.byteCount
-            batch.isMixed = batch.isMixed || other.isMixed || other.shards != shards
-            guard batch.kind != nil, batch.kind == other.kind, batch.isDoubtful == other.isDoubtful else { return nil }
-            guard batch.members.count <= membersMax, batch.byteCount <= Self.batchBytesMax else { return nil }
-            if batch.needsRun, batch.readsElements || batch.members.count > runMembersMax { return nil }
+            batch.hasMixedShards = batch.hasMixedShards || other.hasMixedShards || other.shards != shards
+            guard batch.kind != nil, batch.kind == other.kind, batch.hasSilentShard == other.hasSilentShard else { return nil }
+            guard batch.commandIndexes.count <= batchSizeMax, batch.byteCount <= Self.batchBytesMax else { return nil }
+            if batch.runsAtCoordinator, batch.readsElements || batch.commandIndexes.count > coordinatorBatchSizeMax { return nil }
         }
-        if earlier.count > 1 { batch.members.sort() }
+        if earlier.count > 1 { batch.commandIndexes.sort() }
         return batch
     }
 
@@ -133,53 +133,56 @@ final class PipelineRun {
     private func shards(of index: Int, _ layout: ShardLayout) -> Set<String> {
         let command: Command = commands[index].command
         if command.asTransaction?.commands.contains(where: { $0.operation?.hasKeyPatterns == true }) == true {
-            return Set(layout.ranges.keys)
+            return Set(layout.rangesByShard.keys)
         }
         let keys: [Key] = command.usedKeys
         let owners: [String] = keys.compactMap { key in layout.cluster.ordinal(owning: key).map { layout.cluster.shards[$0].name } }
-        return Set(owners + keys.compactMap(layout.holder))
+        return Set(owners + keys.compactMap(layout.servingShard))
     }
 
     private func start(_ batch: Batch) {
         let startedAt: Instant = coordinator.clock.now()
-        let command: Command = batch.members.map { commands[$0].command }.batched
+        let command: Command = batch.commandIndexes.map { commands[$0].command }.batched
         let send: () -> Void = { [self] in
             router.execute(.command(command), connection: connection) { [self] in finish(batch, with: $0, startedAt: startedAt) }
         }
-        guard batch.isMixed, batch.kind != .reads else { return send() }
+        guard batch.hasMixedShards, batch.kind != .reads else { return send() }
         // Check first that every shard answers. If one were down, the prepares would keep the keys of all commands locked, also of those
         // that do not use that shard.
-        let holders = Set<String>(command.usedKeys.compactMap(coordinator.layout().holder))
-        coordinator.links.check(holders.sorted(), asksAll: true) { [self] failure in
+        let holders = Set<String>(command.usedKeys.compactMap(coordinator.layout().servingShard))
+        coordinator.links.checkAvailability(holders.sorted(), asksAll: true) { [self] failure in
             if let failure { finish(batch, with: failure, startedAt: startedAt) } else { send() }
         }
     }
 
     private func finish(_ batch: Batch, with reply: ServiceReply, startedAt: Instant) {
-        let replies: [ServiceReply] = batch.members.map { commands[$0].command }.replies(from: reply)
-        let hasTimedOut: Bool = reply.isTimeout && coordinator.clock.now() - startedAt >= coordinator.handOverMax
-        if batch.needsRun {
+        let replies: [ServiceReply] = batch.commandIndexes.map { commands[$0].command }.replies(from: reply)
+        let hasTimedOut: Bool = reply.isTimeout && coordinator.clock.now() - startedAt >= coordinator.handOverWaitMax
+        if batch.runsAtCoordinator {
             let isQuick: Bool = coordinator.clock.now() - startedAt <= Self.runTimeMax
-            runMembersMax = isQuick ? max(runMembersMax, 2 * batch.members.count) : batch.members.count / 2
+            coordinatorBatchSizeMax =
+                isQuick ? max(coordinatorBatchSizeMax, 2 * batch.commandIndexes.count) : batch.commandIndexes.count / 2
         }
-        if batch.members.count > 1, reply.isDefiniteFailure || batch.kind == .reads && replies.contains(where: \.isTooLarge) {
-            waiting = Deque((batch.members + Array(waiting)).sorted())
-            if !hasTimedOut { membersMax = batch.members.count / 2 }
+        if batch.commandIndexes.count > 1, reply.isDefiniteFailure || batch.kind == .reads && replies.contains(where: \.isTooLarge) {
+            waiting = Deque((batch.commandIndexes + Array(waiting)).sorted())
+            if !hasTimedOut { batchSizeMax = batch.commandIndexes.count / 2 }
         } else {
-            if !reply.isDefiniteFailure { membersMax = min(2 * membersMax, commands.count) }
-            for (index, own) in zip(batch.members, replies) { commands[index].completion(own) }
+            if !reply.isDefiniteFailure { batchSizeMax = min(2 * batchSizeMax, commands.count) }
+            for (index, own) in zip(batch.commandIndexes, replies) { commands[index].completion(own) }
         }
         if hasTimedOut { refuseWaiting(behind: batch, reply) }
-        runningCount -= 1
+        runningBatchCount -= 1
         advance()
     }
 
     /// After a timeout on locked keys, fails the waiting commands that use the batch's keys. The shards do answer, so commands on other
     /// keys go on.
     private func refuseWaiting(onKeysOf batch: Batch, _ reply: ServiceReply) {
-        let keys = Set(batch.members.flatMap { commands[$0].command.usedKeys })
+        let keys = Set(batch.commandIndexes.flatMap { commands[$0].command.usedKeys })
         for index in exchange(&waiting, with: []) {
-            let isAffected = batch.members.contains(index) || index < plainFrom && !keys.isDisjoint(with: commands[index].command.usedKeys)
+            let isAffected =
+                batch.commandIndexes.contains(index)
+                || index < firstPlainReadIndex && !keys.isDisjoint(with: commands[index].command.usedKeys)
             if isAffected { commands[index].completion(reply) } else { waiting.append(index) }
         }
     }
@@ -192,10 +195,10 @@ final class PipelineRun {
         let lost: Set<String> = silent.isEmpty ? batch.shards : silent
         if case .failed(.busy) = reply, silent.isEmpty { return refuseWaiting(onKeysOf: batch, reply) }
         for index in exchange(&waiting, with: []) {
-            if index >= plainFrom || lost.isDisjoint(with: shards(of: index, layout)) {
+            if index >= firstPlainReadIndex || lost.isDisjoint(with: shards(of: index, layout)) {
                 waiting.append(index)
             } else {
-                commands[index].completion(reply.isDefiniteFailure && batch.members.contains(index) ? reply : .behindSilentShard)
+                commands[index].completion(reply.isDefiniteFailure && batch.commandIndexes.contains(index) ? reply : .shardNotAnswering)
             }
         }
     }

@@ -7,31 +7,33 @@ import DecreeShardState
 /// often the command misses in a collection, the more neighbours are fetched.
 struct ReadAhead {
     /// How many misses in a collection cause no read-ahead. Most commands look up only a few elements, and should not pay for others.
-    private static let freeMissCount: Int = 3
+    private static let missesBeforeReadAhead: Int = 3
     /// Only a look-up of at most this many elements causes read-ahead. A command that asks for more is already reading in pages.
-    private static let limitMax: Int = 16
-    private static let pageCounts: [Int] = [128, 1024, 4096]
+    private static let lookUpSizeMax: Int = 16
+    private static let elementsPerPageSteps: [Int] = [128, 1024, 4096]
     private static let bytesMax: Int = 32 << 20
     /// The memory that an element takes in addition to its subkey and value.
-    private static let elementBytes: Int = 80
+    private static let elementOverheadBytes: Int = 80
 
     /// The cached elements of each collection, by the collection's number in the `CrossShardView`.
-    private var known: [UInt64: KnownElements] = [:]
+    private var cachedElements: [UInt64: KnownElements] = [:]
     private var missCounts: [UInt64: Int] = [:]
     private var byteCount: Int = 0
 
     /// Returns the outcome of `Query.elements` from the cache, or nil if the shard has to be asked.
     func answer(in range: ElementRange, of number: UInt64, limit: Int) -> Outcome? {
-        known[number]?.elements(in: range, limit: limit).map { .values($0.flatMap { [$0.subkey, $0.value] }) }
+        cachedElements[number]?.elements(in: range, limit: limit).map { .values($0.flatMap { [$0.subkey, $0.value] }) }
     }
 
     /// Counts a miss, and returns the pages to prefetch together with the look-up of `range`. `number` identifies the collection in the
     /// view, and `id` in its shard.
     mutating func pages(beside range: ElementRange, of number: UInt64, id: UInt64, limit: Int) -> [ElementPage] {
-        guard limit <= Self.limitMax, byteCount < Self.bytesMax else { return [] }
+        guard limit <= Self.lookUpSizeMax, byteCount < Self.bytesMax else { return [] }
         missCounts[number, default: 0] += 1
-        guard let count = Self.pageCounts.prefix(max(missCounts[number, default: 0] - Self.freeMissCount, 0)).last else { return [] }
-        return known[number, default: KnownElements()].gaps(around: range.isReversed ? range.upper : range.lower).map {
+        guard let count = Self.elementsPerPageSteps.prefix(max(missCounts[number, default: 0] - Self.missesBeforeReadAhead, 0)).last else {
+            return []
+        }
+        return cachedElements[number, default: KnownElements()].gaps(around: range.isReversed ? range.upper : range.lower).map {
             ElementPage(collection: id, range: $0, countMax: count)
         }
     }
@@ -39,8 +41,8 @@ struct ReadAhead {
     mutating func add(_ outcomes: [Outcome], to pages: [ElementPage], of number: UInt64) {
         for (page, outcome) in zip(pages, outcomes) {
             guard let (values, isWhole) = ElementPage.parts(of: outcome), let elements = [Element](values) else { continue }
-            known[number, default: KnownElements()].add(elements, of: page.range, isWhole: isWhole)
-            byteCount += values.byteCount + elements.count * Self.elementBytes
+            cachedElements[number, default: KnownElements()].add(elements, of: page.range, isWhole: isWhole)
+            byteCount += values.byteCount + elements.count * Self.elementOverheadBytes
         }
     }
 }

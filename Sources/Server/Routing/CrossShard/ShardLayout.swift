@@ -9,21 +9,21 @@ final class ShardLayout {
     let cluster: ClusterDescription
     private let routes: [KeyRoutes.Route]
     /// The name of the serving shard, by the index of the route. It is cached so that an attempt never sees a key in two shards.
-    private var holders: [Int: String] = [:]
+    private var servingShardByRoute: [Int: String] = [:]
 
     init(_ cluster: ClusterDescription, routes: [KeyRoutes.Route]) {
         self.cluster = cluster
         self.routes = routes
     }
 
-    private func holder(at index: Int) -> String {
-        if let known = holders[index] { return known }
-        let name: String = routes[index].arriving?.holder ?? cluster.history[routes[index].holders[0]]?.name ?? ""
-        holders[index] = name
+    private func servingShard(at index: Int) -> String {
+        if let known = servingShardByRoute[index] { return known }
+        let name: String = routes[index].arrivingShard?.servingShardName ?? cluster.history[routes[index].shardPath[0]]?.name ?? ""
+        servingShardByRoute[index] = name
         return name
     }
 
-    private func route(of key: Key) -> Int? {
+    private func routeIndex(of key: Key) -> Int? {
         var low: Int = 0
         var high: Int = routes.count
         while low < high {
@@ -40,17 +40,17 @@ final class ShardLayout {
     var firstKey: Key { routes[0].keys.lower }
 
     /// Returns the name of the shard that serves the key, or nil if no shard owns it.
-    func holder(of key: Key) -> String? { route(of: key).map(holder) }
+    func servingShard(of key: Key) -> String? { routeIndex(of: key).map(servingShard) }
 
     /// The key ranges that each shard serves, by the shard's name.
-    var ranges: [String: [KeyBounds]] {
-        Dictionary(routes.indices.map { (holder(at: $0), [KeyBounds(routes[$0].keys)]) }, uniquingKeysWith: +)
+    var rangesByShard: [String: [KeyBounds]] {
+        Dictionary(routes.indices.map { (servingShard(at: $0), [KeyBounds(routes[$0].keys)]) }, uniquingKeysWith: +)
     }
 
     /// Finds out which shards serve those of `keys` that are moving. Nil stands for all keys. `completion` gets nil, or the failure.
     func locate(_ keys: Set<Key>?, completion: @escaping (ServiceReply?) -> Void) {
-        let indices: [Int] = keys.map { Set($0.compactMap(route)).sorted() } ?? Array(routes.indices)
-        let moving: [ArrivingShard] = indices.compactMap { routes[$0].arriving }.filter { !$0.hasArrived }
+        let indices: [Int] = keys.map { Set($0.compactMap(routeIndex)).sorted() } ?? Array(routes.indices)
+        let moving: [ArrivingShard] = indices.compactMap { routes[$0].arrivingShard }.filter { !$0.hasArrived }
         gather(moving.count) { index, done in
             moving[index].locate(completion: done)
         } then: { replies in

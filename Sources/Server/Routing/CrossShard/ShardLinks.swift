@@ -7,12 +7,12 @@ import DecreeShardState
 /// and have answered none. It never follows moved keys to another shard, since a recovery has to ask the very shard that got the prepare.
 final class ShardLinks {
     private struct Link {
-        var takesPart: Bool = false
-        var openCount: Int = 0
+        var supportsTransactions: Bool = false
+        var inFlightCount: Int = 0
         /// Since when requests have been in flight without any outcome. Nil after the last one in flight has had its outcome.
         var silentSince: Instant?
-        var readTime: TimeSpan = .zero
-        var openRenewalCount: Int = 0
+        var lastReadDuration: TimeSpan = .zero
+        var renewalsInFlight: Int = 0
     }
 
     /// After this time without an outcome, a shard counts as silent, and has to answer a read before it gets a prepare. A prepare for a
@@ -29,20 +29,20 @@ final class ShardLinks {
     }
 
     /// Returns how long the last read of this shard took, or zero before the first.
-    func readTime(of shard: String) -> TimeSpan { links[shard]?.readTime ?? .zero }
+    func lastReadDuration(of shard: String) -> TimeSpan { links[shard]?.lastReadDuration ?? .zero }
 
     func isSilent(_ shard: String) -> Bool { links[shard]?.silentSince.map { clock.now() - $0 > Self.silenceMax } ?? false }
 
-    func takesRenewals(_ shard: String) -> Bool { executor(shard)?.featureLevel ?? 0 >= FeatureLevel.v4.rawValue }
+    func supportsRenewals(_ shard: String) -> Bool { executor(shard)?.featureLevel ?? 0 >= FeatureLevel.v4.rawValue }
 
     /// Renews the transaction's locks or prepare in this shard, by an empty read that names it. The answer also keeps the shard from
     /// counting as silent while another request waits there.
     func renew(_ id: TransactionID, at shard: String) {
-        guard !isSilent(shard) || links[shard]?.openRenewalCount == 0 else { return }
+        guard !isSilent(shard) || links[shard]?.renewalsInFlight == 0 else { return }
         var renewal = PartRead()
         renewal.holder = id
-        links[shard, default: Link()].openRenewalCount += 1
-        read(renewal, at: shard) { [self] _ in links[shard]?.openRenewalCount -= 1 }
+        links[shard, default: Link()].renewalsInFlight += 1
+        read(renewal, at: shard) { [self] _ in links[shard]?.renewalsInFlight -= 1 }
     }
 
     func write(_ command: TwoPhaseCommand, to shard: String, completion: @escaping (ServiceReply) -> Void) {
@@ -52,18 +52,19 @@ final class ShardLinks {
     func read(_ read: PartRead, at shard: String, completion: @escaping (ServiceReply) -> Void) {
         let sentAt: Instant = clock.now()
         send(.query(.part(read)), to: shard) { [self] reply in
-            links[shard]?.readTime = clock.now() - sentAt
-            if case .outcome(.integer) = reply { return completion(.belowLevel) }
-            if case .outcome = reply { links[shard]?.takesPart = true }
+            links[shard]?.lastReadDuration = clock.now() - sentAt
+            if case .outcome(.integer) = reply { return completion(.belowTransactionLevel) }
+            if case .outcome = reply { links[shard]?.supportsTransactions = true }
             completion(reply)
         }
     }
 
     /// Checks that the shards support transactions and answer. `completion` gets nil, or the first failure. Only shards that are in doubt
     /// are sent a test read, unless `asksAll` is set.
-    func check(_ shards: [String], asksAll: Bool = false, completion: @escaping (ServiceReply?) -> Void) {
+    func checkAvailability(_ shards: [String], asksAll: Bool = false, completion: @escaping (ServiceReply?) -> Void) {
         let doubted: [String] = shards.filter { shard in
-            let takesPart: Bool = links[shard]?.takesPart == true || executor(shard)?.featureLevel ?? 0 >= FeatureLevel.v3.rawValue
+            let takesPart: Bool =
+                links[shard]?.supportsTransactions == true || executor(shard)?.featureLevel ?? 0 >= FeatureLevel.v3.rawValue
             return asksAll || !takesPart || isSilent(shard)
         }
         gather(doubted.count) { index, done in
@@ -76,13 +77,13 @@ final class ShardLinks {
     private func send(_ command: Command, to shard: String, completion: @escaping (ServiceReply) -> Void) {
         guard let executor = executor(shard) else { return completion(.failed(.unavailable("this node is stopping: nothing happened"))) }
         var link: Link = links[shard] ?? Link()
-        link.openCount = link.openCount + 1
+        link.inFlightCount = link.inFlightCount + 1
         link.silentSince = link.silentSince ?? clock.now()
         links[shard] = link
         executor.execute(command, isLocal: false) { [self] reply in
-            links[shard]?.openCount -= 1
+            links[shard]?.inFlightCount -= 1
             if case .outcome = reply {
-                let since: Instant? = links[shard]?.openCount == 0 ? nil : clock.now()
+                let since: Instant? = links[shard]?.inFlightCount == 0 ? nil : clock.now()
                 links[shard]?.silentSince = since
             }
             completion(reply)

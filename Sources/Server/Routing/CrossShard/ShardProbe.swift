@@ -3,12 +3,12 @@ import DecreeReplica
 
 /// Waits until all shards of a write answer, before the write enters the `KeyQueues`.
 final class ShardProbe: CoordinatedTask {
-    private let write: KeyLines.Write
+    private let write: KeyQueues.Write
     private let coordinator: Coordinator
     /// Called with nil once the shards answer, or with the reply with which the write fails.
     private let completion: (ServiceReply?) -> Void
 
-    init(_ write: KeyLines.Write, _ coordinator: Coordinator, completion: @escaping (ServiceReply?) -> Void) {
+    init(_ write: KeyQueues.Write, _ coordinator: Coordinator, completion: @escaping (ServiceReply?) -> Void) {
         self.write = write
         self.coordinator = coordinator
         self.completion = completion
@@ -26,16 +26,16 @@ final class ShardProbe: CoordinatedTask {
     func tick() {}
 
     func begin() {
-        let number: UInt64 = coordinator.begin(self)
+        let number: UInt64 = coordinator.registerTask(self)
         let finish: (ServiceReply?) -> Void = { [self] failure in
-            coordinator.end(task: number)
+            coordinator.unregister(task: number)
             completion(failure)
         }
         // Locate the keys again, since they may have moved away from the shard that does not answer.
         let layout: ShardLayout = coordinator.layout()
         layout.locate(Set(write.keys)) { [self] failure in
             guard failure == nil else { return finish(failure) }
-            coordinator.links.check(Set(write.keys.compactMap(layout.holder)).sorted(), completion: finish)
+            coordinator.links.checkAvailability(Set(write.keys.compactMap(layout.servingShard)).sorted(), completion: finish)
         }
     }
 }

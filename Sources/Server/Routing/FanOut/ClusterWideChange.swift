@@ -16,9 +16,9 @@ final class ClusterWideChange {
     private let deadline: Instant
     private let completion: (ServiceReply) -> Void
     private var replies: [ServiceReply] = []
-    private var openCount: Int = 0
+    private var unfinishedCount: Int = 0
     /// The ordinals of the merge targets, which get the change last, each with its `mayBeApplied`.
-    private var postponed: [Int: Bool] = [:]
+    private var postponedMergeTargets: [Int: Bool] = [:]
 
     /// The change waits at most `timeMax` for a hand-over.
     init(
@@ -34,9 +34,9 @@ final class ClusterWideChange {
     }
 
     func begin() {
-        openCount += 1
+        unfinishedCount += 1
         begin(in: cluster.shards.filter { $0.source.flatMap { cluster.history[$0] }?.isRemoved ?? true }, mayBeApplied: false)
-        end(nil)
+        finishShard(nil)
     }
 
     /// Applies the change in these shards, and postpones it in merge targets. `mayBeApplied` says that their source has applied the change,
@@ -44,64 +44,64 @@ final class ClusterWideChange {
     private func begin(in shards: [ShardDescription], mayBeApplied: Bool) {
         for shard in shards {
             if cluster.history.isTarget(shard), let ordinal = cluster.shards.firstIndex(of: shard) {
-                postponed[ordinal] = mayBeApplied
+                postponedMergeTargets[ordinal] = mayBeApplied
             } else {
-                openCount += 1
+                unfinishedCount += 1
                 apply(in: shard, mayBeApplied: mayBeApplied)
             }
         }
     }
 
     private func apply(in shard: ShardDescription, mayBeApplied: Bool) {
-        executor(shard.id).execute(.mutation(mayBeApplied ? mutation.repeatable : mutation), isLocal: false) { [self] reply in
+        executor(shard.id).execute(.mutation(mayBeApplied ? mutation.idempotentForm : mutation), isLocal: false) { [self] reply in
             switch reply {
             case .keysElsewhere: retry(or: .keysMoving(to: shard.name)) { [self] in apply(in: shard, mayBeApplied: mayBeApplied) }
-            case .outcome(.failed(.noLibrary)) where mayBeApplied: findReceivers(of: shard, after: .outcome(.done))
+            case .outcome(.failed(.noLibrary)) where mayBeApplied: forwardToReceivers(of: shard, after: .outcome(.done))
             // The receivers get the change even if this shard has refused it, since it may be the retry of a change that reached only this
             // shard.
-            case .outcome: findReceivers(of: shard, after: reply)
-            case .failed: end(reply)
+            case .outcome: forwardToReceivers(of: shard, after: reply)
+            case .failed: finishShard(reply)
             }
         }
     }
 
-    private func findReceivers(of shard: ShardDescription, after own: ServiceReply) {
+    private func forwardToReceivers(of shard: ShardDescription, after own: ServiceReply) {
         let isDone = own == .outcome(.done)
         executor(shard.id).execute(.query(.transfers), isLocal: false) { [self] reply in
-            guard let transfers = reply.transfers else { return end(isDone ? .failed(.partlyApplied) : own) }
-            if transfers.handedOverPart(of: shard) != nil { return end(.failed(.outdatedMap(shard, hasWritten: isDone))) }
+            guard let transfers = reply.transfers else { return finishShard(isDone ? .failed(.partlyApplied) : own) }
+            if transfers.handedOverPart(of: shard) != nil { return finishShard(.failed(.outdatedMap(shard, hasWritten: isDone))) }
             let receivers = cluster.shards.filter { $0.source == shard.id }
             if isDone, receivers.contains(where: { transfers[.split(to: $0.id.rawValue)]?.stage == .handingOver }) {
-                return retry(or: .partlyApplied) { [self] in findReceivers(of: shard, after: own) }
+                return retry(or: .partlyApplied) { [self] in forwardToReceivers(of: shard, after: own) }
             }
             for receiver in receivers {
                 if transfers[.split(to: receiver.id.rawValue)]?.stage ?? .copying >= .handedOver {
                     begin(in: [receiver], mayBeApplied: isDone)
                 } else if isDone, case .changeLibraries = mutation {
-                    offer(to: receiver)
+                    offerLibraryChange(to: receiver)
                 }
             }
-            end(own)
+            finishShard(own)
         }
     }
 
     /// Sends a change of libraries to a shard that is still waiting for its keys, and ignores a failure. The copy alone might not bring the
     /// change: a source of release 0.2.0 copies the libraries only at the start, and a split may be given up.
-    private func offer(to receiver: ShardDescription) {
-        openCount += 1
-        executor(receiver.id).execute(.mutation(mutation.repeatable), isLocal: false) { [self] _ in end(.outcome(.done)) }
+    private func offerLibraryChange(to receiver: ShardDescription) {
+        unfinishedCount += 1
+        executor(receiver.id).execute(.mutation(mutation.idempotentForm), isLocal: false) { [self] _ in finishShard(.outcome(.done)) }
     }
 
     private func retry(or failure: ServiceFailure, _ body: @escaping () -> Void) {
-        if clock.now() < deadline { clock.later(RouterClock.retryDelay, body) } else { end(.failed(failure)) }
+        if clock.now() < deadline { clock.runAfter(RouterClock.retryDelay, body) } else { finishShard(.failed(failure)) }
     }
 
-    private func end(_ reply: ServiceReply?) {
+    private func finishShard(_ reply: ServiceReply?) {
         if let reply { replies.append(reply) }
-        openCount -= 1
-        guard openCount == 0 else { return }
-        if let ordinal = postponed.keys.min(), let mayBeApplied = postponed.removeValue(forKey: ordinal) {
-            openCount += 1
+        unfinishedCount -= 1
+        guard unfinishedCount == 0 else { return }
+        if let ordinal = postponedMergeTargets.keys.min(), let mayBeApplied = postponedMergeTargets.removeValue(forKey: ordinal) {
+            unfinishedCount += 1
             return apply(in: cluster.shards[ordinal], mayBeApplied: mayBeApplied)
         }
         guard let failure = replies.first(where: { $0 != .outcome(.done) }) else { return completion(.outcome(.done)) }
@@ -117,7 +117,7 @@ extension Mutation {
     }
 
     /// An idempotent form of this mutation, for a shard that may already have received the change with its keys.
-    fileprivate var repeatable: Mutation {
+    fileprivate var idempotentForm: Mutation {
         if case .changeLibraries(.load(let libraries, .append)) = self { .changeLibraries(.load(libraries, .replace)) } else { self }
     }
 }
@@ -125,7 +125,7 @@ extension Mutation {
 extension KeyTransfers {
     /// Whether these keys stay in the shard: it serves them, no transfer gives any of them away, and no hand-over of other keys is in
     /// progress.
-    func keepsApart(_ keys: [[UInt8]]) -> Bool {
+    func leavesInPlace(_ keys: [[UInt8]]) -> Bool {
         keys.allSatisfy(serves)
             && all.allSatisfy { $0.receiver == nil || $0.stage != .handingOver && !keys.contains(where: $0.keys.contains) }
     }

@@ -14,10 +14,10 @@ struct FanOutCommand {
         let positions: [Int]
     }
 
-    private enum Form { case values, versions, sum }
+    private enum ReplyForm { case values, versions, sum }
 
     let parts: [Part]
-    private let form: Form
+    private let replyForm: ReplyForm
     let isMutation: Bool
     private let keyCount: Int
 
@@ -31,7 +31,7 @@ struct FanOutCommand {
             return (part as? any WriteOperation).map { .mutation(.write($0)) } ?? (part as? any ReadOperation).map { .query(.read($0)) }
                 ?? command
         }
-        form = operation.map { type(of: $0).answersEachKey ? .values : .sum } ?? .versions
+        replyForm = operation.map { type(of: $0).answersEachKey ? .values : .sum } ?? .versions
         isMutation = operation is any WriteOperation
         keyCount = keys.count
         let positionsByOrdinal = Dictionary(grouping: ordinals.indices) { ordinals[$0] }
@@ -51,7 +51,7 @@ struct FanOutCommand {
 
     /// Merges the answers of all parts, which come in the order of `parts`.
     func merged(_ replies: [ServiceReply]) -> ServiceReply {
-        switch form {
+        switch replyForm {
         case .values: mergedItems(replies, as: Outcome.values) { if case .values(let values) = $0 { values } else { nil } }
         case .versions: mergedItems(replies, as: Outcome.integers) { if case .integers(let versions) = $0 { versions } else { nil } }
         case .sum: mergedSum(replies)

@@ -39,16 +39,16 @@ struct FanOutWait {
                 // has given it for its own keys. Any other reply is passed on immediately.
                 let isLast: Bool = reply != .outcome(.integer(0)) || part.wait?.hasWaited != false || answerCount == parts.count
                 isOver = isLast
-                if answerCount == 1 { stop(at: shards, besides: part.ordinal) }
+                if answerCount == 1 { stopOtherWaits(at: shards, besides: part.ordinal) }
                 guard !isLast else { return completion(reply) }
-                clock.later(Self.answerTimeMax) { if !exchange(&isOver, with: true) { completion(.outcome(.integer(-1))) } }
+                clock.runAfter(Self.answerTimeMax) { if !exchange(&isOver, with: true) { completion(.outcome(.integer(-1))) } }
             }
         }
     }
 
     /// Ends the wait at all other leaders, which then answer it immediately. They would otherwise reserve elements for a client that no
     /// longer listens to them.
-    private func stop(at shards: [any CommandExecutor], besides ordinal: Int) {
+    private func stopOtherWaits(at shards: [any CommandExecutor], besides ordinal: Int) {
         for other in parts where other.wait != nil && other.ordinal != ordinal {
             shards[other.ordinal].execute(.query(.read(other.stop)), isLocal: false) { _ in }
         }

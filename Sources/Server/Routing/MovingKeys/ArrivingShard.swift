@@ -7,9 +7,9 @@ import DecreeShardState
 /// The executor for a range of keys that is moving to its owner, by a split or a merge (docs/internals/moving-keys.md). Other shards serve
 /// the keys until then. This node is not told when they arrive, so commands go through a `KeyRoute`, which asks the shards.
 final class ArrivingShard: CommandExecutor {
-    private let own: () -> any CommandExecutor
+    private let ownerExecutor: () -> any CommandExecutor
     /// The names of the shards on the keys' way, backwards: the owner, its source, that shard's source, and so on.
-    private let lineage: [String]
+    private let shardNames: [String]
     private let route: KeyRoute
     /// A separate route for local reads, which asks this node's own replicas where the keys are. Those may be behind: if one local read
     /// went by the leader's answer, a later one could return older data.
@@ -18,18 +18,18 @@ final class ArrivingShard: CommandExecutor {
     /// `holders` return the executors of the shards in `lineage`. `earlier` are the executors that these keys had under the previous map.
     /// Their commands in flight finish first.
     init(
-        firstKey: [UInt8], lineage: [String], holders: [() -> any CommandExecutor], earlier: [ArrivingShard], timeMax: TimeSpan,
+        firstKey: [UInt8], shardNames: [String], holders: [() -> any CommandExecutor], earlier: [ArrivingShard], timeMax: TimeSpan,
         clock: RouterClock
     ) {
-        invariant(!holders.isEmpty && lineage.count == holders.count, "every shard on the keys' way has a name and an executor")
+        invariant(!holders.isEmpty && shardNames.count == holders.count, "every shard on the keys' way has a name and an executor")
         func makeRoute(isLocal: Bool) -> KeyRoute {
-            KeyRoute(name: lineage[0], firstKey: firstKey, isLocal: isLocal, timeMax: timeMax, clock: clock, holders: holders)
+            KeyRoute(name: shardNames[0], firstKey: firstKey, isLocal: isLocal, timeMax: timeMax, clock: clock, candidateShards: holders)
         }
-        own = holders[0]
-        self.lineage = lineage
+        ownerExecutor = holders[0]
+        self.shardNames = shardNames
         route = makeRoute(isLocal: false)
         localRoute = makeRoute(isLocal: true)
-        for other in earlier { route.follow(other.route) }
+        for other in earlier { route.queueBehind(other.route) }
     }
 
     var hasArrived: Bool { route.hasArrived }
@@ -38,14 +38,14 @@ final class ArrivingShard: CommandExecutor {
     func isDirect(isLocal: Bool) -> Bool { (isLocal ? localRoute : route).isDirect }
 
     /// The name of the shard that was last known to serve the keys.
-    var holder: String { lineage[route.candidates.count - 1] }
+    var servingShardName: String { shardNames[route.candidateExecutors.count - 1] }
 
     func locate(isLocal: Bool = false, completion: @escaping (ServiceReply) -> Void) {
         (isLocal ? localRoute : route).locate(completion: completion)
     }
 
-    var featureLevel: UInt16 { min(own().featureLevel, route.server.featureLevel) }
-    var hasTable: Bool { own().hasTable && route.server.hasTable }
+    var featureLevel: UInt16 { min(ownerExecutor().featureLevel, route.servingExecutor.featureLevel) }
+    var hasTable: Bool { ownerExecutor().hasTable && route.servingExecutor.hasTable }
     // Empty, since each shard on the route reports its own waits.
     var waits: [Wait] { [] }
 
@@ -56,35 +56,35 @@ final class ArrivingShard: CommandExecutor {
         // the keys.
         case .query(.count), .query(.scan), .query(.randomKey):
             guard isLocal, !localRoute.hasArrived else {
-                return own().execute(command, isLocal: isLocal, connection: connection, completion: completion)
+                return ownerExecutor().execute(command, isLocal: isLocal, connection: connection, completion: completion)
             }
-            localRoute.locate { [owner = own] reply in
+            localRoute.locate { [owner = ownerExecutor] reply in
                 if case .failed = reply { completion(reply) } else { owner().execute(command, isLocal: true, completion: completion) }
             }
         case .query(.databaseSizes), .query(.keyCounts), .query(.libraries), .query(.transfers):
-            own().execute(command, isLocal: isLocal, connection: connection, completion: completion)
+            ownerExecutor().execute(command, isLocal: isLocal, connection: connection, completion: completion)
         case .query(.read(is StopAwaiting)):
-            for former in route.candidates.dropFirst() { former.execute(command, isLocal: isLocal) { _ in } }
-            own().execute(command, isLocal: isLocal, completion: completion)
+            for former in route.candidateExecutors.dropFirst() { former.execute(command, isLocal: isLocal) { _ in } }
+            ownerExecutor().execute(command, isLocal: isLocal, completion: completion)
         // A long poll may take seconds. So it only locates the keys and then bypasses the route, where other commands would wait for it.
         case .query(.read(is AwaitElements)) where !route.hasArrived:
             route.locate { [route] reply in
                 if case .failed = reply {
                     completion(reply)
                 } else {
-                    route.server.execute(command, isLocal: isLocal, completion: completion)
+                    route.servingExecutor.execute(command, isLocal: isLocal, completion: completion)
                 }
             }
         default: (isLocal ? localRoute : route).execute(command, of: connection, completion: completion)
         }
     }
 
-    func leasedTable() -> LeasedTable? { route.isDirect ? own().leasedTable() : nil }
-    func answerInline(_ procedure: Procedure) -> Outcome? { route.isDirect ? own().answerInline(procedure) : nil }
+    func leasedTable() -> LeasedTable? { route.isDirect ? ownerExecutor().leasedTable() : nil }
+    func answerInline(_ procedure: Procedure) -> Outcome? { route.isDirect ? ownerExecutor().answerInline(procedure) : nil }
 
-    func reportChanges(_ isWanted: Bool) { own().reportChanges(isWanted) }
+    func reportChanges(_ isWanted: Bool) { ownerExecutor().reportChanges(isWanted) }
 
     func administer(_ task: ShardTask, completion: @escaping (AdministrationReply) -> Void) {
-        own().administer(task, completion: completion)
+        ownerExecutor().administer(task, completion: completion)
     }
 }

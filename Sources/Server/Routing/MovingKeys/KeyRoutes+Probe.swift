@@ -8,13 +8,13 @@ extension KeyRoutes {
     /// Tests whether the keys of the `doubted` shards can be read, with one read along each route that may lead to one of them.
     /// `completion` gets the doubted shards whose routes gave no answer in time.
     func probe(_ doubted: Set<ShardID>, within timeout: TimeSpan, _ clock: RouterClock, completion: @escaping (Set<ShardID>) -> Void) {
-        let probed: [Route] = routes.filter { !doubted.isDisjoint(with: $0.holders) }
+        let probed: [Route] = routes.filter { !doubted.isDisjoint(with: $0.shardPath) }
         var unanswered = Set<Int>(probed.indices)
         var isFinished: Bool = false
         func finish() {
             guard !isFinished else { return }
             isFinished = true
-            completion(doubted.intersection(unanswered.flatMap { probed[$0].holders }))
+            completion(doubted.intersection(unanswered.flatMap { probed[$0].shardPath }))
         }
         gather(probed.count) { index, done in
             read(along: probed[index]) { reply in
@@ -24,30 +24,30 @@ extension KeyRoutes {
         } then: { _ in
             finish()
         }
-        if !isFinished { clock.later(timeout, finish) }
+        if !isFinished { clock.runAfter(timeout, finish) }
     }
 
     private func read(along route: Route, completion: @escaping (ServiceReply) -> Void) {
-        if let arriving = route.arriving, !arriving.hasArrived { return arriving.locate(completion: completion) }
-        guard let owner = route.holders.last else { return completion(.keysElsewhere) }
-        let inherited: [Inheritance] = unconfirmed.filter { route.keys.contains($0.firstKey) }
+        if let arriving = route.arrivingShard, !arriving.hasArrived { return arriving.locate(completion: completion) }
+        guard let owner = route.shardPath.last else { return completion(.keysElsewhere) }
+        let inherited: [InheritedRange] = unconfirmedInheritedRanges.filter { route.keys.contains($0.firstKey) }
         // The test read names no keys, so that it can't wait for a lock.
-        guard route.arriving != nil || !inherited.isEmpty else {
-            return known(owner).execute(.query(.read(CountExisting(keys: []))), isLocal: false, completion: completion)
+        guard route.arrivingShard != nil || !inherited.isEmpty else {
+            return shardExecutor(owner).execute(.query(.read(CountExisting(keys: []))), isLocal: false, completion: completion)
         }
         // Ask the owner whether it serves the keys. It may have lost all its replicas since they arrived, and be waiting for them again.
-        known(owner).execute(.query(.transfers), isLocal: false) { [self] reply in
+        shardExecutor(owner).execute(.query(.transfers), isLocal: false) { [self] reply in
             guard let transfers = reply.transfers else { return completion(reply) }
-            unconfirmed.removeAll { inherited.contains($0) && transfers.serves($0.firstKey) }
+            unconfirmedInheritedRanges.removeAll { inherited.contains($0) && transfers.serves($0.firstKey) }
             completion(([route.keys.lower] + inherited.map(\.firstKey)).allSatisfy(transfers.serves) ? reply : .keysElsewhere)
         }
     }
 
     /// Maps each shard that this node has not yet seen to serve all its keys to the shard from which it gets them.
     var awaitedSources: [ShardID: ShardID] {
-        routes.reduce(into: Dictionary(unconfirmed.map { ($0.owner, $0.source) }) { $1 }) { sources, route in
-            guard route.arriving?.hasArrived == false, let owner = route.holders.last else { return }
-            sources[owner] = route.holders.dropLast().last
+        routes.reduce(into: Dictionary(unconfirmedInheritedRanges.map { ($0.owner, $0.source) }) { $1 }) { sources, route in
+            guard route.arrivingShard?.hasArrived == false, let owner = route.shardPath.last else { return }
+            sources[owner] = route.shardPath.dropLast().last
         }
     }
 }

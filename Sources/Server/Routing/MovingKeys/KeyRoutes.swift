@@ -14,24 +14,24 @@ final class KeyRoutes {
     struct Route {
         let keys: KeyRange
         /// The shards through which the keys pass, in order. The last one is their owner.
-        let holders: [ShardID]
+        let shardPath: [ShardID]
         /// The executor that finds the keys while they move. Nil if they have only one shard, so that commands can go straight to it.
-        let arriving: ArrivingShard?
+        let arrivingShard: ArrivingShard?
         fileprivate var lane: Int = 0
     }
 
     /// A range of keys that came from a shard which has since been removed. Its route no longer names that source, but only the owner.
-    struct Inheritance: Hashable {
+    struct InheritedRange: Hashable {
         let firstKey: Key
         let source: ShardID
         let owner: ShardID
     }
 
     /// The inherited ranges that no probe has found served yet. Their owner may have lost all its replicas since the keys arrived.
-    var unconfirmed: [Inheritance] = []
+    var unconfirmedInheritedRanges: [InheritedRange] = []
     /// The routes of all key ranges, sorted by key.
     private(set) var routes: [Route] = []
-    private(set) var lanes: [any CommandExecutor] = []
+    private(set) var laneExecutors: [any CommandExecutor] = []
     /// For each shard, by ordinal: its routes if merges have given it several, and otherwise none. The last route uses the shard's own
     /// lane.
     private var mergedRoutes: [ArraySlice<Route>] = []
@@ -44,79 +44,82 @@ final class KeyRoutes {
     init(clock: RouterClock) { self.clock = clock }
 
     /// Rebuilds the routes for a new map. Commands in flight keep their order. A command waits at most `timeMax` for a hand-over.
-    func use(_ cluster: ClusterDescription, executors: [any CommandExecutor], timeMax: TimeSpan) {
+    func switchMap(_ cluster: ClusterDescription, executors: [any CommandExecutor], timeMax: TimeSpan) {
         for (shard, executor) in zip(cluster.shards, executors) where shards[shard.id] == nil { shards[shard.id] = executor }
         for shard in cluster.removedShards { shards[shard.id] = RemovedShard() }
         var earlier: ArraySlice<Route> = routes[...]
         routes = cluster.history.routes.map { stretch in
             earlier = earlier.drop { $0.keys.ends(before: stretch.keys.lower) }
-            return route(stretch, after: earlier.prefix { $0.keys.overlaps(stretch.keys) }, cluster, timeMax)
+            return makeRoute(stretch, after: earlier.prefix { $0.keys.overlaps(stretch.keys) }, cluster, timeMax)
         }
-        unconfirmed = cluster.removedShards.isEmpty ? [] : Self.inheritances(in: cluster.history)
-        lanes = cluster.shards.map { known($0.id) }
-        mergedRoutes = lanes.map { _ in [] }
-        let byOwner: [ShardID?: [Int]] = Dictionary(grouping: routes.indices) { routes[$0].holders.last }
+        unconfirmedInheritedRanges = cluster.removedShards.isEmpty ? [] : Self.inheritedRanges(in: cluster.history)
+        laneExecutors = cluster.shards.map { shardExecutor($0.id) }
+        mergedRoutes = laneExecutors.map { _ in [] }
+        let byOwner: [ShardID?: [Int]] = Dictionary(grouping: routes.indices) { routes[$0].shardPath.last }
         for (ordinal, shard) in cluster.shards.enumerated() {
             guard let own = byOwner[shard.id], let last = own.last else { continue }
             routes[last].lane = ordinal
-            if let arriving = routes[last].arriving { lanes[ordinal] = arriving }
+            if let arriving = routes[last].arrivingShard { laneExecutors[ordinal] = arriving }
             for index in own.dropLast() {
-                routes[index].lane = lanes.count
-                lanes.append(routes[index].arriving ?? known(shard.id))
+                routes[index].lane = laneExecutors.count
+                laneExecutors.append(routes[index].arrivingShard ?? shardExecutor(shard.id))
             }
             if own.count > 1 { mergedRoutes[ordinal] = routes[own[0]...last] }
         }
-        hasMergedRoutes = lanes.count > cluster.shards.count
+        hasMergedRoutes = laneExecutors.count > cluster.shards.count
     }
 
-    private static func inheritances(in history: ShardHistory) -> [Inheritance] {
+    private static func inheritedRanges(in history: ShardHistory) -> [InheritedRange] {
         history.stretches.compactMap { stretch in
             guard let owner = stretch.holders.last, let source = stretch.holders.dropLast().last, history[source]?.isRemoved == true
             else { return nil }
-            return Inheritance(firstKey: stretch.keys.lower, source: source, owner: owner)
+            return InheritedRange(firstKey: stretch.keys.lower, source: source, owner: owner)
         }
     }
 
-    private func route(
+    private func makeRoute(
         _ stretch: ShardHistory.Stretch, after earlier: ArraySlice<Route>, _ cluster: ClusterDescription, _ timeMax: TimeSpan
     )
         -> Route
     {
-        if earlier.count == 1, let same = earlier.first, same.holders == stretch.holders, same.keys.lower == stretch.keys.lower {
-            return Route(keys: stretch.keys, holders: same.holders, arriving: same.arriving)
+        if earlier.count == 1, let same = earlier.first, same.shardPath == stretch.holders, same.keys.lower == stretch.keys.lower {
+            return Route(keys: stretch.keys, shardPath: same.shardPath, arrivingShard: same.arrivingShard)
         }
-        let busy: [ArrivingShard] = earlier.compactMap(\.arriving).filter { !$0.isIdle }
-        guard stretch.holders.count > 1 || !busy.isEmpty else { return Route(keys: stretch.keys, holders: stretch.holders, arriving: nil) }
+        let busy: [ArrivingShard] = earlier.compactMap(\.arrivingShard).filter { !$0.isIdle }
+        guard stretch.holders.count > 1 || !busy.isEmpty else {
+            return Route(keys: stretch.keys, shardPath: stretch.holders, arrivingShard: nil)
+        }
         let lineage: [ShardID] = stretch.holders.reversed()
         let arriving = ArrivingShard(
-            firstKey: stretch.keys.lower, lineage: lineage.map { cluster.history[$0]?.name ?? "" },
-            holders: lineage.map { id in { [unowned self] in known(id) } }, earlier: busy, timeMax: timeMax, clock: clock)
-        return Route(keys: stretch.keys, holders: stretch.holders, arriving: arriving)
+            firstKey: stretch.keys.lower, shardNames: lineage.map { cluster.history[$0]?.name ?? "" },
+            holders: lineage.map { id in { [unowned self] in shardExecutor(id) } }, earlier: busy, timeMax: timeMax, clock: clock)
+        return Route(keys: stretch.keys, shardPath: stretch.holders, arrivingShard: arriving)
     }
 
-    func known(_ id: ShardID) -> any CommandExecutor {
+    func shardExecutor(_ id: ShardID) -> any CommandExecutor {
         guard let executor = shards[id] else { fatalError("invariant violated: a router keeps its shards") }
         return executor
     }
 
     /// Returns the index in `laneExecutors` of the executor for this key. `ordinal` is that of the shard that owns the key.
-    func lane(of key: Key, ordinal: Int, isLocal: Bool = false) -> Int {
+    func laneIndex(of key: Key, ordinal: Int, isLocal: Bool = false) -> Int {
         guard hasMergedRoutes, let last = mergedRoutes[ordinal].last,
             let route = mergedRoutes[ordinal].first(where: { $0.keys.contains(key) })
         else {
             return ordinal
         }
-        let haveJoined: Bool = route.arriving?.isDirect(isLocal: isLocal) != false && last.arriving?.isDirect(isLocal: isLocal) != false
+        let haveJoined: Bool =
+            route.arrivingShard?.isDirect(isLocal: isLocal) != false && last.arrivingShard?.isDirect(isLocal: isLocal) != false
         return haveJoined ? ordinal : route.lane
     }
 
     /// Returns the shards' ordinals in stages, such that keys can still move only to a shard of a later stage. It also starts a search for
     /// the moving keys, so that the next call knows which have arrived.
-    func stages(of cluster: ClusterDescription, isLocal: Bool) -> [[Int]] {
+    func stagesInMoveOrder(of cluster: ClusterDescription, isLocal: Bool) -> [[Int]] {
         var sources: [ShardID: [ShardID]] = [:]
         for route in routes {
-            guard let arriving = route.arriving, !arriving.isDirect(isLocal: isLocal) else { continue }
-            for (source, receiver) in zip(route.holders, route.holders.dropFirst()) { sources[receiver, default: []].append(source) }
+            guard let arriving = route.arrivingShard, !arriving.isDirect(isLocal: isLocal) else { continue }
+            for (source, receiver) in zip(route.shardPath, route.shardPath.dropFirst()) { sources[receiver, default: []].append(source) }
             if arriving.isIdle, !isLocal { arriving.locate { _ in } }
         }
         var stages: [[Int]] = []
@@ -131,7 +134,7 @@ final class KeyRoutes {
 
     /// Waits until this node's own replicas serve all keys that are being merged into the shard. `completion` gets nil, or the failure.
     func locateMergedKeys(of ordinal: Int, completion: @escaping (ServiceReply?) -> Void) {
-        let moving: [ArrivingShard] = mergedRoutes[ordinal].dropLast().compactMap(\.arriving).filter { !$0.isDirect(isLocal: true) }
+        let moving: [ArrivingShard] = mergedRoutes[ordinal].dropLast().compactMap(\.arrivingShard).filter { !$0.isDirect(isLocal: true) }
         gather(moving.count) { index, done in
             moving[index].locate(isLocal: true, completion: done)
         } then: { replies in

@@ -17,9 +17,9 @@ struct LibraryCopy {
 
     /// Loads or deletes one library in the target, or answers `done` if the shards agree. It changes one at a time, since one log entry
     /// might not hold all libraries.
-    func step(completion: @escaping (AdministrationReply) -> Void) {
-        read(target, completion) { present in
-            read(source, completion) { wanted in
+    func removeOneDifference(completion: @escaping (AdministrationReply) -> Void) {
+        readLibraries(target, completion) { present in
+            readLibraries(source, completion) { wanted in
                 let surplus: LibraryChange? = present.first { !wanted.contains($0) }.map { .delete(name: $0.name) }
                 let missing: LibraryChange? = wanted.first { !present.contains($0) }.map { .load([$0], .replace) }
                 guard let change = surplus ?? missing else { return completion(.done) }
@@ -29,7 +29,7 @@ struct LibraryCopy {
         }
     }
 
-    private func read(
+    private func readLibraries(
         _ shard: any CommandExecutor, _ completion: @escaping (AdministrationReply) -> Void, _ body: @escaping ([FunctionLibrary]) -> Void
     ) {
         shard.execute(.query(.libraries), isLocal: false) { reply in

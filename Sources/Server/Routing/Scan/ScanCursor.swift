@@ -14,38 +14,40 @@
 /// it returns some keys again, but skips none.
 package struct ScanCursor: Hashable, Sendable {
     package let ordinal: Int
-    package let after: UInt64
+    package let afterRowID: UInt64
 
     private static let ordinalMax = 0x7FFF
-    package static let rowMax: UInt64 = 1 << 48 - 1
+    package static let rowIDMax: UInt64 = 1 << 48 - 1
     /// How many shards use the plain form. For a higher ordinal, a plain number would not be exact as a double.
-    private static let nearCount = 32
-    private static let farMark: UInt64 = 1 << 47
-    private static let farOrdinalMax = 0x3FF
-    private static let farRowMax: UInt64 = 1 << 42 - 1
-    private static let farLowMax: UInt64 = 1 << 37 - 1
+    private static let plainFormShardCount = 32
+    private static let farFormFlag: UInt64 = 1 << 47
+    private static let farFormOrdinalMax = 0x3FF
+    private static let farFormRowIDMax: UInt64 = 1 << 42 - 1
+    private static let farFormLowRowBitsMask: UInt64 = 1 << 37 - 1
 
     /// Fails if the ordinal or the row id is too large for its bits in the cursor.
-    package init?(ordinal: Int, after: UInt64) {
-        guard 0...Self.ordinalMax ~= ordinal, after <= Self.rowMax else { return nil }
+    package init?(ordinal: Int, afterRowID: UInt64) {
+        guard 0...Self.ordinalMax ~= ordinal, afterRowID <= Self.rowIDMax else { return nil }
         self.ordinal = ordinal
-        self.after = after
+        self.afterRowID = afterRowID
     }
 
     package init(rawValue: UInt64) {
         let high = Int(rawValue >> 48)
-        if high < Self.nearCount, rawValue & Self.farMark != 0 {
-            ordinal = Int(rawValue >> 37) & Self.farOrdinalMax
-            after = UInt64(Self.nearCount - 1 - high) << 37 | rawValue & Self.farLowMax
+        if high < Self.plainFormShardCount, rawValue & Self.farFormFlag != 0 {
+            ordinal = Int(rawValue >> 37) & Self.farFormOrdinalMax
+            afterRowID = UInt64(Self.plainFormShardCount - 1 - high) << 37 | rawValue & Self.farFormLowRowBitsMask
         } else {
             ordinal = high
-            after = rawValue & Self.rowMax
+            afterRowID = rawValue & Self.rowIDMax
         }
     }
 
     package var rawValue: UInt64 {
-        guard Self.nearCount...Self.farOrdinalMax ~= ordinal, after <= Self.farRowMax else { return UInt64(ordinal) << 48 | after }
-        let high = UInt64(Self.nearCount - 1) - after >> 37
-        return high << 48 | Self.farMark | UInt64(ordinal) << 37 | after & Self.farLowMax
+        guard Self.plainFormShardCount...Self.farFormOrdinalMax ~= ordinal, afterRowID <= Self.farFormRowIDMax else {
+            return UInt64(ordinal) << 48 | afterRowID
+        }
+        let high = UInt64(Self.plainFormShardCount - 1) - afterRowID >> 37
+        return high << 48 | Self.farFormFlag | UInt64(ordinal) << 37 | afterRowID & Self.farFormLowRowBitsMask
     }
 }

@@ -30,7 +30,7 @@ struct ScanPage {
                 return found.isEmpty ? completion(reply) : finish(found, next: cursor)
             }
             guard let following = step.cursor(next: next) else {
-                return completion(.failed(.unavailable("row ids above \(ScanCursor.rowMax) can't be scanned")))
+                return completion(.failed(.unavailable("row ids above \(ScanCursor.rowIDMax) can't be scanned")))
             }
             let keys: [Key] = found.isEmpty ? more : found + more
             guard next == 0, following != 0, keys.count < count, shardCount < Self.shardsMax, now() - begunAt < Self.timeMax else {

@@ -5,14 +5,14 @@ import DecreeSharding
 struct ScanStep {
     let ordinal: Int
     /// The row id after which the page begins.
-    let after: UInt64
-    private let removedCount: Int
+    let afterRowID: UInt64
+    private let removedShardCount: Int
     private let isLastShard: Bool
 
     /// Fails if the cursor lies beyond the last shard.
     init?(at cursor: ScanCursor, in cluster: ClusterDescription) {
-        removedCount = cluster.removedShards.count
-        (ordinal, after) = cursor.ordinal < removedCount ? (0, 0) : (cursor.ordinal - removedCount, cursor.after)
+        removedShardCount = cluster.removedShards.count
+        (ordinal, afterRowID) = cursor.ordinal < removedShardCount ? (0, 0) : (cursor.ordinal - removedShardCount, cursor.afterRowID)
         guard ordinal < cluster.shards.count else { return nil }
         isLastShard = ordinal + 1 == cluster.shards.count
     }
@@ -21,6 +21,6 @@ struct ScanStep {
     /// nil if the position does not fit into a cursor.
     func cursor(next: UInt64) -> UInt64? {
         if next == 0, isLastShard { return 0 }
-        return ScanCursor(ordinal: removedCount + ordinal + (next == 0 ? 1 : 0), after: next)?.rawValue
+        return ScanCursor(ordinal: removedShardCount + ordinal + (next == 0 ? 1 : 0), afterRowID: next)?.rawValue
     }
 }

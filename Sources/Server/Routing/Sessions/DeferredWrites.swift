@@ -18,7 +18,7 @@ struct DeferredWrites {
     }
 
     private var writes: [CommandID: Write] = [:]
-    private var lastOfConnection: [ConnectionID: CommandID] = [:]
+    private var lastWriteByConnection: [ConnectionID: CommandID] = [:]
     private let timeout: TimeSpan
     /// The lowest write that was answered since the last `review`, and the time of the latest answer. A table answers long reads one after
     /// the other, and the leader can't confirm those. So an answer counts as confirmation for the later writes of its session.
@@ -34,11 +34,11 @@ struct DeferredWrites {
     /// Returns the sequence number of the connection's last deferred write, or 0. Earlier ones need no tracking: one that still waited for
     /// a transaction would hold up the last one too.
     func lastSequence(of connection: ConnectionID, in session: SessionID) -> UInt64 {
-        guard !writes.isEmpty, let last = lastOfConnection[connection], last.session == session else { return 0 }
+        guard !writes.isEmpty, let last = lastWriteByConnection[connection], last.session == session else { return 0 }
         return last.sequence
     }
 
-    private var interval: TimeSpan { min(timeout / 4, .milliseconds(1000)) }
+    private var pollInterval: TimeSpan { min(timeout / 4, .milliseconds(1000)) }
 
     func waits(at now: Instant) -> [Wait] {
         writes.values.map { write in
@@ -49,19 +49,19 @@ struct DeferredWrites {
 
     mutating func add(_ write: PendingWrite, as id: CommandID, at now: Instant) {
         writes[id] = Write(pending: write, since: now, confirmedUntil: now + timeout, overdueAt: now + timeout)
-        if id.sequence > lastSequence(of: write.connection, in: id.session) { lastOfConnection[write.connection] = id }
-        deadline = min(deadline, now + interval)
+        if id.sequence > lastSequence(of: write.connection, in: id.session) { lastWriteByConnection[write.connection] = id }
+        deadline = min(deadline, now + pollInterval)
     }
 
     private mutating func remove(_ id: CommandID) -> PendingWrite? {
         guard let write = writes.removeValue(forKey: id)?.pending else { return nil }
-        if lastOfConnection[write.connection] == id { lastOfConnection[write.connection] = nil }
+        if lastWriteByConnection[write.connection] == id { lastWriteByConnection[write.connection] = nil }
         return write
     }
 
     /// Records an outcome of a deferred write. If the outcome is final, removes the write and returns its completion for the caller to
     /// call.
-    mutating func received(_ outcome: Outcome, of id: CommandID, at now: Instant) -> Completion? {
+    mutating func recordOutcome(_ outcome: Outcome, of id: CommandID, at now: Instant) -> Completion? {
         switch outcome {
         case .failed(.deferred): writes[id]?.confirmedUntil = now + timeout
         // These failures answer a resent copy of the command. The deferred original is still waiting.
@@ -86,7 +86,7 @@ struct DeferredWrites {
         let lost: [Completion] = ids.filter { writes[$0]?.confirmedUntil ?? now <= now }.compactMap { remove($0)?.completion }
         let overdue: [CommandID] = ids.filter { writes[$0]?.overdueAt ?? .distantFuture <= now }
         for id in overdue { writes[id]?.overdueAt = now + timeout }
-        deadline = writes.isEmpty ? .distantFuture : now + interval
+        deadline = writes.isEmpty ? .distantFuture : now + pollInterval
         return (ids.filter { writes[$0] != nil }, overdue, lost)
     }
 }
@@ -94,21 +94,22 @@ struct DeferredWrites {
 extension Query {
     /// This query as a read-only transaction, which can wait in the log behind the deferred commands that lock its keys. Nil if the query
     /// has to be retried instead: a read of unnamed keys would hold up all writes, and `WATCH` needs the leader.
-    var inLog: Transaction? {
+    var asLoggedTransaction: Transaction? {
         switch self {
         case .get: Transaction(conditions: [], commands: [.query(self)])
         case .read(let read) where !read.hasKeyPatterns: Transaction(conditions: [], commands: [.query(self)])
         case .transaction(let transaction):
-            transaction.commands.allSatisfy { if case .query(let part) = $0 { part.inLog != nil } else { false } } ? transaction : nil
+            transaction.commands.allSatisfy { if case .query(let part) = $0 { part.asLoggedTransaction != nil } else { false } }
+                ? transaction : nil
         default: nil
         }
     }
 
     /// Converts the reply to `asLoggedTransaction` into the reply to this query.
     func reply(ofLogged reply: ServiceReply) -> ServiceReply {
-        if case .transaction = self { return reply.ofLoggedRead }
+        if case .transaction = self { return reply.adjustedForLoggedRead }
         return if case .outcome(.transaction(let outcomes?)) = reply, let first = outcomes.first { .outcome(first) } else {
-            reply.ofLoggedRead
+            reply.adjustedForLoggedRead
         }
     }
 }

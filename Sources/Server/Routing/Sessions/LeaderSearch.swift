@@ -6,9 +6,9 @@ import DecreeShardState
 struct LeaderSearch {
     /// For this long after a node has answered as the leader, retries stay with it. A refusal alone does not show that it has stopped
     /// leading: a leader also refuses all writes behind one that it has not accepted.
-    private static let memory: TimeSpan = .milliseconds(100)
+    private static let leaderTrustTime: TimeSpan = .milliseconds(100)
 
-    private enum Source {
+    private enum KnowledgeSource {
         /// This node's replica is a member of the group, and reports who leads.
         case replica
         /// The client asks one node after the other. It remembers the last one that has answered as the leader.
@@ -22,7 +22,7 @@ struct LeaderSearch {
     private(set) var leader: NodeID?
     /// The leader that this node's own replica last named.
     private var leaderOfReplica: NodeID?
-    private var source: Source = .replica
+    private var source: KnowledgeSource = .replica
 
     init(node: NodeID, peers: [NodeID]) {
         self.node = node
@@ -33,20 +33,20 @@ struct LeaderSearch {
 
     /// Records the leader that this node's replica reports, and returns whether the client has to send its commands again. If the replica
     /// is not a member and knows no leader, the search starts with the first peer.
-    mutating func replicaNames(_ named: NodeID?, isNotMember: Bool) -> Bool {
+    mutating func recordReplicaReport(_ named: NodeID?, isNotMember: Bool) -> Bool {
         let isSourceNew = isNotMember != asksPeers
         if isSourceNew { source = isNotMember ? .peers(answered: nil) : .replica }
         guard isSourceNew || named != leaderOfReplica || isNotMember && leader == nil else { return false }
         leaderOfReplica = named
         // A new source counts as a change even with the same leader: the replica that has gone may have held reads of this client.
-        return use(named ?? (isNotMember ? peers.first : nil)) || isSourceNew
+        return switchLeader(named ?? (isNotMember ? peers.first : nil)) || isSourceNew
     }
 
     /// Makes `next` the leader, and returns whether that is a change.
-    mutating func use(_ next: NodeID?) -> Bool { exchange(&leader, with: next) != next }
+    mutating func switchLeader(_ next: NodeID?) -> Bool { exchange(&leader, with: next) != next }
 
     mutating func received(_ message: ServiceMessage, from sender: NodeID, at now: @autoclosure () -> Instant) {
-        if asksPeers, sender != node, message.comesFromLeader { source = .peers(answered: (sender, now() + Self.memory)) }
+        if asksPeers, sender != node, message.comesFromLeader { source = .peers(answered: (sender, now() + Self.leaderTrustTime)) }
     }
 
     /// Whether the refusal comes from a node that the search has already left. Such a refusal is ignored: the client has to wait for the
@@ -60,12 +60,12 @@ struct LeaderSearch {
         return hint
     }
 
-    mutating func retry(at now: Instant) {
+    mutating func chooseLeaderForRetry(at now: Instant) {
         guard case .peers(let answered) = source else { return }
         leader = answered.flatMap { now < $0.until ? $0.node : nil } ?? nextPeer
     }
 
-    mutating func leaderIsSilent() { if asksPeers { leader = nextPeer } }
+    mutating func skipSilentLeader() { if asksPeers { leader = nextPeer } }
 
     private var nextPeer: NodeID? {
         guard let leader, let index = peers.firstIndex(of: leader) else { return peers.first }

@@ -10,16 +10,16 @@ final class PendingQueries {
     var hasReadLease = false
     /// Whether answers count in any order, as they do below feature level 4. Leaders before release 0.4.0 answer short reads ahead of a
     /// long one, and repeating those after each long read would take too long.
-    var takesAnyOrder = true
+    var acceptsAnswersInAnyOrder = true
     /// The node to which queries for the leader are sent. Nil while no leader is known, or while the client waits to retry.
     var leader: NodeID?
-    private(set) var forwardedCount = 0
+    private(set) var forwardedReadCount = 0
     private let node: NodeID
     private var queries: PendingRing<PendingQuery>
     private var pipelines: [ConnectionID: PendingQuery.Pipeline] = [:]
     private var pausedCount = 0
     /// The pipelines whose first query has found its keys locked and can't wait in the log, each with the time of its retry.
-    private var locked: Deque<(pipeline: PendingQuery.Pipeline, until: Instant)> = []
+    private var pipelinesAwaitingRetry: Deque<(pipeline: PendingQuery.Pipeline, until: Instant)> = []
     private let requestTimeout: TimeSpan
     private let failures: ShardFailures
     private let timing: any TimingPort
@@ -35,27 +35,27 @@ final class PendingQueries {
         self.timing = timing
         sendMessage = send
         // The first query number is random, so that a late answer to an earlier process of this node matches no query.
-        queries = PendingRing(base: timing.random() >> (65 - PendingQuery.numberBits) + 1)
+        queries = PendingRing(base: timing.random() >> (65 - PendingQuery.tokenNumberBits) + 1)
     }
 
     /// Breaks the reference cycles between the pipelines and their queries.
     deinit {
-        let sent = queries.numbers.compactMap { queries[$0]?.pipeline }
-        for pipeline in sent + locked.map(\.pipeline) + pipelines.values {
+        let sent = queries.unansweredNumbers.compactMap { queries[$0]?.pipeline }
+        for pipeline in sent + pipelinesAwaitingRetry.map(\.pipeline) + pipelines.values {
             pipeline.queries = []
-            pipeline.paused = []
+            pipeline.pausedQueries = []
         }
     }
 
-    var count: Int { queries.openCount + pausedCount }
+    var count: Int { queries.unansweredCount + pausedCount }
 
     /// The next moment at which `tick` has something to do.
-    var deadline: Instant { min(queries[queries.base]?.deadline ?? .distantFuture, locked.first?.until ?? .distantFuture) }
+    var deadline: Instant { min(queries[queries.base]?.deadline ?? .distantFuture, pipelinesAwaitingRetry.first?.until ?? .distantFuture) }
 
     /// When the oldest query was last sent. Nil if there is none, or if it has yet to be sent.
-    var oldestSentAt: Instant? { queries[queries.base]?.lastCopy?.sentAt }
+    var oldestSentAt: Instant? { queries[queries.base]?.lastSend?.sentAt }
 
-    subscript(token: UInt64) -> PendingQuery? { queries[token & (1 << PendingQuery.numberBits - 1)] }
+    subscript(token: UInt64) -> PendingQuery? { queries[token & (1 << PendingQuery.tokenNumberBits - 1)] }
 
     // MARK: Sending
 
@@ -68,33 +68,33 @@ final class PendingQueries {
 
     private func add(_ pending: PendingQuery) {
         let pipeline = pending.pipeline
-        guard pipeline.pauseCount == 0 else {
+        guard pipeline.lockWaitCount == 0 else {
             pausedCount += 1
-            return pipeline.paused.append(pending)
+            return pipeline.pausedQueries.append(pending)
         }
         pending.number = queries.append(pending)
         pending.deadline = timing.now + requestTimeout
         pending.round = pipeline.round
-        pending.lastCopy = nil
-        pending.isForHolder = hasReadLease && !pending.query.needsLeader
-        if !pending.isForHolder {
-            if pipeline.queries.last?.isForHolder == true { resendToLeader(pipeline) }
-            if pipeline.connection.isClient, leader != node { forwardedCount += 1 }
+        pending.lastSend = nil
+        pending.usesReadLease = hasReadLease && !pending.query.needsLeader
+        if !pending.usesReadLease {
+            if pipeline.queries.last?.usesReadLease == true { resendToLeader(pipeline) }
+            if pipeline.connection.isClient, leader != node { forwardedReadCount += 1 }
         }
         pipeline.queries.append(pending)
-        sendDue(pipeline)
+        sendReadyQueries(pipeline)
     }
 
     /// Sends the pipeline's unsent queries, as long as they go to the same replica as its first one. So a query for the local leaseholder
     /// waits until the leader has answered the earlier ones. If it followed them instead, a busy connection would never return to local
     /// reads.
-    private func sendDue(_ pipeline: PendingQuery.Pipeline) {
+    private func sendReadyQueries(_ pipeline: PendingQuery.Pipeline) {
         invariant(pipeline.sentCount <= pipeline.queries.count, "only a pipeline's unanswered queries count as in flight")
         while pipeline.sentCount < pipeline.queries.count {
             let next = pipeline.queries[pipeline.sentCount]
-            guard next.isForHolder == pipeline.queries[0].isForHolder, let replica = next.isForHolder ? node : leader else { return }
+            guard next.usesReadLease == pipeline.queries[0].usesReadLease, let replica = next.usesReadLease ? node : leader else { return }
             let token = next.token(for: replica)
-            next.lastCopy = (replica, token, timing.now)
+            next.lastSend = (replica, token, timing.now)
             pipeline.sentCount += 1
             sendMessage(.query(token: token, next.query, connection: pipeline.connection.rawValue), replica)
         }
@@ -102,15 +102,15 @@ final class PendingQueries {
 
     func resendToLeader(_ pipeline: PendingQuery.Pipeline) {
         for pending in pipeline.queries {
-            if exchange(&pending.isForHolder, with: false), pipeline.connection.isClient { forwardedCount += 1 }
-            pending.lastCopy = nil
+            if exchange(&pending.usesReadLease, with: false), pipeline.connection.isClient { forwardedReadCount += 1 }
+            pending.lastSend = nil
         }
         pipeline.sentCount = 0
-        sendDue(pipeline)
+        sendReadyQueries(pipeline)
     }
 
     func resendAll() {
-        for case let pending? in queries.numbers.map({ queries[$0] }) where pending.pipeline.queries.first === pending {
+        for case let pending? in queries.unansweredNumbers.map({ queries[$0] }) where pending.pipeline.queries.first === pending {
             resendToLeader(pending.pipeline)
         }
     }
@@ -118,27 +118,27 @@ final class PendingQueries {
     /// Sends what the pipeline may send next, and drops the pipeline once it is empty. If the answer to its first query was discarded, all
     /// its queries are sent again, since the answers to the later ones would be older than the first one's new answer.
     private func advance(_ pipeline: PendingQuery.Pipeline) {
-        if pipeline.sentCount > 0, pipeline.queries[0].lastCopy == nil {
+        if pipeline.sentCount > 0, pipeline.queries[0].lastSend == nil {
             pipeline.round &+= 1
             for pending in pipeline.queries { pending.round = pipeline.round }
             pipeline.sentCount = 0
         }
-        sendDue(pipeline)
-        if pipeline.queries.isEmpty, pipeline.pauseCount == 0 { pipelines[pipeline.connection] = nil }
+        sendReadyQueries(pipeline)
+        if pipeline.queries.isEmpty, pipeline.lockWaitCount == 0 { pipelines[pipeline.connection] = nil }
     }
 
     // MARK: Answers
 
     /// Returns the answered query, which the caller then has to finish or pause. Returns nil if the query is unknown, or if the answer is
     /// out of order and is discarded.
-    func take(answerTo token: UInt64, from replica: NodeID) -> PendingQuery? {
+    func acceptAnswer(answerTo token: UInt64, from replica: NodeID) -> PendingQuery? {
         guard let pending = self[token] else { return nil }
-        guard takesAnyOrder || pending.isInOrder(token, from: replica) else {
-            if pending.isLastCopy(token, to: replica) { pending.lastCopy = nil }
+        guard acceptsAnswersInAnyOrder || pending.isInOrder(token, from: replica) else {
+            if pending.isLastSend(token, to: replica) { pending.lastSend = nil }
             advance(pending.pipeline)
             return nil
         }
-        pending.pipeline.source = replica
+        pending.pipeline.lastAnsweringReplica = replica
         pending.pipeline.round &+= 1
         return pending
     }
@@ -158,7 +158,7 @@ final class PendingQueries {
             let waited = "\(Int(requestTimeout.milliseconds)) ms"
             finish(pending, with: .failed(.unavailable("no leader of shard \(failures.shardName) answered within \(waited)")))
         }
-        while let first = locked.first, first.until <= now { resume(locked.removeFirst().pipeline) }
+        while let first = pipelinesAwaitingRetry.first, first.until <= now { resume(pipelinesAwaitingRetry.removeFirst().pipeline) }
     }
 
     // MARK: Locked keys
@@ -167,17 +167,17 @@ final class PendingQueries {
     /// behind it, up to the first that can't be logged. The rest of the pipeline pauses until those are answered. If `first` itself can't
     /// be logged, the pipeline pauses for `retryDelay` and tries again.
     func pause(at first: PendingQuery, retryDelay: TimeSpan, log: (Transaction, @escaping ShardClient.Completion) -> Void) {
-        guard first.query.inLog != nil || timing.now < first.arrivedAt + requestTimeout else {
+        guard first.query.asLoggedTransaction != nil || timing.now < first.arrivedAt + requestTimeout else {
             return finish(first, with: .failed(.busy("long commands keep keys of shard \(failures.shardName) locked; try again")))
         }
         let pipeline = first.pipeline
         var rest = exchange(&pipeline.queries, with: [])
         for pending in rest { _ = queries.remove(pending.number) }
         var logged: [(PendingQuery, Transaction)] = []
-        while let transaction = rest.first?.query.inLog { logged.append((rest.removeFirst(), transaction)) }
-        if logged.isEmpty { locked.append((pipeline, timing.now + retryDelay)) }
+        while let transaction = rest.first?.query.asLoggedTransaction { logged.append((rest.removeFirst(), transaction)) }
+        if logged.isEmpty { pipelinesAwaitingRetry.append((pipeline, timing.now + retryDelay)) }
         pipeline.sentCount = 0
-        pipeline.pauseCount = max(logged.count, 1)
+        pipeline.lockWaitCount = max(logged.count, 1)
         rest.forEach(add)
         for (pending, transaction) in logged {
             log(transaction) { [weak self] reply in
@@ -188,10 +188,10 @@ final class PendingQueries {
     }
 
     private func resume(_ pipeline: PendingQuery.Pipeline) {
-        pipeline.pauseCount -= 1
-        guard pipeline.pauseCount == 0 else { return }
-        pausedCount -= pipeline.paused.count
-        exchange(&pipeline.paused, with: []).forEach(add)
+        pipeline.lockWaitCount -= 1
+        guard pipeline.lockWaitCount == 0 else { return }
+        pausedCount -= pipeline.pausedQueries.count
+        exchange(&pipeline.pausedQueries, with: []).forEach(add)
         advance(pipeline)
     }
 }

@@ -9,35 +9,35 @@ struct PendingRing<Element> {
     private var elements: Deque<Element?> = []
 
     /// How many elements are unanswered. `count` also includes the gaps that answered elements have left behind the first one.
-    private(set) var openCount: Int = 0
+    private(set) var unansweredCount: Int = 0
 
     init(base: UInt64 = 1) { self.base = base }
 
-    var next: UInt64 { base + UInt64(elements.count) }
+    var nextNumber: UInt64 { base + UInt64(elements.count) }
     var count: Int { elements.count }
     var isEmpty: Bool { elements.isEmpty }
 
     mutating func append(_ element: Element) -> UInt64 {
-        let number = next
+        let number = nextNumber
         elements.append(element)
-        openCount += 1
+        unansweredCount += 1
         return number
     }
 
-    subscript(number: UInt64) -> Element? { number >= base && number < next ? elements[Int(number - base)] : nil }
+    subscript(number: UInt64) -> Element? { number >= base && number < nextNumber ? elements[Int(number - base)] : nil }
 
     mutating func remove(_ number: UInt64) -> Element? {
         guard let element = self[number] else { return nil }
         elements[Int(number - base)] = nil
-        openCount -= 1
+        unansweredCount -= 1
         while let first = elements.first, first == nil {
             elements.removeFirst()
             base += 1
         }
-        invariant((openCount == 0) == elements.isEmpty, "a ring that is not empty begins with an unanswered element")
+        invariant((unansweredCount == 0) == elements.isEmpty, "a ring that is not empty begins with an unanswered element")
         return element
     }
 
     /// The numbers that still wait for an answer, ascending.
-    var numbers: [UInt64] { elements.indices.compactMap { elements[$0] == nil ? nil : base + UInt64($0) } }
+    var unansweredNumbers: [UInt64] { elements.indices.compactMap { elements[$0] == nil ? nil : base + UInt64($0) } }
 }

@@ -18,7 +18,7 @@ final class PendingWrite {
     /// previous write instead, as below feature level 4.
     var predecessor: UInt64?
     /// Whether the leader has reported, during the present `SessionRun`, that the write is in its queue.
-    var isWaiting: Bool = false
+    var isWaitingAtLeader: Bool = false
     /// Whether an attempt of this write has found its session expired.
     var hasLostSession: Bool = false
     let completion: ShardClient.Completion?
@@ -37,7 +37,7 @@ final class PendingWrite {
 
     /// Returns the mutation to send to a leader at this feature level. A procedure's first attempt has only its scripts' hashes, and later
     /// attempts have their texts too.
-    func nextAttempt(at level: FeatureLevel) -> Mutation {
+    func mutationForNextAttempt(at level: FeatureLevel) -> Mutation {
         guard case .procedure(var procedure) = mutation else { return mutation }
         if sentCount == 0 { procedure.dropTexts() }
         if level < .v6 { procedure.notes = [] }
@@ -45,7 +45,7 @@ final class PendingWrite {
     }
 
     var procedure: Procedure? { if case .procedure(let procedure) = mutation { procedure } else { nil } }
-    var isLock: Bool { if case .twoPhase(let step) = mutation { step.isLock } else { false } }
+    var isLockRequest: Bool { if case .twoPhase(let step) = mutation { step.isLock } else { false } }
 
-    var isOpening: Bool { if case .openSession = mutation { true } else { false } }
+    var opensSession: Bool { if case .openSession = mutation { true } else { false } }
 }

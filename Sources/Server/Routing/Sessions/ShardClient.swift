@@ -41,9 +41,9 @@ final class ShardClient {
     private let resendDelay: TimeSpan
 
     private let node: NodeID
-    private var search: LeaderSearch
+    private var leaderSearch: LeaderSearch
     /// A feature level that the shard is known to have reached.
-    var featureLevel: FeatureLevel = .v1 { didSet { queries.takesAnyOrder = featureLevel < .v4 } }
+    var featureLevel: FeatureLevel = .v1 { didSet { queries.acceptsAnswersInAnyOrder = featureLevel < .v4 } }
     /// Called for deferred writes that have waited for longer than a request may.
     var onOverdue: ([CommandID]) -> Void = { _ in }
     private let failures: ShardFailures
@@ -58,18 +58,18 @@ final class ShardClient {
     var isKeptAlive: Bool = true
     private var writes = PendingRing<PendingWrite>()
     /// A shared write is one element of `writes`, but holds several commands. This counts those beyond the first, for `writeCount`.
-    private var sharedExtraCount = 0
+    private var extraSharedWriteCount = 0
     private var run = SessionRun(from: 1)
     /// The send window: how many writes may be sent, counted from `run.firstActive`. A leader that refuses one write also refuses all that
     /// were sent after it, and they have to be sent again. So a refusal halves the window, and each answer widens it by one.
-    private var window = UInt64.max
+    private var sendWindow = UInt64.max
     private var lastSentAt = Instant.zero
     /// When the oldest write was last answered. A write's timeout counts from here at the earliest, so that a backlog which is making
     /// progress fails no write.
-    private var advancedAt = Instant.zero
+    private var oldestAnsweredAt = Instant.zero
     /// When the leader last said that the oldest write is waiting there. This restarts the timeout too.
-    private var confirmedAt = Instant.zero
-    private var deferred: DeferredWrites
+    private var waitConfirmedAt = Instant.zero
+    private var deferredWrites: DeferredWrites
     let queries: PendingQueries
     private var retryAt: Instant?
     /// Whether the leader has refused a write for lack of disk space since the last retry.
@@ -83,9 +83,9 @@ final class ShardClient {
         let pollTime = isLongPolling ? ShardLimits.longPollTime : .zero
         resendDelay = pollTime + .milliseconds(1000)
         requestTimeout = pollTime + settings.cluster.requestTimeout
-        deferred = DeferredWrites(timeout: requestTimeout)
+        deferredWrites = DeferredWrites(timeout: requestTimeout)
         node = settings.node
-        search = LeaderSearch(node: settings.node, peers: settings.peers)
+        leaderSearch = LeaderSearch(node: settings.node, peers: settings.peers)
         failures = ShardFailures(shardName: settings.shard.name)
         limits = settings.limits
         self.timing = timing
@@ -94,14 +94,14 @@ final class ShardClient {
     }
 
     var peers: [NodeID] {
-        get { search.peers }
-        set { search.peers = newValue }
+        get { leaderSearch.peers }
+        set { leaderSearch.peers = newValue }
     }
 
-    private var leader: NodeID? { search.leader }
-    var waits: [Wait] { deferred.waits(at: timing.now) }
-    var writeCount: Int { writes.openCount + deferred.count + sharedExtraCount }
-    var writeCapacity: Int { limits.writesMax - writeCount }
+    private var leader: NodeID? { leaderSearch.leader }
+    var waits: [Wait] { deferredWrites.waits(at: timing.now) }
+    var writeCount: Int { writes.unansweredCount + deferredWrites.count + extraSharedWriteCount }
+    var remainingWriteCapacity: Int { limits.writesMax - writeCount }
     var queryCount: Int { queries.count }
     private var keepAliveInterval: TimeSpan { limits.sessionTimeToLive / 3 }
     private var keepAliveAt: Instant { isKeptAlive && session.isOpen && writes.isEmpty ? lastSentAt + keepAliveInterval : .distantFuture }
@@ -110,25 +110,25 @@ final class ShardClient {
 
     func write(_ mutation: Mutation, of connection: ConnectionID, completion: @escaping Completion) {
         if let refusal = limits.refusal(of: .mutation(mutation)) { return completion(.failed(refusal)) }
-        guard writeCapacity > 0 else { return completion(.failed(failures.full)) }
+        guard remainingWriteCapacity > 0 else { return completion(.failed(failures.queueFull)) }
         openSessionIfNeeded()
         _ = writes.append(
             PendingWrite(mutation: mutation, connection: connection, deadline: timing.now + requestTimeout, completion: completion))
-        sendRun()
+        sendPendingWrites()
     }
 
     func write(_ shared: SharedWrites, of connection: ConnectionID, completion: @escaping Completion) {
         let extraCount = shared.writes.count - 1
-        sharedExtraCount += extraCount
+        extraSharedWriteCount += extraCount
         write(.shared(shared), of: connection) { [unowned self] reply in
-            sharedExtraCount -= extraCount
+            extraSharedWriteCount -= extraCount
             completion(reply)
         }
     }
 
     func query(_ query: Query, of connection: ConnectionID = .node, completion: @escaping Completion) {
         if leader != node, let refusal = limits.refusal(of: .query(query)) { return completion(.failed(refusal)) }
-        guard queryCount < limits.queriesMax else { return completion(.failed(failures.full)) }
+        guard queryCount < limits.queriesMax else { return completion(.failed(failures.queueFull)) }
         queries.add(query, of: connection, completion: completion)
     }
 
@@ -143,44 +143,46 @@ final class ShardClient {
 
     // MARK: Sending
 
-    func leaderIs(_ leader: NodeID?, isNotMember: Bool) { if search.replicaNames(leader, isNotMember: isNotMember) { leaderChanged() } }
+    func updateLeader(_ leader: NodeID?, isNotMember: Bool) {
+        if leaderSearch.recordReplicaReport(leader, isNotMember: isNotMember) { leaderChanged() }
+    }
 
     private func leaderChanged() {
-        window = .max
+        sendWindow = .max
         wasDiskFull = false
         resendAll()
     }
 
     private func resendAll(exceptBelow taken: UInt64 = 0) {
         retryAt = nil
-        run = SessionRun(from: writes.base, takenBelow: taken)
-        for number in writes.numbers { writes[number]?.isWaiting = false }
-        sendRun()
+        run = SessionRun(from: writes.base, acceptedBelow: taken)
+        for number in writes.unansweredNumbers { writes[number]?.isWaitingAtLeader = false }
+        sendPendingWrites()
         queries.leader = leader
         queries.resendAll()
         // An expired session is replaced only during a retry. It sends no write whose refusal could cause one, so schedule it here.
         if case .expired = session { retryLater() }
     }
 
-    private func sendRun() {
+    private func sendPendingWrites() {
         run.skipInactive(in: writes)
-        guard run.next < writes.next, let leader, let id = session.id, retryAt == nil else { return }
+        guard run.nextSequence < writes.nextNumber, let leader, let id = session.id, retryAt == nil else { return }
         let now: Instant = timing.now
         // The shard has to keep the outcome of every write that has passed an unanswered one, and keeps at most `Sessions.outcomesMax` for
         // a session. So no write further ahead than that is sent.
-        let end: UInt64 = min(writes.next, writes.base + UInt64(Sessions.outcomesMax))
-        while run.next < end, run.next < run.firstActive || run.next - run.firstActive < window {
-            let number: UInt64 = run.next
+        let end: UInt64 = min(writes.nextNumber, writes.base + UInt64(Sessions.outcomesMax))
+        while run.nextSequence < end, run.nextSequence < run.firstActive || run.nextSequence - run.firstActive < sendWindow {
+            let number: UInt64 = run.nextSequence
             guard let write = writes[number] else {
-                run.next += 1
+                run.nextSequence += 1
                 continue
             }
-            guard session.isOpen || write.isOpening else { return }
+            guard session.isOpen || write.opensSession else { return }
             let isOrdered = featureLevel >= .v7 && write.connection.isClient
-            let lastDeferred = isOrdered ? deferred.lastSequence(of: write.connection, in: id) : 0
-            let previous = run.send(write, in: writes, lastDeferred: lastDeferred, at: featureLevel)
-            if number < run.takenBelow, write.openAttempts > 0 { continue }
-            let mutation = write.nextAttempt(at: featureLevel)
+            let lastDeferred = isOrdered ? deferredWrites.lastSequence(of: write.connection, in: id) : 0
+            let previous = run.recordSend(write, in: writes, lastDeferred: lastDeferred, at: featureLevel)
+            if number < run.acceptedBelow, write.openAttempts > 0 { continue }
+            let mutation = write.mutationForNextAttempt(at: featureLevel)
             lastSentAt = now
             write.openAttempts += 1
             write.sentCount += 1
@@ -197,29 +199,29 @@ final class ShardClient {
     // MARK: Answers
 
     func received(_ message: ServiceMessage, from sender: NodeID) {
-        search.received(message, from: sender, at: timing.now)
+        leaderSearch.received(message, from: sender, at: timing.now)
         switch message {
         case .outcome(let session, let sequence, let outcome):
-            if sender == node, leader != node, isLock(CommandID(session: session, sequence: sequence)) { return }
-            if deferred.count > 0 { finishDeferred(CommandID(session: session, sequence: sequence), outcome) }
-            if session == self.session.id { finish(sequence, outcome) }
-            sendRun()
+            if sender == node, leader != node, isLockRequest(CommandID(session: session, sequence: sequence)) { return }
+            if deferredWrites.count > 0 { finishDeferred(CommandID(session: session, sequence: sequence), outcome) }
+            if session == self.session.id { handleOutcome(sequence, outcome) }
+            sendPendingWrites()
         case .waiting(let session, let sequence):
-            guard session == self.session.id, sender == leader, sequence < run.next, let write = writes[sequence] else { return }
-            write.isWaiting = true
+            guard session == self.session.id, sender == leader, sequence < run.nextSequence, let write = writes[sequence] else { return }
+            write.isWaitingAtLeader = true
             write.sentAt = timing.now
-            if sequence == firstWaiting, write.connection.isClient || write.procedure != nil {
-                confirmedAt = min(write.sentAt, max(write.deadline, advancedAt) + requestTimeout * Self.waitTimeoutsMax)
+            if sequence == oldestWriteWithDeadline, write.connection.isClient || write.procedure != nil {
+                waitConfirmedAt = min(write.sentAt, max(write.deadline, oldestAnsweredAt) + requestTimeout * Self.waitTimeoutsMax)
             }
-            sendRun()
+            sendPendingWrites()
         case .refused(let session, let sequence, let refusal):
-            if session == self.session.id { refused(sequence, refusal, by: sender) }
+            if session == self.session.id { handleRefusal(sequence, refusal, by: sender) }
         case .answer(let token, let outcome):
-            guard let pending = queries.take(answerTo: token, from: sender) else { return }
+            guard let pending = queries.acceptAnswer(answerTo: token, from: sender) else { return }
             guard case .failed(.locked) = outcome else { return queries.finish(pending, with: .outcome(outcome)) }
             queries.pause(at: pending, retryDelay: Self.retryDelay) { write(.transaction($0), of: .loggedQueries, completion: $1) }
         case .queryRefused(let token, let refusal):
-            if let pending = queries[token], pending.isLastCopy(token, to: sender) { refused(pending, refusal, by: sender) }
+            if let pending = queries[token], pending.isLastSend(token, to: sender) { handleRefusal(pending, refusal, by: sender) }
         case .answerTooLarge(let token, let byteCount):
             let text: String = "the answer of \(byteCount) bytes is more than one node sends another: ask for less at once"
             if let pending = queries[token] { queries.finish(pending, with: .failed(.tooLarge(text))) }
@@ -231,25 +233,25 @@ final class ShardClient {
 
     /// Whether the command asks for a transaction's locks. For such a command only the leader's answer counts. This node's table may have
     /// the lock sooner than the leader's, and the leader would then treat the prepare that follows as one that holds no locks.
-    private func isLock(_ id: CommandID) -> Bool {
-        (deferred[id] ?? (id.session == session.id ? writes[id.sequence] : nil))?.isLock == true
+    private func isLockRequest(_ id: CommandID) -> Bool {
+        (deferredWrites[id] ?? (id.session == session.id ? writes[id.sequence] : nil))?.isLockRequest == true
     }
 
-    private func finish(_ sequence: UInt64, _ outcome: Outcome) {
+    private func handleOutcome(_ sequence: UInt64, _ outcome: Outcome) {
         guard let write = writes[sequence] else { return }
         switch outcome {
-        case .failed(.noSession): sessionLost(at: sequence)
-        case .failed where write.isOpening:
-            sessionLost(at: sequence)
+        case .failed(.noSession): handleLostSession(at: sequence)
+        case .failed where write.opensSession:
+            handleLostSession(at: sequence)
             retryLater()
         case .failed(.outOfOrder), .failed(.sessionFull):
             // Send everything again: the next attempt tells a full session which outcomes it may forget. `openAttempts` is not decremented,
             // since the leader and this node's own table may both report this failure, and it would then be decremented twice.
-            run.takenBelow = 0
+            run.acceptedBelow = 0
             retryLater()
         case .failed(.deferred):
             remove(answered: sequence)
-            if let id = session.id { deferred.add(write, as: CommandID(session: id, sequence: sequence), at: timing.now) }
+            if let id = session.id { deferredWrites.add(write, as: CommandID(session: id, sequence: sequence), at: timing.now) }
         case .failed(.alreadyAnswered):
             writes.remove(sequence)?.completion?(.failed(failures.indeterminate))
         case .value(Procedure.diskFullReply) where write.procedure != nil:
@@ -257,13 +259,13 @@ final class ShardClient {
             write.completion?(.failed(failures.diskFull))
         case _ where write.wasOvertaken(outcome):
             _ = writes.remove(sequence)
-            guard timing.now < write.deadline else { return write.completion?(.failed(failures.overtaken)) ?? () }
+            guard timing.now < write.deadline else { return write.completion?(.failed(failures.repeatedScriptConflict)) ?? () }
             write.openAttempts = 0
-            write.isWaiting = false
+            write.isWaitingAtLeader = false
             _ = writes.append(write)
         case .done, .set, .value, .values, .integer, .integers, .page, .type, .transaction, .items, .failed:
             remove(answered: sequence)
-            if write.isOpening, let id = session.id {
+            if write.opensSession, let id = session.id {
                 session = .open(id)
                 run = SessionRun(from: writes.base)
             }
@@ -272,13 +274,13 @@ final class ShardClient {
     }
 
     private func finishDeferred(_ id: CommandID, _ outcome: Outcome) {
-        deferred.received(outcome, of: id, at: timing.now)?(.outcome(outcome))
+        deferredWrites.recordOutcome(outcome, of: id, at: timing.now)?(.outcome(outcome))
     }
 
     /// Asks the leader for the outcomes of the deferred writes, since the messages with them may have been lost. Also fails the writes that
     /// the leader no longer confirms, and reports the overdue ones.
-    private func askForDeferred() {
-        let (open, overdue, lost) = deferred.review(at: timing.now)
+    private func pollDeferredOutcomes() {
+        let (open, overdue, lost) = deferredWrites.review(at: timing.now)
         for completion in lost { completion(.failed(failures.indeterminate)) }
         if !overdue.isEmpty { onOverdue(overdue) }
         guard !open.isEmpty else { return }
@@ -293,23 +295,23 @@ final class ShardClient {
     private func shrinkWindow() {
         guard retryAt == nil else { return }
         run.skipInactive(in: writes)
-        window = max(1, min(window, max(run.next, run.firstActive) - run.firstActive) / 2)
+        sendWindow = max(1, min(sendWindow, max(run.nextSequence, run.firstActive) - run.firstActive) / 2)
     }
 
     private func remove(answered sequence: UInt64) {
         let isOldest = sequence == writes.base
         let isOfClient = writes.remove(sequence)?.deadline != .distantFuture
-        if isOldest, isOfClient, !writes.isEmpty { advancedAt = timing.now }
-        guard window < .max else { return }
-        window = window < UInt64(limits.writesMax) ? window + 1 : .max
+        if isOldest, isOfClient, !writes.isEmpty { oldestAnsweredAt = timing.now }
+        guard sendWindow < .max else { return }
+        sendWindow = sendWindow < UInt64(limits.writesMax) ? sendWindow + 1 : .max
     }
 
-    private func refused(_ sequence: UInt64, _ refusal: Refusal, by sender: NodeID) {
+    private func handleRefusal(_ sequence: UInt64, _ refusal: Refusal, by sender: NodeID) {
         guard let write = writes[sequence] else { return }
         write.openAttempts = max(0, write.openAttempts - 1)
-        guard !search.isOutdated(refusal, of: sender) else { return }
+        guard !leaderSearch.isOutdated(refusal, of: sender) else { return }
         shrinkWindow()
-        if retryAt == nil || sequence < run.takenBelow { run.takenBelow = refusal == .busy && sender == leader ? sequence : 0 }
+        if retryAt == nil || sequence < run.acceptedBelow { run.acceptedBelow = refusal == .busy && sender == leader ? sequence : 0 }
         switch refusal {
         case .busy, .diskFull:
             if refusal == .diskFull { wasDiskFull = true }
@@ -318,29 +320,29 @@ final class ShardClient {
             }
             // The leader also refuses the later writes of this run, since each names the one before it. So they have to be sent again.
             retryLater()
-        case .notLeader(let hint): follow(hint)
+        case .notLeader(let hint): followLeaderHint(hint)
         }
     }
 
-    private func refused(_ pending: PendingQuery, _ refusal: Refusal, by sender: NodeID) {
-        guard !pending.isForHolder else { return queries.resendToLeader(pending.pipeline) }
-        guard !search.isOutdated(refusal, of: sender) else { return }
+    private func handleRefusal(_ pending: PendingQuery, _ refusal: Refusal, by sender: NodeID) {
+        guard !pending.usesReadLease else { return queries.resendToLeader(pending.pipeline) }
+        guard !leaderSearch.isOutdated(refusal, of: sender) else { return }
         switch refusal {
         case .busy: queries.finish(pending, with: .failed(failures.leaderBusy))
         case .diskFull: queries.finish(pending, with: .failed(failures.diskFull))
-        case .notLeader(let hint): follow(hint)
+        case .notLeader(let hint): followLeaderHint(hint)
         }
     }
 
     /// Handles a write that has found its session expired or unknown. In general the client can't tell which writes were applied before the
     /// expiry. But if the write `sequence` has no other open attempt, it was not applied, and neither were the writes that follow it in the
     /// log. Those are safe to retry in a new session.
-    private func sessionLost(at sequence: UInt64) {
+    private func handleLostSession(at sequence: UInt64) {
         guard let refused = writes[sequence], let id = session.id else { return }
         let mayBePassed: Bool = refused.predecessor != nil
         refused.hasLostSession = true
         if refused.openAttempts <= 1 {
-            for number in mayBePassed ? [sequence] : writes.numbers where number >= sequence { writes[number]?.openAttempts = 0 }
+            for number in mayBePassed ? [sequence] : writes.unansweredNumbers where number >= sequence { writes[number]?.openAttempts = 0 }
         }
         guard mayBePassed else { return replaceSession() }
         if session.isOpen { session = .expired(id, until: timing.now + resendDelay) }
@@ -349,7 +351,9 @@ final class ShardClient {
 
     private func replaceSessionIfExpired() {
         guard case .expired(_, let until) = session else { return }
-        let awaitsAnswers: Bool = writes.numbers.contains { writes[$0].map { $0.openAttempts > 0 && !$0.hasLostSession } ?? false }
+        let awaitsAnswers: Bool = writes.unansweredNumbers.contains {
+            writes[$0].map { $0.openAttempts > 0 && !$0.hasLostSession } ?? false
+        }
         if awaitsAnswers, timing.now < until { retryLater() } else { replaceSession() }
     }
 
@@ -357,7 +361,7 @@ final class ShardClient {
     private func replaceSession() {
         var failed: [Completion] = []
         var retries: [PendingWrite] = []
-        for number in writes.numbers {
+        for number in writes.unansweredNumbers {
             guard let write = writes.remove(number), let completion = write.completion else { continue }
             write.hasLostSession = false
             if write.openAttempts > 0 { failed.append(completion) } else { retries.append(write) }
@@ -378,9 +382,9 @@ final class ShardClient {
     ///
     /// While this node's replica is not a member, a run may go to the wrong node, which refuses each of its commands. Only the first of
     /// these refusals starts a new run. If each did, the run would go back and forth forever, and into the log each time.
-    private func follow(_ hint: UInt16?) {
-        guard let named = search.redirection(to: hint) else { return retryLater() }
-        if search.use(named) { leaderChanged() }
+    private func followLeaderHint(_ hint: UInt16?) {
+        guard let named = leaderSearch.redirection(to: hint) else { return retryLater() }
+        if leaderSearch.switchLeader(named) { leaderChanged() }
     }
 
     private func retryLater() {
@@ -392,7 +396,7 @@ final class ShardClient {
 
     /// The next moment at which `tick` has something to do.
     var deadline: Instant {
-        var deadline = min(min(retryAt ?? .distantFuture, firstExpiry), min(deferred.deadline, queries.deadline))
+        var deadline = min(min(retryAt ?? .distantFuture, nextWriteTimeoutAt), min(deferredWrites.deadline, queries.deadline))
         // `tick` ignores `overdueAt` while a retry is scheduled. It is left out then, since a deadline that stays in the past would wake
         // the event loop endlessly.
         if retryAt == nil { deadline = min(deadline, overdueAt) }
@@ -409,20 +413,20 @@ final class ShardClient {
     /// Returns when the answer to this write is overdue. A large write gets more time, since a second copy would only slow the first one
     /// down.
     private func overdueAt(_ number: UInt64) -> Instant {
-        guard let write = writes[number], write.openAttempts > 0, number < run.next else { return .distantFuture }
+        guard let write = writes[number], write.openAttempts > 0, number < run.nextSequence else { return .distantFuture }
         return write.sentAt + resendDelay * Int64(1 + write.byteCount / Settings.longEntryBytes)
     }
 
     /// When the next write times out. Only the oldest write with a deadline has to be checked, since deadlines ascend with the sequence
     /// numbers. The commands that open and renew the session have none.
-    private var firstExpiry: Instant {
-        guard let number = firstWaiting, let write = writes[number] else { return .distantFuture }
-        return max(write.deadline, max(advancedAt, confirmedAt) + requestTimeout)
+    private var nextWriteTimeoutAt: Instant {
+        guard let number = oldestWriteWithDeadline, let write = writes[number] else { return .distantFuture }
+        return max(write.deadline, max(oldestAnsweredAt, waitConfirmedAt) + requestTimeout)
     }
 
-    private var firstWaiting: UInt64? {
+    private var oldestWriteWithDeadline: UInt64? {
         var number = writes.base
-        while number < writes.next {
+        while number < writes.nextNumber {
             if let write = writes[number], write.deadline != .distantFuture { return number }
             number += 1
         }
@@ -431,29 +435,29 @@ final class ShardClient {
 
     func tick() {
         let now = timing.now
-        expire(now)
-        if now >= deferred.deadline { askForDeferred() }
+        failTimedOutCommands(now)
+        if now >= deferredWrites.deadline { pollDeferredOutcomes() }
         if let retryAt, now >= retryAt {
             if exchange(&wasDiskFull, with: false) { refuseWritesThatNeedSpace() }
             let before = leader
-            search.retry(at: now)
-            resendAll(exceptBelow: leader == before ? run.takenBelow : 0)
+            leaderSearch.chooseLeaderForRetry(at: now)
+            resendAll(exceptBelow: leader == before ? run.acceptedBelow : 0)
             replaceSessionIfExpired()
         } else if retryAt == nil, now >= overdueAt {
             shrinkWindow()
-            search.leaderIsSilent()
+            leaderSearch.skipSilentLeader()
             resendAll()
         }
         if now >= keepAliveAt {
             _ = writes.append(PendingWrite(mutation: .keepSession, deadline: .distantFuture, completion: nil))
         }
-        sendRun()
+        sendPendingWrites()
     }
 
     /// Fails the writes that need disk space and are not in flight, after the leader has reported a full disk. It would refuse them one by
     /// one, each at the cost of a retry. Procedures are spared, since they may turn out to need no space.
     private func refuseWritesThatNeedSpace() {
-        for number in writes.numbers {
+        for number in writes.unansweredNumbers {
             guard let write = writes[number], write.openAttempts == 0, write.procedure == nil, write.mutation.needsDiskSpace else {
                 continue
             }
@@ -461,9 +465,9 @@ final class ShardClient {
         }
     }
 
-    private func expire(_ now: Instant) {
+    private func failTimedOutCommands(_ now: Instant) {
         let waited = "\(Int(requestTimeout.milliseconds)) ms"
-        while firstExpiry <= now, let number = firstWaiting, let write = writes.remove(number) {
+        while nextWriteTimeoutAt <= now, let number = oldestWriteWithDeadline, let write = writes.remove(number) {
             let failure: ServiceFailure =
                 write.openAttempts > 0
                 ? failures.indeterminate

@@ -4,11 +4,11 @@ import DecreeReplica
 struct ShardFailures {
     let shardName: String
     /// The error when too many commands are waiting. It is built only once, because an overloaded shard returns it for every command.
-    let full: ServiceFailure
+    let queueFull: ServiceFailure
 
     init(shardName: String) {
         self.shardName = shardName
-        full = .busy("shard \(shardName) has as many commands waiting as may be; try again")
+        queueFull = .busy("shard \(shardName) has as many commands waiting as may be; try again")
     }
 
     var indeterminate: ServiceFailure {
@@ -17,7 +17,7 @@ struct ShardFailures {
 
     var leaderBusy: ServiceFailure { .leaderBusy(in: shardName) }
 
-    var overtaken: ServiceFailure {
+    var repeatedScriptConflict: ServiceFailure {
         .busy("other commands have changed the keys of this script again and again: nothing happened")
     }
 

@@ -9,7 +9,7 @@ import DecreeSharding
 /// commands of such a transaction.
 final class FeatureLevelGate {
     /// From where this node learns the shard's feature level.
-    private enum Source {
+    private enum LevelSource {
         /// This node's replica reports the level. The first leader raises the level shortly after its election, so commands wait until
         /// `settledAt` before they are refused. `isBeginning` is true while a new group is below its first level, which under a leader of
         /// an earlier release lasts until all members have answered.
@@ -18,14 +18,14 @@ final class FeatureLevelGate {
         case leader(isAsked: Bool)
     }
 
-    private static let raisingTime = TimeSpan.milliseconds(1000)
+    private static let levelRaiseTimeMax = TimeSpan.milliseconds(1000)
 
     private unowned let clients: ShardClients
     private let timing: any TimingPort
     private let settings: ShardServer.Settings
-    private var source = Source.replica(settledAt: .distantFuture, isBeginning: false)
-    private var waiting: [(command: Command, connection: ConnectionID, completion: ShardClient.Completion, until: Instant)] = []
-    private var connections: Set<ConnectionID> = []
+    private var source = LevelSource.replica(settledAt: .distantFuture, isBeginning: false)
+    private var heldCommands: [(command: Command, connection: ConnectionID, completion: ShardClient.Completion, until: Instant)] = []
+    private var heldConnections: Set<ConnectionID> = []
 
     init(_ clients: ShardClients, _ settings: ShardServer.Settings, _ timing: any TimingPort) {
         self.clients = clients
@@ -33,35 +33,37 @@ final class FeatureLevelGate {
         self.timing = timing
     }
 
-    var count: Int { waiting.count }
+    var heldCount: Int { heldCommands.count }
 
     /// The next moment at which `tick` has something to do.
-    var deadline: Instant { waiting.first.map { min($0.until, settledAt) } ?? .distantFuture }
+    var deadline: Instant { heldCommands.first.map { min($0.until, settledAt) } ?? .distantFuture }
 
     private var settledAt: Instant { if case .replica(let moment, _) = source { moment } else { .distantFuture } }
 
     func execute(_ command: Command, of connection: ConnectionID, completion: @escaping ShardClient.Completion) {
-        if allows(command), !connections.contains(connection) { return clients.dispatch(command, of: connection, completion: completion) }
-        guard count < settings.limits.writesMax else { return completion(.failed(.busy("too many commands are waiting; try again"))) }
-        waiting.append((command, connection, completion, timing.now + settings.cluster.requestTimeout))
-        connections.insert(connection)
-        if count == 1 { tick() }
+        if allows(command), !heldConnections.contains(connection) {
+            return clients.dispatch(command, of: connection, completion: completion)
+        }
+        guard heldCount < settings.limits.writesMax else { return completion(.failed(.busy("too many commands are waiting; try again"))) }
+        heldCommands.append((command, connection, completion, timing.now + settings.cluster.requestTimeout))
+        heldConnections.insert(connection)
+        if heldCount == 1 { tick() }
     }
 
     /// Takes the new status of this node's replica, or nil if there is no replica, and releases the commands that need not wait any longer.
-    func follow(_ status: GroupStatus?) {
+    func updateGroupStatus(_ status: GroupStatus?) {
         let isFirstLeader = settledAt == .distantFuture && status?.leader != nil
-        let moment = isFirstLeader ? timing.now + Self.raisingTime : settledAt
+        let moment = isFirstLeader ? timing.now + Self.levelRaiseTimeMax : settledAt
         source = status.map { .replica(settledAt: moment, isBeginning: $0.level < $0.firstLevel) } ?? .leader(isAsked: false)
         tick()
     }
 
     func tick() {
-        guard !waiting.isEmpty else { return }
-        while let first = waiting.first, timing.now >= first.until {
-            waiting.removeFirst().completion(.failed(.unavailable("no leader was reached in time: nothing happened")))
+        guard !heldCommands.isEmpty else { return }
+        while let first = heldCommands.first, timing.now >= first.until {
+            heldCommands.removeFirst().completion(.failed(.unavailable("no leader was reached in time: nothing happened")))
         }
-        if timing.now >= settledAt || waiting.allSatisfy({ allows($0.command) }) { return release(failure: nil) }
+        if timing.now >= settledAt || heldCommands.allSatisfy({ allows($0.command) }) { return releaseHeldCommands(failure: nil) }
         guard case .leader(isAsked: false) = source else { return }
         source = .leader(isAsked: true)
         clients.dispatch(.query(.featureLevel), of: .node) { [weak self] in self?.leaderAnswered($0) }
@@ -71,7 +73,7 @@ final class FeatureLevelGate {
         guard case .leader = source else { return }
         source = .leader(isAsked: false)
         if case .outcome(.integer(let level)) = reply { clients.raiseLevel(to: FeatureLevel(rawValue: UInt16(clamping: level))) }
-        if case .failed(let failure) = reply { release(failure: failure) } else { release(failure: nil) }
+        if case .failed(let failure) = reply { releaseHeldCommands(failure: failure) } else { releaseHeldCommands(failure: nil) }
     }
 
     private func allows(_ command: Command) -> Bool {
@@ -83,10 +85,10 @@ final class FeatureLevelGate {
 
     /// Sends the held commands that the level allows, and fails the others. The failures come last, since a completion may submit its
     /// connection's next command, which must not overtake the held ones.
-    private func release(failure: ServiceFailure?) {
-        let all = exchange(&waiting, with: [])
+    private func releaseHeldCommands(failure: ServiceFailure?) {
+        let all = exchange(&heldCommands, with: [])
         let refused = all.filter { !allows($0.command) }
-        connections = []
+        heldConnections = []
         for held in all where allows(held.command) { clients.dispatch(held.command, of: held.connection, completion: held.completion) }
         for held in refused { held.completion(.failed(failure ?? refusal(of: held.command))) }
     }
@@ -94,6 +96,10 @@ final class FeatureLevelGate {
     /// Returns the error for a command that the level does not allow. A group that is still starting gets `beginning`, since a router takes
     /// `below(.v3)` to mean that the cluster has older nodes, and would give up atomicity across shards.
     private func refusal(of command: Command) -> ServiceFailure {
-        if case .replica(_, isBeginning: true) = source { .beginning } else { .below(FeatureLevel(neededFor: command)) }
+        if case .replica(_, isBeginning: true) = source {
+            .shardIsStarting
+        } else {
+            .featureLevelNotReached(FeatureLevel(neededFor: command))
+        }
     }
 }

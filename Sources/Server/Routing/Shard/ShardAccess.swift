@@ -10,18 +10,18 @@ import DecreeSharding
 /// with the shard, which last as long as the process. So commands keep their order and get their answers while a replica is added, closed
 /// or removed. Without a replica it asks the peers for the leader. Confined to one thread, like a `ShardServer`.
 package final class ShardAccess {
-    package var settings: ShardServer.Settings { didSet { clients.use(settings) } }
+    package var settings: ShardServer.Settings { didSet { clients.updateSettings(settings) } }
     private let network: any NetworkPort
     private let timing: any TimingPort
     /// The server of this node's replica of the shard. Nil if there is no replica.
     package private(set) var server: ShardServer?
-    private let path: MessagePath
+    private let messagePath: MessagePath
     private var reportsChanges = false
     /// Whether local reads go to the leader. That holds from the closing of a replica until the next one has caught up.
     private var forwardsLocalReads = false
     /// The last slot that the replica had applied when it was closed to be opened again. Its events up to this slot are not reported twice.
     /// Nil at all other times.
-    private var closedAt: Slot?
+    private var appliedSlotAtClose: Slot?
     private let clients: ShardClients
     private var timer = WakeTimer()
     /// The node that was last known to lead. Nil until this node learns of a leader.
@@ -34,12 +34,12 @@ package final class ShardAccess {
         self.network = network
         self.timing = timing
         let (shard, node, path) = (settings.shard.id, settings.node, MessagePath())
-        self.path = path
+        self.messagePath = path
         clients = ShardClients(settings, timing) { message, receiver in
-            if let send = path.throughServer { return send(message, receiver) }
+            if let send = path.sendThroughServer { return send(message, receiver) }
             if receiver != node { network.send(message, to: receiver, shard: shard) }
         }
-        clients.follow(nil)
+        clients.followReplicaStatus(nil)
         clients.onChanges = { [unowned self] in onChanges($0) }
     }
 
@@ -50,22 +50,22 @@ package final class ShardAccess {
     package func attach(_ make: (ClientPort.Factory) -> ShardServer?) {
         invariant(server == nil, "a node has one replica of a shard")
         server = make { _, _, send in
-            path.throughServer = send
+            messagePath.sendThroughServer = send
             return clients
         }
         guard let server else { return }
         leader = nil
         server.onChanges = { [unowned self] in onChanges($0) }
-        if let slot = closedAt.take() { server.skipEvents(through: slot) }
+        if let slot = appliedSlotAtClose.take() { server.suppressKeyspaceEvents(through: slot) }
         restartChangeReports()
     }
 
     /// Closes the replica immediately. Unanswered commands are sent to the leader. `isReturning` says that it will be opened again.
     package func detach(isReturning: Bool) {
         guard let server = server.take() else { return }
-        closedAt = isReturning ? server.report.appliedUpTo : nil
-        path.throughServer = nil
-        clients.follow(nil)
+        appliedSlotAtClose = isReturning ? server.report.appliedUpTo : nil
+        messagePath.sendThroughServer = nil
+        clients.followReplicaStatus(nil)
         // A replica that is opened again reports the keyspace events of the entries that it has missed. So they are left out meanwhile, or
         // clients would get them twice.
         clients.onChanges = { [unowned self] in onChanges(isReturning ? $0?.withoutEvents : $0) }
@@ -101,7 +101,7 @@ package final class ShardAccess {
         case .snapshotWanted: network.send(.snapshotUnavailable, to: node, shard: shard)
         case .leads:
             leader = node
-            clients.leaderIs(node, isNotMember: true)
+            clients.updateLeader(node, isNotMember: true)
         case .outcome, .answer, .answerTooLarge:
             leader = node
             clients.received(message, from: node)
@@ -129,7 +129,7 @@ package final class ShardAccess {
 /// Holds the function through which the clients send while a replica is attached. Their messages then go through its server, since that may
 /// be the receiver.
 private final class MessagePath {
-    var throughServer: ((ServiceMessage, NodeID) -> Void)?
+    var sendThroughServer: ((ServiceMessage, NodeID) -> Void)?
 }
 
 extension ShardAccess: CommandExecutor {

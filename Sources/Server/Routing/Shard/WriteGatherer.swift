@@ -23,7 +23,7 @@ final class WriteGatherer {
 
     func add(_ write: AnyWrite, of connection: ConnectionID, completion: @escaping ShardClient.Completion) {
         // This is a loop because `flush` may call completions, which may add further writes.
-        while !admits(write, of: connection) { flush() }
+        while !canShareEntry(write, of: connection) { flush() }
         self.connection = connection
         writes.append(write)
         completions.append(completion)
@@ -32,13 +32,13 @@ final class WriteGatherer {
 
     /// Whether the write may join the gathered ones. Deletes do not mix with other writes, since a leader with a full disk refuses a whole
     /// entry, and still has to accept deletes.
-    private func admits(_ write: AnyWrite, of connection: ConnectionID) -> Bool {
+    private func canShareEntry(_ write: AnyWrite, of connection: ConnectionID) -> Bool {
         guard let last = writes.last else { return true }
         guard connection == self.connection, write.operation.onlyRemoves == last.operation.onlyRemoves else { return false }
         // Keys that move do not mix with keys that stay. A `KeyRoute` holds up all commands for moved keys until its writes are answered,
         // and those must not wait for a lock on a key that stays.
         guard leavingRanges.allSatisfy({ $0.contains(write.firstKey) == $0.contains(last.firstKey) }) else { return false }
-        return writes.count < min(SharedWrites.countMax, client.writeCapacity) && byteCount + write.byteCount <= bytesMax
+        return writes.count < min(SharedWrites.countMax, client.remainingWriteCapacity) && byteCount + write.byteCount <= bytesMax
     }
 
     func flush() {

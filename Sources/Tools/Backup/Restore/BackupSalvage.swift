@@ -29,7 +29,7 @@ struct BackupSalvage {
             tables[shard] = table.path
             found.losses[shard] = outcome.losses
             // The restore warns if it has no users.
-            if !isDirectory.boolValue, let text = outcome.users { users = try? SavedUsers(text: text, from: file) }
+            if !isDirectory.boolValue, let text = outcome.usersJSON { users = try? SavedUsers(text: text, from: file) }
         }
         let hasKeys = try tables.values.contains { try BackupTable(path: $0, environment: .operatingSystem()).position().keyCount > 0 }
         guard hasKeys || found.losses.values.contains(where: { $0.isCountExact && $0.lost.count == 0 }) else {

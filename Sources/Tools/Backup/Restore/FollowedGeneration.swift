@@ -96,7 +96,7 @@ package struct FollowedGeneration {
         switch point {
         case .end: return true
         case .until(let time): return manifest.since...manifest.until ~= time
-        case .before: return try entry(at: point).map { try $0.log.times().of($0.row) >= manifest.since } ?? false
+        case .before: return try entry(at: point).map { try $0.log.entryTimes().time(of: $0.row) >= manifest.since } ?? false
         }
     }
 

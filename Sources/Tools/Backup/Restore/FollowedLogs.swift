@@ -58,7 +58,7 @@ package struct FollowedLogs {
                 try generation.copySnapshot(of: shard, to: table, .operatingSystem())
             }
         }
-        let isContinuation = former != nil && stretches.allSatisfy { $0.repeatedUpTo != nil || $0.log.start == .none }
+        let isContinuation = former != nil && stretches.allSatisfy { $0.repeatedUpTo != nil || $0.log.baseSlot == .none }
         generations.append(
             Generation(
                 cluster: try generation.cluster(), stretches: stretches, times: manifest.since...manifest.until,

@@ -21,14 +21,14 @@ package struct GenerationCopy {
         guard shortfall == nil else { return }
         var held: FollowManifest = listed
         for (index, shard) in listed.shards.enumerated() {
-            let (last, damage): (SlottedEntry?, StorageError?) = try listed.log(of: shard, in: directory, environment).lastStored()
+            let (last, damage): (SlottedEntry?, StorageError?) = try listed.log(of: shard, in: directory, environment).lastReadableEntry()
             held.shards[index].end = last?.slot.rawValue ?? shard.slot
             guard held.shards[index].end < shard.end else { continue }
             shortfall = damage?.description ?? shortfall ?? "the log of \(shard.name) ends before slot \(shard.end)"
             isDamaged = isDamaged || damage != nil
             guard listed.round == nil else { continue }
             // Release 0.3.0 has noted no rounds. The missing entries are no older than the last one.
-            let time: UInt64? = try last.map { try listed.log(of: shard, in: directory, environment).times().of($0) }
+            let time: UInt64? = try last.map { try listed.log(of: shard, in: directory, environment).entryTimes().time(of: $0) }
             held.until = min(held.until, max(time ?? 0, 1) - 1)
         }
         // A file that can't be read is reported when the users are restored.

@@ -62,7 +62,7 @@ package struct NodeRestore {
     /// No node starts in the directory until this has succeeded. Otherwise it would start empty after a refused, failed or interrupted restore.
     private func fill(reportingSource: (String) -> Void, reportingNode report: (String) -> Void) throws(ExitFailure) {
         let plain: String? = try source.backup(of: cluster)
-        let scratch: String = "\(directory)/\(RestoreMark.scratch)"
+        let scratch: String = "\(directory)/\(RestoreMark.scratchFolderName)"
         // What needs no whole file is refused before anything is made.
         _ = try plain.map { (path) throws(ExitFailure) in try RestorePlan(backup: path, cluster: cluster, node: node.id) }
         try failing {
@@ -98,7 +98,7 @@ package struct NodeRestore {
                 nodeDirectory: directory, owner: ReplicaOwner(cluster, node, item.shard),
                 makesWitness: item.shard.witnesses.contains(node.id))
             // The copy of a backup in one file has the hashes of its users until it becomes a table.
-            let isPrivate = try StoredUsers.text(inBackup: item.path) != nil && mkdir(replica.path, 0o700) == 0
+            let isPrivate = try StoredUsers.json(inBackup: item.path) != nil && mkdir(replica.path, 0o700) == 0
             let origin: Origin = try ReplicaRestore.restore(item.path, to: replica) { UInt64.random(in: .min ... .max) }
             if isPrivate {
                 let mode = try FileManager.default.attributesOfItem(atPath: directory).filter { $0.key == .posixPermissions }

@@ -28,7 +28,7 @@ enum Resharding {
         for (name, _) in stamps.sorted(by: { ($1.value, $0.key) < ($0.value, $1.key) }) {
             guard let path = sources[name], let ranges = holders.ranges[name], !ranges.isEmpty else { continue }
             let rows = try BackupRows(path: path, scratchPath: "\(directory)/\(name).upgraded")
-            times[name] = rows.time
+            times[name] = rows.logTimeMilliseconds
             try requireOneTime(times)
             // A shard that has only just begun may lack them.
             if libraries?.isEmpty ?? true { libraries = rows.libraries }
@@ -91,15 +91,15 @@ private final class ShardFeed {
         let loads: [Mutation] = libraries.map { .transfer(.libraries(attempt: Self.attempt, .load([$0], .replace))) }
         try send([takeRows()] + loads + [.transfer(.open(attempt: Self.attempt, time: time, slotsBefore: 0))])
         try table.makeEmpty(for: owner)
-        try table.rollForward(log, through: log.last)
+        try table.rollForward(log, through: log.lastSlot)
         let applied: Slot = try table.position().slot
-        invariant(rows.isEmpty && applied == log.last, "a new table has applied every row that was copied for it")
+        invariant(rows.isEmpty && applied == log.lastSlot, "a new table has applied every row that was copied for it")
         try StorageEnvironment.operatingSystem().fileSystem.delete(table.path + ".rows")
         guard try table.position().keyCount == keyCount else {
             throw ExitFailure.inputOutput(
                 "two shards of the backup have the same key of \(owner.shardName): restore it into its own shards")
         }
-        try table.record(transfers)
+        try table.replaceTransfers(transfers)
     }
 
     private func takeRows() -> Mutation {
@@ -110,7 +110,7 @@ private final class ShardFeed {
     private func send(_ mutations: [Mutation]) throws(StorageError) {
         try log.append(
             mutations.enumerated().map { index, mutation in
-                let slot: Slot = log.last.advanced(by: index + 1)
+                let slot: Slot = log.lastSlot.advanced(by: index + 1)
                 let command = SessionCommand(
                     session: SessionID(rawValue: 1), sequence: slot.rawValue, answeredBelow: slot.rawValue, mutation: mutation)
                 return SlottedEntry(slot: slot, entry: Entry(ballot: .zero, stamp: stamp, content: .command(command.bytes)))

@@ -88,7 +88,7 @@ package struct RestorePlan: Hashable, Sendable {
         -> [Item]
     {
         let shard: ShardDescription = cluster.shards[0]
-        if let key = try failing({ try file.outerKeys() }).first(where: { !shard.keys.contains($0) }) {
+        if let key = try failing({ try file.lowestAndHighestKey() }).first(where: { !shard.keys.contains($0) }) {
             throw .configuration(
                 "the backup has the key \(KeyText.quoted(key)), and shard '\(shard.name)' has the keys '\(shard.keys.text)' in the cluster "
                     + "file: give it the keys that it had")
@@ -102,14 +102,14 @@ package struct RestorePlan: Hashable, Sendable {
             if let saved = item.saved {
                 try Self.check(item.path, saved)
             } else if let damage = SnapshotVerification.findings(inSnapshot: item.path).first(where: { $0.severity == .damaged }) {
-                throw .inputOutput(damage.line)
+                throw .inputOutput(damage.message)
             }
         }
     }
 
     /// Checks that a node can be restored into `directory`: it must be empty, except for an unfinished restore.
     package static func checkIsFree(_ directory: String) throws(ExitFailure) {
-        guard let other = RestoreMark.blocker(in: directory) else { return }
+        guard let other = RestoreMark.blockingFile(in: directory) else { return }
         guard case .node? = try? DataPath(directory), FileLookup.mayExist("\(directory)/LOCK") else {
             throw .configuration(
                 "\(directory) is not empty, it has \(other): a backup is restored into a new directory, never over anything")

@@ -23,16 +23,16 @@ package struct LoggedShard {
     package init(name: String, table: BackupTable, log: BackupLog, takenBy: UInt64 = .max, followedUntil: UInt64? = nil)
         throws(StorageError)
     {
-        var times: EntryTimes = try log.times()
-        if let followedUntil, let last = try log.entry(at: log.last) {
-            times.endsAhead = last.stamp.rawValue > followedUntil + EntryTimes.skewMillisecondsMax
+        var times: EntryTimes = try log.entryTimes()
+        if let followedUntil, let last = try log.entry(at: log.lastSlot) {
+            times.isLastStampInFuture = last.stamp.rawValue > followedUntil + EntryTimes.skewMillisecondsMax
         }
         self.name = name
         self.table = table
         self.log = log
         self.times = times
         let (slot, stamp, _) = try table.position()
-        guard log.start <= slot, slot <= log.last else {
+        guard log.baseSlot <= slot, slot <= log.lastSlot else {
             throw StorageError(
                 .damaged, "the table of \(name) is at slot \(slot), which its log does not continue: restore from another source")
         }
@@ -55,7 +55,7 @@ package enum RestorePoint: Hashable, Sendable {
     /// The last slot of each shard that may be applied.
     package func ends(of shards: [LoggedShard]) throws -> [Slot] {
         switch self {
-        case .end: return shards.map(\.log.last)
+        case .end: return shards.map(\.log.lastSlot)
         case .until(let time): return try shards.map { try Self.end(of: $0, at: time) }
         case .before(let name, let slot):
             guard let named = shards.first(where: { $0.name == name || name == nil && shards.count == 1 }) else {
@@ -63,9 +63,9 @@ package enum RestorePoint: Hashable, Sendable {
                     "--before takes SHARD:SLOT, with a shard such as \(shards.first?.name ?? "shard1"), as the node's log says it")
             }
             guard slot > named.start, let entry = try named.log.entry(at: slot) else {
-                throw ExitFailure.configuration("\(named.name) reaches only the slots behind \(named.start), up to \(named.log.last)")
+                throw ExitFailure.configuration("\(named.name) reaches only the slots behind \(named.start), up to \(named.log.lastSlot)")
             }
-            let time: UInt64 = named.times.of(SlottedEntry(slot: slot, entry: entry))
+            let time: UInt64 = named.times.time(of: SlottedEntry(slot: slot, entry: entry))
             return try shards.map { shard in
                 if let own = entry.flush,
                     let flush = try Self.flush(in: shard, like: own, near: time, at: shard.name == named.name ? slot : nil)
@@ -89,9 +89,9 @@ package enum RestorePoint: Hashable, Sendable {
     func shardsEndingEarlier(among shards: [LoggedShard], followedUntil: UInt64, ends: [String: Slot]) throws(StorageError) -> [String] {
         guard case .before(let name, let slot) = self, let named = shards.first(where: { name == nil || $0.name == name }),
             let entry = try named.log.entry(at: slot),
-            named.times.of(SlottedEntry(slot: slot, entry: entry)) > followedUntil + EntryTimes.skewMillisecondsMax
+            named.times.time(of: SlottedEntry(slot: slot, entry: entry)) > followedUntil + EntryTimes.skewMillisecondsMax
         else { return [] }
-        return shards.filter { ends[$0.name] == $0.log.last }.map(\.name)
+        return shards.filter { ends[$0.name] == $0.log.lastSlot }.map(\.name)
     }
 
     /// A line for the operator if the named entry holds several commands, of which they may have meant only one.
@@ -113,8 +113,8 @@ package enum RestorePoint: Hashable, Sendable {
     private static func end(of shard: LoggedShard, at time: UInt64) throws -> Slot {
         guard shard.time <= time else { throw tooEarly(shard) }
         var end: Slot = shard.start
-        try shard.log.forEachPage(after: shard.start, through: shard.log.last) { entries in
-            for row in entries where row.slot == end.next && shard.times.of(row) <= time { end = row.slot }
+        try shard.log.forEachPage(after: shard.start, through: shard.log.lastSlot) { entries in
+            for row in entries where row.slot == end.next && shard.times.time(of: row) <= time { end = row.slot }
         }
         return end
     }
@@ -130,9 +130,9 @@ package enum RestorePoint: Hashable, Sendable {
             return own.id == other.id
         }
         var found: [(slot: Slot, distance: UInt64, id: CommandID)] = []
-        try shard.log.forEachPage(through: shard.log.last) { entries in
+        try shard.log.forEachPage(through: shard.log.lastSlot) { entries in
             for row in entries {
-                let distance: UInt64 = max(shard.times.of(row), time) - min(shard.times.of(row), time)
+                let distance: UInt64 = max(shard.times.time(of: row), time) - min(shard.times.time(of: row), time)
                 guard let command = row.entry.flush, isPart(command, distance) else { continue }
                 found.append((row.slot, distance, CommandID(session: command.session, sequence: command.sequence)))
             }
@@ -154,7 +154,7 @@ extension Entry {
 
 extension BackupLog {
     func entry(at slot: Slot) throws(StorageError) -> Entry? {
-        guard slot > start else { return nil }
+        guard slot > baseSlot else { return nil }
         var found: Entry?
         try forEachPage(after: slot.advanced(by: -1), through: slot) { found = $0.first?.entry }
         return found

@@ -233,7 +233,7 @@ package struct RestoreSource {
             var shards = try nodes.shards(found: &found, report: report) { Self.scratchPath($0, in: directory) }
             if point == .end, !nodes.salvaged.isEmpty {
                 // A cut can't lie before a table. Otherwise one transaction would take the sound shards back to where a damaged log ends.
-                for shard in shards { try shard.table.rollForward(shard.log, through: shard.log.last) }
+                for shard in shards { try shard.table.rollForward(shard.log, through: shard.log.lastSlot) }
                 shards = try shards.map { try LoggedShard(name: $0.name, table: $0.table, log: $0.log) }
             }
             return try rewind(shards, of: nodes.cluster, named: nodes.name, nodes: nodes)
@@ -277,7 +277,7 @@ package struct RestoreSource {
         }
         for shard in shards {
             let name: String = shard.name
-            let last: Slot = shard.log.last
+            let last: Slot = shard.log.lastSlot
             if let chosen = nodes.chosenUpTo(in: name), chosen > last {
                 if rewind.ends[name] == last { incomplete.insert(name) }
                 report("\(name): ACKNOWLEDGED WRITES ARE MISSING: no directory has slot \(last.next), and \(chosen) slots were chosen")
@@ -302,25 +302,27 @@ package struct RestoreSource {
         if let correction = shard.times.correction(of: cut) {
             report("\(shard.name): a leader's clock was ahead, so the slots from \(correction.slots.lowerBound) on may be later than that")
         }
-        if let last = try row(cut), shard.times.of(last) != last.entry.stamp.rawValue, shard.times.correction(of: cut) == nil {
+        if let last = try row(cut), shard.times.time(of: last) != last.entry.stamp.rawValue, shard.times.correction(of: cut) == nil {
             report("\(shard.name): the clocks have gone back, so slot \(cut) and some before it may be later than that")
         }
         guard let next = try row(cut.next) else { return }
         let now = UInt64(Date().timeIntervalSince1970 * 1000)
-        if shard.times.upperBound(of: next) != nil || shard.times.of(next) > now + EntryTimes.skewMillisecondsMax {
+        if shard.times.upperBound(of: next) != nil || shard.times.time(of: next) > now + EntryTimes.skewMillisecondsMax {
             report("\(shard.name): WRITES MAY BE MISSING: a leader's clock may have been ahead at slot \(cut.next); if so, use --before")
         }
     }
 
     private func describe(_ shard: LoggedShard, at cut: Slot, _ report: (String) -> Void) throws(StorageError) {
-        let time: UInt64 = max(shard.time, try shard.log.entry(at: cut).map { shard.times.of(SlottedEntry(slot: cut, entry: $0)) } ?? 0)
+        let time: UInt64 = max(
+            shard.time, try shard.log.entry(at: cut).map { shard.times.time(of: SlottedEntry(slot: cut, entry: $0)) } ?? 0)
         report(
             "\(shard.name): " + (cut == .none ? "has not begun" : "with its log up to slot \(cut)")
                 + (time > 0 ? ", at \(TimeText.of(time))" : ""))
         if point != .end { try describeWrongClocks(shard, at: cut, report) }
         var flush: Slot?
         try shard.log.forEachPage(after: shard.start, through: cut) { entries in
-            flush = entries.last { shard.times.of($0) + Self.flushWarningMilliseconds >= time && $0.entry.flush != nil }?.slot ?? flush
+            flush =
+                entries.last { shard.times.time(of: $0) + Self.flushWarningMilliseconds >= time && $0.entry.flush != nil }?.slot ?? flush
         }
         if let flush { report("\(shard.name): that includes a flush; decree restore --before \(shard.name):\(flush) would leave it out") }
     }

@@ -37,7 +37,7 @@ package struct Rewind {
         self.added = added
         for shard in found.shards {
             let slot: Slot = try shard.table.position().slot
-            let parts: [OpenTransaction] = try shard.table.parts()
+            let parts: [OpenTransaction] = try shard.table.openTransactions()
             let last: Slot = added[shard.name]?.last?.slot ?? Slot(rollForward.cut.slots[shard.name] ?? 0)
             invariant(slot == last, "a restored table has its log up to the cut, and then only the restore's decisions")
             invariant(!parts.contains(where: \.isUndecided), "a restore decides every transaction")

@@ -61,7 +61,7 @@ struct StoppedNodes {
             if let found = try StoppedShard(owner, members: own, damaged: unusable, salvages: salvages) { return found }
             // A new shard may never have begun, and a merged one may be empty. `KeyHolders` finds out whether it had keys.
             guard shard.source == nil, shard.target == nil, !salvages else { return nil }
-            if shard.isAdded, all.contains(where: { $0.owner.shardName == shard.name && $0.isUnborn }) { return nil }
+            if shard.isAdded, all.contains(where: { $0.owner.shardName == shard.name && $0.awaitsBootstrap }) { return nil }
             throw ExitFailure.configuration(
                 "\(directories.joined(separator: " and ")) has no table of \(shard.name): decree restore takes the directories of several nodes. "
                     + "If none has it, restore a backup, or save the other shards with --salvage"
@@ -150,7 +150,7 @@ struct StoppedNodes {
         for directory in try DataPath.replicas(ofNode: path) {
             let replica = try StoredReplica(directory: directory)
             try OutputFile.makeDirectories("\(folder)/\(replica.owner.shardName)")
-            try replica.copyPast(to: "\(folder)/\(replica.owner.shardName)")
+            try replica.copyHistory(to: "\(folder)/\(replica.owner.shardName)")
         }
         try StorageEnvironment.operatingSystem().fileSystem.copy(MapCopy.path(path), to: MapCopy.path(folder))
         return folder

@@ -70,7 +70,7 @@ struct StoppedShard {
     /// Whether absent replicas may have acknowledged writes up to `end` by themselves.
     func lacksMajority(upTo end: Slot) throws(StorageError) -> Bool {
         guard case .intact(let best, let others) = source, end >= best.replica.chosenUpTo else { return false }
-        return try !best.replica.meetsEveryQuorum(with: others)
+        return try !best.replica.intersectsEveryQuorum(with: others)
     }
 
     /// Copies the table to `path`, and the log beside it. Nil if a salvage finds nothing.
@@ -85,7 +85,7 @@ struct StoppedShard {
             case .salvage(let replicas): try ReplicaSalvage.write(bestOf: replicas, to: table, logPath: logPath, as: owner)
             }
         if salvages { losses = found }
-        guard !isSalvaged || log.last > .none else {
+        guard !isSalvaged || log.lastSlot > .none else {
             try StorageEnvironment.operatingSystem().fileSystem.delete(path)
             return nil
         }
@@ -95,6 +95,6 @@ struct StoppedShard {
     /// A replica with a damaged table still lends its log, which has to reach back to `best`.
     private static func isComplete(_ best: StoredReplica, _ others: [StoredReplica]) throws(StorageError) -> Bool {
         guard others.allSatisfy({ $0.compactedUpTo <= best.chosenUpTo }) else { return false }
-        return try best.meetsEveryQuorum(with: others)
+        return try best.intersectsEveryQuorum(with: others)
     }
 }

@@ -15,14 +15,14 @@ package enum StreamRestore {
 
     static func deleteFiles(in directory: String) { try? FileManager.default.removeItem(atPath: folder(in: directory)) }
 
-    private static func folder(in directory: String) -> String { "\(directory)/\(RestoreMark.stream)" }
+    private static func folder(in directory: String) -> String { "\(directory)/\(RestoreMark.streamFolderName)" }
 
     private static func unpack(_ stream: StandardStream, in directory: String, salvages: Bool, _ prepare: (String) throws -> NodeRestore)
         throws
         -> NodeRestore
     {
         let isNew: Bool = !FileLookup.mayExist(directory)
-        let wasMarked: Bool = RestoreMark.stands(in: directory)
+        let wasMarked: Bool = RestoreMark.exists(in: directory)
         let lock = try NodeLock(directory: directory)
         defer { lock.release() }
         let mark = try RestoreMark(directory: directory)

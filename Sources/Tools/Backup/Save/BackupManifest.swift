@@ -80,7 +80,7 @@ package struct BackupManifest: Codable, Hashable, Sendable {
         return Shard(
             name: name, keys: keys, file: "\(name).sqlite", slot: slot.rawValue, cut: cut?.rawValue, bytes: byteCount,
             hash: hexadecimal(hash),
-            seal: try failing { try BackupTable(path: "\(directory)/\(name).sqlite", environment: .operatingSystem()).seal() })
+            seal: try failing { try BackupTable(path: "\(directory)/\(name).sqlite", environment: .operatingSystem()).readSeal() })
     }
 
     /// It comes last: without it, a directory is no backup.

@@ -131,7 +131,7 @@ package struct BackupVerification {
 
     private static func checkRows(_ path: String) throws(ExitFailure) {
         guard let problem = SnapshotVerification.findings(inSnapshot: path).first(where: { $0.severity != .intact }) else { return }
-        throw .inputOutput(problem.line)
+        throw .inputOutput(problem.message)
     }
 
     private mutating func check(_ path: String, _ body: () throws -> Void) {

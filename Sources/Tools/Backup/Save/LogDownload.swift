@@ -34,7 +34,7 @@ final class LogDownload {
     }
 
     /// Whether a node has said that its log is compacted beyond what this one needs next.
-    var isCompacted: Bool { hasCompacted(through: log.last.next) }
+    var isCompacted: Bool { hasCompacted(through: log.lastSlot.next) }
 
     func hasCompacted(through slot: Slot) -> Bool { reasons.values.contains { $0.contains("does not have slot \(slot) ") } }
 
@@ -69,11 +69,11 @@ final class LogDownload {
     }
 
     func fetch(through end: Slot) throws {
-        guard log.last < end,
-            try !retrying(nodes, for: Self.retryMilliseconds, { try fetchAvailable(from: $0, through: end) && log.last >= end })
+        guard log.lastSlot < end,
+            try !retrying(nodes, for: Self.retryMilliseconds, { try fetchAvailable(from: $0, through: end) && log.lastSlot >= end })
         else { return }
         throw ExitFailure.unavailable(
-            "no node gives the log of \(shard) from slot \(log.last.next) on (\(problems)): run this again, and raise log-bytes if the logs "
+            "no node gives the log of \(shard) from slot \(log.lastSlot.next) on (\(problems)): run this again, and raise log-bytes if the logs "
                 + "were compacted meanwhile")
     }
 
@@ -93,13 +93,13 @@ final class LogDownload {
     private func fetchAvailable(from node: String, through end: Slot = Slot(.max)) throws -> Bool {
         var goal: Slot = end
         repeat {
-            guard let reply = try ask(node, ["READ", shard, String(log.last.next.rawValue)]) else { return false }
+            guard let reply = try ask(node, ["READ", shard, String(log.lastSlot.next.rawValue)]) else { return false }
             guard case .bulk(let bytes) = reply, let available = try log.append(page: bytes) else {
                 reasons[node] = "the answer is not a page of a log that this decree knows"
                 return false
             }
             goal = min(goal, available)
-        } while log.last < goal
+        } while log.lastSlot < goal
         reasons[node] = "its log ends at slot \(goal)"
         return true
     }

@@ -87,7 +87,7 @@ package final class LogFollower {
             try environment.fileSystem.sync(path + ".part")
             try environment.fileSystem.rename(path + ".part", to: path)
             (shard.bytes, shard.hash) = (snapshot.byteCount, hexadecimal(snapshot.hash))
-            shard.seal = try BackupTable(path: path, environment: environment).seal()
+            shard.seal = try BackupTable(path: path, environment: environment).readSeal()
             manifest.shards.append(shard)
         }
     }
@@ -110,7 +110,7 @@ package final class LogFollower {
             let log: BackupLog = logs[shard.name]?.log ?? endedLogs[shard.name] ?? manifest.log(of: shard, in: directory, environment)
             if logs[shard.name] == nil { endedLogs[shard.name] = log }
             do throws(StorageError) {
-                try log.checkEnds()
+                try log.checkFirstAndLastEntry()
             } catch {
                 if error.kind != .busy { return "\(error)" }
             }
@@ -193,7 +193,7 @@ package final class LogFollower {
             let table = BackupTable(path: FollowManifest.tablePath(of: shard.name, in: directory), environment: environment)
             if shard.end == shard.slot, let stamp = try? table.position().stamp, stamp != chosen.stamp { return true }
         } else if !download.hasCompacted(through: end) {
-            return download.log.last > end ? nil : false
+            return download.log.lastSlot > end ? nil : false
         }
         comparedAt[shard.name] = connectionCount
         return false
@@ -212,21 +212,22 @@ package final class LogFollower {
     /// Lets the entries count that have been fetched since the last round.
     private func count(_ log: BackupLog, at index: Int) throws(StorageError) {
         let first = Slot(manifest.shards[index].end).next
-        if first <= log.last, log.lastStamp.rawValue > source.wallMilliseconds + EntryTimes.skewMillisecondsMax {
-            try log.add(EntryTimes.Correction(slots: first...log.last, time: min(manifest.until, source.wallMilliseconds)))
+        if first <= log.lastSlot, log.lastStamp.rawValue > source.wallMilliseconds + EntryTimes.skewMillisecondsMax {
+            try log.add(EntryTimes.Correction(slots: first...log.lastSlot, time: min(manifest.until, source.wallMilliseconds)))
         }
-        manifest.shards[index].end = log.last.rawValue
+        manifest.shards[index].end = log.lastSlot.rawValue
     }
 
     private func fetch(_ download: LogDownload) throws -> Progress {
         download.use(status.hosts(of: download.shard))
         let end: Slot? = try download.end(askingFirst: status.hosts(of: download.shard).first, retries: false)
         try download.keepUp()
-        if download.log.last < end ?? Slot(.max) { try download.fetchFromAll() }
+        if download.log.lastSlot < end ?? Slot(.max) { try download.fetchFromAll() }
         guard let end else { return .waiting("\(download.shard) has no leader") }
-        guard download.log.last < end else { return .current }
+        guard download.log.lastSlot < end else { return .current }
         guard download.isCompacted else { return .waiting("no node gives the end of the log of \(download.shard)") }
-        return .broken("no node has slot \(download.log.last.next) of \(download.shard) any more; a larger log-slots allows longer pauses")
+        return .broken(
+            "no node has slot \(download.log.lastSlot.next) of \(download.shard) any more; a larger log-slots allows longer pauses")
     }
 
     /// Returns a removed shard that may have had writes which this generation lacks.

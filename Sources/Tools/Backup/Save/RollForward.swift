@@ -15,8 +15,8 @@ package struct RollForward {
         let end: Slot
 
         package init(name: String, table: BackupTable, log: BackupLog, start: Slot? = nil, end: Slot) {
-            (self.name, self.table, self.log, self.start) = (name, table, log, start ?? log.start)
-            self.end = min(max(end, self.start), log.last)
+            (self.name, self.table, self.log, self.start) = (name, table, log, start ?? log.baseSlot)
+            self.end = min(max(end, self.start), log.lastSlot)
         }
     }
 
@@ -29,7 +29,7 @@ package struct RollForward {
     package init(_ shards: [Shard], moves: [MoveStep] = []) throws {
         self.shards = shards
         let remembered: [LoggedCommit] = try shards.flatMap { shard in
-            try shard.table.parts().filter { $0.state == .committed }.map {
+            try shard.table.openTransactions().filter { $0.state == .committed }.map {
                 LoggedCommit($0.id, in: shard.name, at: shard.start.rawValue, prepares: $0.participants)
             }
         }
@@ -43,7 +43,7 @@ package struct RollForward {
         var parts: [String: [OpenTransaction]] = [:]
         for shard in shards {
             try shard.table.rollForward(shard.log, through: Slot(cut.slots[shard.name] ?? 0))
-            parts[shard.name] = try shard.table.parts()
+            parts[shard.name] = try shard.table.openTransactions()
         }
         // All decisions come first. Applying one lets waiting prepares through, and those are no votes.
         let commits: [TransactionID: [PreparedSlot]] = try cut.commits(among: parts) { try Self.forEachCommit(of: shards, remembered, $0) }
@@ -56,7 +56,7 @@ package struct RollForward {
     private static func forEachCommit(of shards: [Shard], _ remembered: [LoggedCommit], _ body: (LoggedCommit) -> Void) throws {
         remembered.forEach(body)
         for shard in shards {
-            try shard.log.forEachPage(through: shard.log.last) { entries in
+            try shard.log.forEachPage(through: shard.log.lastSlot) { entries in
                 for row in entries {
                     guard case .command(let bytes) = row.entry.content, SessionCommand.isCommit(bytes),
                         case .twoPhase(.commit(let id, let prepares))? = try? SessionCommand(bytes: bytes).mutation

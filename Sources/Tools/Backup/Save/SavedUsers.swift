@@ -16,7 +16,7 @@ package struct SavedUsers {
 
     /// 0 if no user has ever been changed.
     var version: Int { changes.version }
-    package var names: [String] { changes.names }
+    package var names: [String] { changes.changedUserNames }
 
     package init() {}
 
@@ -59,7 +59,7 @@ package struct SavedUsers {
             changes = try SavedUsers(in: path).changes
             try manifest.checkHash(of: Self.name, in: path)
         } else {
-            guard let text = try StoredUsers.text(inBackup: path) else { return nil }
+            guard let text = try StoredUsers.json(inBackup: path) else { return nil }
             try take(text, from: path)
         }
     }
@@ -82,12 +82,12 @@ package struct SavedUsers {
 
     /// Takes the users of a table of the map, if they are newer.
     mutating func take(table path: String) throws {
-        if let text = try StoredUsers.text(inMap: path) { try take(text, from: path) }
+        if let text = try StoredUsers.json(inMap: path) { try take(text, from: path) }
     }
 
     /// Follows the map's log.
     mutating func take(_ entries: [SlottedEntry]) {
-        for text in StoredUsers.texts(in: entries) {
+        for text in StoredUsers.proposedJSONTexts(in: entries) {
             if let next = try? JSONDecoder().decode(UserChanges.self, from: Data(text.utf8)) { take(next) }
         }
     }

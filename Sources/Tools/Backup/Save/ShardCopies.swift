@@ -119,7 +119,8 @@ package final class ShardCopies {
                 try download.fetchFromAll()
             }
             try keepUp()
-            return RollForward.Shard(name: download.shard, table: table(download.shard), log: download.log, end: end ?? download.log.last)
+            return RollForward.Shard(
+                name: download.shard, table: table(download.shard), log: download.log, end: end ?? download.log.lastSlot)
         }
     }
 

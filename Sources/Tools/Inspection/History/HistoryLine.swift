@@ -36,7 +36,7 @@ struct HistoryLine {
 
 extension HistoryLine {
     init(_ mutation: Mutation, of key: Key, in shard: String, from origin: KeyWatch.Origin, _ nodeNames: [NodeID: String]) {
-        self.init(shard: shard, slot: origin.slot, time: origin.stamp.rawValue, cause: .command, isShared: origin.isShared)
+        self.init(shard: shard, slot: origin.slot, time: origin.stamp.rawValue, cause: .command, isShared: origin.isSharedEntry)
         switch mutation {
         case .removeExpired: cause = .expired
         case .transfer: cause = .moved

@@ -88,14 +88,14 @@ package struct KeyHistory {
         let names = try replica.nodeNames()
         let base = try copyOldestTable(of: replica, continuedBy: log)
         var listed = ListedChanges(of: key, in: table)
-        let areAllKnown = try base == log.start || listed.list(log, through: base ?? log.last, names, to: output)
+        let areAllKnown = try base == log.baseSlot || listed.list(log, through: base ?? log.lastSlot, names, to: output)
         if base != nil {
             try ReplayedChanges(of: key, in: table.name, repeatedUpTo: nil, names, output).list(log, in: replay, committing: table.commits)
         }
         if !areAllKnown {
             output.notes.append("? is a value that only an older table could tell; that command may also have changed nothing")
         }
-        let reach = log.start == .none ? "its beginning" : "\(TimeText.of((firstStamp ?? table.progress.stamp).rawValue)) only"
+        let reach = log.baseSlot == .none ? "its beginning" : "\(TimeText.of((firstStamp ?? table.progress.stamp).rawValue)) only"
         output.notes.append("the log of \(table.name) reaches back to \(reach); decree backup --follow keeps what a node drops")
     }
 
@@ -106,13 +106,13 @@ package struct KeyHistory {
         var firstStamp: Stamp?
         try replica.log.forEachPage { (page) throws(StorageError) in
             let entries = page.filter { $0.slot <= end }
-            if let first = entries.first, first.slot != log.last.next {
+            if let first = entries.first, first.slot != log.lastSlot.next {
                 log = BackupLog(path: path, after: first.slot.previous, environment: ScratchReplay.environment)
                 firstStamp = first.entry.stamp
             }
             try log.append(entries)
         }
-        guard log.last == end else {
+        guard log.lastSlot == end else {
             throw ExitFailure.unavailable("\(replica.directory) compacts its log faster than it is read: ask again")
         }
         return (log, firstStamp)
@@ -120,11 +120,11 @@ package struct KeyHistory {
 
     /// Returns its slot, or nil if the node has no such table.
     private func copyOldestTable(of replica: StoredReplica, continuedBy log: BackupLog) throws -> Slot? {
-        guard log.start > .none else {
+        guard log.baseSlot > .none else {
             try replay.table.makeEmpty(for: replica.owner)
-            return log.start
+            return log.baseSlot
         }
-        for (slot, path) in StoredReplica.snapshots(in: replica.directory) where log.start <= slot && slot <= log.last {
+        for (slot, path) in StoredReplica.snapshots(in: replica.directory) where log.baseSlot <= slot && slot <= log.lastSlot {
             do throws(StorageError) {
                 try replay.table.copy(from: path)
                 try replay.table.check()

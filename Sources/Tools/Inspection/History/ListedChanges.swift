@@ -60,7 +60,7 @@ struct ListedChanges {
             items += own.map { ($0, count == 0 && $0.origin.slot > writes.refusals.unknownUpTo) } + waiting
         }
         try log.forEachPage(through: end) { entries in for entry in entries { add(writes.writes(of: entry)) } }
-        if end == log.last { for id in table.commits.keys { add(writes.commit(id)) } }
+        if end == log.lastSlot { for id in table.commits.keys { add(writes.commit(id)) } }
         guard let arrival, arrival.origin.slot <= end else { return items }
         return [(arrival, false)] + items
     }
@@ -74,7 +74,7 @@ struct ListedChanges {
         let transfers = table.progress.transfers
         let links = transfers.all.filter { !$0.isFirstRange && $0.keys.contains(key) }.map(\.link)
         var stay: (arrival: LoggedWrites.Write?, last: Slot) = (nil, transfers.serves(key) ? Slot(.max) : .none)
-        try log.forEachPage(through: links.isEmpty ? .none : log.last) { entries in
+        try log.forEachPage(through: links.isEmpty ? .none : log.lastSlot) { entries in
             for row in entries where refusals[row.slot] == nil {
                 guard case .command(let bytes) = row.entry.content, SessionCommand.isTransfer(bytes),
                     case .transfer(let command)? = try? SessionCommand(bytes: bytes).mutation, links.contains(command.link)

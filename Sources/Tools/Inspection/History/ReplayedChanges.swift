@@ -42,9 +42,9 @@ final class ReplayedChanges {
             let line = first.take()
             if let change { try add(change, value) } else if let line { try output.add(line) }
         }
-        try replay.run(log, through: log.last, of: shard, observer)
+        try replay.run(log, through: log.lastSlot, of: shard, observer)
         guard let commits, try StoredTable(path: replay.table.path).mayChange(key) else { return }
-        try replay.table.finish(committing: commits, observer)
+        try replay.table.settleKeepingUndecided(committing: commits, observer)
         guard try StoredTable(path: replay.table.path).mayChange(key) else { return }
         // Any log of a busy key ends like that, so it is no gap.
         output.notes.append("a transaction across shards holds the key where the log of \(shard) ends: its change is not listed")

@@ -48,7 +48,7 @@ struct BackupCheck {
             if let problem = contents.problems(history.table).first { return "backups: \(name): \(problem)" }
             // The only shard of a cluster is copied as it is.
             guard copies.count > 1 else { return nil }
-            let parts: [OpenTransaction] = try BackupTable(path: path(name), environment: environment).parts()
+            let parts: [OpenTransaction] = try BackupTable(path: path(name), environment: environment).openTransactions()
             guard parts.isEmpty, history.table.machine.deferred.isIdle else { return "backups: \(name) has locks or unfinished commands" }
             guard copy.cut >= chosenBefore[ordinal(name)] else {
                 return "backups: \(name) ends at slot \(copy.cut), and \(chosenBefore[ordinal(name)]) were applied before the backup"

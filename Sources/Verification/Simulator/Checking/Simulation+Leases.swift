@@ -90,7 +90,7 @@ extension Simulation {
             return "read leases: \(settings.node) holds one while members change"
         }
         if let leader = node(report.promised.node).process?.shards[ordinal].openServer?.report, leader.role == .leader,
-            !leader.holders.contains(settings.node)
+            !leader.readLeaseHolders.contains(settings.node)
         {
             return "read leases: \(settings.node) holds one, and its leader does not wait for it"
         }

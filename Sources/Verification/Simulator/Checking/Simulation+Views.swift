@@ -27,7 +27,7 @@ extension ShardReport {
         switch role {
         case .leader: parts.append("leads\(holdsLease ? " with a lease" : "")\(isHandingOver ? ", handing over" : "")")
         case .follower: parts.append(leader.map { "follows \($0)" } ?? "knows no leader")
-        case .bootstrapping: parts.append("is unborn, waits for \(awaited.map(\.description).joined(separator: ", "))")
+        case .bootstrapping: parts.append("is unborn, waits for \(awaitedMembers.map(\.description).joined(separator: ", "))")
         case .notMember: parts.append("is no member")
         }
         parts.append("promised \(promised), slots: applied \(appliedUpTo), chosen \(chosenUpTo), last \(lastSlot)")

@@ -14,7 +14,7 @@ extension FaultSchedule {
 
     func strikeHolder(_ kind: FaultKind, shard ordinal: Int) {
         guard let leader = simulation.leader(ofShard: ordinal), let process = leader.activeProcess,
-            let holder = process.shards[ordinal].server.report.holders.randomElement(using: &simulation.faultRandom)
+            let holder = process.shards[ordinal].server.report.readLeaseHolders.randomElement(using: &simulation.faultRandom)
         else { return }
         simulation.count(kind.rawValue)
         simulation.note("the fault strikes \(holder), a holder of \(process.shards[ordinal].label)")

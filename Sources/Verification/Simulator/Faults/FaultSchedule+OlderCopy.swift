@@ -62,7 +62,7 @@ extension Simulation {
     /// the group to replace it.
     func replaceOlderCopy(_ node: SimulatedNode, shard ordinal: Int) {
         after(.milliseconds(400)) { [self] in
-            guard let report = node.process?.shards[ordinal].server.report, report.olderCopy != nil else {
+            guard let report = node.process?.shards[ordinal].server.report, report.olderCopyReporter != nil else {
                 return replaceOlderCopy(node, shard: ordinal)
             }
             count("older copy noticed")

@@ -41,12 +41,12 @@ extension NodeProcess {
                 let next = ShardDescription(
                     id: shard.id, name: shard.name, keys: shard.keys, preferredLeader: leader ?? shard.preferredLeader, nodes: shard.nodes,
                     source: shard.source, witnesses: shard.witnesses)
-                process.server.use(
+                process.server.updateSettings(
                     ShardServer.Settings(
                         shard: next, node: former.node, nodes: former.nodes, cluster: former.cluster, group: former.group,
                         limits: former.limits, receivers: map.history.receivers(of: shard)))
             }
-            anyRouter?.use(map, shards: shards.prefix(map.shards.count).map(\.server))
+            anyRouter?.switchMap(map, shards: shards.prefix(map.shards.count).map(\.server))
             simulation.count("map taken up")
         }
     }

@@ -39,10 +39,11 @@ extension SimulatedNode {
             let former: ShardServer.Settings = shard.server.settings
             simulation.note("\(shard.label) switches to reads: \(settings(ofShard: ordinal).reads)")
             simulation.count("reads switched")
-            shard.server.use(
+            shard.server.updateSettings(
                 ShardServer.Settings(
                     shard: former.shard, node: id, nodes: former.nodes, cluster: settings(ofShard: ordinal), group: former.group,
-                    limits: former.limits, receivers: former.receivers, target: former.target, firstRange: former.firstRange))
+                    limits: former.limits, receivers: former.receivers, mergeTarget: former.mergeTarget,
+                    initialKeyRange: former.initialKeyRange))
         }
     }
 }

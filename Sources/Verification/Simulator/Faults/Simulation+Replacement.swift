@@ -68,7 +68,7 @@ extension Simulation {
                 let table = process.shards[ordinal].server.report.dispute?.tables.first { $0.node != node.id }
                 guard let right = table?.node else { continue }
                 count("tables disputed")
-                return process.perform { process.shards[ordinal].server.administer(.trust(right)) { _ in } }
+                return process.perform { process.shards[ordinal].server.administer(.trustTable(right)) { _ in } }
             }
         }
     }

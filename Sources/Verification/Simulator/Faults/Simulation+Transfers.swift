@@ -19,7 +19,7 @@ extension Simulation {
 
     private func insist(onKeysOf ordinal: Int) {
         guard !haveKeysMoved(toShard: ordinal) else { return count("keys moved") }
-        administer(.giveKeys(.split(to: cluster.shards[ordinal].id.rawValue)), ofShard: 0)
+        administer(.startKeyMove(.split(to: cluster.shards[ordinal].id.rawValue)), ofShard: 0)
         after(.milliseconds(200)) { [self] in insist(onKeysOf: ordinal) }
     }
 

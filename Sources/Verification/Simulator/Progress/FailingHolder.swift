@@ -11,7 +11,7 @@ struct FailingHolder {
     private var simulation: Simulation { director.simulation }
 
     func run(milliseconds: Int) throws {
-        guard let leader = simulation.leader(ofShard: 0), let id = leader.process?.shards[0].server.report.holders.first else {
+        guard let leader = simulation.leader(ofShard: 0), let id = leader.process?.shards[0].server.report.readLeaseHolders.first else {
             try director.fail("progress: all is well, and no follower has a read lease\(simulation.views)")
         }
         let holder: SimulatedNode = simulation.node(id)

@@ -53,15 +53,15 @@ final class SimulatedGateway {
         useUsers()
         guard let gateway, node.supportedLevel >= .v4, simulation.options.seed >= SubscriberWorkload.firstSeed else { return }
         gateway.pubSub = PubSubExchange(
-            gateway, node: node.id, process: random() | 1, limits: SubscriberWorkload.limits(seed: simulation.options.seed),
-            isOlder: { [unowned node] in node.codec.needsPlainPublications($0) },
+            gateway, node: node.id, processID: random() | 1, limits: SubscriberWorkload.limits(seed: simulation.options.seed),
+            runsOlderRelease: { [unowned node] in node.codec.needsPlainPublications($0) },
             send: { [unowned simulation, unowned node] in simulation.transport.send($0, from: node, to: simulation.node($1)) })
-        gateway.pubSub?.use(nodes: simulation.nodes.map(\.id))
+        gateway.pubSub?.setPeers(nodes: simulation.nodes.map(\.id))
     }
 
     /// Reads the node's users again.
     func useUsers() {
-        do { gateway?.use(try Users(text: process.node.usersText)) } catch { process.simulation.fail("users: \(error)") }
+        do { gateway?.setUsers(try Users(text: process.node.usersText)) } catch { process.simulation.fail("users: \(error)") }
     }
 
     /// Runs the tasks and timers that are due.

@@ -43,7 +43,7 @@ final class SimulatedHost {
     }
 
     func start(_ router: Router) {
-        router.coordinate(with: front.engine.crossShardPort(on: front.loop))
+        router.enableCoordinator(with: front.engine.crossShardPort(on: front.loop))
         shards.attach(router)
         front.start(router)
         table.gateway = front.gateway

@@ -4,7 +4,7 @@ import DecreeReplica
 /// The heartbeats that stand for all quiescent groups of a node.
 extension NodeProcess {
     func tickLater() {
-        simulation.after(leases.interval) { [weak self] in
+        simulation.after(leases.tickInterval) { [weak self] in
             self?.perform { [weak self] in
                 guard let self else { return }
                 carryOut(leases.tick(shards[0]))

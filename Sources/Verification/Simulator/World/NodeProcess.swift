@@ -39,7 +39,7 @@ final class NodeProcess {
         self.node = node
         self.number = number
         simulation = node.simulation
-        leases = SharedLeases(process: number, settings: node.simulation.limits.group, fewGroups: 0)
+        leases = SharedLeases(process: number, settings: node.simulation.limits.group, groupsWithoutBackoffMax: 0)
         let epoch: Int64 = 1_800_000_000_000
         vfs = FaultVFS(
             name: "\(simulation.name)-\(node.id)", disk: node.disk, seed: node.random.next(),
@@ -79,12 +79,12 @@ final class NodeProcess {
         if let plan = simulation.plan { host = SimulatedHost(self, plan: plan) }
         let map = simulation.map(at: node.id)
         let router = Router(
-            cluster: map, shards: host?.shards.executors ?? shards.prefix(map.shards.count).map(\.server), describer: NoDescription(),
+            cluster: map, shards: host?.shards.executors ?? shards.prefix(map.shards.count).map(\.server), nodeDescriber: NoDescription(),
             random: { [unowned node] in node.random.next() },
             clock: RouterClock(
                 wallMilliseconds: { [unowned node] in UInt64(clamping: node.wallClockMicroseconds / 1000) },
                 now: { [unowned node] in node.clock.local(node.simulation.now) },
-                later: { [unowned self] time, body in simulation.after(time) { [weak self] in self?.perform(body) } }))
+                runAfter: { [unowned self] time, body in simulation.after(time) { [weak self] in self?.perform(body) } }))
         anyRouter = router
         host?.start(router)
     }
@@ -150,7 +150,7 @@ final class NodeProcess {
         host?.front.runLoop()
         body()
         if !isOver { host?.front.runLoop() }
-        let isAwaited = replicas.map { reports.mailbox.expect($0.server.awaited, of: $0.ordinal) }
+        let isAwaited = replicas.map { reports.mailbox.setAwaited($0.server.awaitedCompletions, of: $0.ordinal) }
         if isAwaited.contains(true) {
             deliver()
             if !isOver { host?.front.runLoop() }

@@ -6,7 +6,7 @@ import DecreeVirtualWorld
 
 /// Carries out one kind of procedure, without Lua: it adds one to a number.
 extension ShardProcess: ProcedurePort {
-    var budgeted: (any BudgetedProcedurePort)? { IncrementProcedure() }
+    var budgetedPort: (any BudgetedProcedurePort)? { IncrementProcedure() }
 
     func text(of source: Procedure.Source) -> Bytes? { source.text }
 
@@ -40,6 +40,6 @@ private struct IncrementProcedure: BudgetedProcedurePort {
             conditions: [], expected: [ExpectedRow(key: key, content: row?.content, expiresAt: row?.expiresAt)],
             commands: [.mutation(.write(Increment(key: key, by: 1)))], reply: text)
         let written = FoundRow(content: .string(text), expiresAt: row?.expiresAt)
-        return ProcedureResult(transaction: transaction, written: [(key, written)])
+        return ProcedureResult(transaction: transaction, writtenRows: [(key, written)])
     }
 }

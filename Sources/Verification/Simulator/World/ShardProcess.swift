@@ -97,7 +97,7 @@ final class ShardProcess {
         writerThread.file = node.fileCheck(tablePath)
         // A long read keeps a transaction open, like any other reader.
         readerThread.willWork = { [unowned self] in
-            node.fileCheck(tablePath).readerOpened(framesMax: simulation.limits.storage.tableFramesMax)
+            node.fileCheck(tablePath).readerOpened(framesMax: simulation.limits.storage.tableWALFramesMax)
         }
         for file in [ledgerThread.file, writerThread.file] {
             file?.processStarted()
@@ -116,11 +116,11 @@ final class ShardProcess {
         let settings = ShardServer.Settings(
             shard: description, node: node.id, nodes: cluster.nodes.map(\.id), cluster: node.settings(ofShard: ordinal),
             group: process.groupSettings,
-            limits: simulation.limits.shard, receivers: history.receivers(of: description), target: history.target(of: description),
-            firstRange: simulation.options.movesKeys ? cluster.history.firstRange(of: description) : nil)
+            limits: simulation.limits.shard, receivers: history.receivers(of: description), mergeTarget: history.target(of: description),
+            initialKeyRange: simulation.options.movesKeys ? cluster.history.firstRange(of: description) : nil)
         let server = startServer(settings, procedures: self, client: ShardClients.init)
         server?.mapIsKnown()
-        server?.shard = { [weak process] in process?.anyRouter?.plainShard($0) }
+        server?.shard = { [weak process] in process?.anyRouter?.directExecutor($0) }
         // Only a host opens a replica again, so the process starts again instead.
         server?.onTableDamaged = { [unowned self] reason in
             node.tableFailed(reason)
@@ -154,7 +154,7 @@ final class ShardProcess {
         let path = ofTable ? tablePath : ledgerPath
         let limits = simulation.limits.storage
         guard let reader = try? LongReader(path: path, vfs: process.vfs.name) else { return nil }
-        node.fileCheck(path).readerOpened(framesMax: ofTable ? limits.tableFramesMax : limits.ledgerFramesMax)
+        node.fileCheck(path).readerOpened(framesMax: ofTable ? limits.tableWALFramesMax : limits.ledgerWALFramesMax)
         return reader
     }
 
@@ -171,7 +171,7 @@ final class ShardProcess {
             check(node.acceptors[ordinal].synced(write, &simulation.votes[ordinal]))
             simulation.note("\(label) has synced write \(write.number)")
         }
-        if case .hashed(let hash) = event, !isWitness, node.damage?.wrongRows[ordinal] == nil {
+        if case .tableHashed(let hash) = event, !isWitness, node.damage?.wrongRows[ordinal] == nil {
             check(simulation.tableHashes[ordinal].note(hash, of: simulation.chosen[ordinal]))
         }
         if case .snapshotInstalled(let snapshot) = event { installed(snapshot) }
@@ -275,11 +275,11 @@ extension ShardProcess: LedgerPort, TablePort {
     }
 
     func read(_ queries: [Query], at time: ReadTime) {
-        if time.followsLog, wasGrantedReads { simulation.statistics.holderReads += 1 }
+        if time.requiresLoggedExpiry, wasGrantedReads { simulation.statistics.holderReads += 1 }
         stores?.table.read(queries, at: time)
     }
 
-    var hasRange: Bool { stores?.table.hasRange ?? false }
+    var hasKeyRange: Bool { stores?.table.hasKeyRange ?? false }
 
     func dropReads(keeping count: Int) { stores?.table.dropReads(keeping: count) }
     func dropLongReads(through number: UInt64) { stores?.table.dropLongReads(through: number) }
@@ -287,7 +287,7 @@ extension ShardProcess: LedgerPort, TablePort {
 
     func openView() {
         simulation.count("script reads a view")
-        node.fileCheck(tablePath).readerOpened(framesMax: simulation.limits.storage.tableFramesMax)
+        node.fileCheck(tablePath).readerOpened(framesMax: simulation.limits.storage.tableWALFramesMax)
         stores?.table.openView()
     }
 
@@ -311,7 +311,7 @@ extension ShardProcess: LedgerPort, TablePort {
     func findExpired(at time: UInt64, fromStart: Bool, onlyDebt: Bool) {
         stores?.table.findExpired(at: time, fromStart: fromStart, onlyDebt: onlyDebt)
     }
-    func check(_ missing: MissingRows) { stores?.table.check(missing) }
+    func checkForDamage(_ missing: MissingRows) { stores?.table.checkForDamage(missing) }
     func hashRows(at slot: Slot) { stores?.table.hashRows(at: slot) }
 }
 
@@ -330,7 +330,7 @@ extension ShardProcess: SnapshotPort {
         isInstalling = true
         stores?.snapshots.install(slot: slot, replayThrough: replayThrough)
     }
-    func judge(_ slot: Slot, _ judgement: SnapshotJudgement) { stores?.snapshots.judge(slot, judgement) }
+    func recordJudgement(_ slot: Slot, _ judgement: SnapshotJudgement) { stores?.snapshots.recordJudgement(slot, judgement) }
 }
 
 extension ShardProcess: NetworkPort {

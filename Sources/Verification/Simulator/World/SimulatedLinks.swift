@@ -82,8 +82,8 @@ final class SimulatedLinks {
             let processes = [node.process?.number, peer.process?.number]
             if ends.updateValue(processes, forKey: there) != processes, let gateway = node.process?.host?.front.gateway {
                 node.process?.perform {
-                    gateway.scripts.share()
-                    gateway.pubSub?.connected()
+                    gateway.scripts.sendScriptsToPeers()
+                    gateway.pubSub?.peerConnected()
                 }
             }
         }

@@ -186,7 +186,7 @@ extension NodeProcess {
                 shards.first { $0.description.id == id }?.received(message, from: sender)
             }
         case .node(let message): received(message, from: sender)
-        case .broadcast(let message): host?.front.gateway?.received(message)
+        case .broadcast(let message): host?.front.gateway?.handleBroadcast(message)
         case .link: break
         }
     }

@@ -127,7 +127,7 @@ extension Simulation {
                     || node.process?.shards.allSatisfy { shard in
                         let report = shard.server.report
                         return !isMember(node, shard: shard.ordinal)
-                            || report.fetching == nil && report.appliedUpTo >= targets[shard.ordinal]
+                            || report.snapshotFetchProgress == nil && report.appliedUpTo >= targets[shard.ordinal]
                     } ?? true
             }
         }

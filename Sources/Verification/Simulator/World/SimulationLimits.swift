@@ -81,8 +81,8 @@ struct SimulationLimits {
         }
         gateway.searchedMembersMax = 1
         shard.movedElementsMax = random.pick(isWide ? [256, 16, 16] : [256, 16, 4, 4])
-        gateway.workMax = random.pick([gateway.workMax, gateway.workMax, 24])
-        storage.readWorkMax = random.pick([storage.readWorkMax, 8, 1])
+        gateway.workInFlightMax = random.pick([gateway.workInFlightMax, gateway.workInFlightMax, 24])
+        storage.elementsPerReadTurnMax = random.pick([storage.elementsPerReadTurnMax, 8, 1])
         // With little work in a step, ordinary commands take several.
         var steps = SeededRandom(seed: seed &+ 2 << 48, .wholeNode)
         shard.stepWorkMax = steps.pick([shard.stepWorkMax, 400, 60, 60, 20])
@@ -108,12 +108,12 @@ struct SimulationLimits {
         storage.compactionStepSlots = random.pick([1...4, 1...64, 256...1024])
         storage.logBytesMax = random.pick([256 << 20, 256 << 20, 400_000, 120_000])
         storage.snapshotsMax = random.pick([2, 1, 3])
-        storage.ledgerFramesMax = random.pick([16_384, checkpointFrames * 2])
+        storage.ledgerWALFramesMax = random.pick([16_384, checkpointFrames * 2])
         // These limits hold however much space is free, so that readers often stop writes.
         storage.readerFreeBytesMin = .max
         // No reader can end during a simulated attempt, since all run on one thread. So the attempts come as often as SQLite looks in a real one.
         storage.readerRetryMilliseconds = 25
-        storage.tableFramesMax = random.pick([65_536, checkpointFrames * 2])
+        storage.tableWALFramesMax = random.pick([65_536, checkpointFrames * 2])
         storage.reserveBytes = random.pick([100_000, 30_000, 400_000])
         storage.unwrittenEntriesMax = random.pick([65_536, 1, 8, 100])
         storage.unwrittenBytesMax = random.pick([32 << 20, 32 << 20, 20_000])
@@ -124,7 +124,7 @@ struct SimulationLimits {
         storage.tableFreePagesKept = random.pick([1024, 0, 4])
         shard.movedElementsMax = random.pick([256, 1, 3])
         runsInlineWork = random.pick([false, true])
-        storage.idlePassesMax = random.pick([nil, nil, 1])
-        storage.closesAtStart = storage.idlePassesMax != nil && random.pick([false, true])
+        storage.idleScrubPassesMax = random.pick([nil, nil, 1])
+        storage.closesTableAtStart = storage.idleScrubPassesMax != nil && random.pick([false, true])
     }
 }

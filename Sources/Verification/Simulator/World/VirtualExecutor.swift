@@ -33,7 +33,7 @@ final class VirtualExecutor: StorageExecutor {
         return true
     }
 
-    func readBeside(_ body: () -> Bool) -> Bool {
+    func readConcurrently(_ body: () -> Bool) -> Bool {
         guard allowsInlineWork.load(ordering: .relaxed), body() else { return false }
         hasRunInline.store(true, ordering: .relaxed)
         return true
@@ -141,12 +141,12 @@ final class StorageReports: Sendable {
 
     func handlers(shard ordinal: Int) -> StorageHandlers {
         StorageHandlers(
-            completed: { event in
+            onCompletion: { event in
                 if case .ledgerCommitted = event { self.contents.withLock { $0.committed.append(ordinal) } }
                 self.mailbox.post(event, from: ordinal)
             },
-            failed: { error in self.contents.withLock { $0.failure = $0.failure ?? error } }, stalled: { _ in },
-            noticed: { notice in self.contents.withLock { $0.notices.append(notice) } })
+            onFailure: { error in self.contents.withLock { $0.failure = $0.failure ?? error } }, onStall: { _ in },
+            onNotice: { notice in self.contents.withLock { $0.notices.append(notice) } })
     }
 
     var failure: StorageError? { contents.withLock { $0.failure } }

@@ -7,7 +7,7 @@ struct DiskSpace {
     private let reservePath: String
     private let reserve: DiskReserve
     private let fileSystem: any StorageFileSystem
-    let snapshots: SnapshotSpace
+    let snapshotSpace: SnapshotSpace
     private(set) var hasFreeSpace = true
 
     /// `directory` is the node's directory, which holds the reserve file.
@@ -16,47 +16,47 @@ struct DiskSpace {
         reservePath = DiskReserve.path(in: directory)
         reserve = environment.limits.reserve
         fileSystem = environment.fileSystem
-        snapshots = SnapshotSpace(directory: directory, environment)
+        snapshotSpace = SnapshotSpace(directory: directory, environment)
     }
 
-    var isShort: Bool { fileSystem.freeBytes(in: directory).map { $0 < reserve.freeBytesToWrite } ?? false }
+    var isBelowReserve: Bool { fileSystem.freeBytes(in: directory).map { $0 < reserve.freeBytesToWrite } ?? false }
 
     /// Deletes the reserve file if the disk is too full to open the databases, which takes a little space.
-    func freeSpaceToOpen() {
+    func releaseReserveIfTooFullToOpen() {
         guard let free = fileSystem.freeBytes(in: directory), free < reserve.freeBytesToOpen else { return }
         _ = fileSystem.releaseSpace(reservePath)
     }
 
     /// Returns the free bytes to pass to `update`, or nil if they are unknown. If writes would be refused, it first deletes snapshots to
     /// free space, which may take a while.
-    func measure() -> UInt64? {
+    func measureFreeBytes() -> UInt64? {
         guard let free = fileSystem.freeBytes(in: directory) else { return nil }
-        return hasFreeSpace && free >= reserve.freeBytesToWrite ? free : snapshots.yieldToWrites() ?? free
+        return hasFreeSpace && free >= reserve.freeBytesToWrite ? free : snapshotSpace.freeSpaceForWrites() ?? free
     }
 
     /// Updates `hasFreeSpace` from a periodic measurement, and recreates the reserve file once there is space for it. Returns the new value
     /// of `hasFreeSpace`, or nil if it is unchanged.
-    mutating func check(free: UInt64?) -> Bool? {
+    mutating func update(free: UInt64?) -> Bool? {
         guard let free else { return nil }
-        var isKept = fileSystem.fileNumber(of: reservePath) != nil
+        var isKept = fileSystem.fileIdentity(of: reservePath) != nil
         var left = free
         if !isKept, free >= reserve.freeBytesToRecreate, fileSystem.reserveSpace(reservePath, byteCount: reserve.byteCount) {
             isKept = true
             left -= reserve.byteCount
         }
-        if hasFreeSpace, left < reserve.freeBytesToWrite { return change(to: false) }
-        if !hasFreeSpace, isKept, left >= reserve.freeBytesToResumeWrites { return change(to: true) }
+        if hasFreeSpace, left < reserve.freeBytesToWrite { return setHasFreeSpace(false) }
+        if !hasFreeSpace, isKept, left >= reserve.freeBytesToResumeWrites { return setHasFreeSpace(true) }
         return nil
     }
 
     /// Records that SQLite has found the disk full, and deletes the reserve file. Returns the new value of `hasFreeSpace`, which is false,
     /// or nil if it was false already.
-    mutating func noteDiskFull() -> Bool? {
+    mutating func recordDiskFull() -> Bool? {
         _ = fileSystem.releaseSpace(reservePath)
-        return hasFreeSpace ? change(to: false) : nil
+        return hasFreeSpace ? setHasFreeSpace(false) : nil
     }
 
-    private mutating func change(to hasFreeSpace: Bool) -> Bool {
+    private mutating func setHasFreeSpace(_ hasFreeSpace: Bool) -> Bool {
         self.hasFreeSpace = hasFreeSpace
         return hasFreeSpace
     }

@@ -6,9 +6,9 @@ import Synchronization
 package final class SnapshotRegistry: Sendable {
     fileprivate struct State {
         /// The bytes that each unfinished snapshot has written and has yet to write, by the path of its file.
-        var copies: [String: (written: UInt64, remaining: UInt64)] = [:]
+        var copiesInFlight: [String: (written: UInt64, remaining: UInt64)] = [:]
         /// The snapshots that may be deleted, by the path of their folder. Each list has the oldest first.
-        var expendable: [String: [SnapshotSpace.Expendable]] = [:]
+        var deletableSnapshots: [String: [SnapshotSpace.DeletableSnapshot]] = [:]
     }
 
     /// Files are deleted under this lock, so that no thread finds the disk full while another one frees it.
@@ -21,12 +21,12 @@ package final class SnapshotRegistry: Sendable {
 /// (docs/internals/snapshot-files.md, "Disk space").
 struct SnapshotSpace: Sendable {
     /// A snapshot that can be deleted without a loss, since the replica's table has all of its writes. Any thread may delete its file.
-    struct Expendable: Sendable {
+    struct DeletableSnapshot: Sendable {
         let path: String
         let byteCount: UInt64
         let isInTransfer: Bool
         let awaitsReader: Bool
-        let noticed: @Sendable (String) -> Void
+        let onNotice: @Sendable (String) -> Void
     }
 
     /// The free inodes that a new snapshot needs. It takes up to four itself, and the others stay for the write-ahead logs and the node's
@@ -48,72 +48,78 @@ struct SnapshotSpace: Sendable {
 
     /// The free space below which snapshots are deleted or abandoned. If the reserve file is missing, it includes the space to recreate
     /// that.
-    private var floorBytes: UInt64 {
-        reserve.freeBytesToKeepSnapshots + (fileSystem.fileNumber(of: DiskReserve.path(in: directory)) == nil ? reserve.byteCount : 0)
+    private var freeBytesMin: UInt64 {
+        reserve.freeBytesToKeepSnapshots + (fileSystem.fileIdentity(of: DiskReserve.path(in: directory)) == nil ? reserve.byteCount : 0)
     }
 
     /// Claims space for the file at `path` to grow to `byteCount`, or renews the claim. It deletes idle snapshots if that frees enough.
     /// Returns nil on success. Otherwise it returns the space that a new attempt would lack, and the caller has to delete the file and call
     /// `releaseClaim`.
-    func claim(_ path: String, byteCount: UInt64, written: UInt64) -> DiskShortage? {
+    func claimSpace(_ path: String, byteCount: UInt64, written: UInt64) -> DiskShortage? {
         registry.state.withLock { state in
-            let folder: String = FileSystem.parent(of: path)
+            let folder: String = FileSystem.parentDirectory(of: path)
             guard let free = fileSystem.freeBytes(in: folder) else { return nil }
-            let isNew: Bool = state.copies[path] == nil
+            let isNew: Bool = state.copiesInFlight[path] == nil
             // Cap the size, since it may come from a peer, and the additions below must not overflow.
             let remaining: UInt64 = min(byteCount - min(written, byteCount), 1 << 50)
-            let toContinue: UInt64 = floorBytes + remaining
-            let toBegin: UInt64 = state.copies.reduce(toContinue + reserve.snapshotMarginBytes) {
+            let toContinue: UInt64 = freeBytesMin + remaining
+            let toBegin: UInt64 = state.copiesInFlight.reduce(toContinue + reserve.snapshotMarginBytes) {
                 $1.key == path ? $0 : $0 + $1.value.remaining
             }
             let needed: UInt64 = isNew ? toBegin : toContinue
-            let idle: [Expendable] = free < needed ? existing(state).filter { !$0.isInTransfer } : []
+            let idle: [DeletableSnapshot] = free < needed ? deletionCandidates(state).filter { !$0.isInTransfer } : []
             let available: UInt64 = idle.reduce(free) { $0 + $1.byteCount }
             let inodes: UInt64 = isNew ? Self.freeInodesMin - min(fileSystem.freeInodes(in: folder) ?? .max, Self.freeInodesMin) : 0
             guard available >= needed, inodes == 0 else { return DiskShortage(bytes: toBegin - min(available, toBegin), inodes: inodes) }
             _ = delete(idle, free: free, until: needed)
-            state.copies[path] = (written, remaining)
+            state.copiesInFlight[path] = (written, remaining)
             return nil
         }
     }
 
-    func release(_ path: String) { registry.state.withLock { $0.copies[path] = nil } }
+    func releaseClaim(_ path: String) { registry.state.withLock { $0.copiesInFlight[path] = nil } }
 
-    func setExpendable(_ snapshots: [Expendable], in folder: String) {
-        registry.state.withLock { $0.expendable[folder] = snapshots.isEmpty ? nil : snapshots }
+    func setDeletable(_ snapshots: [DeletableSnapshot], in folder: String) {
+        registry.state.withLock { $0.deletableSnapshots[folder] = snapshots.isEmpty ? nil : snapshots }
     }
 
     /// Deletes stored snapshots while too little space is free for clients' writes. Returns the bytes that those writes can count on, or
     /// nil if there are no snapshots. The bytes of unfinished copies count as free, since these are abandoned at their next step.
     @discardableResult
-    func yieldToWrites() -> UInt64? {
+    func freeSpaceForWrites() -> UInt64? {
         registry.state.withLock { state in
-            guard !state.expendable.isEmpty || !state.copies.isEmpty, var free = fileSystem.freeBytes(in: directory) else { return nil }
-            if free < floorBytes {
-                let all: [Expendable] = existing(state)
-                free = delete(all.filter { !$0.isInTransfer } + all.filter(\.isInTransfer), free: free, until: floorBytes)
+            guard !state.deletableSnapshots.isEmpty || !state.copiesInFlight.isEmpty, var free = fileSystem.freeBytes(in: directory) else {
+                return nil
             }
-            return state.copies.values.reduce(free) { $0 + $1.written }
+            if free < freeBytesMin {
+                let all: [DeletableSnapshot] = deletionCandidates(state)
+                free = delete(all.filter { !$0.isInTransfer } + all.filter(\.isInTransfer), free: free, until: freeBytesMin)
+            }
+            return state.copiesInFlight.values.reduce(free) { $0 + $1.written }
         }
     }
 
     /// Deletes all snapshots that are not in transfer, after a write has failed for lack of space. It ignores the free bytes, since they
     /// may not reflect a quota.
-    func deleteIdle() { registry.state.withLock { _ = delete(existing($0).filter { !$0.isInTransfer }, free: 0, until: .max) } }
+    func deleteIdleSnapshots() {
+        registry.state.withLock { _ = delete(deletionCandidates($0).filter { !$0.isInTransfer }, free: 0, until: .max) }
+    }
 
-    private func existing(_ state: SnapshotRegistry.State) -> [Expendable] {
-        let all = state.expendable.sorted { $0.key < $1.key }.flatMap(\.value).filter { fileSystem.fileNumber(of: $0.path) != nil }
+    private func deletionCandidates(_ state: SnapshotRegistry.State) -> [DeletableSnapshot] {
+        let all = state.deletableSnapshots.sorted { $0.key < $1.key }.flatMap(\.value).filter {
+            fileSystem.fileIdentity(of: $0.path) != nil
+        }
         return all.filter { !$0.awaitsReader } + all.filter(\.awaitsReader)
     }
 
     /// Deletes snapshots in order until `needed` bytes are free, and returns the free bytes. It adds up the files' sizes and does not
     /// measure again, since some file systems report freed blocks late.
-    private func delete(_ snapshots: [Expendable], free: UInt64, until needed: UInt64) -> UInt64 {
+    private func delete(_ snapshots: [DeletableSnapshot], free: UInt64, until needed: UInt64) -> UInt64 {
         var free: UInt64 = free
         for snapshot in snapshots where free < needed {
             guard fileSystem.releaseSpace(snapshot.path) else { continue }
             free += snapshot.byteCount
-            snapshot.noticed("\(snapshot.path) is deleted to make room: the table has all of its writes")
+            snapshot.onNotice("\(snapshot.path) is deleted to make room: the table has all of its writes")
         }
         return free
     }

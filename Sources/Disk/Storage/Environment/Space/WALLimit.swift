@@ -18,7 +18,7 @@ struct WALLimit {
 
     /// Returns whether a write transaction may begin. If the log is too long, it tries to truncate the log, and waits for the reader up to
     /// the connection's busy timeout.
-    func isOpen(_ connection: borrowing Connection) throws(StorageError) -> Bool {
+    func admitWrite(_ connection: borrowing Connection) throws(StorageError) -> Bool {
         guard isTooLong(connection) else { return true }
         // Truncate the log, so that the next write starts it from the beginning.
         return try connection.checkpoint(.truncate).isComplete
@@ -42,6 +42,6 @@ struct WALLimit {
     }
 
     private func freeBytes(_ connection: borrowing Connection) -> UInt64? {
-        fileSystem.freeBytes(in: FileSystem.parent(of: connection.path))
+        fileSystem.freeBytes(in: FileSystem.parentDirectory(of: connection.path))
     }
 }

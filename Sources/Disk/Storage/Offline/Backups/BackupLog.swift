@@ -13,14 +13,14 @@ package final class BackupLog {
     private let isDurable: Bool
     private var segments: LogSegments?
     /// The slot just before the log's first entry.
-    package let start: Slot
-    package private(set) var last: Slot
+    package let baseSlot: Slot
+    package private(set) var lastSlot: Slot
     /// The stamp of the last entry appended through this instance, or zero if there is none.
     package private(set) var lastStamp: Stamp = .zero
 
     private static let pageBytesMax: Int = 4 << 20
     /// How long to wait for SQLite's lock, since a restore may read the file while the backup follower writes it.
-    private static let busyMilliseconds: Int32 = 30_000
+    private static let busyTimeoutMilliseconds: Int32 = 30_000
     /// The same columns as a ledger's `log_rows`. Here the row id, `place`, is simply the slot.
     private static let schema: String = """
         CREATE TABLE IF NOT EXISTS log_rows (
@@ -30,7 +30,7 @@ package final class BackupLog {
 
     /// Opens a log in one SQLite file, which already has the entries up to `last`. Without `last`, the log is empty.
     package init(path: String, after start: Slot, through last: Slot? = nil, isDurable: Bool = false, environment: StorageEnvironment) {
-        (self.path, self.environment, self.isDurable, self.start, self.last) = (path, environment, isDurable, start, last ?? start)
+        (self.path, self.environment, self.isDurable, self.baseSlot, self.lastSlot) = (path, environment, isDurable, start, last ?? start)
     }
 
     /// Opens a durable log in append-only segment files, which may be copied while they grow. A copy of a SQLite file could mix pages of
@@ -47,8 +47,8 @@ package final class BackupLog {
     /// reply is malformed, or does not begin right after `lastSlot`.
     package func append(page bytes: [UInt8]) throws(StorageError) -> Slot? {
         guard let page = try? LogPage(bytes: bytes) else { return nil }
-        guard let first = page.entries.first else { return min(page.availableUpTo, last) }
-        guard first.slot == last.next else { return nil }
+        guard let first = page.entries.first else { return min(page.availableUpTo, lastSlot) }
+        guard first.slot == lastSlot.next else { return nil }
         try append(page.entries)
         return page.availableUpTo
     }
@@ -57,7 +57,7 @@ package final class BackupLog {
     package func append(_ entries: [SlottedEntry]) throws(StorageError) {
         guard let end = entries.last else { return }
         if let segments { try segments.append(entries) } else { try insert(entries) }
-        last = end.slot
+        lastSlot = end.slot
         lastStamp = end.entry.stamp
     }
 
@@ -86,8 +86,8 @@ package final class BackupLog {
             """)
     }
 
-    package func times() throws(StorageError) -> EntryTimes {
-        if let segments { return EntryTimes(corrections: try segments.corrections(through: last)) }
+    package func entryTimes() throws(StorageError) -> EntryTimes {
+        if let segments { return EntryTimes(corrections: try segments.corrections(through: lastSlot)) }
         guard try environment.fileSystem.byteCount(of: path) != nil else { return EntryTimes(corrections: []) }
         let connection: Connection = try connect()
         guard try connection.hasTable("corrected_times") else { return EntryTimes(corrections: []) }
@@ -101,9 +101,9 @@ package final class BackupLog {
     package func forEachPage(after first: Slot = .none, through end: Slot, _ body: ([SlottedEntry]) throws(StorageError) -> Void)
         throws(StorageError)
     {
-        var reached: Slot = max(start, first)
-        while reached < min(end, last) {
-            let page: [SlottedEntry] = try page(after: reached, through: min(end, last))
+        var reached: Slot = max(baseSlot, first)
+        while reached < min(end, lastSlot) {
+            let page: [SlottedEntry] = try page(after: reached, through: min(end, lastSlot))
             guard let row = page.last else { throw .damaged(path, "it lacks slot \(reached.next), or that is not what was written") }
             try body(page)
             reached = row.slot
@@ -112,10 +112,12 @@ package final class BackupLog {
 
     /// Returns the last entry that can be read without a gap, and the damage that stopped the reading. `damage` is nil if the files just
     /// end there.
-    package func lastStored() throws(StorageError) -> (row: SlottedEntry?, damage: StorageError?) {
+    package func lastReadableEntry() throws(StorageError) -> (row: SlottedEntry?, damage: StorageError?) {
         var found: SlottedEntry?
         do throws(StorageError) {
-            while found?.slot ?? start < last, let row = try page(after: found?.slot ?? start, through: last).last { found = row }
+            while found?.slot ?? baseSlot < lastSlot, let row = try page(after: found?.slot ?? baseSlot, through: lastSlot).last {
+                found = row
+            }
         } catch {
             guard error.kind == .damaged else { throw error }
             return (found, error)
@@ -124,20 +126,22 @@ package final class BackupLog {
     }
 
     /// A cheap check of the log: throws if a segment file, the first entry or the last entry is missing.
-    package func checkEnds() throws(StorageError) {
-        try segments?.checkPresence()
-        for slot in [start.next, last] where slot > start { try forEachPage(after: slot.advanced(by: -1), through: slot) { _ in } }
+    package func checkFirstAndLastEntry() throws(StorageError) {
+        try segments?.checkSegmentsExist()
+        for slot in [baseSlot.next, lastSlot] where slot > baseSlot {
+            try forEachPage(after: slot.advanced(by: -1), through: slot) { _ in }
+        }
     }
 
     private func page(after first: Slot, through end: Slot) throws(StorageError) -> [SlottedEntry] {
         if let segments { return try segments.page(after: first, through: end) }
         guard try environment.fileSystem.byteCount(of: path) != nil else { return [] }
         let connection: Connection = try connect()
-        let statement: Statement = try connection.prepare(LogRow.read)
+        let statement: Statement = try connection.prepare(LogRow.selectSQL)
         try statement.bind(first.next.rawValue, at: 1)
         var page: [SlottedEntry] = []
         var byteCount: Int = 0
-        while byteCount < Self.pageBytesMax, try statement.step(), let row = LogRow.entry(statement),
+        while byteCount < Self.pageBytesMax, try statement.step(), let row = LogRow.decodeEntry(statement),
             row.slot == first.next.advanced(by: page.count), row.slot <= end
         {
             page.append(row)
@@ -149,6 +153,6 @@ package final class BackupLog {
     /// Opens the file read-write even for reading, because SQLite may have to roll back the transaction of a killed backup follower. If the
     /// file is write-protected, SQLite falls back to read-only.
     private func connect() throws(StorageError) -> Connection {
-        try Database.connect(path, .readWrite, busyTimeout: Self.busyMilliseconds, vfs: environment.vfs)
+        try Database.connect(path, .readWrite, busyTimeout: Self.busyTimeoutMilliseconds, vfs: environment.vfs)
     }
 }

@@ -24,7 +24,7 @@ package final class BackupRows {
         if !isCurrent {
             try fileSystem.delete(scratchPath)
             try fileSystem.copy(path, to: scratchPath)
-            try SnapshotFile.upgrade(scratchPath, nil)
+            try SnapshotFile.upgradeSchema(scratchPath, nil)
         }
         let current: String = isCurrent ? path : scratchPath
         // The copy can be unlinked right away, since the open connection can still read it.
@@ -34,7 +34,7 @@ package final class BackupRows {
         let stored = FileReader(path: current, vfs: nil, checksums: nil)
         rows = OverlaidRows(OverlaidRows.Memory(state, machine), over: stored, cachedBytesMax: 8 << 20)
         do {
-            try stored.holdPresentState()
+            try stored.pinCurrentState()
             // Finish, in memory, any long command that was running when the backup was taken.
             var slot: UInt64 = state.appliedUpTo.rawValue
             while machine.deferred.wantsStep {
@@ -48,7 +48,7 @@ package final class BackupRows {
     }
 
     /// The time by which the backup's keys expire: the log's clock at the backup's slot, in milliseconds since 1970.
-    package var time: UInt64 { rows.time }
+    package var logTimeMilliseconds: UInt64 { rows.time }
 
     /// Passes the rows of the keys in these ranges to `body`, in the form in which a shard's split sends them. Expired keys are included.
     package func forEachRow(in ranges: [KeyBounds], _ body: (Key, TransferredRow) throws -> Void) throws {

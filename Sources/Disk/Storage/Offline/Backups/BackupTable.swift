@@ -34,14 +34,14 @@ package struct BackupTable: Sendable {
     /// Makes the file a copy of a snapshot, or of a replica's table with its write-ahead log. The copy has this release's schema.
     package func copy(from source: String) throws(StorageError) {
         try environment.fileSystem.delete(path)
-        let group: GroupRecord? = try Reading.file(source, .table) { (connection) throws(StorageError) in
+        let group: GroupRecord? = try ReadOnlyAccess.withConnection(source, .table) { (connection) throws(StorageError) in
             let backup = try TableBackup(of: connection, to: path, vfs: environment.vfs)
             while try !backup.step() {}
             return try GroupRecord.read(connection)
         }
         guard let group else { throw .damaged(source, "it is missing or empty") }
-        try SnapshotFile.upgrade(path, environment.vfs)
-        try SnapshotFile.finish(path, group, vfs: environment.vfs)
+        try SnapshotFile.upgradeSchema(path, environment.vfs)
+        try SnapshotFile.makeSelfContained(path, group, vfs: environment.vfs)
     }
 
     /// Verifies all pages and rows. Throws `damaged` if a restore would refuse the file.
@@ -49,29 +49,31 @@ package struct BackupTable: Sendable {
 
     /// Returns the slot and stamp of the last entry that the table has applied, and its number of keys.
     package func position() throws(StorageError) -> (slot: Slot, stamp: Stamp, keyCount: UInt64) {
-        guard let state = try TableState.read(reader()) else { throw StorageError(.damaged, "\(path) has no state row") }
+        guard let state = try TableState.read(openForReading()) else { throw StorageError(.damaged, "\(path) has no state row") }
         return (state.appliedUpTo, state.stamp, state.keyCount)
     }
 
     /// Replaces the record of which keys the shard serves.
-    package func record(_ transfers: KeyTransfers) throws(StorageError) {
+    package func replaceTransfers(_ transfers: KeyTransfers) throws(StorageError) {
         let connection: Connection = try Database.connect(path, .readWrite, vfs: environment.vfs)
         try TransferTable.write(transfers.all, connection)
-        try MachineTables.writeHash(connection)
+        try StateMachineTables.writeHash(connection)
     }
 
-    package func transfers() throws(StorageError) -> KeyTransfers { try KeyTransfers(TransferTable.read(reader())) }
+    package func transfers() throws(StorageError) -> KeyTransfers { try KeyTransfers(TransferTable.read(openForReading())) }
 
     /// Returns the open transactions across shards in which this shard is a participant.
-    package func parts() throws(StorageError) -> [OpenTransaction] { try PartTable.read(reader()).all.map(\.open) }
+    package func openTransactions() throws(StorageError) -> [OpenTransaction] {
+        try TransactionPartTable.read(openForReading()).all.map(\.open)
+    }
 
     /// Applies the entries of `log` up to `end`. The log has to have all entries after the table's current slot.
     package func rollForward(_ log: BackupLog, through end: Slot, _ observer: Observer = Observer()) throws(StorageError) {
         let start: Slot = try position().slot
         guard end > start || observer.watch != nil else { return }
-        try change(observer) { (table, group) throws(StorageError) in
+        try withOpenTable(observer) { (table, group) throws(StorageError) in
             try log.forEachPage(after: start, through: end) { (entries) throws(StorageError) in
-                for entry in entries { group.take(entry) }
+                for entry in entries { group.addChosen(entry) }
                 try table.replay(entries)
                 // Discard the reports of changed transactions. Only a running replica consumes them, so they would pile up here.
                 _ = table.applied.takePartChanges()
@@ -82,20 +84,20 @@ package struct BackupTable: Sendable {
 
     /// Applies the entries that `settle` has returned for another copy of the table. Does nothing unless this copy is at the slot where
     /// that one was.
-    package func repeatSettling(_ entries: [SlottedEntry], _ observer: Observer) throws(StorageError) {
+    package func applySettlingEntries(_ entries: [SlottedEntry], _ observer: Observer) throws(StorageError) {
         guard try entries.first?.slot == position().slot.next else { return }
-        try change(observer) { (table, _) throws(StorageError) in try table.replay(entries) }
+        try withOpenTable(observer) { (table, _) throws(StorageError) in try table.replay(entries) }
     }
 
     /// Leaves nothing open in the table: finishes the long commands, cancels the writes that wait for locks, commits the transactions
     /// across shards that `commits` names, and aborts the others. It does so by applying entries of its own, which the cluster's log does
     /// not have, and returns them.
     package func settle(committing commits: [TransactionID: [PreparedSlot]]) throws(StorageError) -> [SlottedEntry] {
-        guard !Self.nextMutations(try TableFile.machine(reader()).deferred, commits).isEmpty else { return [] }
+        guard !Self.nextSettlingMutations(try TableFile.machine(openForReading()).deferred, commits).isEmpty else { return [] }
         var added: [SlottedEntry] = []
-        try change { (table, _) throws(StorageError) in
+        try withOpenTable { (table, _) throws(StorageError) in
             // A decision may let a waiting prepare or lock through, which then needs a decision too.
-            while case let mutations = Self.nextMutations(table.applied.deferred, commits), !mutations.isEmpty {
+            while case let mutations = Self.nextSettlingMutations(table.applied.deferred, commits), !mutations.isEmpty {
                 for mutation in mutations { added.append(try Self.apply(mutation, to: &table)) }
             }
         }
@@ -103,22 +105,24 @@ package struct BackupTable: Sendable {
     }
 
     /// Like `settle`, but leaves open the transactions that `commits` does not name, for an operator to look at.
-    package func finish(committing commits: [TransactionID: [PreparedSlot]], _ observer: Observer = Observer()) throws(StorageError) {
-        try change(observer) { (table, _) throws(StorageError) in
-            while let mutation = Self.nextMutations(table.applied.deferred, commits).first(where: Self.keepsParts) {
+    package func settleKeepingUndecided(committing commits: [TransactionID: [PreparedSlot]], _ observer: Observer = Observer())
+        throws(StorageError)
+    {
+        try withOpenTable(observer) { (table, _) throws(StorageError) in
+            while let mutation = Self.nextSettlingMutations(table.applied.deferred, commits).first(where: Self.keepsTransactionRecords) {
                 _ = try Self.apply(mutation, to: &table)
             }
         }
     }
 
-    private static func keepsParts(_ mutation: Mutation) -> Bool {
+    private static func keepsTransactionRecords(_ mutation: Mutation) -> Bool {
         switch mutation {
         case .twoPhase(.abort), .twoPhase(.forget): false
         default: true
         }
     }
 
-    private static func apply(_ mutation: Mutation, to table: inout OpenTable) throws(StorageError) -> SlottedEntry {
+    private static func apply(_ mutation: Mutation, to table: inout OpeningTable) throws(StorageError) -> SlottedEntry {
         let command = SessionCommand(session: .none, sequence: 0, answeredBelow: 0, mutation: mutation)
         let entry = Entry(ballot: .zero, stamp: table.applied.appliedStamp, content: .command(command.bytes))
         let row = SlottedEntry(slot: table.applied.appliedUpTo.next, entry: entry)
@@ -126,7 +130,7 @@ package struct BackupTable: Sendable {
         return row
     }
 
-    private static func nextMutations(_ deferred: DeferredCommands, _ commits: [TransactionID: [PreparedSlot]]) -> [Mutation] {
+    private static func nextSettlingMutations(_ deferred: DeferredCommands, _ commits: [TransactionID: [PreparedSlot]]) -> [Mutation] {
         if deferred.wantsStep { return [.step(workMax: .max)] }
         // Cancel the writes that wait for locks before any decision releases those. The cluster may yet refuse such a write, so the backup
         // must not apply it.
@@ -140,30 +144,32 @@ package struct BackupTable: Sendable {
         return parts.isEmpty ? [] : [.twoPhase(.forget(parts.map(\.id)))]
     }
 
-    package func seal() throws(StorageError) -> TableSeal { try TableSeal(reader()) }
+    package func readSeal() throws(StorageError) -> TableSeal { try TableSeal(openForReading()) }
 
-    private func reader() throws(StorageError) -> Connection {
+    private func openForReading() throws(StorageError) -> Connection {
         let connection: Connection = try Database.connect(path, .immutable, vfs: environment.vfs)
         try Schema.check(connection, .table)
         return connection
     }
 
     /// Opens the file as a table, runs `body`, and turns the file back into a snapshot, without a write-ahead log. The caller syncs it.
-    private func change(_ observer: Observer = Observer(), _ body: (inout OpenTable, inout GroupRecord) throws(StorageError) -> Void)
+    private func withOpenTable(
+        _ observer: Observer = Observer(), _ body: (inout OpeningTable, inout GroupRecord) throws(StorageError) -> Void
+    )
         throws(StorageError)
     {
-        guard let state = try TableState.read(reader()) else { throw StorageError(.damaged, "\(path) has no state row") }
-        var group = try GroupRecord.read(reader())
+        guard let state = try TableState.read(openForReading()) else { throw StorageError(.damaged, "\(path) has no state row") }
+        var group = try GroupRecord.read(openForReading())
         // This nested function closes the table on return. Only then can its write-ahead log be removed.
         func apply() throws(StorageError) {
             let checksums = PageChecksums(PageMap(unknownBytes: try environment.fileSystem.byteCount(of: path) ?? 0))
-            var table = try OpenTable(path: path, checksums: checksums, environment: environment, expected: state, hashEvery: .max)
+            var table = try OpeningTable(path: path, checksums: checksums, environment: environment, expected: state, hashEvery: .max)
             table.applied.recorder.onRefusal = observer.onRefusal
-            if let watch = observer.watch { try table.applied.use(watch) }
+            if let watch = observer.watch { try table.applied.attach(watch) }
             try body(&table, &group)
             if table.applied.isDirty { try table.writeBatch() }
         }
         try apply()
-        try SnapshotFile.finish(path, group, vfs: environment.vfs)
+        try SnapshotFile.makeSelfContained(path, group, vfs: environment.vfs)
     }
 }

@@ -24,7 +24,7 @@ package struct EntryTimes {
     private let earliestTimes: [UInt64]
     /// Whether the log's last stamp was still ahead of the clocks when the backup follower last polled. Only then does `time(of:)` use
     /// `upperBound(of:)`. Otherwise the clocks may just have been behind for a while, and the stamps right.
-    package var endsAhead: Bool = false
+    package var isLastStampInFuture: Bool = false
 
     init(corrections: [Correction]) {
         self.corrections = corrections
@@ -32,11 +32,11 @@ package struct EntryTimes {
     }
 
     package func correction(of slot: Slot) -> Correction? {
-        corrections.prefix(count(upTo: slot)).last.flatMap { $0.slots.contains(slot) ? $0 : nil }
+        corrections.prefix(correctionCount(upTo: slot)).last.flatMap { $0.slots.contains(slot) ? $0 : nil }
     }
 
     /// The number of corrections that begin at this slot or before it.
-    private func count(upTo slot: Slot) -> Int {
+    private func correctionCount(upTo slot: Slot) -> Int {
         var low: Int = 0
         var high: Int = corrections.count
         while low < high {
@@ -50,12 +50,12 @@ package struct EntryTimes {
     /// and have been right since. Returns nil if they were not set back.
     package func upperBound(of row: SlottedEntry) -> UInt64? {
         let time: UInt64 = correction(of: row.slot)?.time ?? row.entry.stamp.rawValue
-        guard let later = earliestTimes.dropFirst(count(upTo: row.slot)).first else { return nil }
+        guard let later = earliestTimes.dropFirst(correctionCount(upTo: row.slot)).first else { return nil }
         return time > later && time - later > Self.skewMillisecondsMax ? later : nil
     }
 
     /// Returns the best estimate of when the entry was written, in milliseconds since 1970.
-    package func of(_ row: SlottedEntry) -> UInt64 {
-        (endsAhead ? upperBound(of: row) : nil) ?? correction(of: row.slot)?.time ?? row.entry.stamp.rawValue
+    package func time(of row: SlottedEntry) -> UInt64 {
+        (isLastStampInFuture ? upperBound(of: row) : nil) ?? correction(of: row.slot)?.time ?? row.entry.stamp.rawValue
     }
 }

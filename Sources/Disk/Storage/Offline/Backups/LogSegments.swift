@@ -13,14 +13,14 @@ import DecreeSQLite
 /// `EntryTimes.Correction`, as three u64.
 final class LogSegments {
     private struct Frame {
-        let last: Slot
+        let lastSlot: Slot
         let checksum: UInt64
         let bytes: ArraySlice<UInt8>
 
         /// The frame's body, or nil if it does not match its checksum.
         var body: [UInt8]? {
             let body: [UInt8] = Array(bytes)
-            return Checksum.of(body, seed: last.rawValue) == checksum ? body : nil
+            return Checksum.of(body, seed: lastSlot.rawValue) == checksum ? body : nil
         }
     }
 
@@ -29,10 +29,10 @@ final class LogSegments {
     private let copyCount: () -> Int
     /// The result of `copyCount` at the last append.
     private var lastCopyCount: Int = 0
-    private var listed: [Slot]?
+    private var cachedFirstSlots: [Slot]?
     /// The segment that appends go to. It is always one that this instance has created, since an earlier process may have left half a frame
     /// at the end of its last one.
-    private var current: (path: String, byteCount: UInt64)?
+    private var openSegment: (path: String, byteCount: UInt64)?
 
     private static let segmentBytes: UInt64 = 4 << 20
     private static let headerBytes: Int = 24
@@ -56,13 +56,13 @@ final class LogSegments {
             let next: Slot = all.first { $0 > first } ?? Slot(.max)
             let page: [SlottedEntry] = Array(rest.prefix { $0.slot < next })
             let last: Slot = first.advanced(by: page.count - 1)
-            let frame: [UInt8] = Self.frame(LogPage(page, availableUpTo: last).bytes, last: last)
+            let frame: [UInt8] = Self.encodeFrame(LogPage(page, availableUpTo: last).bytes, last: last)
             // Check for a new copy of the directory as late as possible, so that one can hardly begin between the check and the write.
             let copies: Int = copyCount()
-            if copies != lastCopyCount || current?.byteCount ?? .max >= Self.segmentBytes || all.contains(first) {
+            if copies != lastCopyCount || openSegment?.byteCount ?? .max >= Self.segmentBytes || all.contains(first) {
                 try fileSystem.delete(path(first))
-                current = (path(first), 0)
-                listed = all.filter { $0 < first } + [first] + all.filter { $0 > first }
+                openSegment = (path(first), 0)
+                cachedFirstSlots = all.filter { $0 < first } + [first] + all.filter { $0 > first }
             }
             lastCopyCount = copies
             try write(frame)
@@ -71,8 +71,10 @@ final class LogSegments {
     }
 
     func add(_ correction: EntryTimes.Correction) throws(StorageError) {
-        let body: [UInt8] = Self.bytes([correction.slots.lowerBound.rawValue, correction.slots.upperBound.rawValue, correction.time])
-        try write(Self.frame(body, last: .none))
+        let body: [UInt8] = Self.encodeIntegers([
+            correction.slots.lowerBound.rawValue, correction.slots.upperBound.rawValue, correction.time,
+        ])
+        try write(Self.encodeFrame(body, last: .none))
     }
 
     /// Returns the entries after `reached` and up to `end`, as far as one segment has them. The result is empty if the files end before
@@ -82,7 +84,7 @@ final class LogSegments {
         guard let first = all.last(where: { $0 <= reached.next }) else { return [] }
         let limit: Slot = min(end, all.first { $0 > first }?.advanced(by: -1) ?? end)
         var page: [SlottedEntry] = []
-        for frame in try frames(of: first) where frame.last > reached {
+        for frame in try frames(of: first) where frame.lastSlot > reached {
             let rows: [SlottedEntry] = frame.body.flatMap { try? LogPage(bytes: $0) }?.entries ?? []
             let wanted: [SlottedEntry] = rows.filter { $0.slot > reached && $0.slot <= limit }
             guard wanted.first?.slot == reached.advanced(by: page.count + 1) else {
@@ -90,7 +92,7 @@ final class LogSegments {
                 throw .damaged(path(first), "slot \(reached.next) is not what was written")
             }
             page += wanted
-            if frame.last >= limit { break }
+            if frame.lastSlot >= limit { break }
         }
         return page
     }
@@ -99,8 +101,8 @@ final class LogSegments {
     func corrections(through end: Slot) throws(StorageError) -> [EntryTimes.Correction] {
         var all: [EntryTimes.Correction] = []
         for first in try firstSlots() where first <= end {
-            for frame in try frames(of: first) where frame.last == .none {
-                guard let (low, high, time) = frame.body.flatMap(Self.numbers), low <= high else { continue }
+            for frame in try frames(of: first) where frame.lastSlot == .none {
+                guard let (low, high, time) = frame.body.flatMap(Self.decodeThreeIntegers), low <= high else { continue }
                 while let former = all.last, former.slots.lowerBound >= Slot(low) { all.removeLast() }
                 all.append(EntryTimes.Correction(slots: Slot(low)...Slot(high), time: time))
             }
@@ -109,33 +111,33 @@ final class LogSegments {
     }
 
     /// Throws if a segment that this instance has listed or written no longer exists.
-    func checkPresence() throws(StorageError) {
+    func checkSegmentsExist() throws(StorageError) {
         for first in try firstSlots() where try fileSystem.byteCount(of: path(first)) == nil { throw .damaged(path(first), "it is gone") }
     }
 
     private func path(_ first: Slot) -> String { "\(prefix).\(first.rawValue).log" }
 
     private func firstSlots() throws(StorageError) -> [Slot] {
-        if let listed = listed { return listed }
+        if let listed = cachedFirstSlots { return listed }
         let slash: String.Index = prefix.lastIndex(of: "/") ?? prefix.startIndex
         let stem: String = "\(prefix[slash...].dropFirst())."
         let names: [String] = try fileSystem.names(in: String(prefix[..<slash])).filter { $0.hasPrefix(stem) && $0.hasSuffix(".log") }
         let numbers: [UInt64] = names.compactMap { UInt64($0.dropFirst(stem.count).dropLast(".log".count)) }
         let slots: [Slot] = numbers.filter { $0 < Int64.max }.sorted().map { Slot($0) }
-        listed = slots
+        cachedFirstSlots = slots
         return slots
     }
 
-    private static func frame(_ body: [UInt8], last: Slot) -> [UInt8] {
-        bytes([last.rawValue, UInt64(body.count), Checksum.of(body, seed: last.rawValue)]) + body
+    private static func encodeFrame(_ body: [UInt8], last: Slot) -> [UInt8] {
+        encodeIntegers([last.rawValue, UInt64(body.count), Checksum.of(body, seed: last.rawValue)]) + body
     }
 
     private func write(_ frame: [UInt8]) throws(StorageError) {
-        invariant(current != nil, "a correction follows its entries")
-        guard let (path, offset) = current else { return }
+        invariant(openSegment != nil, "a correction follows its entries")
+        guard let (path, offset) = openSegment else { return }
         try fileSystem.write(frame, to: path, at: offset)
         try fileSystem.sync(path)
-        current = (path, offset + UInt64(frame.count))
+        openSegment = (path, offset + UInt64(frame.count))
     }
 
     /// Reads the frames of the segment that begins at slot `first`, without a last frame that is cut short.
@@ -143,20 +145,22 @@ final class LogSegments {
         guard let byteCount = try fileSystem.byteCount(of: path(first)), byteCount > 0 else { return [] }
         var rest: ArraySlice<UInt8> = try fileSystem.read(path(first), at: 0, count: Int(byteCount))[...]
         var frames: [Frame] = []
-        while let (last, length, checksum) = Self.numbers(Array(rest.prefix(Self.headerBytes))), length <= rest.count - Self.headerBytes {
-            frames.append(Frame(last: Slot(last), checksum: checksum, bytes: rest.dropFirst(Self.headerBytes).prefix(Int(length))))
+        while let (last, length, checksum) = Self.decodeThreeIntegers(Array(rest.prefix(Self.headerBytes))),
+            length <= rest.count - Self.headerBytes
+        {
+            frames.append(Frame(lastSlot: Slot(last), checksum: checksum, bytes: rest.dropFirst(Self.headerBytes).prefix(Int(length))))
             rest = rest.dropFirst(Self.headerBytes + Int(length))
         }
         return frames
     }
 
-    private static func bytes(_ numbers: [UInt64]) -> [UInt8] {
+    private static func encodeIntegers(_ numbers: [UInt64]) -> [UInt8] {
         var writer = ByteWriter()
         for number in numbers { writer.write(number) }
         return writer.bytes
     }
 
-    private static func numbers(_ bytes: [UInt8]) -> (UInt64, UInt64, UInt64)? {
+    private static func decodeThreeIntegers(_ bytes: [UInt8]) -> (UInt64, UInt64, UInt64)? {
         func read(_ reader: inout ByteReader) throws(CodingError) -> (UInt64, UInt64, UInt64) {
             (try reader.read(), try reader.read(), try reader.read())
         }

@@ -7,22 +7,22 @@ package import DecreeSQLite
 package struct ReplicaCopy {
     package let replica: StoredReplica
     /// The slot after which the log is complete and intact.
-    private let start: Slot
+    private let logBaseSlot: Slot
     /// The path of the snapshot or table to roll forward. Nil if the log begins at slot 1, so that an empty table will do.
-    private let base: String?
+    private let baseTablePath: String?
 
     /// Chooses the files to copy. Throws `damaged` if they can't reproduce every slot that the replica knows to be chosen.
     package init(of replica: StoredReplica) throws(StorageError) {
         // Ignore an unreadable table here, since a snapshot or the log alone may be enough.
         let damage = try replica.log.scan(appliedUpTo: (try? replica.table())?.appliedUpTo ?? .none)
         // The scan covers the whole log, because damage may have moved the row of an open slot to the row id of a chosen one.
-        if let slot = damage.open.first?.lowerBound { throw .damaged(replica.ledgerPath, "it has no sound row at slot \(slot)") }
+        if let slot = damage.openSlots.first?.lowerBound { throw .damaged(replica.ledgerPath, "it has no sound row at slot \(slot)") }
         self.replica = replica
-        start = damage.chosen.last?.upperBound ?? replica.compactedUpTo
-        base = start == .none ? nil : try Self.base(of: replica, from: start)
+        logBaseSlot = damage.chosenSlots.last?.upperBound ?? replica.compactedUpTo
+        baseTablePath = logBaseSlot == .none ? nil : try Self.baseTablePath(of: replica, from: logBaseSlot)
     }
 
-    private static func base(of replica: StoredReplica, from start: Slot) throws(StorageError) -> String {
+    private static func baseTablePath(of replica: StoredReplica, from start: Slot) throws(StorageError) -> String {
         for (slot, path) in StoredReplica.snapshots(in: replica.directory) where start <= slot && slot <= replica.lastSlot {
             if (try? SnapshotContents(path: path, vfs: nil))?.state.appliedUpTo == slot { return path }
         }
@@ -36,7 +36,7 @@ package struct ReplicaCopy {
     /// `others` of its group have accepted but do not know to be chosen, since those may have been acknowledged. Gaps between them get
     /// no-operations, as a new leader would fill them after phase 1.
     package func write(to table: BackupTable, logPath: String, with others: [StoredReplica]) throws(StorageError) -> BackupLog {
-        if let base = base { try table.copy(from: base) } else { try table.makeEmpty(for: replica.owner) }
+        if let base = baseTablePath { try table.copy(from: base) } else { try table.makeEmpty(for: replica.owner) }
         return try writeLog(to: logPath, with: others)
     }
 
@@ -45,14 +45,14 @@ package struct ReplicaCopy {
     package func salvage(to table: BackupTable, logPath: String, with others: [StoredReplica]) throws(StorageError) -> (
         BackupLog, TableLosses
     ) {
-        guard let base = base else { return (try write(to: table, logPath: logPath, with: others), TableLosses()) }
-        let outcome = try TableRepair.run(from: DamagedTable(path: base), to: table.path, as: replica.owner, slot: .atLeast(start))
+        guard let base = baseTablePath else { return (try write(to: table, logPath: logPath, with: others), TableLosses()) }
+        let outcome = try TableRepair.run(from: DamagedTable(path: base), to: table.path, as: replica.owner, slot: .atLeast(logBaseSlot))
         return (try writeLog(to: logPath, with: others), outcome.losses)
     }
 
     private func writeLog(to logPath: String, with others: [StoredReplica]) throws(StorageError) -> BackupLog {
         invariant(others.allSatisfy { $0.genesis == replica.genesis }, "only the logs of one group are merged")
-        let chosenUpTo = max(start, replica.chosenUpTo)
+        let chosenUpTo = max(logBaseSlot, replica.chosenUpTo)
         var open: [Slot: SlottedEntry] = [:]
         func keepHighestBallots(_ rows: [SlottedEntry]) {
             for row in rows where row.slot > chosenUpTo && row.entry.ballot >= open[row.slot]?.entry.ballot ?? .zero {
@@ -61,8 +61,8 @@ package struct ReplicaCopy {
         }
         // Damage in the others' logs is ignored here, since `intersectsEveryQuorum` does not count such a replica.
         for other in others { _ = try other.log.scan(after: chosenUpTo, keepHighestBallots) }
-        let log = BackupLog(path: logPath, after: start, environment: .operatingSystem())
-        try replica.log.forEachPage(after: start) { (rows) throws(StorageError) in
+        let log = BackupLog(path: logPath, after: logBaseSlot, environment: .operatingSystem())
+        try replica.log.forEachPage(after: logBaseSlot) { (rows) throws(StorageError) in
             keepHighestBallots(rows)
             try log.append(rows.filter { $0.slot <= chosenUpTo })
         }

@@ -30,15 +30,15 @@ package enum ReplicaRestore {
         guard origin.slot > .none else { throw StorageError(.other, "\(backup) holds nothing: an empty replica needs no backup") }
         let incarnation = Incarnation(random: random(), isWitness: replica.makesWitness)
         let expected = TableState(owner: replica.owner, incarnation: incarnation, generation: 0)
-        if replica.makesWitness { try SnapshotFile.makeWithoutRows(copy, of: expected, at: origin.slot, environment) }
+        if replica.makesWitness { try SnapshotFile.makeWitnessTable(copy, of: expected, at: origin.slot, environment) }
         try StoredUsers.remove(fromCopy: copy, vfs: environment.vfs)
         let checksums = try TableChecksums(path: copy, environment: environment).compute()
         let table = try TableFiles(replica.path, fileSystem).adopt(
             copy, checksums: checksums, as: expected, forgetsSessions: true, environment)
         // Ignore a failure to link to the table. The first start tries again, and reports it.
-        TableFiles(replica.path, fileSystem).link(to: table.generation) { _ in }
+        TableFiles(replica.path, fileSystem).updateSymlink(to: table.generation) { _ in }
         // The ledger comes last: without one, the directory is not a replica.
-        let fresh = LedgerFile.Fresh(
+        let fresh = LedgerFile.InitialState(
             incarnation: incarnation, tableGeneration: table.generation, origin: origin, stamp: contents.state.stamp)
         _ = try LedgerFile(
             path: ReplicaDirectory.ledgerPath(replica.path), environment: environment, owner: replica.owner, fresh: fresh,

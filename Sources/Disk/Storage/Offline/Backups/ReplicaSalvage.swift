@@ -83,7 +83,7 @@ package struct ReplicaSalvage {
     private func write(to table: BackupTable, logPath: String, as owner: ReplicaOwner) throws(StorageError) -> (BackupLog, TableLosses) {
         let losses = try copyTable(to: table, as: owner)
         let log = BackupLog(path: logPath, after: try table.position().slot, environment: .operatingSystem())
-        try Self.forEachPage(of: logs, after: log.start) { (rows) throws(StorageError) in try log.append(rows) }
+        try Self.forEachPage(of: logs, after: log.baseSlot) { (rows) throws(StorageError) in try log.append(rows) }
         return (log, losses)
     }
 
@@ -99,15 +99,15 @@ package struct ReplicaSalvage {
                 continue
             }
             if lacksKeys, let older { losses.warnings.append("\(older) may have earlier values of the lost keys: decree sql reads it") }
-            return explained(losses, at: try table.position().slot, skipped)
+            return addingWarnings(losses, at: try table.position().slot, skipped)
         }
         try table.makeEmpty(for: owner)
-        return explained(TableLosses(), at: .none, skipped)
+        return addingWarnings(TableLosses(), at: .none, skipped)
     }
 
     /// Returns `losses` with the warnings about skipped files added. It also warns if the log begins after the table's slot, since even an
     /// intact table then lacks the writes in between.
-    private func explained(_ losses: TableLosses, at slot: Slot, _ skipped: [String]) -> TableLosses {
+    private func addingWarnings(_ losses: TableLosses, at slot: Slot, _ skipped: [String]) -> TableLosses {
         var losses = losses
         losses.warnings += skipped
         if let compacted = try? StoredReplica(directory: directory).compactedUpTo, slot < compacted {

@@ -11,13 +11,13 @@ package enum StoredUsers {
     package static let key: String = "users"
 
     /// Returns the users' JSON from the cluster map's table or snapshot at `path`, or nil if it has none.
-    package static func text(inMap path: String) throws(StorageError) -> String? {
+    package static func json(inMap path: String) throws(StorageError) -> String? {
         try StoredTable.ifPresent(path)?.value(of: Array(key.utf8)).map { String(decoding: $0, as: UTF8.self) }
     }
 
     /// Returns each JSON text of the users that these entries of the cluster map's log try to write. Each write is a compare-and-swap that
     /// raises the version, so of several texts with one version, the first has won.
-    package static func texts(in entries: [SlottedEntry]) -> [String] {
+    package static func proposedJSONTexts(in entries: [SlottedEntry]) -> [String] {
         var texts: [String] = []
         for case .command(let bytes) in entries.map(\.entry.content) {
             guard case .transaction(let transaction)? = try? SessionCommand(bytes: bytes).mutation else { continue }
@@ -28,8 +28,8 @@ package enum StoredUsers {
         return texts
     }
 
-    package static func text(inBackup path: String) throws(StorageError) -> String? {
-        try Reading.file(path, .table) { (connection) throws(StorageError) in
+    package static func json(inBackup path: String) throws(StorageError) -> String? {
+        try ReadOnlyAccess.withConnection(path, .table) { (connection) throws(StorageError) in
             try connection.hasTable("saved_users") ? connection.text("SELECT json FROM saved_users") : nil
         } ?? nil
     }

@@ -11,7 +11,7 @@ package struct TableSeal: Codable, Hashable, Sendable {
     private let commits: Int
 
     init(_ connection: borrowing Connection) throws(StorageError) {
-        let schema = Checksum.of(try Additions.ownDefinitions(connection).flatMap(\.utf8))
+        let schema = Checksum.of(try ManualSchemaAdditions.ownDefinitions(connection).flatMap(\.utf8))
         rows = try TableState.read(connection).map { "\($0.appliedUpTo) \(hexadecimal($0.rowsHash)) \(hexadecimal(schema))" } ?? ""
         commits = try Self.commitCount(connection)
     }

@@ -34,7 +34,7 @@ package final class WritesFile {
     private let path: String
     /// The shard whose rows are being added, and for each database the last rowid of `logged_keys` at its latest flush, or when the shard
     /// began. The database's next flush lists the keys after that rowid.
-    private var flushes: (shard: String, lastRows: [Int64])?
+    private var flushBoundaries: (shard: String, lastRows: [Int64])?
 
     package init(path: String) throws(StorageError) {
         self.path = path
@@ -61,7 +61,9 @@ package final class WritesFile {
         var id: Int64 = try connection.integer("SELECT max(id) FROM logged_commands") ?? 0
         let commands: Statement = try connection.prepare("INSERT INTO logged_commands VALUES (?1, ?2, nullif(?3, ''), ?4, ?5, ?6, ?7, ?8)")
         let keys: Statement = try connection.prepare("INSERT INTO logged_keys VALUES (?1, CAST(?2 AS TEXT), ?3)")
-        if flushes?.shard != shard { flushes = (shard, Array(repeating: try Self.lastRow(connection), count: DecreeRows.Database.count)) }
+        if flushBoundaries?.shard != shard {
+            flushBoundaries = (shard, Array(repeating: try Self.lastKeyRowID(connection), count: DecreeRows.Database.count))
+        }
         for row in rows {
             id += 1
             try commands.run(
@@ -84,15 +86,15 @@ package final class WritesFile {
     /// flush.
     private func addFlush(_ id: Int64, of database: UInt8?, _ connection: borrowing Connection) throws(StorageError) {
         try connection.execute("INSERT INTO logged_keys (id) VALUES (\(id))")
-        for (number, last) in (flushes?.lastRows ?? []).enumerated() where database == nil || database == UInt8(number) {
+        for (number, last) in (flushBoundaries?.lastRows ?? []).enumerated() where database == nil || database == UInt8(number) {
             try connection.execute(
                 "INSERT INTO logged_keys SELECT DISTINCT \(id), key, database FROM logged_keys WHERE rowid > \(last) AND database = \(number)"
             )
-            flushes?.lastRows[number] = try Self.lastRow(connection)
+            flushBoundaries?.lastRows[number] = try Self.lastKeyRowID(connection)
         }
     }
 
-    private static func lastRow(_ connection: borrowing Connection) throws(StorageError) -> Int64 {
+    private static func lastKeyRowID(_ connection: borrowing Connection) throws(StorageError) -> Int64 {
         try connection.integer("SELECT max(rowid) FROM logged_keys") ?? 0
     }
 }

@@ -21,24 +21,24 @@ package enum LedgerVerification {
         check { () throws(StorageError) in try pageFindings(path) }
         check { () throws(StorageError) in
             let replica = try StoredReplica(directory: directory)
-            if !isRunning { try replica.checkIsNotOlder() }
+            if !isRunning { try replica.checkLedgerIsNotOlderCopy() }
             return []
         }
         check { () throws(StorageError) in try rowFindings(path) }
         return findings.isEmpty ? [Finding(.intact, path, "sound")] : findings
     }
 
-    private static let slotsNamedMax = 10
+    private static let listedSlotsMax = 10
 
     private static func walFindings(_ path: String) throws(StorageError) -> [Finding] {
-        let log = try Reading.writeAheadLog(of: path)
-        try ReplicaDirectory.check(log, ofLedger: path, FileSystem())
-        guard let frame = log.firstBad, log.losesCommits else { return [] }
+        let log = try ReadOnlyAccess.writeAheadLog(of: path)
+        try ReplicaDirectory.requireSyncedCommits(log, ofLedger: path, FileSystem())
+        guard let frame = log.firstBadFrame, log.losesCommits else { return [] }
         return [Finding(.repairable, path + "-wal", "its last transaction, at frame \(frame), is torn, as after a power cut")]
     }
 
     private static func pageFindings(_ path: String) throws(StorageError) -> [Finding] {
-        let lines = try Reading.file(path, .ledger) { (connection) throws(StorageError) in
+        let lines = try ReadOnlyAccess.withConnection(path, .ledger) { (connection) throws(StorageError) in
             try connection.rows("PRAGMA integrity_check(20)") { $0.text(0) }
         }
         guard let lines, lines != ["ok"] else { return [] }
@@ -47,17 +47,19 @@ package enum LedgerVerification {
 
     private static func rowFindings(_ path: String) throws(StorageError) -> [Finding] {
         let damage = try StoredLog(path: path).scan()
-        let chosen = "rows of chosen slots are missing or not what was written: \(text(damage.chosen)); a table or a peer has to stand in"
-        let open = "rows that may have been accepted are not what was written: \(text(damage.open)); \(StorageError.mustNotVote(path))"
-        return (damage.chosen.isEmpty ? [] : [Finding(.repairable, path, chosen)])
-            + (damage.open.isEmpty ? [] : [Finding(.damaged, path, open)])
+        let chosen =
+            "rows of chosen slots are missing or not what was written: \(slotListText(damage.chosenSlots)); a table or a peer has to stand in"
+        let open =
+            "rows that may have been accepted are not what was written: \(slotListText(damage.openSlots)); \(StorageError.mustNotVote(path))"
+        return (damage.chosenSlots.isEmpty ? [] : [Finding(.repairable, path, chosen)])
+            + (damage.openSlots.isEmpty ? [] : [Finding(.damaged, path, open)])
     }
 
     /// Formats slots for a message: lists the first few, and counts the rest.
-    private static func text(_ ranges: [ClosedRange<Slot>]) -> String {
+    private static func slotListText(_ ranges: [ClosedRange<Slot>]) -> String {
         let numbers = ranges.map { $0.lowerBound.rawValue...$0.upperBound.rawValue }
-        let names = numbers.joined().prefix(slotsNamedMax).map(\.description).joined(separator: ", ")
-        let rest = numbers.map(\.count).reduce(0, +) - slotsNamedMax
+        let names = numbers.joined().prefix(listedSlotsMax).map(\.description).joined(separator: ", ")
+        let rest = numbers.map(\.count).reduce(0, +) - listedSlotsMax
         return rest > 0 ? "\(names) and \(rest) more" : names
     }
 }

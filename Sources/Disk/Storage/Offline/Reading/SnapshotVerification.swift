@@ -25,13 +25,13 @@ package enum SnapshotVerification {
     /// Whether a start could rebuild the table from this snapshot: it is intact, and a quorum has agreed on it. A start deletes the others.
     static func canBecomeTable(at slot: Slot, inReplica directory: String) -> Bool {
         let folder = ReplicaDirectory.snapshotsPath(directory)
-        return (try? SnapshotLine(at: slot, in: folder, FileSystem()))?.isAgreed == true && finding(slot, folder).severity == .intact
+        return (try? SnapshotHashFile(at: slot, in: folder, FileSystem()))?.isAgreed == true && finding(slot, folder).severity == .intact
     }
 
     private static func finding(_ slot: Slot, _ folder: String) -> Finding {
         let path = "\(folder)/\(slot.rawValue).sqlite"
         do throws(StorageError) {
-            guard let offer = try SnapshotLine(at: slot, in: folder, FileSystem())?.offer else {
+            guard let offer = try SnapshotHashFile(at: slot, in: folder, FileSystem())?.offer else {
                 return Finding(.repairable, path, "has no line with its size and hash, or another size: the next start deletes it")
             }
             guard try SnapshotHash.of(path, byteCount: offer.byteCount, FileSystem()) == offer.hash else {

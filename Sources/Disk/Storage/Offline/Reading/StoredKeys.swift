@@ -7,9 +7,9 @@ package import DecreeShardState
 /// Looks up whether a replica's files or a backup hold keys in given ranges. It reads through SQLite only, so the replica may be running.
 package struct StoredKeys: Sendable {
     package let transfers: KeyTransfers
-    private let files: Files
+    private let source: Source
 
-    private enum Files: Sendable {
+    private enum Source: Sendable {
         case replica(directory: String)
         case backup(path: String)
     }
@@ -17,7 +17,7 @@ package struct StoredKeys: Sendable {
     /// Takes the `transfers` from the caller, and so reads no file until a key is looked up.
     package init(replica directory: String, transfers: KeyTransfers) {
         self.transfers = transfers
-        files = .replica(directory: directory)
+        source = .replica(directory: directory)
     }
 
     package init(_ replica: StoredReplica) throws(StorageError) {
@@ -26,7 +26,7 @@ package struct StoredKeys: Sendable {
 
     package init(backup path: String) throws(StorageError) {
         transfers = try StoredTable(path: path).transfers
-        files = .backup(path: path)
+        source = .backup(path: path)
     }
 
     /// Returns any key of the table that lies in one of these ranges, or nil if there is none.
@@ -35,7 +35,7 @@ package struct StoredKeys: Sendable {
     /// Returns any key in these ranges that the log writes after the slot of the table's file. After a crash, such a write may have been
     /// acknowledged and be in no table yet.
     package func loggedKey(in ranges: [KeyBounds]) throws(StorageError) -> [UInt8]? {
-        guard !ranges.isEmpty, case .replica(let directory) = files else { return nil }
+        guard !ranges.isEmpty, case .replica(let directory) = source else { return nil }
         var found: [UInt8]?
         // Ignore damaged log rows here. The replica handles them when it starts.
         _ = try StoredLog(path: ReplicaDirectory.ledgerPath(directory)).scan(after: try table()?.appliedUpTo ?? .none) { entries in
@@ -63,7 +63,7 @@ package struct StoredKeys: Sendable {
     }
 
     private func table() throws(StorageError) -> StoredTable? {
-        switch files {
+        switch source {
         case .replica(let directory): try StoredTable.ifPresent(StoredReplica(directory: directory).tablePath)
         case .backup(let path): try StoredTable(path: path)
         }

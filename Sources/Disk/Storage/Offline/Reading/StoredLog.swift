@@ -7,9 +7,9 @@ package struct StoredLog: Sendable {
     /// The slots whose rows are missing, or are not what was written.
     package struct Damage {
         /// The damaged slots that are known to be chosen, ascending. A peer or the table may still have their contents.
-        package fileprivate(set) var chosen: [ClosedRange<Slot>] = []
+        package fileprivate(set) var chosenSlots: [ClosedRange<Slot>] = []
         /// The damaged slots that are not known to be chosen. Their rows may have been the only record of what the replica accepted.
-        package fileprivate(set) var open: [ClosedRange<Slot>] = []
+        package fileprivate(set) var openSlots: [ClosedRange<Slot>] = []
     }
 
     let path: String
@@ -19,8 +19,8 @@ package struct StoredLog: Sendable {
     /// Passes the entries after `first` to `body`, ascending, and throws if any is damaged.
     package func forEachPage(after first: Slot = .none, _ body: ([SlottedEntry]) throws(StorageError) -> Void) throws(StorageError) {
         let damage = try scan(after: first, body)
-        guard let slot = (damage.chosen + damage.open).first?.lowerBound else { return }
-        let advice = StorageError.rescueAdvice(forReplica: FileSystem.parent(of: path))
+        guard let slot = (damage.chosenSlots + damage.openSlots).first?.lowerBound else { return }
+        let advice = StorageError.rescueAdvice(forReplica: FileSystem.parentDirectory(of: path))
         throw StorageError(.damaged, "\(path) lacks slot \(slot), or its row is damaged; ask another node, \(advice)")
     }
 
@@ -33,7 +33,7 @@ package struct StoredLog: Sendable {
         var damage = Damage()
         var next: Slot? = first.next
         while let from = next {
-            let page = try Reading.file(path, .ledger) { (connection) throws(StorageError) in
+            let page = try ReadOnlyAccess.withConnection(path, .ledger) { (connection) throws(StorageError) in
                 try self.page(from: from, appliedUpTo: appliedUpTo, connection, &damage)
             }
             guard let page else { throw .lostLedger(path) }
@@ -48,31 +48,31 @@ package struct StoredLog: Sendable {
     private func page(from: Slot, appliedUpTo: Slot, _ connection: borrowing Connection, _ damage: inout Damage) throws(StorageError)
         -> (entries: [SlottedEntry], next: Slot?)
     {
-        guard let acceptor = try Acceptor.read(connection) else { throw Acceptor.missing(path) }
+        guard let acceptor = try Acceptor.read(connection) else { throw Acceptor.missingRowError(path) }
         let map = try SegmentMap.read(connection)
         let chosenUpTo = max(acceptor.chosenUpTo, appliedUpTo)
         var expected = max(from, acceptor.compactedUpTo.next)
         var entries: [SlottedEntry] = []
         var byteCount = 0
-        let rows = try connection.prepare(LogRow.read)
+        let rows = try connection.prepare(LogRow.selectSQL)
         for segment in map.segments(from: expected) where byteCount < Self.pageBytesMax {
             let start = max(expected, map.firstSlot(of: segment))
             try map.scan(segment, from: start, compactedUpTo: acceptor.compactedUpTo, with: rows) { slot, finding in
-                if case .leftover = finding { return true }
-                if expected < slot, expected <= chosenUpTo { damage.chosen.append(expected...min(slot.previous, chosenUpTo)) }
+                if case .compactedLeftover = finding { return true }
+                if expected < slot, expected <= chosenUpTo { damage.chosenSlots.append(expected...min(slot.previous, chosenUpTo)) }
                 expected = slot.next
                 if case .row(let row) = finding {
                     entries.append(row)
                     byteCount += row.entry.byteCount
                 } else if case .damaged(let misplaced) = finding {
                     let last = max(slot, misplaced ?? slot)
-                    if last <= acceptor.chosenUpTo { damage.chosen.append(slot...slot) } else { damage.open.append(last...last) }
+                    if last <= acceptor.chosenUpTo { damage.chosenSlots.append(slot...slot) } else { damage.openSlots.append(last...last) }
                 }
                 return byteCount < Self.pageBytesMax
             }
         }
         guard byteCount < Self.pageBytesMax else { return (entries, expected) }
-        if expected <= chosenUpTo { damage.chosen.append(expected...chosenUpTo) }
+        if expected <= chosenUpTo { damage.chosenSlots.append(expected...chosenUpTo) }
         return (entries, nil)
     }
 
@@ -81,13 +81,13 @@ package struct StoredLog: Sendable {
     func salvage(after first: Slot, _ body: ([SlottedEntry]) throws(StorageError) -> Void) throws(StorageError) {
         var page: [SlottedEntry] = []
         do throws(StorageError) {
-            try Reading.file(path, .ledger) { (connection) throws(StorageError) in
+            try ReadOnlyAccess.withConnection(path, .ledger) { (connection) throws(StorageError) in
                 let query = "SELECT \(LogRow.columns) FROM log_rows WHERE slot > \(first) ORDER BY slot"
                 let rows = try connection.prepare(query)
                 var expected = first.next
                 var byteCount = 0
                 while try rows.step() {
-                    guard let row = LogRow.entry(rows), row.slot == expected else { continue }
+                    guard let row = LogRow.decodeEntry(rows), row.slot == expected else { continue }
                     expected = expected.next
                     page.append(row)
                     byteCount += row.entry.byteCount

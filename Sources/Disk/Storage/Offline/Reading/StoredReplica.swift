@@ -13,7 +13,9 @@ package struct StoredReplica: Sendable {
     /// Reads the header of the ledger in a replica's directory (`DIR/shard`).
     package init(directory: String) throws(StorageError) {
         let path = ReplicaDirectory.ledgerPath(directory)
-        let found = try Reading.file(path, .ledger) { (connection) throws(StorageError) in try StoredReplica(connection, in: directory) }
+        let found = try ReadOnlyAccess.withConnection(path, .ledger) { (connection) throws(StorageError) in
+            try StoredReplica(connection, in: directory)
+        }
         guard let found, let found else { throw .lostLedger(path) }
         self = found
     }
@@ -21,10 +23,10 @@ package struct StoredReplica: Sendable {
     /// Like `init(directory:)`, for a stopped node. It also throws if the files show that the ledger has lost something that it had synced.
     package init(stopped directory: String) throws(StorageError) {
         let path = ReplicaDirectory.ledgerPath(directory)
-        try ReplicaDirectory.check(Reading.writeAheadLog(of: path), ofLedger: path, FileSystem())
+        try ReplicaDirectory.requireSyncedCommits(ReadOnlyAccess.writeAheadLog(of: path), ofLedger: path, FileSystem())
         try self.init(directory: directory)
         try log.forEachPage(after: chosenUpTo) { _ in }
-        try checkIsNotOlder()
+        try checkLedgerIsNotOlderCopy()
     }
 
     private init?(_ connection: borrowing Connection, in directory: String) throws(StorageError) {
@@ -48,29 +50,29 @@ package struct StoredReplica: Sendable {
     package var ledgerPath: String { ReplicaDirectory.ledgerPath(directory) }
     package var tablePath: String { ReplicaDirectory.tablePath(directory, generation: header.acceptor.tableGeneration) }
     /// Whether the ledger has a write-ahead log. If not, no node uses it, and it can be read as immutable.
-    package var hasWAL: Bool { Reading.hasLog(ledgerPath) }
+    package var hasWAL: Bool { ReadOnlyAccess.hasWAL(ledgerPath) }
     package var log: StoredLog { StoredLog(path: ledgerPath) }
 
     /// Whether the replica has yet to finish bootstrap: it waits for the other first members, or has not met its group.
-    package var isUnborn: Bool { stage == .bootstrapping || stage == .ready }
+    package var awaitsBootstrap: Bool { stage == .bootstrapping || stage == .ready }
     /// Whether the replica holds a copy of its shard's keys. A witness does not, nor does a replica that has never been part of its group.
     package var hasKeys: Bool { hasJoined && !identity.incarnation.isWitness }
     /// The group's first members, which identify the group: a restore or a recovery gives it other ones. Empty if the replica has never
     /// been part of any group.
     package var genesis: [Configuration.Member] { hasJoined ? firstMembers : [] }
     /// Whether the replica has bootstrapped its group, and still votes.
-    package var isFirstMember: Bool { genesis.contains { $0.memberID == voter } }
-    var isAlone: Bool { header.group.isAlone }
+    package var isFirstMember: Bool { genesis.contains { $0.memberID == voterID } }
+    var isOnlyMember: Bool { header.group.hasSingleMember }
     private var hasJoined: Bool { stage == .bootstrapped || chosenUpTo > .none }
     /// The member id under which the replica votes, or nil if it does not vote. A directory that was put back to an earlier state does not,
     /// for example, since it has forgotten what it accepted.
-    private var voter: MemberID? { stage == .bootstrapped ? identity.memberID : nil }
+    private var voterID: MemberID? { stage == .bootstrapped ? identity.memberID : nil }
 
     /// Returns the replica's table. Throws if it belongs to another ledger, or if the log has compacted entries that the table lacks.
     package func table() throws(StorageError) -> StoredTable {
         let table = try StoredTable(path: tablePath)
         let expected = TableState(owner: owner, incarnation: identity.incarnation, generation: header.acceptor.tableGeneration)
-        try table.state.check(isOf: expected, path: tablePath)
+        try table.state.checkMatches(expected, path: tablePath)
         guard table.appliedUpTo >= compactedUpTo else {
             throw .damaged(tablePath, "it stands at slot \(table.appliedUpTo), and the log begins behind slot \(compactedUpTo)")
         }
@@ -79,7 +81,7 @@ package struct StoredReplica: Sendable {
 
     /// Throws if the ledger is an older copy, which shows in a table that has applied more than the log has. Such a ledger may name a table
     /// that has been replaced since, so the newest table is checked if the named one is missing.
-    func checkIsNotOlder() throws(StorageError) {
+    func checkLedgerIsNotOlderCopy() throws(StorageError) {
         let newest = try TableFiles(directory, FileSystem()).generations().max() ?? 0
         let path = FileLookup.mayExist(tablePath) ? tablePath : ReplicaDirectory.tablePath(directory, generation: newest)
         var table: StoredTable?
@@ -87,12 +89,12 @@ package struct StoredReplica: Sendable {
         // I/O errors and locks are passed on.
         do { table = try StoredTable(path: path) } catch { if error.kind == .inputOutput || error.kind == .busy { throw error } }
         guard let table, table.state.incarnation == identity.incarnation else { return }
-        if table.appliedUpTo > lastSlot { throw .olderLedger(ledgerPath, lastSlot: lastSlot, than: path, at: table.appliedUpTo) }
+        if table.appliedUpTo > lastSlot { throw .ledgerBehindTable(ledgerPath, lastSlot: lastSlot, than: path, at: table.appliedUpTo) }
     }
 
     /// Returns the nodes' names that the ledger has recorded. They have no checksum, so they are only for display.
     package func nodeNames() throws(StorageError) -> [NodeID: String] {
-        let rows = try Reading.file(ledgerPath, .ledger) { (connection) throws(StorageError) -> [(NodeID, String)] in
+        let rows = try ReadOnlyAccess.withConnection(ledgerPath, .ledger) { (connection) throws(StorageError) -> [(NodeID, String)] in
             guard try connection.hasTable("nodes") else { return [] }
             return try connection.rows("SELECT node_id, name FROM nodes") {
                 (NodeID(rawValue: UInt16(clamping: $0.integer(0))), $0.text(1))
@@ -104,7 +106,7 @@ package struct StoredReplica: Sendable {
     /// Whether every quorum that may have chosen a slot after `chosenUpTo` includes this replica or one of the `others` of its group. If
     /// so, their logs together have every chosen entry. A new configuration counts once one of them has accepted it, since its members may
     /// have gone on without them.
-    package func meetsEveryQuorum(with others: [StoredReplica]) throws(StorageError) -> Bool {
+    package func intersectsEveryQuorum(with others: [StoredReplica]) throws(StorageError) -> Bool {
         let alpha = UInt64(header.group.settings.last?.settings.alpha ?? Settings().alpha)
         let governing = configurations.lastIndex { $0.slot.rawValue &+ alpha <= chosenUpTo.rawValue &+ 1 }
         var open = configurations.dropFirst(governing ?? 0).map(\.configuration)
@@ -113,19 +115,19 @@ package struct StoredReplica: Sendable {
             let damage = try replica.log.scan(after: chosenUpTo) { rows in
                 for case .configuration(let next) in rows.map(\.entry.content) { open.append(next) }
             }
-            if damage.chosen.isEmpty, damage.open.isEmpty, let voter = replica.voter { voters.insert(voter) }
+            if damage.chosenSlots.isEmpty, damage.openSlots.isEmpty, let voter = replica.voterID { voters.insert(voter) }
         }
         return !open.isEmpty && open.allSatisfy { $0.voterCount - voters.count(where: $0.isVoter) < $0.quorum }
     }
 
     /// Copies the ledger into `folder`, laid out as a replica's directory, so that a restore can go back to an earlier slot. If the log is
     /// compacted, the snapshots and the table are copied too. The node may be running.
-    package func copyPast(to folder: String) throws(StorageError) {
+    package func copyHistory(to folder: String) throws(StorageError) {
         try FileSystem().makeDirectory(ReplicaDirectory.snapshotsPath(folder))
         let tables = compactedUpTo == .none ? [] : Self.snapshots(in: directory).map(\.path) + [tablePath]
         // The ledger comes last, so that it has all that the tables have applied.
         for path in tables + [ledgerPath] where try FileLookup.exists(path) {
-            let connection = try Database.connect(path, .readOnly, busyTimeout: Int32(Database.busyReadingMilliseconds), vfs: nil)
+            let connection = try Database.connect(path, .readOnly, busyTimeout: Int32(Database.readBusyTimeoutMilliseconds), vfs: nil)
             try connection.prepare("VACUUM INTO ?1").run(with: folder + path.dropFirst(directory.count))
         }
     }

@@ -16,18 +16,18 @@ package struct StoredTable: Sendable {
     private let deferred: DeferredCommands
 
     package init(path: String) throws(StorageError) {
-        guard let found = try Self.ifPresent(path) else { throw Self.missing(path) }
+        guard let found = try Self.ifPresent(path) else { throw Self.missingFileError(path) }
         self = found
     }
 
     /// Reads the table at `path`. Returns nil if the file is missing or empty, or has no state row yet.
     package static func ifPresent(_ path: String) throws(StorageError) -> StoredTable? {
-        try Reading.file(path, .table) { (connection) throws(StorageError) in try StoredTable(connection) } ?? nil
+        try ReadOnlyAccess.withConnection(path, .table) { (connection) throws(StorageError) in try StoredTable(connection) } ?? nil
     }
 
     private init?(_ connection: borrowing Connection) throws(StorageError) {
         guard let state = try TableState.read(connection) else { return nil }
-        let deferred = try DeferredTable.read(connection).with(parts: try PartTable.read(connection))
+        let deferred = try DeferredCommandTable.read(connection).with(parts: try TransactionPartTable.read(connection))
         let isCurrent = try Schema.check(connection, .table) == DatabaseKind.table.migrations.count
         self.path = connection.path
         self.state = state
@@ -39,16 +39,16 @@ package struct StoredTable: Sendable {
     }
 
     /// Whether the file has a write-ahead log. If not, no node uses it, and it can be read as immutable.
-    package var hasWAL: Bool { Reading.hasLog(path) }
+    package var hasWAL: Bool { ReadOnlyAccess.hasWAL(path) }
     package var owner: ReplicaOwner { state.owner }
     package var appliedUpTo: Slot { state.appliedUpTo }
     package var stamp: Stamp { state.stamp }
     package var keyCount: UInt64 { state.keyCount }
-    package var largestID: UInt64 { state.largestID }
+    package var largestID: UInt64 { state.largestRowID }
     /// The slot of the oldest unfinished command: a long one that runs in steps, or one that waits. Nil if there is none.
-    package var firstDeferred: Slot? { deferred.firstSlot.map { Slot($0) } }
+    package var firstDeferredSlot: Slot? { deferred.firstSlot.map { Slot($0) } }
     /// The open transactions across shards in which this shard is a participant.
-    package var parts: [OpenTransaction] { deferred.parts.all.map(\.open) }
+    package var openTransactions: [OpenTransaction] { deferred.parts.all.map(\.open) }
     /// Whether the file has rows that a flush has already hidden from clients, but has not deleted yet.
     package var hasFlushedRows: Bool { !deferred.flushedRows.isEmpty }
 
@@ -80,7 +80,7 @@ package struct StoredTable: Sendable {
     }
 
     /// The lowest key and the highest one. Empty if the file has no keys.
-    package func outerKeys() throws(StorageError) -> [[UInt8]] {
+    package func lowestAndHighestKey() throws(StorageError) -> [[UInt8]] {
         try [row("key >= ?1 ORDER BY key", []), row("key >= ?1 ORDER BY key DESC", [])].compactMap { $0?.key }
     }
 
@@ -100,16 +100,16 @@ package struct StoredTable: Sendable {
             let row = try connection.prepare("SELECT \(ReadStatements.checkedColumns) FROM key_values WHERE \(condition) LIMIT 1")
             return try row.binding(key, at: 1) { () throws(StorageError) -> (key: [UInt8], value: [UInt8])? in
                 guard try row.step() else { return nil }
-                _ = try ReadStatements.check(row)
+                _ = try ReadStatements.verifyChecksum(row)
                 return (row.bytes(1), row.bytes(6))
             }
         }
     }
 
     private func read<Result>(_ body: (borrowing Connection) throws(StorageError) -> Result) throws(StorageError) -> Result {
-        guard let result = try Reading.file(path, .table, body) else { throw Self.missing(path) }
+        guard let result = try ReadOnlyAccess.withConnection(path, .table, body) else { throw Self.missingFileError(path) }
         return result
     }
 
-    private static func missing(_ path: String) -> StorageError { .damaged(path, "it is missing or empty") }
+    private static func missingFileError(_ path: String) -> StorageError { .damaged(path, "it is missing or empty") }
 }

@@ -4,20 +4,20 @@ package import DecreeSQLite
 /// all rows that it stands for. The work is bounded, whatever the size of the table.
 package enum TableSample {
     /// The row ids are divided into at most this many equal ranges. The first rows of each range are sampled, and stand for all of it.
-    private static let runsMax: Int64 = 2048
-    private static let rowsPerRun = 8
+    private static let idRangesMax: Int64 = 2048
+    private static let rowsPerIDRange = 8
 
     /// Selects the first rows of a range of ids, each with its estimated size. A collection's value is short and begins with its id and its
     /// element count, which is multiplied by the average size of four elements. A long value is taken for a string without reading `kind`:
     /// that column is stored after the value, so reading it would load all of the value's pages.
-    private static let rowsOfRun = """
+    private static let sampleQuery = """
         SELECT id, substr(key, 1, 1024), 32 + 2 * length(key) + length(value) + CASE WHEN length(value) > 1024 THEN 0 WHEN kind = 0 THEN 0 ELSE
             CAST(substr(CAST(value AS TEXT), instr(CAST(value AS TEXT), ' ') + 1) AS INTEGER) * (
                 SELECT CAST(coalesce(avg(bytes), 0) AS INTEGER) FROM (
                     SELECT 16 + length(place) + length(elements.value) AS bytes FROM elements
                     WHERE collection = CAST(CAST(key_values.value AS TEXT) AS INTEGER) LIMIT 4))
             END
-        FROM key_values WHERE id >= ?1 AND id < ?2 ORDER BY id LIMIT \(rowsPerRun)
+        FROM key_values WHERE id >= ?1 AND id < ?2 ORDER BY id LIMIT \(rowsPerIDRange)
         """
 
     /// Samples the table of the replica in `directory`, which may be running. Rows that it has only in memory are missed, and long keys are
@@ -25,7 +25,7 @@ package enum TableSample {
     package static func keys(inReplica directory: String) throws(StorageError) -> [(key: [UInt8], byteCount: Double)] {
         guard let generation = try TableFiles(directory, FileSystem()).generations().max() else { return [] }
         let path = ReplicaDirectory.tablePath(directory, generation: generation)
-        return try Reading.file(path, .table) { (connection) throws(StorageError) in
+        return try ReadOnlyAccess.withConnection(path, .table) { (connection) throws(StorageError) in
             try keys(connection)
         } ?? []
     }
@@ -33,8 +33,8 @@ package enum TableSample {
     private static func keys(_ connection: borrowing Connection) throws(StorageError) -> [(key: [UInt8], byteCount: Double)] {
         let first = try connection.integer("SELECT min(id) FROM key_values") ?? 0
         let last = try connection.integer("SELECT max(id) FROM key_values") ?? 0
-        let width = (last - first) / runsMax + 1
-        let rows = try connection.prepare(rowsOfRun)
+        let width = (last - first) / idRangesMax + 1
+        let rows = try connection.prepare(sampleQuery)
         var keys: [(key: [UInt8], byteCount: Double)] = []
         for start in stride(from: first, through: last, by: Int(width)) {
             try rows.bind(start, at: 1)
@@ -42,7 +42,7 @@ package enum TableSample {
             var found: [(id: Int64, key: [UInt8], byteCount: Int64)] = []
             while try rows.step() { found.append((rows.integer(0), rows.bytes(1), rows.integer(2))) }
             rows.reset()
-            let scale = found.count < rowsPerRun ? 1 : Double(width) / Double(found[rowsPerRun - 1].id - start + 1)
+            let scale = found.count < rowsPerIDRange ? 1 : Double(width) / Double(found[rowsPerIDRange - 1].id - start + 1)
             keys += found.map { ($0.key, Double($0.byteCount) * scale) }
         }
         return keys

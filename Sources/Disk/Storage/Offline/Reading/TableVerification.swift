@@ -14,7 +14,7 @@ package enum TableVerification {
             guard let replica = try? StoredReplica(directory: directory) else { return [] }
             let result = Result { () throws(StorageError) in try finding(ofRunning: replica) }
             guard (try? StoredReplica(directory: directory))?.tablePath == replica.tablePath else { continue }
-            do throws(StorageError) { return [try result.get()] } catch { return [report(error, to: replica)] }
+            do throws(StorageError) { return [try result.get()] } catch { return [reportDamage(error, to: replica)] }
         }
         return [Finding(.unchecked, directory, "the node keeps replacing its table: see its log")]
     }
@@ -30,7 +30,7 @@ package enum TableVerification {
         return Finding(.intact, path, "sound: applied up to \(table.appliedUpTo)")
     }
 
-    private static func report(_ error: StorageError, to replica: StoredReplica) -> Finding {
+    private static func reportDamage(_ error: StorageError, to replica: StoredReplica) -> Finding {
         let path = replica.tablePath
         guard error.kind == .damaged else { return Finding(.damaged, path, error.description, cause: error) }
         guard FileLookup.mayExist(path + TableFiles.checksumsSuffix) else {
@@ -41,7 +41,7 @@ package enum TableVerification {
         }
         let told = "\(error); the node has been told"
         if canRebuildTable(of: replica) { return Finding(.repairable, path, "\(told), and begins to make the table again within 5 s") }
-        if replica.isAlone { return Finding(.damaged, path, "\(told), and stops since it can't make the table again: see its log") }
+        if replica.isOnlyMember { return Finding(.damaged, path, "\(told), and stops since it can't make the table again: see its log") }
         return Finding(.needsPeer, path, "\(told), and asks for a snapshot within 5 s. \(peerAdvice)")
     }
 
@@ -56,11 +56,11 @@ package enum TableVerification {
     private static func canRebuildTable(of replica: StoredReplica) -> Bool {
         let snapshots = StoredReplica.snapshots(in: replica.directory).map(\.slot).filter { $0 >= replica.compactedUpTo }
         let start = snapshots.last { SnapshotVerification.canBecomeTable(at: $0, inReplica: replica.directory) } ?? .none
-        return start >= replica.compactedUpTo && logContinues(start, in: replica)
+        return start >= replica.compactedUpTo && hasIntactLogAfter(start, in: replica)
     }
 
-    private static func logContinues(_ slot: Slot, in replica: StoredReplica) -> Bool {
-        (try? replica.log.scan(after: slot))?.chosen.isEmpty == true
+    private static func hasIntactLogAfter(_ slot: Slot, in replica: StoredReplica) -> Bool {
+        (try? replica.log.scan(after: slot))?.chosenSlots.isEmpty == true
     }
 
     /// Checks the table in a stopped replica's directory (`DIR/shard`), and changes nothing. The caller holds the node's `LOCK`, so that
@@ -74,8 +74,8 @@ package enum TableVerification {
         // The table's slot, which is set only if the table turns out to be intact.
         var appliedUpTo: Slot?
         do throws(StorageError) {
-            let log = try Reading.writeAheadLog(of: path)
-            if log.losesCommitsOfTable, let frame = log.firstBad {
+            let log = try ReadOnlyAccess.writeAheadLog(of: path)
+            if log.losesTableCommits, let frame = log.firstBadFrame {
                 lines.append("its write-ahead log is damaged or torn at frame \(frame): SQLite would drop what stands behind it")
             }
             let table = try replica.table()
@@ -86,10 +86,12 @@ package enum TableVerification {
             guard error.kind == .damaged else { return [Finding(.damaged, path, error.description, cause: error)] }
             lines.append(error.description)
         }
-        guard appliedUpTo.map({ logContinues($0, in: replica) }) ?? canRebuildTable(of: replica) else {
+        guard appliedUpTo.map({ hasIntactLogAfter($0, in: replica) }) ?? canRebuildTable(of: replica) else {
             if let appliedUpTo { lines.append("it stands at slot \(appliedUpTo), and the log lacks rows of later slots") }
-            guard replica.isAlone else { return lines.map { Finding(.needsPeer, path, "\($0); \(peerAdvice)") } }
-            return [Finding(.damaged, path, StorageError.onlyCopy(lines.joined(separator: ", and "), inReplica: directory).description)]
+            guard replica.isOnlyMember else { return lines.map { Finding(.needsPeer, path, "\($0); \(peerAdvice)") } }
+            return [
+                Finding(.damaged, path, StorageError.onlyCopyDamaged(lines.joined(separator: ", and "), inReplica: directory).description)
+            ]
         }
         if let appliedUpTo, lines.isEmpty {
             return [Finding(.intact, path, "sound: applied up to \(appliedUpTo), chosen up to \(replica.chosenUpTo)")]

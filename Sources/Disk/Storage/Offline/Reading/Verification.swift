@@ -19,12 +19,12 @@ package struct Finding: Hashable, Sendable, CustomStringConvertible {
     package let severity: Severity
     /// The file that the finding is about.
     package let path: String
-    package let line: String
+    package let message: String
 
     package init(_ severity: Severity, _ path: String, _ line: String) {
         self.severity = severity
         self.path = path
-        self.line = line
+        self.message = line
     }
 
     /// Makes a finding from an error. If the error is not about the file's contents (a denied permission, say), the finding is `unchecked`
@@ -33,5 +33,5 @@ package struct Finding: Hashable, Sendable, CustomStringConvertible {
         self.init(error.isOfContents ? severity : .unchecked, path, error.isOfContents ? line : error.description)
     }
 
-    package var description: String { line.hasPrefix(path) ? line : "\(path): \(line)" }
+    package var description: String { message.hasPrefix(path) ? message : "\(path): \(message)" }
 }

@@ -16,7 +16,7 @@ struct Acceptor: Hashable {
     /// The checksum over all rows of `genesis`, `configurations` and `replicated_settings`.
     var membersChecksum: UInt64 = 0
 
-    static let select = """
+    static let selectSQL = """
         SELECT promise_round, promise_node, chosen_up_to, compacted_up_to, compacted_stamp, stage, table_generation, members_checksum, checksum
         FROM acceptor
         """
@@ -28,26 +28,26 @@ struct Acceptor: Hashable {
         VALUES (1, ?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8, ?9)
         """
 
-    static func missing(_ path: String) -> StorageError { .ledgerDamaged(path, "the acceptor row, with the promise, is missing") }
+    static func missingRowError(_ path: String) -> StorageError { .ledgerDamaged(path, "the acceptor row, with the promise, is missing") }
 
     /// Returns the `acceptor` row, or nil if the ledger has none. Throws if the row is damaged: a value that the disk has changed must not
     /// be mistaken for a promise.
     static func read(_ connection: borrowing Connection) throws(StorageError) -> Acceptor? {
-        guard let found = try checked(connection) else { return nil }
+        guard let found = try readIfIntact(connection) else { return nil }
         guard let acceptor = found else { throw .ledgerDamaged(connection.path, "the acceptor row is not what this program wrote") }
         return acceptor
     }
 
     /// Returns the row if it is intact, nil if there is none, and `.some(nil)` if it holds invalid values or does not match its checksum.
-    private static func checked(_ connection: borrowing Connection) throws(StorageError) -> Acceptor?? {
-        let statement = try connection.prepare(Acceptor.select)
+    private static func readIfIntact(_ connection: borrowing Connection) throws(StorageError) -> Acceptor?? {
+        let statement = try connection.prepare(Acceptor.selectSQL)
         guard try statement.step() else { return nil }
-        guard let (acceptor, checksum) = row(statement), LedgerChecksum.of(acceptor) == checksum else { return .some(nil) }
+        guard let (acceptor, checksum) = decode(statement), LedgerChecksum.of(acceptor) == checksum else { return .some(nil) }
         return acceptor
     }
 
     /// Decodes a row of `selectSQL` and its stored checksum, without comparing them. Returns nil if a column holds an invalid value.
-    static func row(_ row: borrowing Statement) -> (acceptor: Acceptor, checksum: UInt64)? {
+    static func decode(_ row: borrowing Statement) -> (acceptor: Acceptor, checksum: UInt64)? {
         guard let round = row.count(0), let node = UInt16(exactly: row.integer(1)), let chosen = row.count(2), let compacted = row.count(3),
             let stage = UInt8(exactly: row.integer(5)).flatMap(Stage.init), let generation = row.count(6)
         else { return nil }

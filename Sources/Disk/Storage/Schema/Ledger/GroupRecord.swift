@@ -9,11 +9,11 @@ struct GroupRecord: Hashable, Sendable {
     var settings: [ChosenSettings] = []
 
     /// Whether the group has a single member, which no peer can repair.
-    var isAlone: Bool { configurations.last?.configuration.members.count == 1 }
+    var hasSingleMember: Bool { configurations.last?.configuration.members.count == 1 }
 
     static func read(_ connection: borrowing Connection) throws(StorageError) -> GroupRecord {
         GroupRecord(
-            configurations: try Members.configurations(connection), settings: try StoredSettings.checked(connection))
+            configurations: try Members.configurations(connection), settings: try StoredSettings.read(connection))
     }
 
     func write(_ connection: borrowing Connection) throws(StorageError) {
@@ -26,7 +26,7 @@ struct GroupRecord: Hashable, Sendable {
     }
 
     /// Adds the configuration or settings of a chosen log entry, unless the record has them already. Other entries are ignored.
-    mutating func take(_ row: SlottedEntry) {
+    mutating func addChosen(_ row: SlottedEntry) {
         switch row.entry.content {
         case .configuration(let configuration):
             guard !configurations.contains(where: { $0.configuration.number == configuration.number }) else { return }
@@ -58,11 +58,11 @@ enum StoredSettings {
 
     /// Returns the chosen settings, ascending by slot. Throws if a row is damaged, or if the group uses a feature level that this program
     /// does not support. A start checks this before it writes anything.
-    static func checked(_ connection: borrowing Connection) throws(StorageError) -> [ChosenSettings] {
-        guard let rows = try rows(connection) else { throw Members.damage(connection.path) }
+    static func read(_ connection: borrowing Connection) throws(StorageError) -> [ChosenSettings] {
+        guard let rows = try rows(connection) else { throw Members.damageError(connection.path) }
         if let newer = rows.last(where: { FeatureLevel(rawValue: $0.level) > .newest }) {
             let known = (1...FeatureLevel.newest.rawValue).map { FeatureLevel(rawValue: $0).release }
-            guard !known.contains(newer.release) else { throw Members.damage(connection.path) }
+            guard !known.contains(newer.release) else { throw Members.damageError(connection.path) }
             throw StorageError(
                 .newerVersion,
                 "\(connection.path): its group uses feature level \(newer.level), and this decree supports levels up to \(FeatureLevel.newest): "

@@ -14,7 +14,7 @@ struct Identity: Hashable {
 
     /// Returns the identity, or nil if the ledger has none yet. Throws if the row is damaged.
     static func read(_ connection: borrowing Connection) throws(StorageError) -> Identity? {
-        guard let found = try row(connection) else { return nil }
+        guard let found = try readUnchecked(connection) else { return nil }
         guard let identity = found.identity, LedgerChecksum.of(identity) == found.checksum else {
             throw .ledgerDamaged(connection.path, "the identity row is not what this program wrote")
         }
@@ -23,7 +23,7 @@ struct Identity: Hashable {
 
     /// Returns the identity and its stored checksum, without comparing them, or nil if there is no row. The identity is nil if a column
     /// holds an invalid value.
-    static func row(_ connection: borrowing Connection) throws(StorageError) -> (identity: Identity?, checksum: UInt64)? {
+    static func readUnchecked(_ connection: borrowing Connection) throws(StorageError) -> (identity: Identity?, checksum: UInt64)? {
         let row = try connection.prepare(
             "SELECT cluster, node, node_id, shard, shard_id, incarnation, boot, origin_slot, origin_hash, checksum FROM identity")
         guard try row.step() else { return nil }
@@ -52,7 +52,7 @@ struct Identity: Hashable {
 
     /// Increments the stored boot count, records this start in `starts`, and returns the updated identity. `number` is random, drawn for
     /// this start.
-    func nextBoot(number: UInt32, _ connection: borrowing Connection) throws(StorageError) -> Identity {
+    func recordNextBoot(number: UInt32, _ connection: borrowing Connection) throws(StorageError) -> Identity {
         invariant(connection.isInTransaction, "the boot count and its start are written together")
         let boot = Boot(count: replica.boot.count + 1, number: number)
         let next = Identity(

@@ -50,12 +50,12 @@ enum LedgerChecksum {
     }
 
     /// Adds checksums to a ledger that was made before there were any. A row that can't be read gets none, and is refused when the ledger is opened.
-    static func fill(_ connection: borrowing Connection) throws(StorageError) {
-        if let identity = try Identity.row(connection)?.identity {
+    static func backfill(_ connection: borrowing Connection) throws(StorageError) {
+        if let identity = try Identity.readUnchecked(connection)?.identity {
             try connection.prepare("UPDATE identity SET checksum = ?1").run(with: of(identity))
         }
-        let row = try connection.prepare(Acceptor.select)
-        guard try row.step(), var acceptor = Acceptor.row(row)?.acceptor else { return }
+        let row = try connection.prepare(Acceptor.selectSQL)
+        guard try row.step(), var acceptor = Acceptor.decode(row)?.acceptor else { return }
         row.reset()
         if let checksum = try Members.checksum(connection) { acceptor.membersChecksum = checksum }
         try acceptor.write(with: try connection.prepare(Acceptor.write))

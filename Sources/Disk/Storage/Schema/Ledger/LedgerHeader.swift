@@ -14,12 +14,12 @@ struct LedgerHeader: Sendable {
         let acceptor = try Acceptor.read(connection)
         if identity == nil, acceptor == nil { return nil }
         guard let identity else { throw .ledgerDamaged(connection.path, "it has no identity") }
-        guard let acceptor else { throw Acceptor.missing(connection.path) }
+        guard let acceptor else { throw Acceptor.missingRowError(connection.path) }
         self.identity = identity
         self.acceptor = acceptor
         group = try GroupRecord.read(connection)
         let members = try Members.checksum(connection)
-        guard acceptor.membersChecksum == members else { throw Members.damage(connection.path) }
+        guard acceptor.membersChecksum == members else { throw Members.damageError(connection.path) }
         segmentMap = try SegmentMap.read(connection)
         // Verify the recorded starts too, if there are any. A file of release 0.1.0, which a tool reads without an upgrade, lacks these
         // tables.

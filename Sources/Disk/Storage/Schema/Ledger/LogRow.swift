@@ -13,9 +13,9 @@ enum LogRow {
 
     /// The SQL that reads the rows from a row id on. It has no upper bound on purpose: rows that are out of order show that the file is
     /// damaged, and a bound could hide them.
-    static let read = "SELECT \(columns), place FROM log_rows WHERE place >= ?1 ORDER BY place"
+    static let selectSQL = "SELECT \(columns), place FROM log_rows WHERE place >= ?1 ORDER BY place"
 
-    static let deleteIfLong = "DELETE FROM log_rows WHERE place = ?1 AND length(payload) >= ?2"
+    static let deleteIfLongSQL = "DELETE FROM log_rows WHERE place = ?1 AND length(payload) >= ?2"
 
     static func write(_ slotted: SlottedEntry, at place: Int64, with statement: borrowing Statement) throws(StorageError) {
         let entry = slotted.entry
@@ -35,7 +35,7 @@ enum LogRow {
     }
 
     /// Decodes the current row of a query for `columns`. Returns nil if the row is damaged.
-    static func entry(_ row: borrowing Statement) -> SlottedEntry? {
+    static func decodeEntry(_ row: borrowing Statement) -> SlottedEntry? {
         let slot = Slot(row.unsigned(0))
         guard let node = UInt16(exactly: row.integer(2)), let kind = UInt8(exactly: row.integer(4)),
             let content = Entry.Content(kind: kind, payload: row.bytes(5))

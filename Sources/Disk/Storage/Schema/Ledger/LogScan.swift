@@ -2,10 +2,10 @@ import DecreePaxos
 import DecreeSQLite
 
 /// What a scan finds at a slot's row id.
-enum LogFinding {
+enum ScannedLogRow {
     case row(SlottedEntry)
     /// The row of an older slot, which was compacted and not written over yet. The slot itself has no row.
-    case leftover
+    case compactedLeftover
     /// The row is neither the slot's entry nor a compacted leftover. If it is intact but lies at the wrong row id, `misplaced` is its slot.
     case damaged(misplaced: Slot?)
 }
@@ -20,11 +20,11 @@ extension SegmentMap {
     /// rows that follow, so the scan checks that the row ids ascend.
     func scan(
         _ segment: Segment, from slot: Slot, compactedUpTo: Slot, with rows: borrowing Statement,
-        _ found: (Slot, LogFinding) throws(StorageError) -> Bool
+        _ found: (Slot, ScannedLogRow) throws(StorageError) -> Bool
     ) throws(StorageError) {
         defer { rows.reset() }
-        let places = places(of: segment)
-        var next = place(of: slot, in: segment)
+        let places = rowIDs(of: segment)
+        var next = rowID(of: slot, in: segment)
         try rows.bind(next, at: 1)
         while next < places.upperBound, try rows.step() {
             let place = rows.integer(7)
@@ -35,10 +35,10 @@ extension SegmentMap {
                 return
             }
             guard isWithin else {
-                if let damage = try behind(place, compactedUpTo, rows) { _ = try found(expected, damage) }
+                if let damage = try damageAfterSegment(place, compactedUpTo, rows) { _ = try found(expected, damage) }
                 return
             }
-            guard try found(expected, finding(rows, at: expected, compactedUpTo)) else { return }
+            guard try found(expected, classifyRow(rows, at: expected, compactedUpTo)) else { return }
             next = place + 1
         }
     }
@@ -46,7 +46,7 @@ extension SegmentMap {
     /// The newest slot that has a row; 0 if there is none.
     func newestSlot(_ connection: borrowing Connection) throws(StorageError) -> Slot {
         for segment in segments.reversed() {
-            let rows = places(of: segment)
+            let rows = rowIDs(of: segment)
             let newest = try connection.integer(
                 """
                 SELECT max(slot) FROM log_rows
@@ -58,18 +58,21 @@ extension SegmentMap {
         return .none
     }
 
-    private func finding(_ row: borrowing Statement, at expected: Slot, _ compactedUpTo: Slot) -> LogFinding {
-        guard let slotted = LogRow.entry(row) else { return .damaged(misplaced: nil) }
+    private func classifyRow(_ row: borrowing Statement, at expected: Slot, _ compactedUpTo: Slot) -> ScannedLogRow {
+        guard let slotted = LogRow.decodeEntry(row) else { return .damaged(misplaced: nil) }
         if slotted.slot == expected { return .row(slotted) }
         let fits =
-            number(of: slotted.slot) < number(of: expected) && slotted.slot.rawValue % UInt64(slots) == expected.rawValue % UInt64(slots)
-        return fits && slotted.slot <= compactedUpTo ? .leftover : .damaged(misplaced: slotted.slot)
+            segmentNumber(of: slotted.slot) < segmentNumber(of: expected)
+            && slotted.slot.rawValue % UInt64(slotsPerSegment) == expected.rawValue % UInt64(slotsPerSegment)
+        return fits && slotted.slot <= compactedUpTo ? .compactedLeftover : .damaged(misplaced: slotted.slot)
     }
 
     /// Checks the first row beyond a segment, which may be a row of the segment whose id was damaged. Returns the damage, or nil if the row
     /// lies where its slot belongs and the next row has a higher id.
-    private func behind(_ place: Int64, _ compactedUpTo: Slot, _ row: borrowing Statement) throws(StorageError) -> LogFinding? {
-        if let slotted = LogRow.entry(row), slotted.slot > compactedUpTo, self.place(of: slotted.slot) != place {
+    private func damageAfterSegment(_ place: Int64, _ compactedUpTo: Slot, _ row: borrowing Statement) throws(StorageError)
+        -> ScannedLogRow?
+    {
+        if let slotted = LogRow.decodeEntry(row), slotted.slot > compactedUpTo, self.rowID(of: slotted.slot) != place {
             return .damaged(misplaced: slotted.slot)
         }
         return try row.step() && row.integer(7) <= place ? .damaged(misplaced: nil) : nil

@@ -22,13 +22,13 @@ enum Members {
     }
 
     static func genesis(_ connection: borrowing Connection) throws(StorageError) -> [Configuration.Member] {
-        guard let found = try genesisRows(connection) else { throw damage(connection.path) }
+        guard let found = try genesisRows(connection) else { throw damageError(connection.path) }
         return found
     }
 
     /// Returns the chosen configurations, ascending by number. Throws if a row holds an invalid value.
     static func configurations(_ connection: borrowing Connection) throws(StorageError) -> [ChosenConfiguration] {
-        guard let found = try configurationRows(connection) else { throw damage(connection.path) }
+        guard let found = try configurationRows(connection) else { throw damageError(connection.path) }
         return found
     }
 
@@ -41,7 +41,7 @@ enum Members {
         return LedgerChecksum.of(genesis: genesis, configurations: configurations, settings: settings)
     }
 
-    static func damage(_ path: String) -> StorageError {
+    static func damageError(_ path: String) -> StorageError {
         .ledgerDamaged(path, "the members' rows are not what this program wrote")
     }
 

@@ -16,63 +16,65 @@ struct SegmentMap: Hashable, Sendable {
     }
 
     /// The number of slots in a segment. It stays the same for as long as the file exists.
-    let slots: Int64
+    let slotsPerSegment: Int64
     /// The segments that have a position, ascending by number.
     private(set) var segments: [Segment] = []
     /// Free positions that still have obsolete rows.
-    private(set) var stale: Set<Int64> = []
+    private(set) var stalePositions: Set<Int64> = []
     /// The last slot whose row has been deleted from the first segment. That segment may be partly compacted, and then keeps its position.
     private(set) var deletedUpTo = Slot.none
 
-    static let slotsMax: Int64 = 1 << 20
+    static let slotsPerSegmentMax: Int64 = 1 << 20
     /// This many stale positions may always keep their rows. A busy log may keep twice as many as it has segments: each time the table has
     /// made a batch durable, the log compacts about as many segments as it keeps, and needs their positions again before the next batch.
-    static let staleKept = 8
+    static let stalePositionsKept = 8
     /// The limit of a segment's number and position, which no log ever reaches.
-    private static let numberMax: Int64 = 1 << 40
+    private static let segmentNumberMax: Int64 = 1 << 40
 
     init(slots: Int) {
-        invariant(slots > 0 && slots <= Self.slotsMax, "a segment has a sound number of slots")
-        self.slots = Int64(slots)
+        invariant(slots > 0 && slots <= Self.slotsPerSegmentMax, "a segment has a sound number of slots")
+        self.slotsPerSegment = Int64(slots)
     }
 
     /// Builds the map from stored values. Returns nil if they are out of range, or if two segments share a position.
-    private init?(slots: Int64, segments: [Segment]) {
-        guard slots > 0, slots <= Self.slotsMax else { return nil }
-        let bounds = 0..<Self.numberMax
+    private init?(slotsPerSegment: Int64, segments: [Segment]) {
+        guard slotsPerSegment > 0, slotsPerSegment <= Self.slotsPerSegmentMax else { return nil }
+        let bounds = 0..<Self.segmentNumberMax
         guard segments.allSatisfy({ bounds.contains($0.number) && bounds.contains($0.position) }),
             Set(segments.map(\.position)).count == segments.count
         else { return nil }
-        self.slots = slots
+        self.slotsPerSegment = slotsPerSegment
         self.segments = segments
     }
 
     // MARK: Slots and row ids
 
-    func number(of slot: Slot) -> Int64 { Int64(clamping: slot.rawValue) / slots }
+    func segmentNumber(of slot: Slot) -> Int64 { Int64(clamping: slot.rawValue) / slotsPerSegment }
 
-    func firstSlot(of segment: Segment) -> Slot { Slot(UInt64(segment.number * slots)) }
+    func firstSlot(of segment: Segment) -> Slot { Slot(UInt64(segment.number * slotsPerSegment)) }
 
-    func lastSlot(of segment: Segment) -> Slot { Slot(UInt64(segment.number * slots + slots - 1)) }
+    func lastSlot(of segment: Segment) -> Slot { Slot(UInt64(segment.number * slotsPerSegment + slotsPerSegment - 1)) }
 
-    func places(of segment: Segment) -> Range<Int64> { places(at: segment.position) }
+    func rowIDs(of segment: Segment) -> Range<Int64> { rowIDs(at: segment.position) }
 
-    func places(at position: Int64) -> Range<Int64> { position * slots..<position * slots + slots }
+    func rowIDs(at position: Int64) -> Range<Int64> { position * slotsPerSegment..<position * slotsPerSegment + slotsPerSegment }
 
-    func place(of slot: Slot, in segment: Segment) -> Int64 { segment.position * slots + Int64(clamping: slot.rawValue) % slots }
+    func rowID(of slot: Slot, in segment: Segment) -> Int64 {
+        segment.position * slotsPerSegment + Int64(clamping: slot.rawValue) % slotsPerSegment
+    }
 
     /// Returns the slot's row id, or nil if its segment has no position: none of its rows was ever written, or all of them are compacted.
-    func place(of slot: Slot) -> Int64? {
-        let index = index(of: number(of: slot))
-        guard index < segments.endIndex, segments[index].number == number(of: slot) else { return nil }
-        return place(of: slot, in: segments[index])
+    func rowID(of slot: Slot) -> Int64? {
+        let index = insertionIndex(of: segmentNumber(of: slot))
+        guard index < segments.endIndex, segments[index].number == segmentNumber(of: slot) else { return nil }
+        return rowID(of: slot, in: segments[index])
     }
 
     /// The segments from the one that contains `slot` on.
-    func segments(from slot: Slot) -> ArraySlice<Segment> { segments[index(of: number(of: slot))...] }
+    func segments(from slot: Slot) -> ArraySlice<Segment> { segments[insertionIndex(of: segmentNumber(of: slot))...] }
 
     /// The index of the first segment with this number or a higher one.
-    private func index(of number: Int64) -> Int {
+    private func insertionIndex(of number: Int64) -> Int {
         // Try the newest segment before the binary search, since almost all lookups are for it.
         guard let last = segments.last, last.number >= number else { return segments.endIndex }
         if last.number == number { return segments.endIndex - 1 }
@@ -89,46 +91,48 @@ struct SegmentMap: Hashable, Sendable {
 
     /// Returns the row id at which to write a slot. If the slot's segment has no position yet, it gets the lowest free one. If that
     /// position still has compacted rows, `reuse` is first called with its row ids.
-    mutating func take(_ slot: Slot, reuse: (Range<Int64>) throws(StorageError) -> Void) throws(StorageError) -> Int64 {
-        let number = number(of: slot)
-        let index = index(of: number)
-        if index < segments.endIndex, segments[index].number == number { return place(of: slot, in: segments[index]) }
+    mutating func allocateRowID(_ slot: Slot, reuse: (Range<Int64>) throws(StorageError) -> Void) throws(StorageError) -> Int64 {
+        let number = segmentNumber(of: slot)
+        let index = insertionIndex(of: number)
+        if index < segments.endIndex, segments[index].number == number { return rowID(of: slot, in: segments[index]) }
         let used = segments.map(\.position).sorted()
         let position = used.enumerated().first { $0.offset != Int($0.element) }.map { Int64($0.offset) } ?? Int64(used.count)
-        if stale.remove(position) != nil { try reuse(places(at: position)) }
+        if stalePositions.remove(position) != nil { try reuse(rowIDs(at: position)) }
         segments.insert(Segment(number: number, position: position), at: index)
-        return place(of: slot, in: segments[index])
+        return rowID(of: slot, in: segments[index])
     }
 
     /// Frees the positions of all segments that have no slot above `slot`. Their rows stay in the file.
     mutating func compact(through slot: Slot) {
         while let first = segments.first, lastSlot(of: first) <= slot {
             segments.removeFirst()
-            stale.insert(first.position)
+            stalePositions.insert(first.position)
         }
     }
 
     /// Whether compacted rows remain in the file: in a free position, or in the compacted part of the first segment.
-    func hasDead(compactedUpTo: Slot) -> Bool { !stale.isEmpty || deadInFirst(compactedUpTo) != nil }
+    func hasCompactedRows(compactedUpTo: Slot) -> Bool { !stalePositions.isEmpty || compactedRowIDsInFirstSegment(compactedUpTo) != nil }
 
     /// Whether there are more stale positions than new entries would soon overwrite, so that some should be deleted. A log that has long
     /// been idle keeps fewer.
-    func hasManyStale(isLongIdle: Bool) -> Bool { stale.count > (isLongIdle ? Self.staleKept : max(Self.staleKept, 2 * segments.count)) }
+    func hasTooManyStalePositions(isLongIdle: Bool) -> Bool {
+        stalePositions.count > (isLongIdle ? Self.stalePositionsKept : max(Self.stalePositionsKept, 2 * segments.count))
+    }
 
     /// Returns the next range of row ids with compacted rows, or nil if there is none. The highest stale position comes first, since new
     /// segments reuse the lowest ones.
-    func dead(compactedUpTo: Slot) -> Range<Int64>? {
-        stale.max().map(places) ?? deadInFirst(compactedUpTo)
+    func nextRowIDsToDelete(compactedUpTo: Slot) -> Range<Int64>? {
+        stalePositions.max().map(rowIDs) ?? compactedRowIDsInFirstSegment(compactedUpTo)
     }
 
-    private func deadInFirst(_ compactedUpTo: Slot) -> Range<Int64>? {
+    private func compactedRowIDsInFirstSegment(_ compactedUpTo: Slot) -> Range<Int64>? {
         guard let first = segments.first, firstSlot(of: first) <= compactedUpTo, deletedUpTo < compactedUpTo else { return nil }
-        return first.position * slots..<place(of: compactedUpTo, in: first) + 1
+        return first.position * slotsPerSegment..<rowID(of: compactedUpTo, in: first) + 1
     }
 
     /// Records that the rows of a range from `nextRowIDsToDelete` have all been deleted.
-    mutating func deleted(_ places: Range<Int64>, compactedUpTo: Slot) {
-        if stale.remove(places.lowerBound / slots) == nil { deletedUpTo = compactedUpTo }
+    mutating func recordDeletion(_ places: Range<Int64>, compactedUpTo: Slot) {
+        if stalePositions.remove(places.lowerBound / slotsPerSegment) == nil { deletedUpTo = compactedUpTo }
     }
 
     // MARK: The file
@@ -136,30 +140,32 @@ struct SegmentMap: Hashable, Sendable {
     /// Reads the map, and throws if it is damaged. With a wrong map, an accepted entry would be looked for at the wrong row id, and seem
     /// absent.
     static func read(_ connection: borrowing Connection) throws(StorageError) -> SegmentMap {
-        guard let found = try checked(connection) else { throw .ledgerDamaged(connection.path, damage) }
+        guard let found = try readIfIntact(connection) else { throw .ledgerDamaged(connection.path, damageMessage) }
         return found
     }
 
-    static let damage = "the index of the log's segments is not what this program wrote"
+    static let damageMessage = "the index of the log's segments is not what this program wrote"
 
     /// Reads the map. Returns nil if it is missing, invalid or does not match its checksum.
-    static func checked(_ connection: borrowing Connection) throws(StorageError) -> SegmentMap? {
-        guard let found = try row(connection), let segmentMap = found.map, segmentMap.checksum == found.checksum else { return nil }
+    static func readIfIntact(_ connection: borrowing Connection) throws(StorageError) -> SegmentMap? {
+        guard let found = try readUnchecked(connection), let segmentMap = found.map, segmentMap.checksum == found.checksum else {
+            return nil
+        }
         return segmentMap
     }
 
-    private static func row(_ connection: borrowing Connection) throws(StorageError) -> (map: SegmentMap?, checksum: UInt64)? {
+    private static func readUnchecked(_ connection: borrowing Connection) throws(StorageError) -> (map: SegmentMap?, checksum: UInt64)? {
         let row = try connection.prepare("SELECT segment_slots, checksum FROM log_places")
         guard try row.step() else { return nil }
         let segments = try connection.rows("SELECT number, position FROM log_segments ORDER BY number") {
             Segment(number: $0.integer(0), position: $0.integer(1))
         }
-        return (SegmentMap(slots: row.integer(0), segments: segments), row.unsigned(1))
+        return (SegmentMap(slotsPerSegment: row.integer(0), segments: segments), row.unsigned(1))
     }
 
     /// The checksum that `log_places` stores for the map. It is part of the disk format and must never change.
     private var checksum: UInt64 {
-        segments.reduce(Checksum.combine(UInt64(slots), UInt64(segments.count))) { state, segment in
+        segments.reduce(Checksum.combine(UInt64(slotsPerSegment), UInt64(segments.count))) { state, segment in
             Checksum.combine(Checksum.combine(state, UInt64(segment.number)), UInt64(segment.position))
         }
     }
@@ -175,31 +181,31 @@ struct SegmentMap: Hashable, Sendable {
             try connection.execute("INSERT INTO log_segments (number, position) VALUES (\(segment.number), \(segment.position))")
         }
         let row = try connection.prepare("INSERT OR REPLACE INTO log_places (id, segment_slots, checksum) VALUES (1, ?1, ?2)")
-        try row.bind(slots, at: 1)
+        try row.bind(slotsPerSegment, at: 1)
         try row.bind(checksum, at: 2)
         try row.run()
     }
 
     /// Stores the map's checksum after the migration that introduced the map. An invalid map gets no checksum, and so is refused when the
     /// ledger is opened.
-    static func fill(_ connection: borrowing Connection) throws(StorageError) {
-        guard let segmentMap = try row(connection)?.map else { return }
+    static func backfillChecksum(_ connection: borrowing Connection) throws(StorageError) {
+        guard let segmentMap = try readUnchecked(connection)?.map else { return }
         try segmentMap.write(over: segmentMap, connection)
     }
 
     /// Finds the free positions that still have rows.
-    mutating func findStale(_ connection: borrowing Connection) throws(StorageError) {
+    mutating func findStalePositions(_ connection: borrowing Connection) throws(StorageError) {
         let used = Set(segments.map(\.position))
         let next = try connection.prepare("SELECT min(place) FROM log_rows WHERE place >= ?1")
         var from: Int64 = 0
         while from >= 0 {
             try next.bind(from, at: 1)
             guard try next.step(), !next.isNull(0) else { return }
-            let position = next.integer(0) / slots
+            let position = next.integer(0) / slotsPerSegment
             next.reset()
-            guard position < Self.numberMax else { return }
-            if !used.contains(position) { stale.insert(position) }
-            from = (position + 1) * slots
+            guard position < Self.segmentNumberMax else { return }
+            if !used.contains(position) { stalePositions.insert(position) }
+            from = (position + 1) * slotsPerSegment
         }
     }
 }

@@ -7,15 +7,15 @@ import DecreeSQLite
 enum StoredStarts {
     /// How many starts the ledger keeps. If a peer remembers an older start, the replica can't check it. It then assumes that its directory
     /// was rolled back, and stops voting.
-    static let keptMax: UInt64 = 10_000
+    static let startsKeptMax: UInt64 = 10_000
 
     /// Records a start, and deletes those beyond `startsKeptMax`. It is part of the transaction that increments the boot count in
     /// `identity`, so that the two always agree.
     static func add(_ boot: Boot, _ connection: borrowing Connection) throws(StorageError) {
         let insert = try connection.prepare("INSERT OR REPLACE INTO starts (boot, number, checksum) VALUES (?1, ?2, ?3)")
         try insert.run(with: boot.count, Int64(boot.number), checksum(boot))
-        guard boot.count > keptMax else { return }
-        try connection.execute("DELETE FROM starts WHERE boot <= \(boot.count - keptMax)")
+        guard boot.count > startsKeptMax else { return }
+        try connection.execute("DELETE FROM starts WHERE boot <= \(boot.count - startsKeptMax)")
     }
 
     /// Returns the recorded starts, oldest first. Throws if a row is damaged.
@@ -30,7 +30,7 @@ enum StoredStarts {
     }
 
     /// Completes the row that the migration to `starts` has made for the last boot. Older releases drew no random number, so it gets 0.
-    static func fill(_ connection: borrowing Connection) throws(StorageError) {
+    static func backfill(_ connection: borrowing Connection) throws(StorageError) {
         guard let boot = try connection.integer("SELECT boot FROM starts") else { return }
         try add(Boot(count: UInt64(boot), number: 0), connection)
     }
@@ -56,12 +56,12 @@ enum StoredPeers {
     static func read(_ connection: borrowing Connection) throws(StorageError) -> [PeerMemory] {
         let damage = "what it remembers of its peers is not what this program wrote"
         let peers = try connection.checkedRows(
-            "SELECT node_id, incarnation, boot, number, promised_round, checksum FROM peer_starts ORDER BY node_id", memory)
+            "SELECT node_id, incarnation, boot, number, promised_round, checksum FROM peer_starts ORDER BY node_id", decode)
         guard let peers else { throw .ledgerDamaged(connection.path, damage) }
         return peers
     }
 
-    private static func memory(_ row: borrowing Statement) -> PeerMemory? {
+    private static func decode(_ row: borrowing Statement) -> PeerMemory? {
         guard let node = UInt16(exactly: row.integer(0)), let incarnation = UInt64(row.text(1), radix: 16), let boot = row.count(2),
             let number = UInt32(exactly: row.integer(3)), let round = row.count(4)
         else { return nil }
@@ -80,7 +80,7 @@ enum StoredPeers {
 
 /// Reads and writes the ledger's `older_copy`. Its row names the peer that has shown this directory to be rolled back, by remembering a
 /// later state of this replica.
-enum StoredReporter {
+enum StoredRollbackReporter {
     static func write(_ reporter: NodeID, _ connection: borrowing Connection) throws(StorageError) {
         try connection.execute(
             "INSERT OR REPLACE INTO older_copy VALUES (1, \(reporter.rawValue), strftime('%Y-%m-%d %H:%M:%S', 'now'))")

@@ -2,8 +2,8 @@ import DecreeSQLite
 import DecreeShardState
 
 /// The SQL table `absent_keys`: the keys that did not exist when a client ran `WATCH` on them, and have not been written since.
-enum AbsentKeyTable: MachineTable {
-    static let damage = "the row of a watched key does not match its checksum"
+enum AbsentKeyTable: StateMachineTable {
+    static let damageMessage = "the row of a watched key does not match its checksum"
 
     static func write(_ changes: [(checksum: UInt64, version: UInt64?)], _ connection: borrowing Connection) throws(StorageError) {
         guard !changes.isEmpty else { return }
@@ -18,7 +18,7 @@ enum AbsentKeyTable: MachineTable {
         }
     }
 
-    static func rows(_ connection: borrowing Connection) throws(StorageError) -> AbsentKeys? {
+    static func readIfIntact(_ connection: borrowing Connection) throws(StorageError) -> AbsentKeys? {
         guard try connection.hasTable("absent_keys") else { return AbsentKeys() }
         let rows = try connection.checkedRows("SELECT key_checksum, version, checksum FROM absent_keys") { row in
             let key = row.unsigned(0)

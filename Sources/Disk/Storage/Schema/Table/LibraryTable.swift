@@ -4,8 +4,8 @@ import DecreeShardState
 
 /// The SQL table `function_libraries`: the libraries of `FUNCTION LOAD`. There are few, and they seldom change, so each change rewrites all
 /// of them.
-enum LibraryTable: MachineTable {
-    static let damage: String = "a function library does not match its checksum"
+enum LibraryTable: StateMachineTable {
+    static let damageMessage: String = "a function library does not match its checksum"
 
     static func write(_ libraries: [FunctionLibrary], _ connection: borrowing Connection) throws(StorageError) {
         try connection.execute("DELETE FROM function_libraries")
@@ -16,7 +16,7 @@ enum LibraryTable: MachineTable {
         }
     }
 
-    static func rows(_ connection: borrowing Connection) throws(StorageError) -> [FunctionLibrary]? {
+    static func readIfIntact(_ connection: borrowing Connection) throws(StorageError) -> [FunctionLibrary]? {
         guard try connection.hasTable("function_libraries") else { return [] }
         return try connection.checkedRows("SELECT name, source, functions, checksum FROM function_libraries") { row in
             guard let functions = try? FunctionLibrary(bytes: row.bytes(2)).functions else { return nil }

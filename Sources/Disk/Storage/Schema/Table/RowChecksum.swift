@@ -65,7 +65,7 @@ package enum RowChecksum {
     }
 
     /// Computes the checksums of a table that was made before there were any.
-    static func fill(_ connection: borrowing Connection) throws(StorageError) {
+    static func backfill(_ connection: borrowing Connection) throws(StorageError) {
         var hash: UInt64 = 0
         let rows = try connection.prepare("SELECT id, key, value, kind, created_slot, modified_slot FROM key_values")
         let update = try connection.prepare("UPDATE key_values SET checksum = ?2 WHERE id = ?1")
@@ -79,7 +79,7 @@ package enum RowChecksum {
             try update.run()
         }
         let session = try connection.prepare("UPDATE sessions SET checksum = ?2 WHERE session = ?1")
-        for (record, _) in try SessionTable.rows(connection) { try session.run(with: record.id.rawValue, of(record)) }
+        for (record, _) in try SessionTable.readUnchecked(connection) { try session.run(with: record.id.rawValue, of(record)) }
         try connection.prepare("UPDATE state SET rows_hash = ?1").run(with: hash)
     }
 }

@@ -10,29 +10,29 @@ struct TableState: Hashable {
     let generation: UInt64
     var appliedUpTo = Slot.none
     var keyCount: UInt64 = 0
-    var others = OtherDatabases()
+    var otherDatabaseKeyCounts = OtherDatabases()
     /// The counts of the keys' TTLs. They are nil for a file of an older release that is read without an upgrade.
     var ttlCounts: TTLCounts? = TTLCounts()
-    var largestID: UInt64 = 0
+    var largestRowID: UInt64 = 0
     /// The sum of the checksums of the keys' rows.
     var rowsHash: UInt64 = 0
     /// The stamp of the entry at `appliedUpTo`.
     var stamp = Stamp.zero
     /// Whether the table was copied from a peer, and no comparison of hashes has shown since that a quorum has the same contents.
-    var isCopy = false
+    var isUnverifiedCopy = false
     /// The log's time at `appliedUpTo`, in milliseconds since 1970.
-    var time: UInt64 = 0
+    var logTimeMilliseconds: UInt64 = 0
 
     /// The checksum of the row. It leaves out the owner and `rowsHash`, which are verified against the ledger and the keys' rows. This is
     /// part of the disk format, and must never change.
     private var checksum: UInt64 {
-        let numbers = [appliedUpTo.rawValue, keyCount, largestID, stamp.rawValue, time].reduce(0, Checksum.combine)
-        return Checksum.of(Array("\(others)/\(ttlCounts?.description ?? "")".utf8), seed: numbers)
+        let numbers = [appliedUpTo.rawValue, keyCount, largestRowID, stamp.rawValue, logTimeMilliseconds].reduce(0, Checksum.combine)
+        return Checksum.of(Array("\(otherDatabaseKeyCounts)/\(ttlCounts?.description ?? "")".utf8), seed: numbers)
     }
 
     /// Returns the `state` row, or nil if the file has none yet because nothing was ever applied to it. Throws if the row is damaged.
     static func read(_ connection: borrowing Connection) throws(StorageError) -> TableState? {
-        guard let found = try unchecked(connection) else { return nil }
+        guard let found = try readUnchecked(connection) else { return nil }
         // Check the row's id too. No checksum covers it, and if it is not 1, SQLite would refuse the next update.
         guard found.isIntact, try connection.integer("SELECT id FROM state") == 1 else {
             throw .damaged(connection.path, "the state row is not what this program wrote")
@@ -41,7 +41,7 @@ struct TableState: Hashable {
     }
 
     /// The row as stored, and whether it matches its checksum. Nil if there is no row.
-    static func unchecked(_ connection: borrowing Connection) throws(StorageError) -> (state: TableState, isIntact: Bool)? {
+    static func readUnchecked(_ connection: borrowing Connection) throws(StorageError) -> (state: TableState, isIntact: Bool)? {
         // Select NULL for the columns that the file lacks, since a snapshot of an older release is read without an upgrade.
         let present = try connection.rows("SELECT name FROM pragma_table_info('state')") { $0.text(0) }
         let newer = ["is_copy", "time", "other_databases", "ttl_counts", "state_checksum"].map { present.contains($0) ? $0 : "NULL" }
@@ -59,20 +59,22 @@ struct TableState: Hashable {
         let ttlCounts = TTLCounts(row.text(15))
         let state = TableState(
             owner: owner, incarnation: Incarnation(rawValue: incarnation), generation: generation, appliedUpTo: Slot(slot),
-            keyCount: keyCount, others: others ?? OtherDatabases(), ttlCounts: row.isNull(15) ? nil : ttlCounts, largestID: largestID,
-            rowsHash: row.unsigned(10), stamp: Stamp(rawValue: row.unsigned(11)), isCopy: row.integer(12) == 1, time: row.unsigned(13))
+            keyCount: keyCount, otherDatabaseKeyCounts: others ?? OtherDatabases(), ttlCounts: row.isNull(15) ? nil : ttlCounts,
+            largestRowID: largestID,
+            rowsHash: row.unsigned(10), stamp: Stamp(rawValue: row.unsigned(11)), isUnverifiedCopy: row.integer(12) == 1,
+            logTimeMilliseconds: row.unsigned(13))
         let checksum = row.optional(16) ?? state.checksum
         // Each key has an id of its own, so there are at least as many ids as keys.
         return (state, others != nil && ttlCounts != nil && keyCount <= largestID && checksum == state.checksum)
     }
 
-    static func fillChecksum(_ connection: borrowing Connection) throws(StorageError) {
-        guard let state = try unchecked(connection)?.state else { return }
+    static func backfillChecksum(_ connection: borrowing Connection) throws(StorageError) {
+        guard let state = try readUnchecked(connection)?.state else { return }
         try connection.prepare("UPDATE state SET state_checksum = ?1").run(with: state.checksum)
     }
 
     /// Computes `ttl_counts` from the keys' rows, after the migration that added that column.
-    static func fillTTLCounts(_ connection: borrowing Connection) throws(StorageError) {
+    static func backfillTTLCounts(_ connection: borrowing Connection) throws(StorageError) {
         var counts = TTLCounts()
         // Use the expiry index only if few rows have a TTL. It costs a random page read for each row, so otherwise a full scan reads much
         // less.
@@ -91,10 +93,10 @@ struct TableState: Hashable {
     }
 
     /// Throws unless the owner, incarnation and generation equal those of `expected`, which come from the ledger.
-    func check(isOf expected: TableState, path: String) throws(StorageError) {
+    func checkMatches(_ expected: TableState, path: String) throws(StorageError) {
         // Report the file as another replica's only if its incarnation differs too. Incarnations are unique, so a different owner with the
         // same incarnation is damage.
-        if incarnation != expected.incarnation { try owner.check(expected.owner, path: path) }
+        if incarnation != expected.incarnation { try owner.checkMatches(expected.owner, path: path) }
         guard owner == expected.owner, incarnation == expected.incarnation, generation == expected.generation else {
             throw StorageError(
                 .damaged, "\(path) belongs to another incarnation of this replica than its ledger: it was copied, renamed or damaged")
@@ -121,24 +123,24 @@ struct TableState: Hashable {
                 cluster = ?1, node = ?2, node_id = ?3, shard = ?4, shard_id = ?5, incarnation = ?6, generation = ?7, is_copy = ?8
             """)
         try owner.bind(to: statement)
-        try statement.run(with: incarnation.description, generation, Int64(isCopy ? 1 : 0), from: 6)
+        try statement.run(with: incarnation.description, generation, Int64(isUnverifiedCopy ? 1 : 0), from: 6)
     }
 
     /// The SQL that `update(with:)` runs.
     static let update = """
         UPDATE state SET applied_up_to = ?1, key_count = ?2, largest_id = ?3, rows_hash = ?4, stamp = ?5, is_copy = ?6, time = ?7,
-            other_databases = ?8, ttl_counts = ?9, state_checksum = ?10, machine_hash = \(MachineTables.hash)
+            other_databases = ?8, ttl_counts = ?9, state_checksum = ?10, machine_hash = \(StateMachineTables.hashSQL)
         """
 
     func update(with statement: borrowing Statement) throws(StorageError) {
         try statement.bind(appliedUpTo.rawValue, at: 1)
         try statement.bind(keyCount, at: 2)
-        try statement.bind(largestID, at: 3)
+        try statement.bind(largestRowID, at: 3)
         try statement.bind(rowsHash, at: 4)
         try statement.bind(stamp.rawValue, at: 5)
-        try statement.bind(Int64(isCopy ? 1 : 0), at: 6)
-        try statement.bind(time, at: 7)
-        try statement.bind(others.description, at: 8)
+        try statement.bind(Int64(isUnverifiedCopy ? 1 : 0), at: 6)
+        try statement.bind(logTimeMilliseconds, at: 7)
+        try statement.bind(otherDatabaseKeyCounts.description, at: 8)
         try statement.bind(ttlCounts?.description ?? "", at: 9)
         try statement.bind(checksum, at: 10)
         try statement.run()

@@ -4,8 +4,8 @@ import DecreeShardState
 
 /// The SQL table `key_transfers`: the ranges of keys that are moving to or from this shard. There are few, so each change rewrites all of
 /// them.
-enum TransferTable: MachineTable {
-    static let damage: String = "the row of a transfer of keys does not match its checksum"
+enum TransferTable: StateMachineTable {
+    static let damageMessage: String = "the row of a transfer of keys does not match its checksum"
 
     static func write(_ transfers: [KeyTransfer], _ connection: borrowing Connection) throws(StorageError) {
         try connection.execute("DELETE FROM key_transfers")
@@ -23,7 +23,7 @@ enum TransferTable: MachineTable {
         }
     }
 
-    static func rows(_ connection: borrowing Connection) throws(StorageError) -> [KeyTransfer]? {
+    static func readIfIntact(_ connection: borrowing Connection) throws(StorageError) -> [KeyTransfer]? {
         guard try connection.hasTable("key_transfers") else { return [] }
         // A backup from an earlier release may lack the column `copy`.
         let hasCopy: Bool = try connection.integer("SELECT count(*) FROM pragma_table_info('key_transfers') WHERE name = 'copy'") == 1

@@ -10,8 +10,8 @@ import DecreeShardState
 struct TableBatch: Sendable {
     let rows: RowChanges
     /// The batch before this one, which the writer's thread frees.
-    let obsolete: ObsoleteChanges
-    let machine: MachineTables.Changes
+    let obsoleteChanges: ObsoleteChanges
+    let machine: StateMachineTables.Changes
     let refusals: [RefusalTable.Row]
     let state: TableState
     /// Whether the batch was taken because memory was full. The next one will then probably follow soon.
@@ -29,14 +29,14 @@ struct AppliedTable: ~Copyable {
         fileprivate(set) var state: TableState
         fileprivate(set) var machine: StateMachine
         /// The state machine as of the last batch. The next batch writes only what differs from it.
-        fileprivate var written: MachineTables
+        fileprivate var writtenMachine: StateMachineTables
         fileprivate var recentHashes: [TableHash] = []
-        fileprivate var rowsHashes: RowsHashes
+        fileprivate var rowsHashes: RowsHashHistory
         fileprivate var schedule: BatchSchedule
     }
 
     /// The state that a start has replayed in memory, in a form that can be sent to the table's thread.
-    struct Replayed: Sendable {
+    struct ReplayedState: Sendable {
         let memory: Memory
         fileprivate let rows: OverlaidRows.Memory
         fileprivate var refusals: [RefusalTable.Row] = []
@@ -50,17 +50,17 @@ struct AppliedTable: ~Copyable {
     /// Whether a batch has been taken, and is not in the file yet.
     private(set) var isBatchInFlight = false
     /// Callbacks that wait until everything applied up to a slot is in the file. They are called in order.
-    private var flushes: [(slot: Slot, then: @Sendable () -> Void)] = []
+    private var pendingFlushes: [(slot: Slot, then: @Sendable () -> Void)] = []
     /// The callback of a snapshot's copy that waits for its last batch. It gets that batch's slot.
-    var snapshotSeal: (@Sendable (Slot) -> Void)?
-    private var expiry = ExpiryReports()
+    var onSnapshotBatch: (@Sendable (Slot) -> Void)?
+    private var expiryReports = ExpiryReporter()
     var backlog = TableBacklog()
     /// The disk has been asked for the keys of all entries up to this slot, so they are not requested again.
-    private var fetchedUpTo: Slot = .none
+    private var keysRequestedUpTo: Slot = .none
     /// The same for the keys of the next job.
-    private var isJobFetched = false
+    private var areJobKeysRequested = false
     /// A buffer that `prefetchRows` reuses, to save an allocation for each call.
-    private var nextHashes: [UInt32] = []
+    private var prefetchHashes: [UInt32] = []
     var waitingReads = WaitingReads()
     private let readWorkMax: Int
     private let fileSystem: any StorageFileSystem
@@ -79,12 +79,12 @@ struct AppliedTable: ~Copyable {
         hashEvery: UInt64
     ) {
         let memory = Memory(
-            state: state, machine: machine, written: MachineTables(machine),
-            rowsHashes: RowsHashes(
+            state: state, machine: machine, writtenMachine: StateMachineTables(machine),
+            rowsHashes: RowsHashHistory(
                 state.rowsHash, at: state.appliedUpTo,
-                stringBytesMax: 2 * min(environment.limits.unwrittenBytesMax, environment.writeBudget.share)),
+                stringBytesMax: 2 * min(environment.limits.unwrittenBytesMax, environment.writeBudget.shareBytes)),
             schedule: BatchSchedule(node: state.owner.node, environment.limits, environment.writeBudget))
-        let replayed = Replayed(memory: memory, rows: OverlaidRows.Memory(state, machine))
+        let replayed = ReplayedState(memory: memory, rows: OverlaidRows.Memory(state, machine))
         self.init(
             path: path, checksums: checksums, replayed, rest: [], isRollingForward: isRollingForward, environment: environment,
             hashEvery: hashEvery)
@@ -92,27 +92,27 @@ struct AppliedTable: ~Copyable {
 
     /// Continues from what a start has applied over the same file. `rest` holds the remaining entries, which are applied first.
     init(
-        path: String, checksums: PageChecksums, _ replayed: Replayed, rest: [SlottedEntry], isRollingForward: Bool = false,
+        path: String, checksums: PageChecksums, _ replayed: ReplayedState, rest: [SlottedEntry], isRollingForward: Bool = false,
         environment: StorageEnvironment,
         hashEvery: UInt64
     ) {
         let isReplaying: Bool = isRollingForward || !rest.isEmpty
         self.path = path
         self.hashEvery = hashEvery
-        readWorkMax = environment.limits.readWorkMax
+        readWorkMax = environment.limits.elementsPerReadTurnMax
         fileSystem = environment.fileSystem
         memory = replayed.memory
         let stored = FileReader(path: path, vfs: environment.vfs, checksums: checksums)
         rows = OverlaidRows(replayed.rows, over: stored, cachedBytesMax: environment.limits.cachedBytesMax)
-        rows.inlinePagesMax = environment.limits.inlinePagesMax
+        rows.inlinePagesMax = environment.limits.inlineReadPagesMax
         recorder = ApplyRecorder(node: replayed.memory.state.owner.node)
         recorder.refusals = replayed.refusals
-        recorder.owesAllParts = !replayed.memory.machine.deferred.parts.all.isEmpty
+        recorder.mustReportAllParts = !replayed.memory.machine.deferred.parts.all.isEmpty
         memory.schedule.start(isReplaying: isReplaying)
         fitBatchToDisk()
         guard let last = rest.last else { return }
         backlog.append(.replay(rest))
-        backlog.append(.rolledForward(to: last.slot))
+        backlog.append(.reportRolledForward(to: last.slot))
     }
 
     mutating func fitCaches(byteCount: Int, isIdle: Bool) throws(StorageError) {
@@ -125,11 +125,11 @@ struct AppliedTable: ~Copyable {
 
     /// Closes the reading connection after the writer has closed the idle file in the state `written`. It does nothing if a snapshot has
     /// replaced that file since.
-    func closeReader(at written: TableState) { if written.generation == memory.state.generation { rows.stored.close(at: written) } }
+    func closeReader(at written: TableState) { if written.generation == memory.state.generation { rows.fileReader.close(at: written) } }
 
-    var replayed: Replayed {
+    var replayedState: ReplayedState {
         invariant(!isBatchInFlight, "what is on its way to the file is not left behind")
-        return Replayed(memory: memory, rows: rows.memory, refusals: recorder.refusals)
+        return ReplayedState(memory: memory, rows: rows.memory, refusals: recorder.refusals)
     }
 
     var appliedUpTo: Slot { memory.state.appliedUpTo }
@@ -137,7 +137,7 @@ struct AppliedTable: ~Copyable {
     var keyCount: UInt64 { rows.count }
     var deferred: DeferredCommands { memory.machine.deferred }
     /// Whether the shard has been given its range of keys.
-    var hasRange: Bool { memory.machine.transfers.incoming != nil }
+    var hasKeyRange: Bool { memory.machine.transfers.incoming != nil }
 
     /// Whether there are applied changes that are in no batch yet.
     var isDirty: Bool { memory.schedule.isDirty }
@@ -145,46 +145,46 @@ struct AppliedTable: ~Copyable {
     /// Whether the unwritten changes have reached their limit, so that no entry is applied until the next batch is taken.
     var isFull: Bool {
         memory.schedule.isFull(
-            keyCount: rows.count, changedCount: rows.memory.changes.placeCount, valueBytes: rows.memory.changes.valueBytes,
+            keyCount: rows.count, changedCount: rows.memory.changes.changedItemCount, valueBytes: rows.memory.changes.valueBytes,
             pagedBytes: rows.memory.changes.pagedBytes)
     }
 
     /// Whether entries and queries have to wait in the backlog.
-    var isWaiting: Bool { isPaused || backlog.yield != nil || (isBatchInFlight && isFull) }
+    var isBlocked: Bool { isPaused || backlog.yield != nil || (isBatchInFlight && isFull) }
 
     /// Whether new work can run immediately: the table is not blocked, and the backlog is empty.
-    var isFree: Bool { !isWaiting && backlog.isEmpty }
+    var isReadyForWork: Bool { !isBlocked && backlog.isEmpty }
 
     /// Whether `work` may run ahead of the backlog. Only reads may, and only while the table has yielded.
-    func letsPass(_ work: TableWork) -> Bool {
+    func mayOvertakeBacklog(_ work: TableWork) -> Bool {
         guard backlog.yield != nil, !isPaused else { return false }
         return switch work {
-        case .waitingReads: true
+        case .resumeWaitingReads: true
         case .dropReads: !backlog.hasReads
-        case .read(let queries, let time): !backlog.hasReads && queries.allSatisfy { letsPass($0, at: ReadPoint(time: time)) }
+        case .read(let queries, let time): !backlog.hasReads && queries.allSatisfy { mayOvertakeBacklog($0, at: ReadPoint(time: time)) }
         default: false
         }
     }
 
-    private func letsPass(_ query: Query, at point: ReadPoint) -> Bool {
-        !isPaused && backlog.letsPass(query, at: point, applied: appliedUpTo)
+    private func mayOvertakeBacklog(_ query: Query, at point: ReadPoint) -> Bool {
+        !isPaused && backlog.mayOvertake(query, at: point, applied: appliedUpTo)
     }
 
     /// Makes the table report the changes of one key to `watch`. Only tools that replay the log use this.
-    mutating func use(_ watch: KeyWatch) throws(StorageError) {
-        rows.noteChanges(true)
-        recorder.watch = watch
-        do { try watch.begin(memory.machine, rows) } catch { throw StorageError(reading: error, path: path) }
+    mutating func attach(_ watch: KeyWatch) throws(StorageError) {
+        rows.setChangeTracking(true)
+        recorder.keyWatch = watch
+        do { try watch.reportInitialState(memory.machine, rows) } catch { throw StorageError(reading: error, path: path) }
     }
 
     mutating func beginApplying(isAnswered: Bool, notesChanges: Bool) {
-        rows.noteChanges(isAnswered && notesChanges)
+        rows.setChangeTracking(isAnswered && notesChanges)
         recorder.isAnswering = isAnswered
     }
 
     /// Returns whether the leader should propose a step: a deferred command needs one, and memory can hold its changes. Returns nil if that
     /// has not changed since the last call.
-    mutating func takeWantsStep() -> Bool? {
+    mutating func takeWantsStepChange() -> Bool? {
         let wants =
             memory.machine.deferred.wantsStep
             && (!isBatchInFlight || memory.schedule.hasCapacityForSteps(valueBytes: rows.memory.changes.valueBytes))
@@ -192,7 +192,7 @@ struct AppliedTable: ~Copyable {
     }
 
     /// Returns how this shard's records of transactions across shards have changed since the last call, or nil if they have not.
-    func takePartChanges() -> PartChanges? { recorder.takePartChanges(all: memory.machine.deferred.parts.all.map(\.open)) }
+    func takePartChanges() -> TransactionRecordChanges? { recorder.takePartChanges(all: memory.machine.deferred.parts.all.map(\.open)) }
 
     /// The most entries, commands or queries that are handled inline. For more, waking the table's thread is worth its cost.
     static let inlineCountMax = 16
@@ -200,12 +200,12 @@ struct AppliedTable: ~Copyable {
     private static let inlineQueryBytesMax: Int = 2048
 
     /// Whether applying the entries takes only microseconds, and needs no file.
-    func fitsInline(_ entries: [SlottedEntry]) -> Bool { isFree && entries.allSatisfy { fitsInline($0.entry) } }
+    func fitsInline(_ entries: [SlottedEntry]) -> Bool { isReadyForWork && entries.allSatisfy { fitsInline($0.entry) } }
 
     /// Answers one query on the caller's thread, with the same result as `answers`. Returns nil if other work has to come first, or if the
     /// read exceeds the limits of `InlineView`.
     mutating func inlineAnswer(_ query: Query, at point: ReadPoint) -> Outcome? {
-        guard hasReached(point) || letsPass(query, at: point), !memory.machine.deferred.lock(query) else { return nil }
+        guard hasReached(point) || mayOvertakeBacklog(query, at: point), !memory.machine.deferred.lock(query) else { return nil }
         let time: ReadTime = inShardTime(point.time)
         if case .get(let key) = query {
             guard memory.machine.transfers.serves(key) else { return .failed(.keysElsewhere) }
@@ -216,24 +216,24 @@ struct AppliedTable: ~Copyable {
     }
 
     mutating func lendString(of key: Key, at point: ReadPoint, to body: (UnsafeRawBufferPointer?) -> Void) -> Bool {
-        guard hasReached(point) || letsPass(.get(key: key), at: point) else { return false }
+        guard hasReached(point) || mayOvertakeBacklog(.get(key: key), at: point) else { return false }
         guard let time = memory.machine.time(ofReading: key, at: point.time.time) else { return false }
         return rows.lendString(of: key, until: time, to: body)
     }
 
     /// Runs an inline read that may use only memory.
-    mutating func withoutFile<Answer>(_ read: (inout AppliedTable) -> Answer) -> Answer {
+    mutating func withoutFileAccess<Answer>(_ read: (inout AppliedTable) -> Answer) -> Answer {
         let pagesMax = exchange(&rows.inlinePagesMax, with: 0)
         defer { rows.inlinePagesMax = pagesMax }
         return read(&self)
     }
 
     /// Whether a read transaction is open. Inline reads leave it open for the next ones, which saves each of them two system calls.
-    var holdsLocks: Bool { rows.stored.holdsLocks }
+    var holdsFileLocks: Bool { rows.fileReader.holdsLocks }
 
-    func releaseLocks() throws(StorageError) { try rows.stored.endReading() }
+    func releaseLocks() throws(StorageError) { try rows.fileReader.endReading() }
 
-    private func hasReached(_ point: ReadPoint) -> Bool { memory.state.appliedUpTo >= point.slot && isFree }
+    private func hasReached(_ point: ReadPoint) -> Bool { memory.state.appliedUpTo >= point.slot && isReadyForWork }
 
     mutating func readInline(at point: ReadPoint, _ read: (any ReadableRows, StateMachine) -> Outcome?) -> Outcome? {
         guard hasReached(point) else { return nil }
@@ -263,86 +263,90 @@ struct AppliedTable: ~Copyable {
 
     private func fitsInline(_ write: AnyWrite) -> Bool {
         guard let key = write.operation.inlineKey else { return false }
-        return rows.holdsString(of: key)
+        return rows.hasFlatStringInMemory(of: key)
     }
 
     // MARK: Applying
 
     /// How many upcoming keys are requested from the disk, or prefetched, together.
-    private static let aheadCount = 128
+    private static let lookAheadKeyCount = 128
 
     /// Asks the disk for the rows that `work` and the entries behind it need. If some have not arrived, the table yields until they do.
     mutating func requestKeys(of work: TableWork, before works: ArraySlice<TableWork>) {
-        guard !rows.memory.hidesFile, !memory.state.incarnation.isWitness else { return }
+        guard !rows.memory.hasAllRows, !memory.state.incarnation.isWitness else { return }
         var missing: [HashedKey] = []
         switch work {
-        case .job(let job) where !isJobFetched:
-            isJobFetched = true
-            missing = rows.request(job.keys)
-        case .apply(let first) where first.last?.slot ?? .none > fetchedUpTo:
-            guard first.commandCount <= Self.inlineCountMax || rows.stored.checkRecentUse() else { return }
+        case .job(let job) where !areJobKeysRequested:
+            areJobKeysRequested = true
+            missing = rows.requestFromDisk(job.keys)
+        case .apply(let first) where first.last?.slot ?? .none > keysRequestedUpTo:
+            guard first.commandCount <= Self.inlineCountMax || rows.fileReader.checkRecentUse() else { return }
             var entries = first
             for case .apply(let later) in works {
-                guard entries.commandCount < Self.aheadCount else { break }
+                guard entries.commandCount < Self.lookAheadKeyCount else { break }
                 entries += later
             }
-            fetchedUpTo = entries.last?.slot ?? .none
+            keysRequestedUpTo = entries.last?.slot ?? .none
             prefetchRows(of: entries[...])
-            for slotted in entries { slotted.entry.forEachFirstKey { rows.request(Key($0), missing: &missing) } }
+            for slotted in entries { slotted.entry.forEachFirstKey { rows.requestFromDisk(Key($0), missing: &missing) } }
             // Finding a command's other keys means decoding it again. That is worth it only if the table has to wait for the disk anyway.
-            if !missing.isEmpty { missing += rows.request(entries.flatMap { $0.entry.furtherKeys.prefix(Self.aheadCount) }) }
+            if !missing.isEmpty {
+                missing += rows.requestFromDisk(entries.flatMap { $0.entry.keysAfterFirst.prefix(Self.lookAheadKeyCount) })
+            }
         default: return
         }
-        if !missing.isEmpty { backlog.yield = TableBacklog.Yield(missing: missing) }
+        if !missing.isEmpty { backlog.yield = TableBacklog.Yield(missingKeys: missing) }
     }
 
     /// While earlier work waits for the disk, asks for the first rows of these entries too, so that the disk reads them in parallel.
     mutating func requestKeys(ofLater entries: [SlottedEntry]) {
-        if backlog.yield?.missing.isEmpty == false { _ = rows.request(Self.nextKeys(of: entries[...])) }
+        if backlog.yield?.missingKeys.isEmpty == false { _ = rows.requestFromDisk(Self.nextKeys(of: entries[...])) }
     }
 
     private static func nextKeys(of entries: ArraySlice<SlottedEntry>) -> [Key] {
         var keys: [Key] = []
-        for slotted in entries.prefix(aheadCount) where keys.count < aheadCount { slotted.entry.forEachFirstKey { keys.append(Key($0)) } }
+        for slotted in entries.prefix(lookAheadKeyCount) where keys.count < lookAheadKeyCount {
+            slotted.entry.forEachFirstKey { keys.append(Key($0)) }
+        }
         return keys
     }
 
     private mutating func prefetchRows(of entries: ArraySlice<SlottedEntry>) {
-        nextHashes.removeAll(keepingCapacity: true)
-        for slotted in entries.prefix(Self.aheadCount) where nextHashes.count < Self.aheadCount {
-            slotted.entry.forEachFirstKey { nextHashes.append(HashedKey.hash(of: $0)) }
+        prefetchHashes.removeAll(keepingCapacity: true)
+        for slotted in entries.prefix(Self.lookAheadKeyCount) where prefetchHashes.count < Self.lookAheadKeyCount {
+            slotted.entry.forEachFirstKey { prefetchHashes.append(HashedKey.hash(of: $0)) }
         }
-        rows.cache.prefetch(nextHashes)
-        rows.memory.changes.prefetch(nextHashes)
+        rows.cache.prefetch(prefetchHashes)
+        rows.memory.changes.prefetch(prefetchHashes)
     }
 
     /// Returns the delay after which the caller has to call `pollDisk`, and marks that call as scheduled. Returns nil if the table has not
     /// yielded, or if a call is already scheduled.
-    mutating func planPoll() -> TimeSpan? {
-        guard let yield = backlog.yield, !yield.isPollPlanned else { return nil }
-        backlog.yield?.isPollPlanned = true
-        return yield.missing.isEmpty ? .zero : yield.diskWait.delay
+    mutating func takePollDelay() -> TimeSpan? {
+        guard let yield = backlog.yield, !yield.isPollScheduled else { return nil }
+        backlog.yield?.isPollScheduled = true
+        return yield.missingKeys.isEmpty ? .zero : yield.diskWait.delay
     }
 
     /// Checks whether the requested pages have arrived. It ends the yield if they all have, or if they have taken too long.
-    mutating func poll() {
-        guard var yield = backlog.yield.take(), let last = yield.missing.last else { return }
-        rows.stored.beginReading()
+    mutating func pollDisk() {
+        guard var yield = backlog.yield.take(), let last = yield.missingKeys.last else { return }
+        rows.fileReader.beginReading()
         // Probe only the last key, whose page was requested last. Once that has arrived, every key can descend one more page.
-        guard yield.diskWait.extend(forPageAt: rows.pendingPage(of: last)) else { return }
-        if yield.diskWait.isNew { yield.missing.removeAll { rows.pendingPage(of: $0) == nil } }
-        yield.isPollPlanned = false
-        if !yield.missing.isEmpty { backlog.yield = yield }
+        guard yield.diskWait.recordAttempt(forPageAt: rows.tryLoadingRow(of: last)) else { return }
+        if yield.diskWait.isFirstAttempt { yield.missingKeys.removeAll { rows.tryLoadingRow(of: $0) == nil } }
+        yield.isPollScheduled = false
+        if !yield.missingKeys.isEmpty { backlog.yield = yield }
     }
 
     /// Loads the rows of the next entries into the cache, and blocks on the disk to do so. That suits replayed entries, for which no client
     /// waits.
     private func fetchAhead(_ entries: ArraySlice<SlottedEntry>) {
-        guard rows.stored.checkRecentUse(), !rows.memory.hidesFile, !memory.state.incarnation.isWitness else { return }
-        rows.stored.beginReading()
+        guard rows.fileReader.checkRecentUse(), !rows.memory.hasAllRows, !memory.state.incarnation.isWitness else { return }
+        rows.fileReader.beginReading()
         // A replay does not read the surrounding pages too, or a start would take longer for a larger file.
-        rows.stored.nonblocking.readsAround = recorder.isAnswering
-        defer { rows.stored.nonblocking.readsAround = true }
+        rows.fileReader.nonblockingReads.readsAround = recorder.isAnswering
+        defer { rows.fileReader.nonblockingReads.readsAround = true }
         rows.fetchAhead(Self.nextKeys(of: entries))
     }
 
@@ -350,66 +354,68 @@ struct AppliedTable: ~Copyable {
     mutating func apply(
         _ entries: ArraySlice<SlottedEntry>, to outcomes: inout [AppliedCommand], _ hashes: inout [TableHash]
     ) throws(StorageError) -> Int {
-        rows.stored.beginReading()
+        rows.fileReader.beginReading()
         var count = 0
         var fetchedCount = 0
         for slotted in entries {
             if isFull { break }
             // Yield after a long read, so that a series of them delays neither the outcomes before them nor other clients' reads.
-            if exchange(&recorder.hasMetLongRead, with: false), count > 0 {
+            if exchange(&recorder.didApplyLongRead, with: false), count > 0 {
                 backlog.yield = TableBacklog.Yield()
                 break
             }
-            if fetchedCount <= 0, entries.count > 1, slotted.slot > fetchedUpTo {
+            if fetchedCount <= 0, entries.count > 1, slotted.slot > keysRequestedUpTo {
                 prefetchRows(of: entries.dropFirst(count))
                 fetchAhead(entries.dropFirst(count))
-                fetchedCount = Self.aheadCount
+                fetchedCount = Self.lookAheadKeyCount
             }
             invariant(slotted.slot == memory.state.appliedUpTo.next, "entries are applied in the order of their slots, without a gap")
             if case .command(let bytes) = slotted.entry.content, !memory.state.incarnation.isWitness {
                 outcomes.append(try apply(bytes, at: slotted.slot, slotted.entry.stamp))
-                recorder.moveLate(to: &outcomes)
+                recorder.moveLateOutcomes(to: &outcomes)
                 memory.schedule.hasCommands = true
             }
             memory.state.appliedUpTo = slotted.slot
             memory.state.stamp = slotted.entry.stamp
-            memory.state.time = rows.time
-            memory.rowsHashes.append(rows.memory.hash, at: slotted.slot)
+            memory.state.logTimeMilliseconds = rows.time
+            memory.rowsHashes.append(rows.memory.rowsHash, at: slotted.slot)
             recordUnhashedRows()
-            if slotted.slot.rawValue.isMultiple(of: hashEvery) { hashes.append(keepHash(at: slotted.slot)) }
+            if slotted.slot.rawValue.isMultiple(of: hashEvery) { hashes.append(recordTableHash(at: slotted.slot)) }
             let commandCount = slotted.entry.commandCount
             fetchedCount -= commandCount
             rows.effort.addWrite(times: commandCount)
-            memory.schedule.applied(commandCount: commandCount, byteCount: slotted.entry.byteCount)
+            memory.schedule.recordEntry(commandCount: commandCount, byteCount: slotted.entry.byteCount)
             count += 1
         }
-        backlog.forget(upTo: appliedUpTo)
-        try rows.stored.endReading()
+        backlog.forgetWrites(upTo: appliedUpTo)
+        try rows.fileReader.endReading()
         return count
     }
 
     /// Whether reads have used up their time slice, so that other work should come first.
-    var isReadBudgetSpent: Bool { rows.effort.count >= 0 }
+    var isReadBudgetSpent: Bool { rows.effort.units >= 0 }
 
     /// Gives reads a new budget of work. If they have waited for this slice, the budget also includes the work that entries have done
     /// meanwhile, so that both get about equal time.
     mutating func beginReadSlice() {
-        rows.effort.count = -readWorkMax - (waitingReads.isPlanned ? rows.effort.count : 0)
-        waitingReads.isPlanned = false
+        rows.effort.units = -readWorkMax - (waitingReads.isSlicePending ? rows.effort.units : 0)
+        waitingReads.isSlicePending = false
         waitingReads.blocker = nil
     }
 
     /// Returns how soon the reads need another time slice, or nil if they need none or wait for a long read.
     mutating func endReadSlice() -> TimeSpan? {
-        waitingReads.isPlanned = isReadBudgetSpent || waitingReads.blocker != nil
-        rows.effort.count = 0
-        guard waitingReads.blocker == .disk else { return waitingReads.isPlanned && waitingReads.blocker == nil ? .zero : nil }
+        waitingReads.isSlicePending = isReadBudgetSpent || waitingReads.blocker != nil
+        rows.effort.units = 0
+        guard waitingReads.blocker == .disk else { return waitingReads.isSlicePending && waitingReads.blocker == nil ? .zero : nil }
         // Try the later reads too, and ignore the results. This makes the disk fetch their pages while the first read waits.
-        if waitingReads.diskWait.isNew {
-            let queries: [Query] = waitingReads.upcoming
+        if waitingReads.diskWait.isFirstAttempt {
+            let queries: [Query] = waitingReads.upcomingQueries
             var keys: [Key] = []
-            for query in queries where keys.count < Self.aheadCount { keys += query.keys.all.prefix(Self.aheadCount - keys.count) }
-            _ = rows.request(keys)
+            for query in queries where keys.count < Self.lookAheadKeyCount {
+                keys += query.keys.all.prefix(Self.lookAheadKeyCount - keys.count)
+            }
+            _ = rows.requestFromDisk(keys)
             for query in queries.dropFirst() { if case .read = query { _ = inlineAnswer(query, at: ReadPoint()) } }
         }
         return waitingReads.diskWait.delay
@@ -423,14 +429,14 @@ struct AppliedTable: ~Copyable {
         rows.isAnswering = true
         defer { rows.isAnswering = false }
         do {
-            rows.stored.beginReading()
+            rows.fileReader.beginReading()
             for query in queries where !isReadBudgetSpent {
                 guard let answer = try answer(query, at: inShardTime(time)) else { break }
                 waitingReads.diskWait = DiskWait()
                 rows.effort.add(answer)
                 answers.append(answer)
             }
-            try rows.stored.endReading()
+            try rows.fileReader.endReading()
         } catch {
             throw StorageError(reading: error, path: path)
         }
@@ -443,24 +449,24 @@ struct AppliedTable: ~Copyable {
         if memory.machine.deferred.lock(query, for: time.wait) {
             return .failed(memory.machine.deferred.stall(query, for: time.wait) ? .undecided : .locked)
         }
-        if query.isOfClient { rows.effort.countMax = rows.effort.count + Self.longReadSlices * readWorkMax }
-        defer { rows.effort.countMax = .max }
+        if query.isOfClient { rows.effort.unitsMax = rows.effort.units + Self.slicesPerReadMax * readWorkMax }
+        defer { rows.effort.unitsMax = .max }
         do {
             if query.isLong { throw TooMuchWork() }
             // Try without waiting for the disk first. A wait would hold the table's lock, and so delay entries and reads of cached keys.
-            rows.stored.forbidWaits(pagesMax: DiskWait.pagesMax)
+            rows.fileReader.forbidWaits(pagesMax: DiskWait.pagesMax)
             let attempt = Result { try rows.answer(query, at: time, memory.machine) }
-            switch (rows.stored.allowWaits(), attempt) {
+            switch (rows.fileReader.allowWaits(), attempt) {
             case (nil, .success(let answer)): return answer
             case (nil, .failure(let error as TooMuchWork)): throw error
-            case (.pending(let offset)?, _) where waitingReads.diskWait.extend(forPageAt: offset):
+            case (.pending(let offset)?, _) where waitingReads.diskWait.recordAttempt(forPageAt: offset):
                 waitingReads.blocker = .disk
                 return nil
             default: break
             }
             return try rows.answer(query, at: time, memory.machine)
         } catch is TooMuchWork {
-            rows.effort.countMax = .max
+            rows.effort.unitsMax = .max
             let isAdded = try recorder.longReads.add(query, at: time, memory.machine, over: rows, slot: appliedUpTo)
             if !isAdded { waitingReads.blocker = .longReads }
             return isAdded ? .failed(.takesLong) : nil
@@ -468,20 +474,20 @@ struct AppliedTable: ~Copyable {
     }
 
     /// A read that needs more work than this many time slices is abandoned, and starts again on another thread.
-    private static let longReadSlices: Int = 4
+    private static let slicesPerReadMax: Int = 4
 
     /// Opens a view of the current rows for another thread. An error only leaves the view nil: the file's next reader meets it again, and
     /// reports it.
-    func openView() -> StorageEvent { .viewOpened(try? TableView(rows.memory, over: rows.stored), memory.machine) }
+    func openView() -> StorageEvent { .viewOpened(try? TableView(rows.memory, over: rows.fileReader), memory.machine) }
 
     mutating func run(_ job: any TableJob) throws(StorageError) {
-        isJobFetched = false
+        areJobKeysRequested = false
         rows.isAnswering = true
         defer { rows.isAnswering = false }
         do {
-            rows.stored.beginReading()
+            rows.fileReader.beginReading()
             try job.run(on: rows, memory.machine)
-            try rows.stored.endReading()
+            try rows.fileReader.endReading()
         } catch {
             throw StorageError(reading: error, path: path)
         }
@@ -489,9 +495,9 @@ struct AppliedTable: ~Copyable {
 
     func check(_ missing: MissingRows) throws(StorageError) {
         do {
-            rows.stored.beginReading()
+            rows.fileReader.beginReading()
             try rows.check(missing)
-            try rows.stored.endReading()
+            try rows.fileReader.endReading()
         } catch {
             throw StorageError(reading: error, path: path)
         }
@@ -501,21 +507,24 @@ struct AppliedTable: ~Copyable {
 
     mutating func findExpired(at time: UInt64, fromStart: Bool, onlyDebt: Bool) throws(StorageError) -> TableExpiry {
         do {
-            if fromStart { rows.forgetExpiring() }
-            return try expiry.search(at: time, onlyDebt: onlyDebt, &rows, memory.machine)
+            if fromStart { rows.discardExpiryQueue() }
+            return try expiryReports.search(at: time, onlyDebt: onlyDebt, &rows, memory.machine)
         } catch {
             throw StorageError(reading: error, path: path)
         }
     }
 
-    mutating func takeExpiredCounts() -> ExpiredCounts? { rows.expired.isEmpty ? nil : exchange(&rows.expired, with: ExpiredCounts()) }
+    mutating func takeExpiredCounts() -> ExpiredCounts? {
+        rows.expiredCounts.isEmpty ? nil : exchange(&rows.expiredCounts, with: ExpiredCounts())
+    }
 
-    mutating func earlierExpiry() -> TableExpiry? { expiry.earlierExpiry(&rows, memory.machine) }
+    mutating func takeEarlierExpiry() -> TableExpiry? { expiryReports.takeEarlierExpiry(&rows, memory.machine) }
 
-    mutating func takeTimeChange() -> TableExpiry? { expiry.timeChange(&rows, memory.machine) }
+    mutating func takeTimeChange() -> TableExpiry? { expiryReports.takeTimeChange(&rows, memory.machine) }
 
     private func inShardTime(_ time: ReadTime) -> ReadTime {
-        ReadTime(time: memory.machine.clockOffset.shardTime(of: time.time), followsLog: time.followsLog, wait: time.wait)
+        ReadTime(
+            time: memory.machine.clockOffset.shardTime(of: time.time), requiresLoggedExpiry: time.requiresLoggedExpiry, wait: time.wait)
     }
 
     private mutating func apply(_ bytes: [UInt8], at slot: Slot, _ stamp: Stamp) throws(StorageError) -> AppliedCommand {
@@ -529,22 +538,23 @@ struct AppliedTable: ~Copyable {
                     + "\(SessionCommand.version): upgrade decree")
         }
         switch command.mutation {
-        case .compareTables(let slot, let hash): try compare(memory.recentHashes.last { $0.slot == Slot(slot) }, hash)
-        case .compareRows(let slot, let hash): try compare(rowsHash(at: Slot(slot)), hash)
-        case .transfer(let transfer): if case .open(_, let time, _) = transfer.step, time > rows.time { expiry.hasAdoptedTime = true }
+        case .compareTables(let slot, let hash): try verifyHash(memory.recentHashes.last { $0.slot == Slot(slot) }, hash)
+        case .compareRows(let slot, let hash): try verifyHash(rowsHash(at: Slot(slot)), hash)
+        case .transfer(let transfer):
+            if case .open(_, let time, _) = transfer.step, time > rows.time { expiryReports.hasAdoptedTime = true }
         default: break
         }
         do {
             let wasBusy: Bool = !memory.machine.deferred.isIdle
-            recorder.watch?.willApply(command, at: slot, stamp)
+            recorder.keyWatch?.willApply(command, at: slot, stamp)
             let outcome = try memory.machine.apply(command, slot: slot.rawValue, stamp: stamp.rawValue, to: &rows) { [recorder] in
                 try recorder.record($0, &$1)
             }
-            if case .removeExpired(let keys, true) = command.mutation { expiry.noteSkipped(among: keys, rows, memory.machine) }
-            if wasBusy { expiry.mayHaveFreedKeys = true }
-            try recorder.watch?.didApply(command.mutation, outcome, memory.machine, &rows)
+            if case .removeExpired(let keys, true) = command.mutation { expiryReports.recordSkippedKeys(among: keys, rows, memory.machine) }
+            if wasBusy { expiryReports.mayHaveFreedKeys = true }
+            try recorder.keyWatch?.didApply(command.mutation, outcome, memory.machine, &rows)
             if case .step = command.mutation { return .step }
-            if command.mutation.bringsFlush { recorder.noteFlush(in: memory.state.owner.shardName, at: slot, outcome) }
+            if command.mutation.bringsFlush { recorder.recordFlushNotice(in: memory.state.owner.shardName, at: slot, outcome) }
             return AppliedCommand(
                 session: command.session, sequence: command.sequence, outcome: outcome, changes: rows.takeChanges(of: command.mutation))
         } catch {
@@ -553,7 +563,9 @@ struct AppliedTable: ~Copyable {
     }
 
     private mutating func recordUnhashedRows() {
-        if rows.memory.unhashed.hasChanges { memory.rowsHashes.amend(rows.memory.hash, rows.memory.unhashed.takeChanges()) }
+        if rows.memory.unhashedRows.hasChanges {
+            memory.rowsHashes.amendLastHash(rows.memory.rowsHash, rows.memory.unhashedRows.takeChanges())
+        }
     }
 
     private mutating func completeHash() {
@@ -562,11 +574,11 @@ struct AppliedTable: ~Copyable {
         memory.rowsHashes.trim(isIdle: false)
     }
 
-    private mutating func keepHash(at slot: Slot) -> TableHash {
+    private mutating func recordTableHash(at slot: Slot) -> TableHash {
         completeHash()
         // The hash covers all rows and the rest of the state machine.
-        let value = RowChecksum.of(memory.machine, over: rows.memory.hash)
-        let hash = TableHash(slot: slot, value: value, isCopy: memory.state.isCopy)
+        let value = RowChecksum.of(memory.machine, over: rows.memory.rowsHash)
+        let hash = TableHash(slot: slot, value: value, isCopy: memory.state.isUnverifiedCopy)
         if memory.recentHashes.count == Self.recentHashesMax { memory.recentHashes.removeFirst() }
         memory.recentHashes.append(hash)
         return hash
@@ -574,15 +586,15 @@ struct AppliedTable: ~Copyable {
 
     /// Returns the hash that the rows had at `slot`, or nil if that slot is not applied yet or is too long ago.
     mutating func rowsHash(at slot: Slot) -> TableHash? {
-        memory.rowsHashes.value(at: slot).map { TableHash(slot: slot, value: $0, isCopy: memory.state.isCopy) }
+        memory.rowsHashes.requestHash(at: slot).map { TableHash(slot: slot, value: $0, isCopy: memory.state.isUnverifiedCopy) }
     }
 
     /// Throws `damaged` if this table's hash differs from the quorum's `hash` for the same slot, so that the table stops answering. A match
     /// confirms a table that was copied from a peer.
-    private mutating func compare(_ own: TableHash?, _ hash: UInt64) throws(StorageError) {
+    private mutating func verifyHash(_ own: TableHash?, _ hash: UInt64) throws(StorageError) {
         guard let own else { return }
         guard own.value != hash else {
-            memory.state.isCopy = false
+            memory.state.isUnverifiedCopy = false
             return
         }
         throw StorageError(
@@ -596,76 +608,78 @@ struct AppliedTable: ~Copyable {
     /// Whether the next batch should be taken now: the schedule says so, or memory is full, or a flush or a snapshot waits for it.
     var isBatchDue: Bool {
         guard isDirty, !isBatchInFlight, !isPaused else { return false }
-        return isFull || !flushes.isEmpty || snapshotSeal != nil
+        return isFull || !pendingFlushes.isEmpty || onSnapshotBatch != nil
             || memory.schedule.isDue(
                 pagedBytes: rows.memory.changes.pagedBytes, keyCount: rows.count, writtenKeyCount: memory.state.keyCount)
     }
 
-    mutating func dueBatch() -> TableBatch? { isBatchDue ? takeBatch() : nil }
+    mutating func takeBatchIfDue() -> TableBatch? { isBatchDue ? takeBatch() : nil }
 
     /// Moves all unwritten changes into a batch. Only at closing may this happen while the previous batch is still in flight.
     mutating func takeBatch() -> TableBatch {
         let wasFull = isFull
         completeHash()
         memory.state.keyCount = rows.count
-        memory.state.others = rows.others
+        memory.state.otherDatabaseKeyCounts = rows.others
         memory.state.ttlCounts = rows.ttlCounts
-        memory.state.largestID = rows.largestID
-        memory.state.rowsHash = rows.memory.hash
+        memory.state.largestRowID = rows.largestID
+        memory.state.rowsHash = rows.memory.rowsHash
         isBatchInFlight = true
-        memory.schedule.batchTaken()
+        memory.schedule.didTakeBatch()
         fitBatchToDisk()
         let (changes, obsolete): (RowChanges, ObsoleteChanges) = rows.takeBatch()
         return TableBatch(
-            rows: changes, obsolete: obsolete, machine: memory.written.takeChanges(of: &memory.machine),
+            rows: changes, obsoleteChanges: obsolete, machine: memory.writtenMachine.takeChanges(of: &memory.machine),
             refusals: exchange(&recorder.refusals, with: []), state: memory.state, isFull: wasFull,
             removalPagesMax: memory.schedule.removalPagesMax)
     }
 
-    mutating func batchIsWritten() {
+    mutating func didWriteBatch() {
         isBatchInFlight = false
-        memory.schedule.batchIsWritten()
+        memory.schedule.didWriteBatch()
     }
 
     /// Begins a batch interval if one is needed and none is running. Returns true if it has; the caller then has to start the timer.
-    mutating func beginsInterval() -> Bool { memory.schedule.beginsInterval() }
+    mutating func beginIntervalIfNeeded() -> Bool { memory.schedule.beginIntervalIfNeeded() }
 
-    mutating func lookForPause() { memory.schedule.lookForPause() }
+    mutating func checkForPause() { memory.schedule.checkForPause() }
 
-    mutating func intervalsHavePassed(_ count: Int) {
-        memory.schedule.intervalsHavePassed(count)
+    mutating func endIntervals(_ count: Int) {
+        memory.schedule.endIntervals(count)
         fitBatchToDisk()
     }
 
-    private mutating func fitBatchToDisk() { memory.schedule.fit(freeBytes: fileSystem.freeBytes(in: FileSystem.parent(of: path))) }
+    private mutating func fitBatchToDisk() {
+        memory.schedule.fitToDisk(freeBytes: fileSystem.freeBytes(in: FileSystem.parentDirectory(of: path)))
+    }
 
     /// Takes over the pending work of the table that this one replaces. This table has no unwritten changes.
-    mutating func take(over other: inout AppliedTable) {
+    mutating func takePendingWork(from other: inout AppliedTable) {
         for work in other.backlog.takeAll() { backlog.append(work) }
         waitingReads = other.waitingReads
         recorder = other.recorder
         reportedWantsStep = other.reportedWantsStep
-        recorder.owesAllParts = true
-        flushes = other.flushes
-        snapshotSeal = other.snapshotSeal
-        memory.schedule.takesOver(from: other.memory.schedule)
+        recorder.mustReportAllParts = true
+        pendingFlushes = other.pendingFlushes
+        onSnapshotBatch = other.onSnapshotBatch
+        memory.schedule.adoptInterval(from: other.memory.schedule)
     }
 
     mutating func flush(then: @escaping @Sendable () -> Void) {
-        flushes.append((memory.state.appliedUpTo, then))
+        pendingFlushes.append((memory.state.appliedUpTo, then))
         fitBatchToDisk()
     }
 
     /// Removes and returns the flushes that are complete.
-    mutating func takeFlushes() -> [@Sendable () -> Void] {
+    mutating func takeCompletedFlushes() -> [@Sendable () -> Void] {
         guard !isBatchInFlight else { return [] }
-        let done = flushes.prefix { !isDirty || $0.slot < firstUnwritten }.map(\.then)
-        flushes.removeFirst(done.count)
+        let done = pendingFlushes.prefix { !isDirty || $0.slot < firstUnwrittenSlot }.map(\.then)
+        pendingFlushes.removeFirst(done.count)
         return done
     }
 
     /// The first slot that the file lacks. It is computed from the entries since the last batch, so that batch has to be written.
-    private var firstUnwritten: Slot {
+    private var firstUnwrittenSlot: Slot {
         invariant(!isBatchInFlight, "the file has all entries before those that the schedule counts")
         return Slot(memory.state.appliedUpTo.rawValue - UInt64(memory.schedule.entryCount) + 1)
     }
@@ -673,7 +687,7 @@ struct AppliedTable: ~Copyable {
 
 extension Entry {
     /// The keys of a single command other than its first, which `forEachFirstKey` leaves out.
-    fileprivate var furtherKeys: ArraySlice<Key> {
+    fileprivate var keysAfterFirst: ArraySlice<Key> {
         guard commandCount == 1, case .command(let bytes) = content else { return [] }
         return (try? SessionCommand(bytes: bytes))?.mutation.keys.all.dropFirst() ?? []
     }

@@ -15,48 +15,48 @@ struct BatchSchedule {
     /// Whether any unwritten entry may be a command, as opposed to a no-op or a configuration.
     var hasCommands = false
     /// How many intervals have passed since the first change that no batch has taken.
-    private var intervals = 0
+    private var elapsedIntervals = 0
     private var isIntervalRunning = false
     /// Whether the last interval has passed without a write.
-    private var isQuiet = false
+    private var wasLastIntervalQuiet = false
     private var pauses = WritePauses()
     /// How many batches have been taken since writes last paused or slowed to a trickle.
-    private var batchesOfLoad = 0
+    private var batchesUnderLoad = 0
     private let stagger: Stagger
     /// How many intervals of the start-up period remain. During it no interval counts as quiet and no wait is shortened, so that the
     /// replayed entries are not written during elections. The first batch ends the period, since an idle table runs no timer that could.
-    private var startIntervals: Int = 0
+    private var startupIntervalsLeft: Int = 0
     private let limits: StorageLimits
     private let budget: WriteBudget
     /// A copy of `budget.share`, taken at the last entry, so that another thread can't change the result of `isFull` between two calls.
     private var budgetBytes: Int
     private var busyMark: WriteBudget.BusyMark?
-    /// A copy of `budget.busyCount`, taken at the last entry for the same reason.
-    private var busyCount = 1
+    /// A copy of `budget.busyReplicaCount`, taken at the last entry for the same reason.
+    private var busyReplicaCount = 1
     /// How many commands, or changed keys and elements, fit into the free disk space even if all replicas write at the same time.
-    private var ownCapacity = Self.diskCapacityMin
+    private var guaranteedDiskCapacity = Self.diskCapacityMin
     /// How many such changes fit into the free space well above the disk's reserve. The replicas that have unwritten commands share it.
-    private var spareCapacity = 0
+    private var sharedDiskCapacity = 0
 
     static let intervalsMax = 50
-    private static let startIntervalsMax = 20
+    private static let startupIntervalsMax = 20
     /// A batch waits one interval for each this many bytes of paged strings, up to `pagedIntervalsMax` intervals.
-    private static let pagedBytesOfInterval: Int = 512 << 10
+    private static let pagedBytesPerInterval: Int = 512 << 10
     private static let pagedIntervalsMax: Int = 20
     /// A batch with at most this many entries is written at the next interval, even if more arrive.
     private static let smallBatchEntriesMax = 16
     /// A short pause triggers a batch only if it has at most this many commands. With more, the pause is probably a slow commit under load,
     /// and writing a batch would cause the next slow commit.
-    private static let pauseEntriesMax = 1024
+    private static let pauseCommandsMax = 1024
     /// The same limit during the start-up period. A larger batch would take processor time from the elections.
-    private static let startEntriesMax = 8192
+    private static let startupPauseCommandsMax = 8192
     /// `isFilling` applies only to tables with at most this many keys.
     private static let fillingKeysMax: UInt64 = 32_768
     /// A table counts as large if it has more keys than this many full batches would hold.
     private static let largeTableBatches = 6
     /// The disk space that one change may need at worst. For a scattered delete SQLite may balance three pages of rows, and it changes one
     /// page each in the indexes of keys and of TTLs.
-    private static let diskBytesOfChange = UInt64(5 * DatabaseKind.pageBytes)
+    private static let diskBytesPerChange = UInt64(5 * DatabaseKind.pageBytes)
     private static let diskCapacityMin = 32
     /// Under load, one batch is made smaller to put the replicas out of step (`Stagger`). That batch rewrites about as many pages as a full
     /// one, so it comes only after the load has lasted for this many batches.
@@ -66,40 +66,40 @@ struct BatchSchedule {
         stagger = Stagger(node: node)
         self.limits = limits
         self.budget = budget
-        budgetBytes = budget.share
+        budgetBytes = budget.shareBytes
     }
 
     mutating func start(isReplaying: Bool) {
-        startIntervals = isReplaying || isDirty ? Self.startIntervalsMax : 0
+        startupIntervalsLeft = isReplaying || isDirty ? Self.startupIntervalsMax : 0
         hasCommands = isDirty
     }
 
     /// Whether there are applied changes that are in no batch yet.
     var isDirty: Bool { entryCount > 0 }
 
-    mutating func applied(commandCount: Int, byteCount: Int) {
+    mutating func recordEntry(commandCount: Int, byteCount: Int) {
         self.commandCount += commandCount
         entryCount += 1
         pauses.recordWrite()
         self.byteCount += byteCount
-        budgetBytes = budget.share
+        budgetBytes = budget.shareBytes
         if hasCommands, busyMark == nil { busyMark = WriteBudget.BusyMark(budget) }
-        busyCount = budget.busyCount
+        busyReplicaCount = budget.busyReplicaCount
     }
 
-    mutating func batchIsWritten() { if !hasCommands { busyMark = nil } }
+    mutating func didWriteBatch() { if !hasCommands { busyMark = nil } }
 
     /// Limits the size of a batch by the free disk space. A batch is one transaction, so one that outgrows the disk can never be written.
     /// On a full disk it has to fit into the reserve. The space is divided among all replicas of the node: they may write at the same time,
     /// and a write-ahead log keeps the space even of a failed transaction.
-    mutating func fit(freeBytes: UInt64?) {
+    mutating func fitToDisk(freeBytes: UInt64?) {
         let free = freeBytes ?? .max
         let usable = max(free / 2, limits.reserve.batchBytesOnFullDisk) / UInt64(budget.replicaCount)
-        ownCapacity = max(Int(usable / Self.diskBytesOfChange), Self.diskCapacityMin)
-        spareCapacity = Int((free - min(free, limits.reserve.ampleFreeBytes)) / 2 / Self.diskBytesOfChange)
+        guaranteedDiskCapacity = max(Int(usable / Self.diskBytesPerChange), Self.diskCapacityMin)
+        sharedDiskCapacity = Int((free - min(free, limits.reserve.ampleFreeBytes)) / 2 / Self.diskBytesPerChange)
     }
 
-    private var diskCapacity: Int { max(ownCapacity, spareCapacity / busyCount) }
+    private var diskCapacity: Int { max(guaranteedDiskCapacity, sharedDiskCapacity / busyReplicaCount) }
 
     /// How many pages a batch may change to delete the elements of removed collections, in addition to the pages of its own changes.
     var removalPagesMax: Int { 2 * diskCapacity }
@@ -118,10 +118,10 @@ struct BatchSchedule {
     /// go on.
     func hasCapacityForSteps(valueBytes: Int) -> Bool { 2 * valueBytes < min(staggered(limits.unwrittenBytesMax), budgetBytes) }
 
-    private func staggered(_ size: Int) -> Int { max(1, batchesOfLoad == Self.batchesBeforeStagger ? stagger.shorten(size) : size) }
+    private func staggered(_ size: Int) -> Int { max(1, batchesUnderLoad == Self.batchesBeforeStagger ? stagger.shorten(size) : size) }
 
     private var intervalsUnderLoad: Int {
-        batchesOfLoad == 0 && startIntervals == 0 ? stagger.shorten(Self.intervalsMax) : Self.intervalsMax
+        batchesUnderLoad == 0 && startupIntervalsLeft == 0 ? stagger.shorten(Self.intervalsMax) : Self.intervalsMax
     }
 
     /// Returns how many commands fill a batch. A large table gets smaller batches: hardly two of a batch's rows share a page there, so a
@@ -136,54 +136,56 @@ struct BatchSchedule {
     /// for further changes, since such a string is written whole, however little of it has changed.
     func isDue(pagedBytes: Int, keyCount: UInt64, writtenKeyCount: UInt64) -> Bool {
         let isFilling = isFilling(from: writtenKeyCount, to: keyCount)
-        let fitsPause = isFilling || commandCount <= (startIntervals > 0 ? Self.startEntriesMax : Self.pauseEntriesMax)
-        if pauses.isPaused, pagedBytes < Self.pagedBytesOfInterval, fitsPause { return true }
-        let isEarly = isQuiet || commandCount <= Self.smallBatchEntriesMax || isFilling
-        return intervals >= (isEarly ? 1 : intervalsUnderLoad)
-            && intervals >= min(pagedBytes / Self.pagedBytesOfInterval, Self.pagedIntervalsMax)
+        let fitsPause = isFilling || commandCount <= (startupIntervalsLeft > 0 ? Self.startupPauseCommandsMax : Self.pauseCommandsMax)
+        if pauses.isPaused, pagedBytes < Self.pagedBytesPerInterval, fitsPause { return true }
+        let isEarly = wasLastIntervalQuiet || commandCount <= Self.smallBatchEntriesMax || isFilling
+        return elapsedIntervals >= (isEarly ? 1 : intervalsUnderLoad)
+            && elapsedIntervals >= min(pagedBytes / Self.pagedBytesPerInterval, Self.pagedIntervalsMax)
     }
 
     /// Whether the batch mostly adds keys, and grows a small table by a quarter. Such a batch is written early: new rows go to new pages,
     /// so waiting would save only pages of the index. Since these batches grow with the table, they write the index no more than five times
     /// over, which is negligible only in a small table.
     private func isFilling(from before: UInt64, to now: UInt64) -> Bool {
-        guard startIntervals == 0, now > before, now <= Self.fillingKeysMax else { return false }
+        guard startupIntervalsLeft == 0, now > before, now <= Self.fillingKeysMax else { return false }
         return now - before >= max(before / 4, UInt64(commandCount - commandCount / 8))
     }
 
-    mutating func batchTaken() {
-        let isTrickle = intervals > 0 && commandCount <= Self.smallBatchEntriesMax
+    mutating func didTakeBatch() {
+        let isTrickle = elapsedIntervals > 0 && commandCount <= Self.smallBatchEntriesMax
         // Count the batches of a lasting load, so that one can be staggered. All replicas see the load begin at the same moment, and would
         // otherwise write their batches in step.
-        batchesOfLoad = isQuiet || pauses.isPaused || isTrickle ? 0 : batchesOfLoad + 1
+        batchesUnderLoad = wasLastIntervalQuiet || pauses.isPaused || isTrickle ? 0 : batchesUnderLoad + 1
         pauses.recordBatch()
-        startIntervals = 0
+        startupIntervalsLeft = 0
         hasCommands = false
         entryCount = 0
         commandCount = 0
         byteCount = 0
-        intervals = 0
-        isQuiet = false
+        elapsedIntervals = 0
+        wasLastIntervalQuiet = false
     }
 
     /// Begins an interval if one is needed and none is running. Returns true if it has; the caller then has to start the timer.
-    mutating func beginsInterval() -> Bool {
-        guard !isIntervalRunning, isDirty && (hasCommands || limits.writesWithoutCommands) || pauses.needsIdleInterval else { return false }
+    mutating func beginIntervalIfNeeded() -> Bool {
+        guard !isIntervalRunning, isDirty && (hasCommands || limits.writesBatchesWithoutCommands) || pauses.needsIdleInterval else {
+            return false
+        }
         pauses.beginInterval()
         isIntervalRunning = true
         return true
     }
 
-    mutating func lookForPause() { pauses.look() }
+    mutating func checkForPause() { pauses.checkForPause() }
 
-    mutating func intervalsHavePassed(_ count: Int) {
-        if limits.looksPerInterval > 1 { pauses.endInterval() }
+    mutating func endIntervals(_ count: Int) {
+        if limits.pauseChecksPerInterval > 1 { pauses.endInterval() }
         isIntervalRunning = false
-        startIntervals = max(0, startIntervals - count)
-        isQuiet = startIntervals == 0 && !pauses.hasWriteInInterval
-        if isDirty { intervals += count }
+        startupIntervalsLeft = max(0, startupIntervalsLeft - count)
+        wasLastIntervalQuiet = startupIntervalsLeft == 0 && !pauses.hasWriteInInterval
+        if isDirty { elapsedIntervals += count }
     }
 
     /// Adopts the running interval of the table that this one replaces, so that no second timer is started.
-    mutating func takesOver(from other: BatchSchedule) { isIntervalRunning = other.isIntervalRunning }
+    mutating func adoptInterval(from other: BatchSchedule) { isIntervalRunning = other.isIntervalRunning }
 }

@@ -4,22 +4,22 @@ import HeapModule
 /// A row with an expiry time, as an item of the `ExpiryQueue`.
 struct ExpiringRow: Comparable, Sendable {
     /// A row's position in the order of expiry: by time, then by id.
-    struct Place: Hashable, Comparable, Sendable {
+    struct Position: Hashable, Comparable, Sendable {
         let expiresAt: UInt64
         let id: UInt64
 
-        static func < (left: Place, right: Place) -> Bool { (left.expiresAt, left.id) < (right.expiresAt, right.id) }
+        static func < (left: Position, right: Position) -> Bool { (left.expiresAt, left.id) < (right.expiresAt, right.id) }
 
-        static let first = Place(expiresAt: 0, id: 0)
-        static let last = Place(expiresAt: .max, id: .max)
+        static let first = Position(expiresAt: 0, id: 0)
+        static let last = Position(expiresAt: .max, id: .max)
     }
 
-    let place: Place
+    let position: Position
     let key: [UInt8]
     let isHash: Bool
 
-    static func < (left: ExpiringRow, right: ExpiringRow) -> Bool { left.place < right.place }
-    static func == (left: ExpiringRow, right: ExpiringRow) -> Bool { left.place == right.place }
+    static func < (left: ExpiringRow, right: ExpiringRow) -> Bool { left.position < right.position }
+    static func == (left: ExpiringRow, right: ExpiringRow) -> Bool { left.position == right.position }
 }
 
 /// A priority queue of the rows that expire next, from which the leader picks the keys to delete. It holds a bounded number of rows, and
@@ -28,50 +28,50 @@ struct ExpiringRow: Comparable, Sendable {
 /// A row stays in the queue when its key changes. So whoever pops a row has to check that it still expires at that time.
 struct ExpiryQueue: Sendable {
     /// The most rows that one load reads from the file.
-    static let loadMax = 4096
+    static let loadedRowsMax = 4096
     /// The most rows that one load takes, including those that are only in memory. It is higher because each load has to scan all rows in
     /// memory, so fewer loads are cheaper.
-    static let heldLoadMax: Int = 3 * loadMax
-    private static let countMax = 4 * loadMax
+    static let mergedRowsMax: Int = 3 * loadedRowsMax
+    private static let countMax = 4 * loadedRowsMax
 
     private var rows = Heap<ExpiringRow>()
     /// Every row up to this position is in `rows`, or has been popped. Later rows have yet to be loaded.
-    private(set) var loadedUpTo = ExpiringRow.Place.first
+    private(set) var loadedUpTo = ExpiringRow.Position.first
     /// The latest expiry time among the rows that were handed out for deletion.
-    var takenUpTo: UInt64 = 0
+    var latestTakenExpiry: UInt64 = 0
     /// The removals, in units of `ExpiryWork`, that writes have caused while expired keys wait. It is negative if a search has handed out
     /// more than was owed.
     var debt: Int = 0
 
     /// The queue of a table without rows, which has nothing to load.
-    static let ofNone = ExpiryQueue(loadedUpTo: .last)
+    static let ofEmptyTable = ExpiryQueue(loadedUpTo: .last)
 
     var first: ExpiringRow? { rows.min }
     var needsLoad: Bool { rows.isEmpty && loadedUpTo < .last }
 
     mutating func insert(_ row: ExpiringRow) {
-        guard row.place <= loadedUpTo else { return }
+        guard row.position <= loadedUpTo else { return }
         rows.insert(row)
-        if rows.count > Self.countMax { keepOnlyTheNext() }
+        if rows.count > Self.countMax { trimToEarliest() }
     }
 
     /// Adds to the debt for a TTL that a write has set at `time`, if expired keys are already waiting. `work` is the cost of its removal.
-    mutating func charge(_ work: Int, at time: UInt64) {
-        if let first = rows.min, first.place.expiresAt <= time { debt += ExpiryWork.debtFactor * work }
+    mutating func addDebt(_ work: Int, at time: UInt64) {
+        if let first = rows.min, first.position.expiresAt <= time { debt += ExpiryWork.debtFactor * work }
     }
 
     mutating func popFirst() -> ExpiringRow? { rows.popMin() }
 
     /// Adds `found`, the next rows after `loadedUpTo` in order. Fewer than `loadedRowsMax` means that the table has no more.
-    mutating func loads(_ found: [ExpiringRow]) {
-        loadedUpTo = found.count < Self.loadMax ? .last : found[found.count - 1].place
+    mutating func addLoaded(_ found: [ExpiringRow]) {
+        loadedUpTo = found.count < Self.loadedRowsMax ? .last : found[found.count - 1].position
         for row in found { rows.insert(row) }
     }
 
-    private mutating func keepOnlyTheNext() {
+    private mutating func trimToEarliest() {
         var next: [ExpiringRow] = []
-        for _ in 0..<Self.loadMax { if let row = rows.popMin() { next.append(row) } }
+        for _ in 0..<Self.loadedRowsMax { if let row = rows.popMin() { next.append(row) } }
         rows = Heap(next)
-        if let last = next.last { loadedUpTo = last.place }
+        if let last = next.last { loadedUpTo = last.position }
     }
 }

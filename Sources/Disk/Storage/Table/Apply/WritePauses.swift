@@ -6,7 +6,7 @@ struct WritePauses {
 
     private(set) var isPaused = false
     private var batchCount = 0
-    private var hasWriteSinceLook = false
+    private var hasWriteSinceCheck = false
     private(set) var hasWriteInInterval = false
 
     /// Whether the timer has to keep running without writes, since only an idle interval resets the count of batches.
@@ -14,21 +14,21 @@ struct WritePauses {
 
     mutating func recordWrite() {
         isPaused = false
-        hasWriteSinceLook = true
+        hasWriteSinceCheck = true
         hasWriteInInterval = true
     }
 
     mutating func recordBatch() { if exchange(&isPaused, with: false) { batchCount += 1 } }
 
-    mutating func look() { isPaused = !exchange(&hasWriteSinceLook, with: false) && batchCount < Self.batchesMax }
+    mutating func checkForPause() { isPaused = !exchange(&hasWriteSinceCheck, with: false) && batchCount < Self.batchesMax }
 
     mutating func beginInterval() {
-        hasWriteSinceLook = false
+        hasWriteSinceCheck = false
         hasWriteInInterval = false
     }
 
     mutating func endInterval() {
         if !hasWriteInInterval { batchCount = 0 }
-        look()
+        checkForPause()
     }
 }

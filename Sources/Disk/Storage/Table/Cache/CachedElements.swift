@@ -8,23 +8,23 @@ final class CachedElements {
     private var ranges = SortedMap()
     private var elements = SortedMap()
     /// Where eviction continues: at the first range that ends at this subkey or later.
-    private var hand: Bytes = []
-    private(set) var byteCount: Int = emptyBytes
-    var isUsed: Bool = false
+    private var evictionCursor: Bytes = []
+    private(set) var byteCount: Int = emptyOverheadBytes
+    var isRecentlyUsed: Bool = false
     /// This collection's position in the `clock` array of `ElementCache`.
-    var index: Int
+    var clockIndex: Int
 
     /// The estimated overhead of the maps and the allocator: for an empty collection, and for each element or range.
-    private static let emptyBytes: Int = 768
-    private static let entryBytes: Int = 128
+    private static let emptyOverheadBytes: Int = 768
+    private static let entryOverheadBytes: Int = 128
     private static let evictedPerStepMax: Int = 64
 
-    init(of collection: UInt64, index: Int) {
+    init(of collection: UInt64, clockIndex: Int) {
         self.collection = collection
-        self.index = index
+        self.clockIndex = clockIndex
     }
 
-    static func byteCount(_ key: Bytes, _ value: Bytes) -> Int { entryBytes + key.count + value.count }
+    static func byteCount(_ key: Bytes, _ value: Bytes) -> Int { entryOverheadBytes + key.count + value.count }
 
     var isEmpty: Bool { ranges.count == 0 }
 
@@ -65,11 +65,11 @@ final class CachedElements {
 
     /// Evicts the first elements of the next range, or the whole range if it is short.
     func evictSome() {
-        guard let known = range(notBelow: hand) ?? range(notBelow: []) else { return }
+        guard let known = range(notBelow: evictionCursor) ?? range(notBelow: []) else { return }
         let evicted = elements.elements(in: known, limit: Self.evictedPerStepMax)
         for element in evicted { set(nil, at: element.subkey) }
         remove(known)
-        hand = known.upper
+        evictionCursor = known.upper
         guard evicted.count == Self.evictedPerStepMax, let last = evicted.last else { return }
         let rest = known.following(last.subkey)
         if !rest.isEmpty { insert(rest) }

@@ -16,20 +16,20 @@ final class CachedRow: ManagedBuffer<CachedRow.Header, UInt8> {
         /// False if the key is known not to exist.
         fileprivate(set) var hasRow: Bool = false
         /// The reference bit of the clock algorithm.
-        var isUsed: Bool = false
+        var isRecentlyUsed: Bool = false
         /// Whether the row was not admitted, and stays only briefly for the command that has read it.
         var isTransient: Bool = false
-        fileprivate let keyCount: UInt32
-        fileprivate let shortCount: UInt32
+        fileprivate let keyBytes: UInt32
+        fileprivate let shortValueBytes: UInt32
     }
 
     /// The estimated overhead of the header, the allocator and the cache's index for each key.
     private static let overheadBytes: Int = 136
 
     static func make(_ row: ResidentRow?, at key: HashedKey) -> CachedRow {
-        let shortCount: Int = shortCount(of: row)
+        let shortCount: Int = shortValueBytes(of: row)
         let buffer: ManagedBuffer<Header, UInt8> = create(minimumCapacity: key.bytes.count + shortCount) { _ in
-            Header(keyCount: UInt32(key.bytes.count), shortCount: UInt32(shortCount))
+            Header(keyBytes: UInt32(key.bytes.count), shortValueBytes: UInt32(shortCount))
         }
         let cached: CachedRow = unsafeDowncast(buffer, to: CachedRow.self)
         cached.withUnsafeMutablePointerToElements { $0.initialize(from: key.bytes, count: key.bytes.count) }
@@ -37,19 +37,19 @@ final class CachedRow: ManagedBuffer<CachedRow.Header, UInt8> {
         return cached
     }
 
-    private static func shortCount(of row: ResidentRow?) -> Int {
+    private static func shortValueBytes(of row: ResidentRow?) -> Int {
         if case .flat(let value)? = row?.value, value.count <= ReadPoint.lentBytesMax { value.count } else { 0 }
     }
 
-    var byteCount: Int { Self.overheadBytes + Int(header.keyCount + header.shortCount) + (header.longValue?.count ?? 0) }
+    var byteCount: Int { Self.overheadBytes + Int(header.keyBytes + header.shortValueBytes) + (header.longValue?.count ?? 0) }
 
-    func has(_ key: HashedKey) -> Bool {
-        withUnsafeMutablePointerToElements { key.bytes.count == header.keyCount && memcmp(key.bytes, $0, key.bytes.count) == 0 }
+    func hasKey(_ key: HashedKey) -> Bool {
+        withUnsafeMutablePointerToElements { key.bytes.count == header.keyBytes && memcmp(key.bytes, $0, key.bytes.count) == 0 }
     }
 
     /// Overwrites the row in place. Returns false, and changes nothing, if the new row needs an allocation of another size.
     func replace(with row: ResidentRow?) -> Bool {
-        guard Self.shortCount(of: row) == header.shortCount else { return false }
+        guard Self.shortValueBytes(of: row) == header.shortValueBytes else { return false }
         store(row)
         return true
     }
@@ -66,10 +66,10 @@ final class CachedRow: ManagedBuffer<CachedRow.Header, UInt8> {
             header.pointee.modifiedSlot = row.modifiedSlot
             header.pointee.checksum = row.checksum
             header.pointee.expiresAt = row.expiresAt
-            guard case .flat(let value) = row.value, value.count == header.pointee.shortCount else {
+            guard case .flat(let value) = row.value, value.count == header.pointee.shortValueBytes else {
                 return header.pointee.longValue = row.value
             }
-            (bytes + Int(header.pointee.keyCount)).update(from: value, count: value.count)
+            (bytes + Int(header.pointee.keyBytes)).update(from: value, count: value.count)
         }
     }
 
@@ -78,7 +78,9 @@ final class CachedRow: ManagedBuffer<CachedRow.Header, UInt8> {
 
     /// Passes the value that is stored after the key to `body`, without a copy. The row must not have a long value.
     func withShortValue<Result>(_ body: (UnsafeRawBufferPointer) -> Result) -> Result {
-        withUnsafeMutablePointerToElements { body(UnsafeRawBufferPointer(start: $0 + Int(header.keyCount), count: Int(header.shortCount))) }
+        withUnsafeMutablePointerToElements {
+            body(UnsafeRawBufferPointer(start: $0 + Int(header.keyBytes), count: Int(header.shortValueBytes)))
+        }
     }
 
     private var value: StringValue { header.longValue ?? .flat(withShortValue { [UInt8]($0) }) }
@@ -92,7 +94,7 @@ final class CachedRow: ManagedBuffer<CachedRow.Header, UInt8> {
 
     /// The key's state, if the header alone determines it. It is nil if the key has no row, or is a hash with an expiry time: only the
     /// hash's value tells whether that time is the key's or a field's.
-    var plainState: KeyState? {
+    var stateFromHeader: KeyState? {
         guard header.hasRow, header.kind != .hash || header.expiresAt == nil else { return nil }
         return KeyState(modifiedSlot: header.modifiedSlot, expiresAt: header.expiresAt, kind: header.kind)
     }
@@ -102,6 +104,6 @@ final class CachedRow: ManagedBuffer<CachedRow.Header, UInt8> {
         guard header.hasRow else { return nil }
         return RowHeader(
             id: header.id, createdSlot: header.createdSlot, modifiedSlot: header.modifiedSlot, expiresAt: header.expiresAt,
-            checksum: header.checksum, kind: header.kind, header: header.kind == nil ? [] : value.bytes)
+            checksum: header.checksum, kind: header.kind, collectionHeader: header.kind == nil ? [] : value.bytes)
     }
 }

@@ -7,20 +7,20 @@ import DecreeRows
 final class ElementCache {
     private var byCollection: [UInt64: CachedElements] = [:]
     /// The collection of the last look-up. It saves dictionary look-ups, since a command mostly asks for one collection many times.
-    private var recent: CachedElements?
+    private var lastUsedCollection: CachedElements?
     private var clock: [CachedElements] = []
-    private var hand: Int = 0
+    private var clockHand: Int = 0
     private(set) var byteCount: Int = 0
     private var bytesMax: Int
-    private var misses = RecentMisses()
+    private var recentMisses = RecentMisses()
     /// The collection that has missed last, and how often it has missed again since. One command may read several pages of a collection,
     /// and `recentMisses` must see them as one miss.
     private var lastMiss: (collection: UInt64, count: Int) = (0, 0)
 
     /// A page with more elements is not cached. It belongs to a long scan, whose pages grow as it goes.
-    private static let pageCountMax: Int = 512
+    private static let pageElementsMax: Int = 512
     /// How many elements are read ahead after a short range.
-    static let aheadCount: Int = 64
+    static let readAheadCount: Int = 64
     /// Read-ahead happens only if the last element that was found is at most this large.
     private static let shortElementBytesMax: Int = 128
 
@@ -32,34 +32,34 @@ final class ElementCache {
     /// Returns the cached element: nil for a cache miss, and `.some(nil)` if the element is known not to exist.
     func element(at subkey: Bytes, of collection: UInt64) -> Bytes?? {
         guard let cached = find(collection), let value = cached.element(at: subkey) else { return nil }
-        cached.isUsed = true
+        cached.isRecentlyUsed = true
         return .some(value)
     }
 
     /// Returns the first `limit` elements of the range, or nil for a cache miss.
     func elements(in range: ElementRange, of collection: UInt64, limit: Int) -> [Element]? {
         guard let cached = find(collection), let found = cached.elements(in: range, limit: limit) else { return nil }
-        cached.isUsed = true
+        cached.isRecentlyUsed = true
         return found
     }
 
     /// Caches the result of a read, if the collection is admitted. `found` holds the first elements of `range`, at most `limit`. The range
     /// must not be empty.
     func add(_ found: [Element], in range: ElementRange, of collection: UInt64, limit: Int) {
-        guard found.count <= Self.pageCountMax, find(collection) != nil || admit(collection) else { return }
+        guard found.count <= Self.pageElementsMax, find(collection) != nil || admit(collection) else { return }
         let pageBytes = found.reduce(CachedElements.byteCount(range.lower, range.upper)) {
             $0 + CachedElements.byteCount($1.subkey, $1.value)
         }
         guard pageBytes <= pageBytesMax else { return }
         // More elements may follow a full page, so the range is then known only up to the last one found.
         let known = found.count < limit ? range : range.through(found[found.count - 1].subkey)
-        change(find(collection) ?? insert(collection)) { $0.add(found, in: known) }
+        updateAndEvict(find(collection) ?? insert(collection)) { $0.add(found, in: known) }
     }
 
     /// Returns the range to read ahead after `range`, whose elements are `found`, or nil if that is not worthwhile. Without read-ahead,
     /// short reads at random positions would need many misses to cover a collection. A nearly full cache does not read ahead, since it
     /// would have to evict for that.
-    func rangeAhead(of range: ElementRange, _ found: [Element]) -> ElementRange? {
+    func readAheadRange(of range: ElementRange, _ found: [Element]) -> ElementRange? {
         guard byteCount < bytesMax / 4 * 3, let last = found.last, last.subkey.count + last.value.count <= Self.shortElementBytesMax,
             let tag = last.subkey.first, tag < .max
         else { return nil }
@@ -72,14 +72,14 @@ final class ElementCache {
     func put(_ value: Bytes?, at subkey: Bytes, of collection: UInt64) {
         guard let cached = find(collection) else { return }
         if let value, value.count > pageBytesMax, cached.element(at: subkey) != nil { return remove(cached) }
-        change(cached) { $0.put(value, at: subkey) }
+        updateAndEvict(cached) { $0.put(value, at: subkey) }
     }
 
     func remove(_ collection: UInt64) { if let cached = find(collection) { remove(cached) } }
 
     func removeAll() {
         byCollection = [:]
-        recent = nil
+        lastUsedCollection = nil
         clock = []
         byteCount = 0
     }
@@ -88,30 +88,30 @@ final class ElementCache {
         self.bytesMax = bytesMax
         // If nearly everything has to go, start over: evicting one by one would never shrink the dictionary's own storage.
         if byteCount / 16 > bytesMax { removeAll() }
-        while byteCount > bytesMax { moveHand() }
+        while byteCount > bytesMax { advanceClockHand() }
     }
 
     /// Records a miss, and returns whether the collection is to be cached.
     private func admit(_ collection: UInt64) -> Bool {
         lastMiss = (collection, lastMiss.collection == collection ? lastMiss.count + 1 : 0)
         guard lastMiss.count == 0 else { return lastMiss.count > 2 }
-        return misses.noteMiss(of: UInt32(truncatingIfNeeded: collection), cacheBytes: byteCount, bytesMax: bytesMax)
+        return recentMisses.recordMiss(of: UInt32(truncatingIfNeeded: collection), cacheBytes: byteCount, bytesMax: bytesMax)
     }
 
     private func find(_ collection: UInt64) -> CachedElements? {
-        if recent?.collection != collection { recent = byCollection[collection] }
-        return recent
+        if lastUsedCollection?.collection != collection { lastUsedCollection = byCollection[collection] }
+        return lastUsedCollection
     }
 
-    private func change(_ cached: CachedElements, _ body: (CachedElements) -> Void) {
-        measure(cached, body)
+    private func updateAndEvict(_ cached: CachedElements, _ body: (CachedElements) -> Void) {
+        updateTrackingSize(cached, body)
         // A collection that fills half of the cache evicts its own elements first, so that a scan in short pages spares the other half.
-        while byteCount > bytesMax, !cached.isEmpty, cached.byteCount > bytesMax / 2 { measure(cached) { $0.evictSome() } }
-        while byteCount > bytesMax { moveHand() }
+        while byteCount > bytesMax, !cached.isEmpty, cached.byteCount > bytesMax / 2 { updateTrackingSize(cached) { $0.evictSome() } }
+        while byteCount > bytesMax { advanceClockHand() }
     }
 
     /// Runs `body`, updates `byteCount` by the collection's change in size, and removes the collection if it is empty then.
-    private func measure(_ cached: CachedElements, _ body: (CachedElements) -> Void) {
+    private func updateTrackingSize(_ cached: CachedElements, _ body: (CachedElements) -> Void) {
         byteCount -= cached.byteCount
         body(cached)
         byteCount += cached.byteCount
@@ -119,7 +119,7 @@ final class ElementCache {
     }
 
     private func insert(_ collection: UInt64) -> CachedElements {
-        let cached = CachedElements(of: collection, index: clock.count)
+        let cached = CachedElements(of: collection, clockIndex: clock.count)
         byCollection[collection] = cached
         clock.append(cached)
         byteCount += cached.byteCount
@@ -127,21 +127,21 @@ final class ElementCache {
     }
 
     private func remove(_ cached: CachedElements) {
-        clock[clock.count - 1].index = cached.index
-        clock.swapAt(cached.index, clock.count - 1)
+        clock[clock.count - 1].clockIndex = cached.clockIndex
+        clock.swapAt(cached.clockIndex, clock.count - 1)
         clock.removeLast()
         byCollection[cached.collection] = nil
         invariant(clock.count == byCollection.count, "each cached collection is in the clock once")
-        recent = nil
+        lastUsedCollection = nil
         byteCount -= cached.byteCount
     }
 
     /// One step of the clock algorithm. The hand stays at an unused collection until all of it is evicted.
-    private func moveHand() {
-        hand %= clock.count
-        let cached = clock[hand]
-        if !cached.isUsed { measure(cached) { $0.evictSome() } }
-        if cached.isUsed || cached.isEmpty { hand += 1 }
-        cached.isUsed = false
+    private func advanceClockHand() {
+        clockHand %= clock.count
+        let cached = clock[clockHand]
+        if !cached.isRecentlyUsed { updateTrackingSize(cached) { $0.evictSome() } }
+        if cached.isRecentlyUsed || cached.isEmpty { clockHand += 1 }
+        cached.isRecentlyUsed = false
     }
 }

@@ -8,29 +8,29 @@ import DequeModule
 final class RowCache {
     /// How many buckets the clock hand advances at a time. An odd step reaches every bucket. With a step of 1, the buckets ahead of the
     /// hand would fill up, and their probe sequences would get long.
-    private static let handStep: Int = 0x9E37_79B1
+    private static let clockHandStep: Int = 0x9E37_79B1
     /// How much of a cached row is prefetched: enough for its header, a short key, and the start of its value.
     private static let prefetchedBytes = 192
 
     private var rows = KeyIndex<CachedRow>()
-    private var hand: Int = 0
+    private var clockHand: Int = 0
     private(set) var byteCount: Int = 0
     private var bytesMax: Int
-    var hints = RowIDHints()
-    private var misses = RecentMisses()
+    var rowIDHints = RowIDHints()
+    private var recentMisses = RecentMisses()
     /// The rows that were read and not admitted, oldest first.
-    private var transients: Deque<(hash: UInt32, byteCount: Int)> = []
+    private var transientRows: Deque<(hash: UInt32, byteCount: Int)> = []
     private var transientBytes = 0
 
     init(bytesMax: Int) {
         self.bytesMax = bytesMax
-        hints.fit(bytesMax: bytesMax / 2)
+        rowIDHints.fit(bytesMax: bytesMax / 2)
     }
 
     /// The key's cached row, or nil for a cache miss. The result is valid only until the next `put`, which may overwrite it in place.
     subscript(key: HashedKey) -> CachedRow? {
         guard let cached = find(key)?.item else { return nil }
-        if !cached.header.isUsed { cached.header.isUsed = true }
+        if !cached.header.isRecentlyUsed { cached.header.isRecentlyUsed = true }
         return cached
     }
 
@@ -52,7 +52,7 @@ final class RowCache {
             cached = earlier
             if !earlier.replace(with: row) {
                 cached = CachedRow.make(row, at: key)
-                cached.header.isUsed = earlier.header.isUsed
+                cached.header.isRecentlyUsed = earlier.header.isRecentlyUsed
                 rows.replace(at: bucket, with: cached)
             }
         } else {
@@ -60,22 +60,22 @@ final class RowCache {
             rows.insert(cached, hash: key.hash)
         }
         byteCount += cached.byteCount
-        while byteCount > bytesMax { moveHand() }
+        while byteCount > bytesMax { advanceClockHand() }
     }
 
     /// Caches what was read from the file after a miss. A row that is not admitted still stays briefly, since the same command may ask for
     /// it again.
     func add(_ row: ResidentRow?, at key: HashedKey) {
         guard bytesMax > 0 else { return }
-        let isAdmitted: Bool = misses.noteMiss(of: key.hash, cacheBytes: byteCount, bytesMax: bytesMax)
-        while transientBytes > min(bytesMax / 16, 1 << 20), let oldest = transients.popFirst() {
+        let isAdmitted: Bool = recentMisses.recordMiss(of: key.hash, cacheBytes: byteCount, bytesMax: bytesMax)
+        while transientBytes > min(bytesMax / 16, 1 << 20), let oldest = transientRows.popFirst() {
             transientBytes -= oldest.byteCount
             if let (bucket, cached) = rows.find(oldest.hash, where: { $0.header.isTransient }) { evict(cached, at: bucket) }
         }
         put(row, at: key)
         guard !isAdmitted, let cached = find(key)?.item else { return }
         cached.header.isTransient = true
-        transients.append((key.hash, cached.byteCount))
+        transientRows.append((key.hash, cached.byteCount))
         transientBytes += cached.byteCount
     }
 
@@ -85,7 +85,7 @@ final class RowCache {
         self.bytesMax = bytesMax
         // Dropping all rows is quicker than evicting nearly all.
         if byteCount / 16 > bytesMax { removeAll() }
-        while byteCount > bytesMax { moveHand() }
+        while byteCount > bytesMax { advanceClockHand() }
     }
 
     func removeAll() {
@@ -93,15 +93,15 @@ final class RowCache {
         byteCount = 0
     }
 
-    @inline(__always) private func find(_ key: HashedKey) -> (bucket: Int, item: CachedRow)? { rows.find(key.hash) { $0.has(key) } }
+    @inline(__always) private func find(_ key: HashedKey) -> (bucket: Int, item: CachedRow)? { rows.find(key.hash) { $0.hasKey(key) } }
 
-    private func moveHand() {
-        hand = (hand + Self.handStep) & (rows.bucketCount - 1)
-        if let cached = rows[hand], !exchange(&cached.header.isUsed, with: false) { evict(cached, at: hand) }
+    private func advanceClockHand() {
+        clockHand = (clockHand + Self.clockHandStep) & (rows.bucketCount - 1)
+        if let cached = rows[clockHand], !exchange(&cached.header.isRecentlyUsed, with: false) { evict(cached, at: clockHand) }
     }
 
     private func evict(_ cached: CachedRow, at bucket: Int) {
-        if cached.header.hasRow { hints.note(cached.header.id, of: rows.hash(at: bucket)) }
+        if cached.header.hasRow { rowIDHints.remember(cached.header.id, of: rows.hash(at: bucket)) }
         remove(cached, at: bucket)
     }
 

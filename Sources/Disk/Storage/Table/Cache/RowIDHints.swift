@@ -9,7 +9,7 @@ struct RowIDHints {
     }
 
     /// The number of hints in a bucket, chosen so that a bucket fills one line of the processor's cache.
-    private static let bucketSize = 8
+    private static let hintsPerBucket = 8
 
     private var hints: [Hint] = []
     private var count = 0
@@ -24,7 +24,7 @@ struct RowIDHints {
         return largestID &- UInt64(UInt32(truncatingIfNeeded: largestID) &- hint.id)
     }
 
-    mutating func note(_ id: UInt64, of hash: UInt32) {
+    mutating func remember(_ id: UInt64, of hash: UInt32) {
         if 3 * count >= 2 * hints.count, 8 * hints.count < 7 * slotsMax { resize(to: min(max(2 * hints.count, 1024), slotsMax)) }
         put(Hint(hash: hash, id: UInt32(truncatingIfNeeded: id)))
     }
@@ -42,14 +42,14 @@ struct RowIDHints {
 
     /// Returns the slot for this hash within its bucket: the one that has the hash, else an empty one, else one to overwrite.
     private func slot(for hash: UInt32) -> Int {
-        let first: Int = (Int(hash) * (hints.count / Self.bucketSize)) >> 32 * Self.bucketSize
-        for slot in first..<first + Self.bucketSize where hints[slot].hash == hash || hints[slot].id == 0 { return slot }
-        return first + Int(hash) % Self.bucketSize
+        let first: Int = (Int(hash) * (hints.count / Self.hintsPerBucket)) >> 32 * Self.hintsPerBucket
+        for slot in first..<first + Self.hintsPerBucket where hints[slot].hash == hash || hints[slot].id == 0 { return slot }
+        return first + Int(hash) % Self.hintsPerBucket
     }
 
     private mutating func resize(to slotCount: Int) {
         count = 0
-        let former: [Hint] = exchange(&hints, with: Array(repeating: Hint(), count: slotCount / Self.bucketSize * Self.bucketSize))
+        let former: [Hint] = exchange(&hints, with: Array(repeating: Hint(), count: slotCount / Self.hintsPerBucket * Self.hintsPerBucket))
         for hint in former where hint.id != 0 { put(hint) }
     }
 }

@@ -18,25 +18,27 @@ enum TableCheck {
         if try connection.readFile(at: writeVersionOffset, count: 1)[0] > 2 { return ["its header forbids SQLite to write it"] }
         guard let state = try TableState.read(connection) else { return ["there is no state row"] }
         beginning(.keys)
-        let (found, damagedIDs) = try count(connection, state)
+        let (found, damagedIDs) = try recountRows(connection, state)
         beginning(.elements)
         let collections = try damagedCollections(connection)
-        var problems = damagedIDs.map { StorageError.mismatch(id: $0, of: "key_values") } + collections.values.sorted().prefix(3)
+        var problems =
+            damagedIDs.map { StorageError.checksumMismatchMessage(id: $0, of: "key_values") } + collections.values.sorted().prefix(3)
         if found.keyCount != state.keyCount { problems.append("it has \(found.keyCount) keys, and its state says \(state.keyCount)") }
-        if found.others != state.others {
-            problems.append("its databases have '\(found.others)' keys, and its state says '\(state.others)'")
+        if found.otherDatabaseKeyCounts != state.otherDatabaseKeyCounts {
+            problems.append(
+                "its databases have '\(found.otherDatabaseKeyCounts)' keys, and its state says '\(state.otherDatabaseKeyCounts)'")
         }
-        if found.largestID > state.largestID {
-            problems.append("its largest id is \(found.largestID), and its state says \(state.largestID)")
+        if found.largestRowID > state.largestRowID {
+            problems.append("its largest id is \(found.largestRowID), and its state says \(state.largestRowID)")
         }
         if problems.isEmpty, found.rowsHash != state.rowsHash { problems.append("its rows' hash is not what its state says") }
         if problems.isEmpty, let stated = state.ttlCounts, let counted = found.ttlCounts, stated != counted {
             problems.append("its TTLs count '\(counted)', and its state says '\(stated)'")
         }
-        for (record, checksum) in try SessionTable.rows(connection) where RowChecksum.of(record) != checksum {
+        for (record, checksum) in try SessionTable.readUnchecked(connection) where RowChecksum.of(record) != checksum {
             problems.append("the row of session \(record.id) does not match its checksum")
         }
-        return problems + (try MachineTables.problems(in: connection)) + (try changedDefinitions(connection))
+        return problems + (try StateMachineTables.problems(in: connection)) + (try changedDefinitions(connection))
     }
 
     /// Throws, with a remedy, if someone has changed the file's page size. That is not damage, but the page checksums need Decree's own
@@ -58,24 +60,24 @@ enum TableCheck {
     }
 
     /// Reads all keys' rows. Returns `stated` with its counts and hash recomputed from them, and the ids of rows that fail their checksums.
-    static func count(_ connection: borrowing Connection, _ stated: TableState) throws(StorageError) -> (
+    static func recountRows(_ connection: borrowing Connection, _ stated: TableState) throws(StorageError) -> (
         state: TableState, damagedIDs: [UInt64]
     ) {
         var state = TableState(
             owner: stated.owner, incarnation: stated.incarnation, generation: stated.generation, appliedUpTo: stated.appliedUpTo,
-            largestID: stated.largestID, stamp: stated.stamp, time: stated.time)
+            largestRowID: stated.largestRowID, stamp: stated.stamp, logTimeMilliseconds: stated.logTimeMilliseconds)
         var damagedIDs: [UInt64] = []
         let rows = try connection.prepare(
             "SELECT \(ReadStatements.checkedColumns), typeof(key) || typeof(value) = 'blobblob' FROM key_values")
         while try rows.step() {
             let key: Key = rows.bytes(1)
             state.keyCount += 1
-            state.largestID = max(state.largestID, rows.unsigned(0))
-            state.others.add(1, of: key)
+            state.largestRowID = max(state.largestRowID, rows.unsigned(0))
+            state.otherDatabaseKeyCounts.add(1, of: key)
             state.ttlCounts?.replace(nil, with: RowTTL(rows.optional(7), Collection.Kind(column: rows.integer(2)), rows.bytes(6)), of: key)
             // Check the column types too. One flipped bit turns a blob into a text with the same bytes, which passes the checksum but has
             // another sort order and length.
-            if rows.integer(8) == 1, let row = try? ReadStatements.check(rows) {
+            if rows.integer(8) == 1, let row = try? ReadStatements.verifyChecksum(rows) {
                 state.rowsHash &+= row.checksum
             } else {
                 damagedIDs.append(rows.unsigned(0))
@@ -93,7 +95,7 @@ enum TableCheck {
             // Decode every collection as a set, since only its id and its hash are needed here.
             if let collection = Collection(kind: .set, bytes: rows.bytes(0)) { missing[collection.id] = collection.hash }
         }
-        for draft in try DeferredTable.rows(connection)?.drafts ?? [] { missing[draft.id] = draft.hash }
+        for draft in try DeferredCommandTable.readIfIntact(connection)?.drafts ?? [] { missing[draft.id] = draft.hash }
         let isRemoved = Set(try connection.rows("SELECT collection FROM removed_collections") { $0.unsigned(0) })
         var problems: [UInt64: String] = [:]
         let elements = try connection.prepare(

@@ -14,7 +14,7 @@ struct UnhashedHistory: Sendable {
         var byteCount: Int {
             switch self {
             case .whole(let string): string.count
-            case .undo(let undo): undo.byteCount + UnhashedHistory.versionBytes
+            case .undo(let undo): undo.byteCount + UnhashedHistory.versionOverheadBytes
             }
         }
     }
@@ -27,16 +27,16 @@ struct UnhashedHistory: Sendable {
     }
 
     /// The estimated overhead of the deque and the allocator for each version.
-    private static let versionBytes: Int = 160
+    private static let versionOverheadBytes: Int = 160
 
     /// The limit on `byteCount`, beyond which the oldest versions are forgotten. Most of these bytes are shared with the row cache.
     private let bytesMax: Int
-    private var current: [UInt64: (row: UnhashedRows.Row, since: Slot)] = [:]
+    private var currentVersions: [UInt64: (row: UnhashedRows.Row, since: Slot)] = [:]
     /// The replaced versions, in the order in which they were replaced. Only the last version of each row is stored whole.
-    private var past: Deque<Version> = []
+    private var pastVersions: Deque<Version> = []
     /// For each row id in `pastVersions`: the index of its last version, plus `forgottenCount`, so that removals at the front don't change
     /// it.
-    private var lastVersions: [UInt64: Int] = [:]
+    private var lastVersionIndexes: [UInt64: Int] = [:]
     private var forgottenCount: Int = 0
     private var byteCount: Int = 0
     /// The slots whose hashes can't be computed any more, since a version was forgotten. The ranges ascend, and neither overlap nor touch.
@@ -47,31 +47,31 @@ struct UnhashedHistory: Sendable {
     /// Records changes that take effect at `slot`. Successive calls must not go back to an earlier slot.
     mutating func record(_ changes: [UnhashedRows.Change], at slot: Slot) {
         for (id, row) in changes {
-            guard let ended = exchange(&current[id], with: row.map { ($0, slot) }), ended.since < slot else { continue }
-            if let number = lastVersions.updateValue(forgottenCount + past.count, forKey: id) {
-                shrink(versionAt: number - forgottenCount, before: ended.row.string)
+            guard let ended = exchange(&currentVersions[id], with: row.map { ($0, slot) }), ended.since < slot else { continue }
+            if let number = lastVersionIndexes.updateValue(forgottenCount + pastVersions.count, forKey: id) {
+                replaceWithUndo(versionAt: number - forgottenCount, before: ended.row.string)
             }
-            past.append(Version(id: id, seed: ended.row.seed, slots: ended.since..<slot, content: .whole(ended.row.string)))
+            pastVersions.append(Version(id: id, seed: ended.row.seed, slots: ended.since..<slot, content: .whole(ended.row.string)))
             byteCount += ended.row.string.count
         }
-        while byteCount > bytesMax { forgetFirst() }
+        while byteCount > bytesMax { forgetOldestVersion() }
     }
 
     /// Frees what only slots before `slot` need. `checksumSum` must not be called for such a slot afterwards.
     mutating func forget(before slot: Slot) {
-        while !past.isEmpty, past[0].slots.upperBound <= slot { forgetFirst() }
+        while !pastVersions.isEmpty, pastVersions[0].slots.upperBound <= slot { forgetOldestVersion() }
         while let lost = lostSlots.first, lost.upperBound <= slot { lostSlots.removeFirst() }
     }
 
-    mutating func forgetPastVersions() { while !past.isEmpty { forgetFirst() } }
+    mutating func forgetPastVersions() { while !pastVersions.isEmpty { forgetOldestVersion() } }
 
     /// Returns the sum of the checksums that were postponed at this slot, or nil if a version that it needs is forgotten.
-    func sum(at slot: Slot) -> UInt64? {
+    func checksumSum(at slot: Slot) -> UInt64? {
         guard !lostSlots.contains(where: { $0.contains(slot) }) else { return nil }
-        var sum: UInt64 = current.values.reduce(0) { $1.since <= slot ? $0 &+ $1.row.checksum : $0 }
-        let wanted = Set<UInt64>(past.lazy.filter { $0.slots.contains(slot) }.map(\.id))
+        var sum: UInt64 = currentVersions.values.reduce(0) { $1.since <= slot ? $0 &+ $1.row.checksum : $0 }
+        let wanted = Set<UInt64>(pastVersions.lazy.filter { $0.slots.contains(slot) }.map(\.id))
         var strings: [UInt64: Bytes] = [:]
-        for version in past.reversed() where version.slots.upperBound > slot && wanted.contains(version.id) {
+        for version in pastVersions.reversed() where version.slots.upperBound > slot && wanted.contains(version.id) {
             switch version.content {
             case .whole(let string): strings[version.id] = StringValue.paged(string).bytes
             case .undo(let undo): undo.apply(to: &strings[version.id, default: []])
@@ -81,15 +81,15 @@ struct UnhashedHistory: Sendable {
         return sum
     }
 
-    private mutating func shrink(versionAt index: Int, before next: PagedString) {
-        guard case .whole(let string) = past[index].content else { return }
-        past[index].content = .undo(string.undo(from: next))
-        byteCount += past[index].content.byteCount - string.count
+    private mutating func replaceWithUndo(versionAt index: Int, before next: PagedString) {
+        guard case .whole(let string) = pastVersions[index].content else { return }
+        pastVersions[index].content = .undo(string.undo(from: next))
+        byteCount += pastVersions[index].content.byteCount - string.count
     }
 
-    private mutating func forgetFirst() {
-        let version: Version = past.removeFirst()
-        if case .whole = version.content { lastVersions[version.id] = nil }
+    private mutating func forgetOldestVersion() {
+        let version: Version = pastVersions.removeFirst()
+        if case .whole = version.content { lastVersionIndexes[version.id] = nil }
         forgottenCount += 1
         byteCount -= version.content.byteCount
         invariant(byteCount >= 0, "a version gives back no more bytes than it has added")

@@ -12,22 +12,22 @@ struct ChecksumFile: PageChecksumStore {
     private let tablePath: String
     private let fileSystem: any StorageFileSystem
     private var end: ChecksumRecord.Position
-    private var prepared: (end: ChecksumRecord.Position, frameCount: Int)?
+    private var preparedCommit: (end: ChecksumRecord.Position, frameCount: Int)?
     /// The number of frames committed since the last checkpoint's record.
-    private var openFrameCount: Int
+    private var framesSinceCheckpoint: Int
 
     /// Continues an existing file at `end`. Any bytes after that position will be overwritten.
-    init(ofTable path: String, end: ChecksumRecord.Position, openFrameCount: Int, _ fileSystem: any StorageFileSystem) {
+    init(ofTable path: String, end: ChecksumRecord.Position, framesSinceCheckpoint: Int, _ fileSystem: any StorageFileSystem) {
         tablePath = path
         self.fileSystem = fileSystem
         self.end = end
-        self.openFrameCount = openFrameCount
+        self.framesSinceCheckpoint = framesSinceCheckpoint
     }
 
     /// Creates the file with `checksums` as its base, and replaces any former one. It becomes durable with the table's next commit. That is
     /// enough, since losing it costs only a check of the table.
     init(ofTable path: String, _ checksums: [UInt32], _ fileSystem: any StorageFileSystem) throws(StorageError) {
-        self.init(ofTable: path, end: ChecksumRecord.Position(), openFrameCount: 0, fileSystem)
+        self.init(ofTable: path, end: ChecksumRecord.Position(), framesSinceCheckpoint: 0, fileSystem)
         if try fileSystem.byteCount(of: self.path) != nil { try fileSystem.delete(self.path) }
         end = try append(.base(checksums))
     }
@@ -35,21 +35,21 @@ struct ChecksumFile: PageChecksumStore {
     var path: String { tablePath + TableFiles.checksumsSuffix }
 
     mutating func prepare(_ versions: [PageVersion], pageCount: Int) throws(StorageError) {
-        prepared = (try append(.commit(versions, pageCount: pageCount)), versions.count)
+        preparedCommit = (try append(.commit(versions, pageCount: pageCount)), versions.count)
         try fileSystem.sync(path)
     }
 
     mutating func commit() {
-        guard let commit = prepared.take() else { return }
+        guard let commit = preparedCommit.take() else { return }
         end = commit.end
-        openFrameCount += commit.frameCount
+        framesSinceCheckpoint += commit.frameCount
     }
 
     mutating func settle(_ map: PageMap) throws(StorageError) {
         do throws(StorageError) {
-            if openFrameCount > 0 {
+            if framesSinceCheckpoint > 0 {
                 end = try append(.checkpoint)
-                if exchange(&openFrameCount, with: 0) > Self.unsyncedPagesMax { try fileSystem.sync(path) }
+                if exchange(&framesSinceCheckpoint, with: 0) > Self.unsyncedPagesMax { try fileSystem.sync(path) }
             }
             if end.offset > 8 * map.pageCount + Self.slackBytes { try writeBase(map) }
         } catch {
@@ -67,7 +67,7 @@ struct ChecksumFile: PageChecksumStore {
         try fileSystem.sync(part)
         try fileSystem.rename(part, to: path)
         end = next
-        try fileSystem.syncDirectory(FileSystem.parent(of: path))
+        try fileSystem.syncDirectory(FileSystem.parentDirectory(of: path))
     }
 
     private func append(_ record: ChecksumRecord) throws(StorageError) -> ChecksumRecord.Position {

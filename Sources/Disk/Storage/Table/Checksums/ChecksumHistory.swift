@@ -15,36 +15,36 @@ struct ChecksumHistory {
     struct State {
         let checksums: [UInt32]
         let end: ChecksumRecord.Position
-        let openFrameCount: Int
+        let framesSinceCheckpoint: Int
     }
 
-    private var settled: [UInt32]
-    private var settledEnd = ChecksumRecord.Position()
+    private var checkpointChecksums: [UInt32]
+    private var checkpointEnd = ChecksumRecord.Position()
     private var commits: [Commit] = []
 
     /// Parses the file. Returns nil unless it has exactly one intact base record, at its beginning.
     init?(_ file: UnsafeRawBufferPointer) {
-        guard case .base(let checksums)? = ChecksumRecord.decode(file, at: &settledEnd) else { return nil }
-        settled = checksums
-        var position = settledEnd
+        guard case .base(let checksums)? = ChecksumRecord.decode(file, at: &checkpointEnd) else { return nil }
+        checkpointChecksums = checksums
+        var position = checkpointEnd
         while let record = ChecksumRecord.decode(file, at: &position) {
             switch record {
             case .base: return nil
             case .commit(let versions, let pageCount): commits.append(Commit(versions: versions, pageCount: pageCount, end: position))
             case .checkpoint:
-                for commit in exchange(&commits, with: []) { settled.apply(commit.versions, pageCount: commit.pageCount) }
-                settledEnd = position
+                for commit in exchange(&commits, with: []) { checkpointChecksums.apply(commit.versions, pageCount: commit.pageCount) }
+                checkpointEnd = position
             }
         }
     }
 
     /// The pages that the commits since the last checkpoint have written. Only in these can the possible states differ.
-    var openPages: Set<UInt32> { Set(commits.lazy.flatMap(\.versions).map(\.page)) }
+    var pagesSinceCheckpoint: Set<UInt32> { Set(commits.lazy.flatMap(\.versions).map(\.page)) }
 
     /// Returns the newest possible state that agrees with `found`, the table's actual checksums by page. Returns nil if none does.
     func state(matching found: [UInt32: UInt32]) -> State? {
-        var differing = Set(found.filter { !mayHaveHad(checksum: $0.value, page: Int($0.key)) }.keys)
-        var commitCount = differing.allSatisfy { $0 > settled.count } ? 0 : nil
+        var differing = Set(found.filter { !matchesCheckpoint(checksum: $0.value, page: Int($0.key)) }.keys)
+        var commitCount = differing.allSatisfy { $0 > checkpointChecksums.count } ? 0 : nil
         for (index, commit) in commits.enumerated() {
             for version in commit.versions {
                 if found[version.page] == version.checksum { differing.remove(version.page) } else { differing.insert(version.page) }
@@ -53,12 +53,13 @@ struct ChecksumHistory {
         }
         guard let happened = commitCount.map({ commits[..<$0] }) else { return nil }
         return State(
-            checksums: happened.reduce(into: settled) { $0.apply($1.versions, pageCount: $1.pageCount) },
-            end: happened.last?.end ?? settledEnd,
-            openFrameCount: happened.reduce(0) { $0 + $1.versions.count })
+            checksums: happened.reduce(into: checkpointChecksums) { $0.apply($1.versions, pageCount: $1.pageCount) },
+            end: happened.last?.end ?? checkpointEnd,
+            framesSinceCheckpoint: happened.reduce(0) { $0 + $1.versions.count })
     }
 
-    private func mayHaveHad(checksum: UInt32, page: Int) -> Bool {
-        settled.indices.contains(page - 1) && (settled[page - 1] == checksum || settled[page - 1] == PageChecksum.unknown)
+    private func matchesCheckpoint(checksum: UInt32, page: Int) -> Bool {
+        checkpointChecksums.indices.contains(page - 1)
+            && (checkpointChecksums[page - 1] == checksum || checkpointChecksums[page - 1] == PageChecksum.unknown)
     }
 }

@@ -6,7 +6,7 @@ import DecreeSQLite
 /// of them is wrong (docs/internals/page-sums.md).
 struct TableChecksums {
     /// Why a table's page checksums have to be computed again.
-    private enum Cause: Equatable {
+    private enum RecomputeReason: Equatable {
         case noChecksums
         /// Release 0.6.0 computed the checksums, but stopped before it had checked the table's rows.
         case unverifiedChecksums
@@ -25,7 +25,7 @@ struct TableChecksums {
 
     /// Creates the table's file, which has to be missing or empty, and its `-sums` file. Returns its page checksums.
     func create() throws(StorageError) -> PageChecksums {
-        let bytes = try DatabaseTemplate.copy(.table, to: path, environment.fileSystem, vfs: environment.vfs)
+        let bytes = try DatabaseTemplate.createIfMissing(.table, at: path, environment.fileSystem, vfs: environment.vfs)
         let checksums = PageChecksums(PageMap(unknownBytes: UInt64(bytes.count)))
         _ = checksums.check(bytes, at: 0)
         let store = try ChecksumFile(ofTable: path, checksums.stored, files)
@@ -35,19 +35,21 @@ struct TableChecksums {
     /// Returns the page checksums of an existing table, after a check of all rows if they are missing or in doubt. Throws `damaged` if that
     /// check fails, and `interrupted` if the environment's supervisor ends it.
     func open(as expected: TableState, _ log: WriteAheadLog, noticed: (String) -> Void) throws(StorageError) -> PageChecksums {
-        func renew(_ cause: Cause) throws(StorageError) -> PageChecksums { try self.renew(as: expected, log, cause, noticed) }
+        func renew(_ cause: RecomputeReason) throws(StorageError) -> PageChecksums {
+            try self.checkAndRecompute(as: expected, log, cause, noticed)
+        }
         if let reason = try SuspectMark(ofTable: path, files).reason() { return try renew(.suspicion(reason)) }
         var bytes: [UInt8] = []
         // Rewrite the file while reading it. An earlier process may have ended at a failed sync, so its contents may not be on the disk.
-        _ = try files.renew(path + TableFiles.checksumsSuffix) { bytes += $0 }
+        _ = try files.rewriteInPlace(path + TableFiles.checksumsSuffix) { bytes += $0 }
         guard let history = bytes.withUnsafeBytes(ChecksumHistory.init) else {
             return try renew(bytes.first == ChecksumRecord.uncheckedBaseKind ? .unverifiedChecksums : .noChecksums)
         }
-        guard let state = history.state(matching: try newestChecksums(of: history.openPages, log)) else {
+        guard let state = history.state(matching: try newestChecksums(of: history.pagesSinceCheckpoint, log)) else {
             return try renew(.suspicion("its last commits do not match their sums"))
         }
-        let store = ChecksumFile(ofTable: path, end: state.end, openFrameCount: state.openFrameCount, files)
-        return PageChecksums(PageMap(checksums: state.checksums, frames: log.committed), store: store)
+        let store = ChecksumFile(ofTable: path, end: state.end, framesSinceCheckpoint: state.framesSinceCheckpoint, files)
+        return PageChecksums(PageMap(checksums: state.checksums, frames: log.committedFrames), store: store)
     }
 
     /// Computes the page checksums by reading the whole file. The caller has to know that the file is intact.
@@ -65,7 +67,7 @@ struct TableChecksums {
     /// Returns the current checksums of `pages` and of all pages in the write-ahead log. Like SQLite, it prefers a page's newest frame in
     /// the log to the main file.
     private func newestChecksums(of pages: Set<UInt32>, _ log: WriteAheadLog) throws(StorageError) -> [UInt32: UInt32] {
-        var found = Dictionary(log.committed.map { ($0.page, $0.checksum) }) { $1 }
+        var found = Dictionary(log.committedFrames.map { ($0.page, $0.checksum) }) { $1 }
         let inFile = pages.filter { found[$0] == nil }.sorted()
         if inFile.isEmpty { return found }
         let connection = try Database.connect(path, .immutable, vfs: environment.vfs)
@@ -77,25 +79,27 @@ struct TableChecksums {
     }
 
     /// Checks all rows, and then computes and stores new page checksums.
-    private func renew(as expected: TableState, _ log: WriteAheadLog, _ cause: Cause, _ noticed: (String) -> Void) throws(StorageError)
+    private func checkAndRecompute(as expected: TableState, _ log: WriteAheadLog, _ cause: RecomputeReason, _ noticed: (String) -> Void)
+        throws(StorageError)
         -> PageChecksums
     {
-        let connection = try Database.connect(path, .readWrite, busyTimeout: Int32(Database.busyOpeningMilliseconds), vfs: environment.vfs)
+        let connection = try Database.connect(
+            path, .readWrite, busyTimeout: Int32(Database.openBusyTimeoutMilliseconds), vfs: environment.vfs)
         // Don't checkpoint at closing, so that a damaged table stays unchanged for a salvage.
         try connection.skipCheckpointAtClosing()
-        let version = try version(connection, isSuspect: cause.suspicion != nil)
+        let version = try schemaVersion(connection, isSuspect: cause.suspicion != nil)
         let tableBytes = Int(try connection.integer("PRAGMA page_count") ?? 0) * Self.pageBytes
-        let meter = CheckMeter(ofTable: path, byteCount: tableBytes, supervisor: environment.checkSupervisor)
-        let checksums = try meter.measure(connection) { () throws(StorageError) in
+        let meter = CheckProgressReporter(ofTable: path, byteCount: tableBytes, supervisor: environment.checkSupervisor)
+        let checksums = try meter.runCheck(connection) { () throws(StorageError) in
             var frames = log.frames
             if try prepareForCheck(connection, version: version) {
                 var longer = WriteAheadLog()
-                _ = try files.renew(path + "-wal") { longer.read($0) }
+                _ = try files.rewriteInPlace(path + "-wal") { longer.parse($0) }
                 frames = longer.frames
             }
             // Skip the check for a table without a state row, which a process leaves behind if it ends while creating the table.
             if version > 0, let state = try TableState.read(connection) {
-                try state.check(isOf: expected, path: path)
+                try state.checkMatches(expected, path: path)
                 if let problem = try TableCheck.problems(of: connection, beginning: meter.begin).first {
                     throw StorageError(.damaged, "\(path) is damaged: \(problem)")
                 }
@@ -125,12 +129,12 @@ struct TableChecksums {
         if isUnreleased { try Schema.upgrade(connection, .table) }
         // Drop users' additions. Their index may need a collation or a function that only their shell has, which the check would take for
         // damage.
-        return try Additions.drop(connection) || isUnreleased
+        return try ManualSchemaAdditions.drop(connection) || isUnreleased
     }
 
     /// Returns the table's schema version. One bad bit in the header can make a table look like a file of another program or of a newer
     /// release. So for a suspect table, this throws `damaged` if the rest of the file contradicts the header.
-    private func version(_ connection: borrowing Connection, isSuspect: Bool) throws(StorageError) -> Int {
+    private func schemaVersion(_ connection: borrowing Connection, isSuspect: Bool) throws(StorageError) -> Int {
         do throws(StorageError) {
             return try Schema.check(connection, .table)
         } catch {
@@ -151,7 +155,7 @@ struct TableChecksums {
         let store = try ChecksumFile(ofTable: path, checksums, files)
         try files.sync(store.path)
         try SuspectMark(ofTable: path, files).remove()
-        try files.syncDirectory(FileSystem.parent(of: path))
+        try files.syncDirectory(FileSystem.parentDirectory(of: path))
         return PageChecksums(PageMap(checksums: checksums, frames: frames), store: store)
     }
 }

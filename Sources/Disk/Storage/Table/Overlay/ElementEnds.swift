@@ -7,7 +7,7 @@ package import DecreeRows
 /// Finding the ends costs two reads, so it happens only once in many removals.
 package struct ElementEnds: Sendable {
     /// The elements of one collection whose subkeys begin with the same tag byte. Each section has its own ends.
-    package struct Part: CheaplyHashed, Sendable {
+    package struct Section: CheaplyHashed, Sendable {
         let collection: UInt64
         let tag: UInt8
 
@@ -18,55 +18,55 @@ package struct ElementEnds: Sendable {
         }
 
         package var hashedBits: UInt64 { collection << 8 | UInt64(tag) }
-        var all: ElementRange { ElementRange(from: [tag], to: [tag + 1]) }
+        var wholeRange: ElementRange { ElementRange(from: [tag], to: [tag + 1]) }
     }
 
-    private var removalCounts: [Part: Int] = [:]
-    private var ranges: [Part: ElementRange] = [:]
-    private var due: [Part] = []
+    private var removalCounts: [Section: Int] = [:]
+    private var ranges: [Section: ElementRange] = [:]
+    private var postponedSections: [Section] = []
 
-    package static let removalsBetweenLooks = 32
+    package static let removalsPerRefresh = 32
 
     package init() {}
 
     /// Returns `range` without the stretches at either end that are known to have no elements.
     package func narrowed(_ range: ElementRange, of collection: UInt64) -> ElementRange {
-        guard !ranges.isEmpty, let section = Part(range.lower, of: collection), let known = ranges[section] else { return range }
+        guard !ranges.isEmpty, let section = Section(range.lower, of: collection), let known = ranges[section] else { return range }
         var narrowed = range
         if range.lower.precedes(known.lower) { narrowed.lower = known.lower }
         // Lower the upper bound only if the range ends within this section. Otherwise it would lose the elements of later sections.
-        if known.upper.precedes(range.upper), !section.all.upper.precedes(range.upper) { narrowed.upper = known.upper }
+        if known.upper.precedes(range.upper), !section.wholeRange.upper.precedes(range.upper) { narrowed.upper = known.upper }
         return narrowed
     }
 
     /// Widens the known ends to include an element that is about to be inserted, so that range reads don't miss it.
     package mutating func willPut(_ place: [UInt8], of collection: UInt64) {
-        guard !ranges.isEmpty, let section = Part(place, of: collection), let known = ranges[section] else { return }
+        guard !ranges.isEmpty, let section = Section(place, of: collection), let known = ranges[section] else { return }
         if place.precedes(known.lower) { ranges[section]?.lower = place }
         if !place.precedes(known.upper) { ranges[section]?.upper = place.appending(0) }
     }
 
     /// Counts the removal of an element. Returns its section if that has had enough removals for its ends to be read again.
-    package mutating func removed(_ place: [UInt8], of collection: UInt64) -> Part? {
-        guard let section = Part(place, of: collection) else { return nil }
+    package mutating func recordRemoval(_ place: [UInt8], of collection: UInt64) -> Section? {
+        guard let section = Section(place, of: collection) else { return nil }
         let count = removalCounts[section, default: 0] + 1
-        removalCounts[section] = count < Self.removalsBetweenLooks ? count : 0
-        return count < Self.removalsBetweenLooks ? nil : section
+        removalCounts[section] = count < Self.removalsPerRefresh ? count : 0
+        return count < Self.removalsPerRefresh ? nil : section
     }
 
     /// Remembers to read the section's ends once the current command is done.
-    mutating func postpone(_ section: Part) { if !due.contains(section) { due.append(section) } }
+    mutating func postpone(_ section: Section) { if !postponedSections.contains(section) { postponedSections.append(section) } }
 
-    mutating func takeDue() -> [Part] { exchange(&due, with: []) }
+    mutating func takePostponed() -> [Section] { exchange(&postponedSections, with: []) }
 
     /// Stores the first and last subkey that were read for a section. `ends` is nil if it has no elements.
-    package mutating func found(_ ends: (first: [UInt8], last: [UInt8])?, in section: Part) {
+    package mutating func setEnds(_ ends: (first: [UInt8], last: [UInt8])?, in section: Section) {
         ranges[section] = ends.map { ElementRange(from: $0.first, to: $0.last + [0]) }
     }
 
     /// Forgets the ends and counts of all collections for which `isKept` returns false.
-    package mutating func keep(where isKept: (UInt64) -> Bool) {
-        due = []
+    package mutating func keepCollections(where isKept: (UInt64) -> Bool) {
+        postponedSections = []
         removalCounts = removalCounts.filter { isKept($0.key.collection) }
         ranges = ranges.filter { isKept($0.key.collection) }
     }

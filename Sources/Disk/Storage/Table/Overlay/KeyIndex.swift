@@ -54,7 +54,7 @@ package struct KeyIndex<Item> {
     package mutating func insert(_ item: Item, hash: UInt32) {
         count += 1
         if 2 * count > buckets.count { resize(to: max(Self.bucketsMin, 2 * buckets.count)) }
-        fill(Bucket(hash: hash, item: item))
+        putInFreeBucket(Bucket(hash: hash, item: item))
     }
 
     /// Replaces the item in a bucket. The new item has to have the same key.
@@ -78,7 +78,7 @@ package struct KeyIndex<Item> {
         if buckets.count > Self.bucketsMin, 16 * count < buckets.count { resize(to: buckets.count / 2) }
     }
 
-    private mutating func fill(_ bucket: Bucket) {
+    private mutating func putInFreeBucket(_ bucket: Bucket) {
         var index = Int(bucket.hash) & (buckets.count - 1)
         while case .some = buckets[index].item { index = (index + 1) & (buckets.count - 1) }
         buckets[index] = bucket
@@ -87,7 +87,7 @@ package struct KeyIndex<Item> {
     private mutating func resize(to bucketCount: Int) {
         let full: [Bucket] = buckets
         buckets = Array(repeating: Bucket(), count: bucketCount)
-        for bucket in full { if case .some = bucket.item { fill(bucket) } }
+        for bucket in full { if case .some = bucket.item { putInFreeBucket(bucket) } }
     }
 }
 

@@ -16,15 +16,15 @@ extension OverlaidRows {
 
     func collection(in row: RowHeader) throws -> Collection {
         guard let kind = row.kind else { throw WrongKind() }
-        guard let collection = Collection(kind: kind, bytes: row.header) else {
-            throw StorageError.damagedRow(id: row.id, of: "key_values", in: stored.path)
+        guard let collection = Collection(kind: kind, bytes: row.collectionHeader) else {
+            throw StorageError.damagedRow(id: row.id, of: "key_values", in: fileReader.path)
         }
         return collection
     }
 
     mutating func put(_ key: [UInt8], _ collection: Collection, expiry: Expiry, slot: UInt64) throws {
         try put(key, .collection(collection), expiry, slot)
-        for section in memory.ends.takeDue() {
+        for section in memory.elementEnds.takePostponed() {
             // Skip the search where it would not help: a list's row stores its ends, and no command pops a hash's fields from one end.
             let isNeedless: Bool = collection.kind == .list || collection.kind == .hash && section.tag == MemberSubkey.tag
             if !isNeedless || section.collection != collection.id { try findEnds(of: section) }
@@ -34,14 +34,14 @@ extension OverlaidRows {
     mutating func release(_ key: [UInt8]) throws {
         let key = HashedKey(key)
         guard let found = try header(of: key) else { return }
-        note(key.bytes, isRemoved: true)
+        trackChange(key.bytes, isRemoved: true)
         removeRow(found, key)
     }
 
     func element(at place: [UInt8], of collection: UInt64) throws -> [UInt8]? {
         if case .known(let value) = residentElement(at: place, of: collection) { return value }
-        let value = try stored.opened().element(at: place, of: collection)
-        try effort.read(Work.lookUp + Work.ofBytes(value?.count ?? 0))
+        let value = try fileReader.statementsForLookUp().element(at: place, of: collection)
+        try effort.addRead(Work.lookUp + Work.ofBytes(value?.count ?? 0))
         if isAnswering {
             let found = value.map { [Element(subkey: place, value: $0)] } ?? []
             elementCache.add(found, in: ElementRange(from: place, to: place.appending(0)), of: collection, limit: 1)
@@ -52,7 +52,7 @@ extension OverlaidRows {
     func elements(in range: ElementRange, of collection: UInt64, limit: Int) throws -> [Element] {
         guard limit > 0, !range.isEmpty else { return [] }
         let found = try cachedElements(in: range, of: collection, limit: limit)
-        try effort.read(found.reduce(0) { $0 + Work.ofReading($1) })
+        try effort.addRead(found.reduce(0) { $0 + Work.ofReading($1) })
         effort.hasReadRange = true
         return found
     }
@@ -61,15 +61,16 @@ extension OverlaidRows {
     /// write searches the same index.
     func indexElement(in range: ElementRange, of collection: UInt64) throws -> Element? {
         guard !isAnswering, !range.isEmpty else { return try elements(in: range, of: collection, limit: 1).first }
-        let found: [Element] = try elementCache.elements(in: range, of: collection, limit: 1) ?? cacheIndex(in: range, of: collection)
-        try effort.read(found.count)
+        let found: [Element] =
+            try elementCache.elements(in: range, of: collection, limit: 1) ?? readAndCacheIndex(in: range, of: collection)
+        try effort.addRead(found.count)
         effort.hasReadRange = true
         return found.first
     }
 
     /// Reads and caches the first element of the range, and returns it. A backward search begins at a random position, so it also caches
     /// the neighbours on both sides for later searches.
-    private func cacheIndex(in range: ElementRange, of collection: UInt64) throws -> [Element] {
+    private func readAndCacheIndex(in range: ElementRange, of collection: UInt64) throws -> [Element] {
         let layers: [SortedMap] = elementLayers(of: collection)
         func cache(_ range: ElementRange, limit: Int) throws -> [Element] {
             let found: [Element] = try elements(in: range, of: collection, layers, limit: limit)
@@ -78,38 +79,38 @@ extension OverlaidRows {
         }
         let found: [Element] = try cache(range, limit: 1)
         let ascending = ElementRange(from: range.lower, to: range.upper)
-        guard range.isReversed, let first = found.first, let above = elementCache.rangeAhead(of: ascending, found) else { return found }
-        for side in [range.following(first.subkey), above] where !side.isEmpty { _ = try cache(side, limit: Self.indexAheadCount) }
+        guard range.isReversed, let first = found.first, let above = elementCache.readAheadRange(of: ascending, found) else { return found }
+        for side in [range.following(first.subkey), above] where !side.isEmpty { _ = try cache(side, limit: Self.indexReadAheadCount) }
         return found
     }
 
     /// How many index elements are read ahead on each side. Reading this many costs about twice as much as finding the first one.
-    private static let indexAheadCount: Int = 8
+    private static let indexReadAheadCount: Int = 8
 
     private func cachedElements(in range: ElementRange, of collection: UInt64, limit: Int) throws -> [Element] {
         if let found = elementCache.elements(in: range, of: collection, limit: limit) { return found }
         let layers = elementLayers(of: collection)
         let found = try elements(in: range, of: collection, layers, limit: limit)
-        guard isAnswering, !holdsWhole(collection) || !Self.areShort(layers) else { return found }
+        guard isAnswering, !isEntirelyInMemory(collection) || !Self.haveFewChanges(layers) else { return found }
         elementCache.add(found, in: range, of: collection, limit: limit)
-        if found.count < limit, let ahead = elementCache.rangeAhead(of: range, found) {
-            let limit = ElementCache.aheadCount
+        if found.count < limit, let ahead = elementCache.readAheadRange(of: range, found) {
+            let limit = ElementCache.readAheadCount
             elementCache.add(try elements(in: ahead, of: collection, layers, limit: limit), in: ahead, of: collection, limit: limit)
         }
         return found
     }
 
     private func elements(in range: ElementRange, of collection: UInt64, _ layers: [SortedMap], limit: Int) throws -> [Element] {
-        try LayeredElements(layers).elements(in: memory.ends.narrowed(range, of: collection), limit: limit) { range, limit in
-            holdsWhole(collection) ? [] : try stored.opened().elements(in: range, of: collection, limit: limit)
+        try LayeredElements(layers).elements(in: memory.elementEnds.narrowed(range, of: collection), limit: limit) { range, limit in
+            isEntirelyInMemory(collection) ? [] : try fileReader.statementsForLookUp().elements(in: range, of: collection, limit: limit)
         }
     }
 
-    private func residentElement(at place: [UInt8], of collection: UInt64) -> Lookup<Bytes> {
+    private func residentElement(at place: [UInt8], of collection: UInt64) -> MemoryLookup<Bytes> {
         if let value = elementCache.element(at: place, of: collection) { return .known(value) }
         if let change = memory.changes.elements[collection]?[place] { return .known(change) }
         if let change = memory.batch.elements[collection]?[place] { return .known(change) }
-        return holdsWhole(collection) ? .known(nil) : .miss
+        return isEntirelyInMemory(collection) ? .known(nil) : .miss
     }
 
     /// Returns the elements for an inline read. Returns nil if they are not cached and the collection has many unwritten changes, since the
@@ -117,11 +118,11 @@ extension OverlaidRows {
     func inlineElements(in range: ElementRange, of collection: UInt64, limit: Int) throws -> [Element]? {
         guard limit > 0, !range.isEmpty else { return [] }
         if let found = elementCache.elements(in: range, of: collection, limit: limit) { return found }
-        return Self.areShort(elementLayers(of: collection)) ? try cachedElements(in: range, of: collection, limit: limit) : nil
+        return Self.haveFewChanges(elementLayers(of: collection)) ? try cachedElements(in: range, of: collection, limit: limit) : nil
     }
 
     /// Whether the collection was created within the current changes or the last batch. Memory then has all of its elements.
-    private func holdsWhole(_ collection: UInt64) -> Bool { collection > memory.batch.largestIDBefore }
+    private func isEntirelyInMemory(_ collection: UInt64) -> Bool { collection > memory.batch.largestIDBefore }
 
     /// Returns the collection's changed elements in the current changes and in the last batch, newest first.
     private func elementLayers(of collection: UInt64) -> [SortedMap] {
@@ -131,35 +132,35 @@ extension OverlaidRows {
         return layers
     }
 
-    private static func areShort(_ layers: [SortedMap]) -> Bool { layers.reduce(0) { $0 + $1.count } <= 128 }
+    private static func haveFewChanges(_ layers: [SortedMap]) -> Bool { layers.reduce(0) { $0 + $1.count } <= 128 }
 
     mutating func putElement(_ value: [UInt8], at place: [UInt8], of collection: UInt64) {
-        noteElement(at: place, of: collection)
+        trackElement(at: place, of: collection)
         effort.addWrite()
-        if FieldExpiry.mayBegin(with: value, at: place) { chargeExpiry(ExpiryWork.ofField) }
-        memory.ends.willPut(place, of: collection)
+        if FieldExpiry.mayBegin(with: value, at: place) { addExpiryDebt(ExpiryWork.unitsPerField) }
+        memory.elementEnds.willPut(place, of: collection)
         memory.changes.put(value, at: place, of: collection)
         elementCache.put(value, at: place, of: collection)
     }
 
     mutating func removeElement(at place: [UInt8], of collection: UInt64) throws {
-        noteElement(at: place, of: collection)
+        trackElement(at: place, of: collection)
         effort.addWrite()
         memory.changes.put(nil, at: place, of: collection)
         elementCache.put(nil, at: place, of: collection)
-        if let section = memory.ends.removed(place, of: collection) {
+        if let section = memory.elementEnds.recordRemoval(place, of: collection) {
             // Removed elements slow only range reads. If there was none, put off finding the ends until the command is done.
-            if effort.hasReadRange { try findEnds(of: section) } else { memory.ends.postpone(section) }
+            if effort.hasReadRange { try findEnds(of: section) } else { memory.elementEnds.postpone(section) }
         }
     }
 
-    private mutating func findEnds(of section: ElementEnds.Part) throws {
+    private mutating func findEnds(of section: ElementEnds.Section) throws {
         let collection = section.collection
-        var all = section.all
+        var all = section.wholeRange
         let first = try elements(in: all, of: collection, limit: 1).first
         all.isReversed = true
         let last = try elements(in: all, of: collection, limit: 1).first
-        memory.ends.found(first.flatMap { first in last.map { (first.subkey, $0.subkey) } }, in: section)
+        memory.elementEnds.setEnds(first.flatMap { first in last.map { (first.subkey, $0.subkey) } }, in: section)
         effort.hasReadRange = false
     }
 

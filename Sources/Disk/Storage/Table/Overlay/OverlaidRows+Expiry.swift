@@ -5,84 +5,84 @@ import DecreeRows
 /// Finds the rows that expire next. Only the leader's table does this.
 extension OverlaidRows {
     /// The earliest expiry time in the queue, or nil if the queue is empty or not loaded. The row may have changed since, and expire later.
-    var nextExpiry: UInt64? { memory.expiring?.first?.place.expiresAt }
+    var nextExpiry: UInt64? { memory.expiryQueue?.first?.position.expiresAt }
 
-    var hasExpiryDebt: Bool { memory.expiring?.debt ?? 0 > 0 }
+    var hasExpiryDebt: Bool { memory.expiryQueue?.debt ?? 0 > 0 }
 
     /// Whether the queue proves that no row has expired at `time`. It returns false when in doubt.
     func isNothingExpired(at time: UInt64) -> Bool {
         // Rows that have left the queue stay in the table until the entry that deletes them is applied. Until then the queue proves
         // nothing.
-        guard let queue = memory.expiring, queue.takenUpTo <= memory.time else { return false }
-        return queue.first.map { $0.place.expiresAt > time } ?? !queue.needsLoad
+        guard let queue = memory.expiryQueue, queue.latestTakenExpiry <= memory.time else { return false }
+        return queue.first.map { $0.position.expiresAt > time } ?? !queue.needsLoad
     }
 
-    mutating func chargeExpiry(_ work: Int) {
+    mutating func addExpiryDebt(_ work: Int) {
         let now: UInt64 = time
-        memory.expiring?.charge(work, at: now)
+        memory.expiryQueue?.addDebt(work, at: now)
     }
 
-    mutating func forgetExpiring() { memory.expiring = nil }
+    mutating func discardExpiryQueue() { memory.expiryQueue = nil }
 
     /// Pops keys that have expired at `time`, as many as the queue's debt plus `extraWork` pay for. It also returns how many fields of each
     /// hash are due.
     mutating func takeExpired(at time: UInt64, extraWork: Int) throws -> (keys: [Key], fieldCounts: [Key: Int]) {
-        var queue = memory.expiring ?? ExpiryQueue()
-        memory.expiring = nil
+        var queue = memory.expiryQueue ?? ExpiryQueue()
+        memory.expiryQueue = nil
         var keys: [Key] = []
         var fieldCounts: [Key: Int] = [:]
-        var taken: ExpiringRow.Place?
+        var taken: ExpiringRow.Position?
         var workLeft: Int = max(queue.debt, 0) + extraWork
         while true {
-            if queue.needsLoad { queue.loads(try expiring(after: queue.loadedUpTo)) }
+            if queue.needsLoad { queue.addLoaded(try loadExpiringRows(after: queue.loadedUpTo)) }
             guard let next = queue.first else { break }
             // Skip duplicates and outdated rows, since each write of a key adds it to the queue again.
-            if next.place != taken, isCurrent(next) {
-                guard next.place.expiresAt <= time, workLeft > 0 else { break }
+            if next.position != taken, isCurrent(next) {
+                guard next.position.expiresAt <= time, workLeft > 0 else { break }
                 if next.isHash {
                     let count: Int = try dueFieldCount(
-                        of: next.key, at: time, limit: max(workLeft / ExpiryWork.ofField, ExpiryWork.fieldsOfEntry))
+                        of: next.key, at: time, limit: max(workLeft / ExpiryWork.unitsPerField, ExpiryWork.fieldsPerEntryMax))
                     if count > 0 { fieldCounts[next.key] = count }
-                    workLeft -= count * ExpiryWork.ofField
+                    workLeft -= count * ExpiryWork.unitsPerField
                 }
                 keys.append(next.key)
-                taken = next.place
-                workLeft -= ExpiryWork.of(next.key)
-                queue.takenUpTo = max(queue.takenUpTo, next.place.expiresAt)
+                taken = next.position
+                workLeft -= ExpiryWork.units(toRemove: next.key)
+                queue.latestTakenExpiry = max(queue.latestTakenExpiry, next.position.expiresAt)
             }
             _ = queue.popFirst()
         }
         // A hash hands out a whole entry's worth of fields, which may exceed a small debt. Keep the excess as a credit while expired keys
         // remain.
         queue.debt = workLeft > 0 ? 0 : min(queue.debt, extraWork == 0 ? workLeft : 0)
-        memory.expiring = queue
+        memory.expiryQueue = queue
         return (keys, fieldCounts)
     }
 
     /// Returns the rows that expire next after `place`, merged from the file and from the changes in memory.
-    private func expiring(after place: ExpiringRow.Place) throws -> [ExpiringRow] {
-        let limit = ExpiryQueue.loadMax
-        let page = memory.hidesFile ? [] : try stored.opened().expiring(after: place, limit: limit)
-        let end = page.count < limit ? ExpiringRow.Place.last : page[page.count - 1].place
-        var found = Set(page.map(\.place))
+    private func loadExpiringRows(after place: ExpiringRow.Position) throws -> [ExpiringRow] {
+        let limit = ExpiryQueue.loadedRowsMax
+        let page = memory.hasAllRows ? [] : try fileReader.statementsForLookUp().expiring(after: place, limit: limit)
+        let end = page.count < limit ? ExpiringRow.Position.last : page[page.count - 1].position
+        var found = Set(page.map(\.position))
         var rows = page
-        for layer in layers where layer.hasExpiring {
+        for layer in layers where layer.hasExpiringRows {
             for (key, row) in layer.rows {
                 guard let expiresAt = row.expiresAt else { continue }
-                let own = ExpiringRow.Place(expiresAt: expiresAt, id: row.id)
+                let own = ExpiringRow.Position(expiresAt: expiresAt, id: row.id)
                 if own > place, own <= end, found.insert(own).inserted {
-                    rows.append(ExpiringRow(place: own, key: key, isHash: row.kind == .hash))
+                    rows.append(ExpiringRow(position: own, key: key, isHash: row.kind == .hash))
                 }
             }
         }
         rows.sort()
-        return Array(rows.prefix(ExpiryQueue.heldLoadMax))
+        return Array(rows.prefix(ExpiryQueue.mergedRowsMax))
     }
 
     /// Whether a queued row still has its id and its expiry time. A row that memory does not know is unchanged since it was read from the
     /// file.
     private func isCurrent(_ row: ExpiringRow) -> Bool {
-        guard case .known(let current) = resident(HashedKey(row.key)) else { return true }
-        return current?.id == row.place.id && current?.expiresAt == row.place.expiresAt
+        guard case .known(let current) = lookUpInMemory(HashedKey(row.key)) else { return true }
+        return current?.id == row.position.id && current?.expiresAt == row.position.expiresAt
     }
 }

@@ -10,14 +10,14 @@ extension OverlaidRows {
         case .keys(let names, let id, let count):
             for row in try keys(after: id, limit: count) where names.contains(row.key) {
                 guard try header(of: HashedKey(row.key))?.id != row.id else { continue }
-                throw StorageError(.damaged, "\(stored.path) is damaged: the index of keys lacks the row with id \(row.id)")
+                throw StorageError(.damaged, "\(fileReader.path) is damaged: the index of keys lacks the row with id \(row.id)")
             }
         case .elements(let key):
             guard let row = try header(of: HashedKey(key)), row.kind != nil, !isGone(row, of: key) else { return }
             let stated = try collection(in: row)
             guard try checksumSum(of: stated.id) != stated.hash else { return }
             let problem = "the elements of collection \(stated.id) are not those that its key's row sums up"
-            throw StorageError(.damaged, "\(stored.path) is damaged: \(problem)")
+            throw StorageError(.damaged, "\(fileReader.path) is damaged: \(problem)")
         }
     }
 

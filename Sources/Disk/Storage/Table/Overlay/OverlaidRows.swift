@@ -13,45 +13,45 @@ import DecreeShardState
 struct OverlaidRows: Rows {
     /// The state that exists only in memory: the unwritten changes, and the totals that include them.
     struct Memory: Sendable {
-        fileprivate(set) var count: UInt64
-        fileprivate(set) var others: OtherDatabases
+        fileprivate(set) var keyCount: UInt64
+        fileprivate(set) var otherDatabases: OtherDatabases
         fileprivate(set) var ttlCounts: TTLCounts
         fileprivate(set) var largestID: UInt64
         /// The sum of all rows' checksums, except those of `unhashedRows`.
-        fileprivate(set) var hash: UInt64
+        fileprivate(set) var rowsHash: UInt64
         /// The rows whose checksums are not computed yet. All of them are among `changes`.
-        var unhashed = UnhashedRows()
+        var unhashedRows = UnhashedRows()
         var changes: RowChanges
         /// The last batch that was taken, which precedes `changes`. All earlier changes are in the file.
         fileprivate(set) var batch: RowChanges
         /// Whether look-ups skip the file because memory has all rows: the table was empty until recently, or all earlier rows were
         /// removed. The file may still hold the removed rows.
-        fileprivate(set) var hidesFile: Bool
+        fileprivate(set) var hasAllRows: Bool
         fileprivate(set) var time: UInt64
-        fileprivate(set) var flushed: FlushedRows
-        var ends = ElementEnds()
-        fileprivate var made: RecentlyCreatedKeys
+        fileprivate(set) var flushedRows: FlushedRows
+        var elementEnds = ElementEnds()
+        fileprivate var recentlyCreatedKeys: RecentlyCreatedKeys
         /// The rows that expire next. It is nil until the leader first searches for expired keys.
-        var expiring: ExpiryQueue?
+        var expiryQueue: ExpiryQueue?
         fileprivate(set) var batchCount = 0
 
         init(_ state: TableState, _ machine: StateMachine) {
-            hidesFile = state.largestID == 0 && state.keyCount == 0
-            flushed = machine.deferred.flushedRows
-            count = state.keyCount
-            others = state.others
+            hasAllRows = state.largestRowID == 0 && state.keyCount == 0
+            flushedRows = machine.deferred.flushedRows
+            keyCount = state.keyCount
+            otherDatabases = state.otherDatabaseKeyCounts
             ttlCounts = state.ttlCounts ?? TTLCounts()
-            largestID = state.largestID
-            changes = RowChanges(after: state.largestID)
-            batch = RowChanges(after: state.largestID)
-            made = RecentlyCreatedKeys(after: state.largestID)
-            hash = state.rowsHash
-            time = state.time
+            largestID = state.largestRowID
+            changes = RowChanges(after: state.largestRowID)
+            batch = RowChanges(after: state.largestRowID)
+            recentlyCreatedKeys = RecentlyCreatedKeys(after: state.largestRowID)
+            rowsHash = state.rowsHash
+            time = state.logTimeMilliseconds
         }
     }
 
     var memory: Memory
-    let stored: FileReader
+    let fileReader: FileReader
     let cache: RowCache
     let elementCache: ElementCache
     /// Set while queries and jobs read. Only then is `elementCache` filled, since the elements that a write reads are mostly those that it
@@ -60,17 +60,17 @@ struct OverlaidRows: Rows {
     var inlinePagesMax: Int = 0
     let effort = TableEffort()
     /// The expired keys and fields that were removed since the table last collected these counts.
-    var expired = ExpiredCounts()
+    var expiredCounts = ExpiredCounts()
     /// The keys that were written or removed since the last `takeChanges`. It is nil while change tracking is off.
-    private var noted: [(key: [UInt8], isRemoved: Bool, isNew: Bool)]?
-    private var isFlushNoted = false
-    private var notedElements: [ElementChange] = []
+    private var trackedKeys: [(key: [UInt8], isRemoved: Bool, isNew: Bool)]?
+    private var hasTrackedFlush = false
+    private var trackedElements: [ElementChange] = []
 
     init(_ memory: Memory, over stored: FileReader, cachedBytesMax: Int) {
         cache = RowCache(bytesMax: cachedBytesMax)
         elementCache = ElementCache(bytesMax: cachedBytesMax)
         self.memory = memory
-        self.stored = stored
+        self.fileReader = stored
     }
 
     /// Divides memory between the row cache and the element cache. Each is entitled to `byteCount`. What one leaves unused goes to the
@@ -84,12 +84,12 @@ struct OverlaidRows: Rows {
         cache.fit(bytesMax: rows + spare)
         elementCache.fit(bytesMax: elements + spare)
         // Hints spare reads of the index of keys, so they get most of the memory that SQLite's page cache would use for that index.
-        cache.hints.fit(bytesMax: byteCount / 4 * 3)
-        try stored.fitCache(byteCount: cache.hints.byteCount > 0 ? byteCount / 4 : byteCount)
+        cache.rowIDHints.fit(bytesMax: byteCount / 4 * 3)
+        try fileReader.fitCache(byteCount: cache.rowIDHints.byteCount > 0 ? byteCount / 4 : byteCount)
     }
 
-    var count: UInt64 { memory.count }
-    var others: OtherDatabases { memory.others }
+    var count: UInt64 { memory.keyCount }
+    var others: OtherDatabases { memory.otherDatabases }
     var ttlCounts: TTLCounts { memory.ttlCounts }
     var largestID: UInt64 { memory.largestID }
     var time: UInt64 { memory.time }
@@ -98,9 +98,9 @@ struct OverlaidRows: Rows {
 
     mutating func forgetTime() { memory.time = 0 }
 
-    mutating func note(expired: ExpiredCounts) { self.expired.add(expired) }
+    mutating func note(expired: ExpiredCounts) { self.expiredCounts.add(expired) }
 
-    mutating func hide(_ flushed: FlushedRows) { memory.flushed = flushed }
+    mutating func hide(_ flushed: FlushedRows) { memory.flushedRows = flushed }
 
     mutating func reserveCollection() -> UInt64 {
         memory.largestID += 1
@@ -108,57 +108,57 @@ struct OverlaidRows: Rows {
     }
 
     func mayHaveMade(_ keys: [Key], after id: UInt64) -> Bool {
-        memory.made.mayContain(keys.map(HashedKey.init), after: id, through: largestID)
+        memory.recentlyCreatedKeys.mayContain(keys.map(HashedKey.init), after: id, through: largestID)
     }
 
     /// Turns change tracking on or off.
-    mutating func noteChanges(_ isWanted: Bool) {
-        guard isWanted != (noted != nil) else { return }
-        noted = isWanted ? [] : nil
-        isFlushNoted = false
-        notedElements = []
+    mutating func setChangeTracking(_ isWanted: Bool) {
+        guard isWanted != (trackedKeys != nil) else { return }
+        trackedKeys = isWanted ? [] : nil
+        hasTrackedFlush = false
+        trackedElements = []
     }
 
     /// Returns the changes and keyspace events of `mutation`, which was just applied, and resets the tracking. `notified` is a key whose
     /// events an earlier step of the same command has already caused.
     mutating func takeChanges(of mutation: Mutation, notified: Key? = nil) -> KeyChanges? {
-        guard let tracked = noted, !tracked.isEmpty || isFlushNoted else {
+        guard let tracked = trackedKeys, !tracked.isEmpty || hasTrackedFlush else {
             // No key has changed, so any tracked elements belong to a long command's draft, which clients can't see yet.
-            notedElements = []
+            trackedElements = []
             return nil
         }
         defer {
-            self.noted = []
-            isFlushNoted = false
-            notedElements = []
+            self.trackedKeys = []
+            hasTrackedFlush = false
+            trackedElements = []
         }
         let changes = tracked.map { key, isRemoved, isNew in
             let all = mutation.events(of: key, isRemoved: isRemoved, at: time)
             let events = key == notified ? all.filter { $0 == .del } : all
             return KeyChange(key: key, events: isNew && !events.isEmpty ? [.new] + events : events)
         }
-        return KeyChanges(changes, isFlushed: isFlushNoted, elements: notedElements, cause: KeyChanges.Cause(mutation))
+        return KeyChanges(changes, isFlushed: hasTrackedFlush, elements: trackedElements, cause: KeyChanges.Cause(mutation))
     }
 
     /// Resets the tracking, like `takeChanges`. Returns the changed elements of all keys if the row of `key` was written or removed, and
     /// otherwise nil.
     mutating func takeElements(ifChanged key: Key) -> [ElementChange]? {
         defer {
-            noted?.removeAll(keepingCapacity: true)
-            notedElements.removeAll(keepingCapacity: true)
+            trackedKeys?.removeAll(keepingCapacity: true)
+            trackedElements.removeAll(keepingCapacity: true)
         }
-        let isChanged = exchange(&isFlushNoted, with: false) || noted?.contains { $0.key.isSame(as: key) } == true
-        return isChanged ? notedElements : nil
+        let isChanged = exchange(&hasTrackedFlush, with: false) || trackedKeys?.contains { $0.key.isSame(as: key) } == true
+        return isChanged ? trackedElements : nil
     }
 
     /// Computes the postponed checksums of `unhashedRows`, and adds them to the hash.
     mutating func completeHash() {
-        for unhashed in memory.unhashed.removeAll() {
+        for unhashed in memory.unhashedRows.removeAll() {
             let key = HashedKey(unhashed.key)
             guard var row = memory.changes[key]?.row else { preconditionFailure("no batch takes an unhashed row") }
             invariant(row.checksum == 0, "a row counts once in the hash")
             row.checksum = unhashed.checksum
-            memory.hash &+= row.checksum
+            memory.rowsHash &+= row.checksum
             memory.changes.put(row, at: key, isNew: false)
             cache.put(row, at: key)
         }
@@ -167,13 +167,13 @@ struct OverlaidRows: Rows {
     /// Makes the current changes the new batch, and returns it with the previous batch, which look-ups no longer need. By now the previous
     /// one has been written, or the table is closing.
     mutating func takeBatch() -> (batch: RowChanges, obsolete: ObsoleteChanges) {
-        invariant(!stored.holdsLocks, "the reader sees each batch that memory has dropped")
+        invariant(!fileReader.holdsLocks, "the reader sees each batch that memory has dropped")
         let batch = memory.changes
         memory.batchCount += 1
         memory.changes = RowChanges(after: memory.largestID)
         let obsolete = ObsoleteChanges(exchange(&memory.batch, with: batch))
-        memory.hidesFile = batch.clearsAllRows || (memory.hidesFile && batch.largestIDBefore == 0)
-        memory.ends.keep { batch.elements[$0] != nil }
+        memory.hasAllRows = batch.clearsAllRows || (memory.hasAllRows && batch.largestIDBefore == 0)
+        memory.elementEnds.keepCollections { batch.elements[$0] != nil }
         return (batch, obsolete)
     }
 
@@ -183,9 +183,9 @@ struct OverlaidRows: Rows {
         var part = memory
         part.changes = RowChanges(after: memory.changes.largestIDBefore, clearsAllRows: memory.changes.clearsAllRows)
         part.batch = RowChanges(after: memory.batch.largestIDBefore, clearsAllRows: memory.batch.clearsAllRows)
-        part.unhashed = UnhashedRows()
-        part.made = RecentlyCreatedKeys(after: largestID)
-        part.expiring = nil
+        part.unhashedRows = UnhashedRows()
+        part.recentlyCreatedKeys = RecentlyCreatedKeys(after: largestID)
+        part.expiryQueue = nil
         for key in keys.sorted(by: { $0.precedes($1) }).map(HashedKey.init) {
             let id = try header(of: key).flatMap { $0.kind == nil ? nil : try collection(in: $0).id }
             part.changes.copy(key, andElementsOf: id, from: memory.changes)
@@ -195,18 +195,18 @@ struct OverlaidRows: Rows {
     }
 
     /// Looks the key up in memory: in the cache, and then in the layers.
-    func resident(_ key: HashedKey) -> Lookup<ResidentRow> { cache[key].map { .known($0.row) } ?? changed(key) }
+    func lookUpInMemory(_ key: HashedKey) -> MemoryLookup<ResidentRow> { cache[key].map { .known($0.row) } ?? lookUpInLayers(key) }
 
-    func changed(_ key: HashedKey) -> Lookup<ResidentRow> {
+    func lookUpInLayers(_ key: HashedKey) -> MemoryLookup<ResidentRow> {
         if let change = memory.changes[key] ?? (memory.changes.clearsAllRows ? nil : memory.batch[key]) { return .known(change.row) }
-        return memory.hidesFile ? .known(nil) : .miss
+        return memory.hasAllRows ? .known(nil) : .miss
     }
 
     /// Reads a key that memory does not know from the file, and caches the result. A row whose string exceeds `valueBytesMax` comes without
     /// its value, and is not cached.
-    func fetch(_ key: HashedKey, valueBytesMax: Int) throws -> FileRow? {
-        let hint: UInt64? = cache.hints.id(of: key.hash, largestID: largestID)
-        let found: FileRow? = try stored.opened().row(of: key.bytes, hint: hint, valueBytesMax: valueBytesMax)
+    func fetchFromFile(_ key: HashedKey, valueBytesMax: Int) throws -> FileRow? {
+        let hint: UInt64? = cache.rowIDHints.id(of: key.hash, largestID: largestID)
+        let found: FileRow? = try fileReader.statementsForLookUp().row(of: key.bytes, hint: hint, valueBytesMax: valueBytesMax)
         if case .whole(let row)? = found { cache.add(row, at: key) } else if found == nil { cache.add(nil, at: key) }
         return found
     }
@@ -215,72 +215,73 @@ struct OverlaidRows: Rows {
     /// write it does not, since the write replaces the value.
     func header(of key: HashedKey) throws -> RowHeader? {
         if let cached = cache[key] { return cached.rowHeader }
-        if case .known(let row) = changed(key) { return row?.header }
-        try effort.read(Work.lookUp)
-        return try fetch(key, valueBytesMax: isAnswering ? Self.shortValueBytesMax : 0)?.header
+        if case .known(let row) = lookUpInLayers(key) { return row?.header }
+        try effort.addRead(Work.lookUp)
+        return try fetchFromFile(key, valueBytesMax: isAnswering ? Self.shortValueBytesMax : 0)?.header
     }
 
     /// Loads the rows of these keys into the cache, so that the disk reads their pages in parallel and not one command at a time. Errors
     /// are ignored, since the commands themselves meet them again.
     func fetchAhead(_ keys: [Key]) {
         var missing: [HashedKey] = keys.lazy.map(HashedKey.init).filter(needsFile)
-        guard missing.count > 1, (try? stored.open()) != nil else { return }
+        guard missing.count > 1, (try? fileReader.open()) != nil else { return }
         for _ in 0..<Self.treeDepthMax {
-            missing.removeAll { pendingPage(of: $0) == nil }
+            missing.removeAll { tryLoadingRow(of: $0) == nil }
             // Block on one key. The pages of the other keys arrive during that wait.
-            if let key = missing.popLast() { load(key) }
+            if let key = missing.popLast() { loadIntoCache(key) }
         }
     }
 
     /// Asks the disk, without waiting, for the rows that memory lacks. Returns the keys whose pages have not arrived yet.
-    mutating func request(_ keys: [Key]) -> [HashedKey] {
+    mutating func requestFromDisk(_ keys: [Key]) -> [HashedKey] {
         var missing: [HashedKey] = []
-        for key in keys { request(key, missing: &missing) }
+        for key in keys { requestFromDisk(key, missing: &missing) }
         return missing
     }
 
     /// Asks the disk for one row, and appends its key to `missing` if its page has not arrived. It is `mutating` only so that the compiler
     /// does not copy `self` for the call.
-    @inline(never) mutating func request(_ key: Key, missing: inout [HashedKey]) {
+    @inline(never) mutating func requestFromDisk(_ key: Key, missing: inout [HashedKey]) {
         let hashed = HashedKey(key)
-        guard needsFile(hashed), (try? stored.open()) != nil else { return }
-        stored.beginReading()
-        if pendingPage(of: hashed) != nil { missing.append(hashed) }
+        guard needsFile(hashed), (try? fileReader.open()) != nil else { return }
+        fileReader.beginReading()
+        if tryLoadingRow(of: hashed) != nil { missing.append(hashed) }
     }
 
     /// Tries to load the key without waiting for the disk. Returns the offset of the page that has not arrived yet, or nil if there is
     /// none.
-    func pendingPage(of key: HashedKey) -> Int64? {
-        stored.forbidWaits(pagesMax: 2 * Self.treeDepthMax)
-        load(key)
-        if case .pending(let offset)? = stored.allowWaits() { return offset } else { return nil }
+    func tryLoadingRow(of key: HashedKey) -> Int64? {
+        fileReader.forbidWaits(pagesMax: 2 * Self.treeDepthMax)
+        loadIntoCache(key)
+        if case .pending(let offset)? = fileReader.allowWaits() { return offset } else { return nil }
     }
 
-    private func needsFile(_ key: HashedKey) -> Bool { if cache[key] == nil, case .miss = changed(key) { true } else { false } }
+    private func needsFile(_ key: HashedKey) -> Bool { if cache[key] == nil, case .miss = lookUpInLayers(key) { true } else { false } }
 
-    private func load(_ key: HashedKey) {
-        let row: RowHeader? = needsFile(key) ? try? fetch(key, valueBytesMax: Self.shortValueBytesMax)?.header : cache[key]?.rowHeader
+    private func loadIntoCache(_ key: HashedKey) {
+        let row: RowHeader? =
+            needsFile(key) ? try? fetchFromFile(key, valueBytesMax: Self.shortValueBytesMax)?.header : cache[key]?.rowHeader
         guard let row, row.kind != nil, let collection = try? collection(in: row) else { return }
         // Look up the collection's first element only to load its page. For a small collection, that page holds all elements.
-        _ = try? stored.opened().element(at: [], of: collection.id)
+        _ = try? fileReader.statementsForLookUp().element(at: [], of: collection.id)
     }
 
     private static let treeDepthMax = 4
 
     /// Whether memory holds the key as a string that is not paged, or knows that the key does not exist.
-    func holdsString(of key: [UInt8]) -> Bool {
+    func hasFlatStringInMemory(of key: [UInt8]) -> Bool {
         let key = HashedKey(key)
         if let cached = cache[key] { return cached.header.kind == nil && !cached.isPaged }
-        guard case .known(let row) = changed(key) else { return false }
+        guard case .known(let row) = lookUpInLayers(key) else { return false }
         return row?.kind == nil && row?.value.isPaged != true
     }
 
     /// Returns `row`, or nil if its key has expired or has been flushed.
-    func existing(_ row: ResidentRow?, of key: Key) -> ResidentRow? {
-        row.flatMap { isDue($0.keyExpiresAt, at: memory.time) || memory.flushed.contains($0.id, of: key) ? nil : $0 }
+    func unlessGone(_ row: ResidentRow?, of key: Key) -> ResidentRow? {
+        row.flatMap { isDue($0.keyExpiresAt, at: memory.time) || memory.flushedRows.contains($0.id, of: key) ? nil : $0 }
     }
 
-    func isGone(_ row: RowHeader, of key: Key) -> Bool { memory.flushed.contains(row.id, of: key) || isDue(row.keyExpiresAt, at: time) }
+    func isGone(_ row: RowHeader, of key: Key) -> Bool { memory.flushedRows.contains(row.id, of: key) || isDue(row.keyExpiresAt, at: time) }
 
     /// Answers a query as of everything applied. The answer is `expiryPending` if it depends on an expiry that the log's time has not
     /// reached.
@@ -295,7 +296,8 @@ struct OverlaidRows: Rows {
         var later = self
         later.advance(to: time.time)
         let answer = try machine.answer(query, from: later, at: time.time)
-        return try time.followsLog && machine.answer(query, from: self, at: time.time) != answer ? .failed(.expiryPending) : answer
+        return try time.requiresLoggedExpiry && machine.answer(query, from: self, at: time.time) != answer
+            ? .failed(.expiryPending) : answer
     }
 
     func value(of key: [UInt8]) throws -> [UInt8]? {
@@ -313,18 +315,18 @@ struct OverlaidRows: Rows {
     /// Returns the key's row, or nil if the key does not exist. Throws `TooMuchWork` if only the file has the row, and its string is longer
     /// than `valueBytesMax`.
     func row(of key: HashedKey, valueBytesMax: Int = .max) throws -> ResidentRow? {
-        if case .known(let row) = resident(key) { return existing(row, of: key.bytes) }
-        try effort.read(Work.lookUp)
-        switch try fetch(key, valueBytesMax: valueBytesMax) {
+        if case .known(let row) = lookUpInMemory(key) { return unlessGone(row, of: key.bytes) }
+        try effort.addRead(Work.lookUp)
+        switch try fetchFromFile(key, valueBytesMax: valueBytesMax) {
         case nil: return nil
-        case .whole(let row)?: return existing(row, of: key.bytes)
+        case .whole(let row)?: return unlessGone(row, of: key.bytes)
         case .withoutValue?: throw TooMuchWork()
         }
     }
 
     func found(at key: Key, reading byteCount: Int) throws -> FoundRow? {
         guard let row = try row(of: HashedKey(key)) else { return nil }
-        guard let found = row.found else { throw StorageError.damagedRow(id: row.id, of: "key_values", in: stored.path) }
+        guard let found = row.foundRow else { throw StorageError.damagedRow(id: row.id, of: "key_values", in: fileReader.path) }
         return found
     }
 
@@ -339,18 +341,18 @@ struct OverlaidRows: Rows {
 
     func length(of key: [UInt8]) throws -> Int? {
         let hashed = HashedKey(key)
-        guard case .miss = resident(hashed),
-            case .withoutValue(let row, let length)? = try fetch(hashed, valueBytesMax: Self.shortValueBytesMax)
+        guard case .miss = lookUpInMemory(hashed),
+            case .withoutValue(let row, let length)? = try fetchFromFile(hashed, valueBytesMax: Self.shortValueBytesMax)
         else { return try stringRow(of: hashed)?.value.count }
         return isGone(row, of: key) ? nil : length
     }
 
     func state(of key: [UInt8]) throws -> KeyState? {
         let hashed = HashedKey(key)
-        guard let cached = cache[hashed], let state = cached.plainState else {
+        guard let cached = cache[hashed], let state = cached.stateFromHeader else {
             return try header(of: hashed).flatMap { isGone($0, of: key) ? nil : $0.state }
         }
-        return memory.flushed.contains(cached.header.id, of: key) || isDue(state.expiresAt, at: time) ? nil : state
+        return memory.flushedRows.contains(cached.header.id, of: key) || isDue(state.expiresAt, at: time) ? nil : state
     }
 
     mutating func put(_ key: [UInt8], _ value: [UInt8], expiry: Expiry, slot: UInt64) throws {
@@ -364,7 +366,7 @@ struct OverlaidRows: Rows {
         let kind = content.kind
         let hashed = HashedKey(key)
         var found: RowHeader? = try header(of: hashed)
-        note(key, isRemoved: false, isNew: found.map { isGone($0, of: key) } ?? true)
+        trackChange(key, isRemoved: false, isNew: found.map { isGone($0, of: key) } ?? true)
         if let old = found, old.kind != kind || isGone(old, of: key) {
             try remove(old, hashed)
             found = nil
@@ -386,33 +388,34 @@ struct OverlaidRows: Rows {
             id: id, value: value, kind: kind, createdSlot: createdSlot, modifiedSlot: slot, expiresAt: expiresAt, checksum: checksum)
         if let expiresAt {
             memory.ttlCounts.replace(oldTTL, with: RowTTL(of: content, keyExpiresAt: keyExpiresAt), of: key)
-            chargeExpiry(ExpiryWork.of(key))
-            memory.expiring?.insert(ExpiringRow(place: ExpiringRow.Place(expiresAt: expiresAt, id: id), key: key, isHash: kind == .hash))
+            addExpiryDebt(ExpiryWork.units(toRemove: key))
+            memory.expiryQueue?.insert(
+                ExpiringRow(position: ExpiringRow.Position(expiresAt: expiresAt, id: id), key: key, isHash: kind == .hash))
         } else if let oldTTL {
             memory.ttlCounts.replace(oldTTL, with: nil, of: key)
             memory.changes.removedTTLCount += 1
         }
         memory.changes.put(row, at: hashed, isNew: found == nil)
         cache.put(row, at: hashed)
-        memory.hash = memory.hash &- (found?.checksum ?? 0) &+ checksum
+        memory.rowsHash = memory.rowsHash &- (found?.checksum ?? 0) &+ checksum
         if found == nil {
             memory.largestID = id
-            memory.made.add(hashed, id: id)
+            memory.recentlyCreatedKeys.add(hashed, id: id)
             // Wrap on overflow: the count comes from the file, and a damaged one must not crash the process here.
-            memory.count &+= 1
-            memory.others.add(1, of: key)
+            memory.keyCount &+= 1
+            memory.otherDatabases.add(1, of: key)
         }
     }
 
     /// Returns the row's checksum, or 0 if it is postponed. It is postponed for a paged string that changes more than once in a batch,
     /// since only then does that save work.
     private mutating func checksum(of value: StringValue, seed: UInt64, at key: HashedKey, id: UInt64) -> UInt64 {
-        memory.unhashed.remove(id: id)
+        memory.unhashedRows.remove(id: id)
         switch value {
         case .flat(let bytes): return Checksum.of(bytes, seed: seed)
         case .paged(let string):
             guard memory.changes[key] != nil else { return string.checksum(seed: seed) }
-            memory.unhashed.put(UnhashedRows.Row(key: key.bytes, seed: seed, string: string), id: id)
+            memory.unhashedRows.put(UnhashedRows.Row(key: key.bytes, seed: seed, string: string), id: id)
             return 0
         }
     }
@@ -420,7 +423,7 @@ struct OverlaidRows: Rows {
     mutating func remove(_ key: [UInt8]) throws -> Bool {
         let key = HashedKey(key)
         guard let found = try header(of: key) else { return false }
-        note(key.bytes, isRemoved: true)
+        trackChange(key.bytes, isRemoved: true)
         try remove(found, key)
         return !isGone(found, of: key.bytes)
     }
@@ -434,43 +437,43 @@ struct OverlaidRows: Rows {
         memory.changes.remove(key, id: row.id)
         // Don't cache an expired key as absent. Most never come back, and their names would fill the cache of even a small table.
         if isDue(row.expiresAt, at: time) { cache.forget(key) } else { cache.put(nil, at: key) }
-        memory.hash &-= row.checksum
-        memory.unhashed.remove(id: row.id)
-        memory.count &-= 1
-        memory.others.add(-1, of: key.bytes)
+        memory.rowsHash &-= row.checksum
+        memory.unhashedRows.remove(id: row.id)
+        memory.keyCount &-= 1
+        memory.otherDatabases.add(-1, of: key.bytes)
         guard let ttl = row.ttl else { return }
         memory.ttlCounts.replace(ttl, with: nil, of: key.bytes)
-        if isDue(ttl.keyExpiresAt, at: time) { expired.keys += 1 }
+        if isDue(ttl.keyExpiresAt, at: time) { expiredCounts.keys += 1 }
     }
 
     mutating func removeAll() {
         memory.changes = RowChanges(after: memory.largestID, clearsAllRows: true)
-        if noted != nil {
-            noted = []
-            isFlushNoted = true
-            notedElements = []
+        if trackedKeys != nil {
+            trackedKeys = []
+            hasTrackedFlush = true
+            trackedElements = []
         }
         cache.removeAll()
         elementCache.removeAll()
-        memory.hidesFile = true
-        memory.hash = 0
-        memory.unhashed.removeAll()
-        memory.count = 0
-        memory.others = OtherDatabases()
+        memory.hasAllRows = true
+        memory.rowsHash = 0
+        memory.unhashedRows.removeAll()
+        memory.keyCount = 0
+        memory.otherDatabases = OtherDatabases()
         memory.ttlCounts = TTLCounts()
-        if memory.expiring != nil { memory.expiring = .ofNone }
+        if memory.expiryQueue != nil { memory.expiryQueue = .ofEmptyTable }
     }
 
     /// Records a change of `key` if tracking is on. It replaces a directly preceding change of the same key, so a key that is removed and
     /// written again counts as written.
-    mutating func note(_ key: [UInt8], isRemoved: Bool, isNew: Bool = false) {
-        guard noted != nil else { return }
-        let earlier = noted?.last?.key == key ? noted?.removeLast() : nil
-        noted?.append((key, isRemoved, isNew || earlier?.isNew ?? false))
+    mutating func trackChange(_ key: [UInt8], isRemoved: Bool, isNew: Bool = false) {
+        guard trackedKeys != nil else { return }
+        let earlier = trackedKeys?.last?.key == key ? trackedKeys?.removeLast() : nil
+        trackedKeys?.append((key, isRemoved, isNew || earlier?.isNew ?? false))
     }
 
-    mutating func noteElement(at place: [UInt8], of collection: UInt64) {
-        if noted != nil { notedElements.append(ElementChange(collection: collection, subkey: place)) }
+    mutating func trackElement(at place: [UInt8], of collection: UInt64) {
+        if trackedKeys != nil { trackedElements.append(ElementChange(collection: collection, subkey: place)) }
     }
 
     /// The changes that look-ups have to consider, newest first. The last batch is left out if all rows were removed after it.
@@ -483,19 +486,19 @@ struct OverlaidRows: Rows {
         var position = id
         var pageLimit = limit
         while found.count < limit {
-            let page = memory.hidesFile ? [] : try stored.opened().keys(after: position, limit: pageLimit)
+            let page = memory.hasAllRows ? [] : try fileReader.statementsForLookUp().keys(after: position, limit: pageLimit)
             // After a full page, merge only up to its last id: the file may have more keys, which come before the higher ids in memory.
             let end = page.count < pageLimit ? UInt64.max : page[page.count - 1].id
             // Double the page size. Many of the file's rows may be deleted in memory, and a call for few keys would otherwise skip them one
             // query at a time.
             pageLimit = max(pageLimit, min(2 * pageLimit, 1024))
             let layers = layers
-            var positions = [0] + layers.map { $0.firstMade(above: position) }
-            while found.count < limit, let next = Self.next(page, layers, &positions), next.id <= end {
-                if next.id > position, isStanding(next) { found.append(next) }
+            var positions = [0] + layers.map { $0.indexOfFirstCreatedRow(above: position) }
+            while found.count < limit, let next = Self.popLowestKey(page, layers, &positions), next.id <= end {
+                if next.id > position, stillExists(next) { found.append(next) }
                 position = max(position, next.id)
             }
-            try effort.read(page.count)
+            try effort.addRead(page.count)
             if end == .max { break }
             position = end
         }
@@ -503,13 +506,13 @@ struct OverlaidRows: Rows {
     }
 
     /// One step of the merge: returns the key with the lowest id among `page` and `layers`, and advances that source in `positions`.
-    private static func next(
+    private static func popLowestKey(
         _ page: [(id: UInt64, key: [UInt8])], _ layers: [RowChanges], _ positions: inout [Int]
     ) -> (id: UInt64, key: [UInt8])? {
         var lowest: (source: Int, id: UInt64, key: [UInt8])?
         if positions[0] < page.count { lowest = (0, page[positions[0]].id, page[positions[0]].key) }
-        for (index, layer) in layers.enumerated() where positions[index + 1] < layer.made.count {
-            let made = layer.made[positions[index + 1]]
+        for (index, layer) in layers.enumerated() where positions[index + 1] < layer.createdRows.count {
+            let made = layer.createdRows[positions[index + 1]]
             if made.id < lowest?.id ?? .max { lowest = (index + 1, made.id, made.key) }
         }
         guard let lowest else { return nil }
@@ -517,8 +520,8 @@ struct OverlaidRows: Rows {
         return (lowest.id, lowest.key)
     }
 
-    private func isStanding(_ row: (id: UInt64, key: [UInt8])) -> Bool {
-        guard case .known(let current) = changed(HashedKey(row.key)) else { return true }
+    private func stillExists(_ row: (id: UInt64, key: [UInt8])) -> Bool {
+        guard case .known(let current) = lookUpInLayers(HashedKey(row.key)) else { return true }
         return current?.id == row.id
     }
 }

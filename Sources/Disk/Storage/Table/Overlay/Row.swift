@@ -18,10 +18,10 @@ struct ResidentRow: Sendable {
     var header: RowHeader {
         RowHeader(
             id: id, createdSlot: createdSlot, modifiedSlot: modifiedSlot, expiresAt: expiresAt, checksum: checksum, kind: kind,
-            header: kind == nil ? [] : value.bytes)
+            collectionHeader: kind == nil ? [] : value.bytes)
     }
     /// The row as commands see it, or nil if a collection's header is damaged and can't be decoded.
-    var found: FoundRow? {
+    var foundRow: FoundRow? {
         guard let kind else { return FoundRow(content: .string(value), expiresAt: expiresAt) }
         return Collection(kind: kind, bytes: value.bytes).map { FoundRow(content: .collection($0), expiresAt: keyExpiresAt) }
     }
@@ -38,12 +38,12 @@ struct RowHeader: Hashable, Sendable {
     /// The kind of collection, or nil for a string.
     let kind: Collection.Kind?
     /// The encoded header of a collection. It is empty for a string.
-    let header: [UInt8]
+    let collectionHeader: [UInt8]
 
     /// When the key itself expires. That can differ from `expiresAt`, which for a hash may be the expiry time of a field.
-    var keyExpiresAt: UInt64? { RowContent.keyExpiry(expiresAt, kind, header) }
+    var keyExpiresAt: UInt64? { RowContent.keyExpiry(expiresAt, kind, collectionHeader) }
     /// The row's TTL, as `TTLCounts` counts it. The check for nil spares most rows a call into another module.
-    var ttl: RowTTL? { expiresAt == nil ? nil : RowTTL(expiresAt, kind, header) }
+    var ttl: RowTTL? { expiresAt == nil ? nil : RowTTL(expiresAt, kind, collectionHeader) }
     var state: KeyState { KeyState(modifiedSlot: modifiedSlot, expiresAt: keyExpiresAt, kind: kind) }
 }
 
@@ -62,7 +62,7 @@ enum FileRow {
 }
 
 /// The result of looking up a key or an element in memory.
-enum Lookup<Value> {
+enum MemoryLookup<Value> {
     /// Memory does not know, so the file has to be read.
     case miss
     /// Memory knows the value, or knows that there is none (nil).

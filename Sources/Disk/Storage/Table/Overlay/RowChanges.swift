@@ -8,7 +8,7 @@ struct RowChange: Sendable {
     let row: ResidentRow?
     /// The id that the key's row has in the file once all earlier batches are written, or nil if it has no row there. It decides between an
     /// insert, an update and a delete.
-    let writtenID: UInt64?
+    let idInFile: UInt64?
 
     @inline(__always) fileprivate func prefetchValue() { if case .flat(let bytes)? = row?.value { Prefetch.storage(of: bytes) } }
 }
@@ -17,11 +17,11 @@ struct RowChange: Sendable {
 struct RowChanges: Sendable {
     private var byKey = KeyMap<RowChange>()
     /// The rows that were created, ascending by id. Some may have been removed again.
-    private(set) var made: [(id: UInt64, key: [UInt8])] = []
+    private(set) var createdRows: [(id: UInt64, key: [UInt8])] = []
     /// The memory that these changes take. The size of the log entries is no substitute, since a short entry may change a long value.
     var valueBytes: Int { rowBytes + elementBytes }
     /// The estimated overhead of the maps and the allocator for each row or element.
-    private static let entryBytes: Int = 96
+    private static let entryOverheadBytes: Int = 96
     private var rowBytes = 0
     /// The part of `valueBytes` that is in paged strings.
     private(set) var pagedBytes: Int = 0
@@ -35,15 +35,15 @@ struct RowChanges: Sendable {
     private(set) var removedCollections: [UInt64] = []
     /// The element changes of large collections that were removed. They are kept only so that the writer's thread frees them with the batch
     /// (`ObsoleteChanges`).
-    private var dropped: [SortedMap] = []
+    private var droppedElementChanges: [SortedMap] = []
     /// Freeing or iterating over more elements than this would block the table's thread for too long.
-    static let manyElements: Int = 4096
+    static let largeCollectionElements: Int = 4096
     /// The largest row id before these changes. A collection with a higher id was created by them.
     let largestIDBefore: UInt64
     /// Whether these changes begin by removing all earlier rows.
     let clearsAllRows: Bool
     /// Whether any row written here has an expiry time.
-    private(set) var hasExpiring = false
+    private(set) var hasExpiringRows = false
     /// How many rows have lost their TTLs. Each of them also changes the file's index of expiry times.
     var removedTTLCount = 0
 
@@ -53,40 +53,40 @@ struct RowChanges: Sendable {
     }
 
     /// How many changed keys and elements may each lie on a different page of the file. It bounds the disk space that the batch needs.
-    var placeCount: Int { byKey.keys.count + storedElementCount }
+    var changedItemCount: Int { byKey.keys.count + storedElementCount }
 
     subscript(_ key: HashedKey) -> RowChange? { byKey[key] }
 
     func prefetch(_ hashes: [UInt32]) { byKey.prefetch(hashes) { $0.prefetchValue() } }
 
     mutating func put(_ row: ResidentRow, at key: HashedKey, isNew: Bool) {
-        let earlier = byKey.update(key) { RowChange(row: row, writtenID: $0.map(\.writtenID) ?? (isNew ? nil : row.id)) }
-        rowBytes += row.value.count - (earlier?.row?.value.count ?? 0) + (earlier == nil ? Self.entryBytes : 0)
+        let earlier = byKey.update(key) { RowChange(row: row, idInFile: $0.map(\.idInFile) ?? (isNew ? nil : row.id)) }
+        rowBytes += row.value.count - (earlier?.row?.value.count ?? 0) + (earlier == nil ? Self.entryOverheadBytes : 0)
         pagedBytes += row.pagedBytes - (earlier?.row?.pagedBytes ?? 0)
-        if row.expiresAt != nil { hasExpiring = true }
-        if isNew { made.append((row.id, key.bytes)) }
+        if row.expiresAt != nil { hasExpiringRows = true }
+        if isNew { createdRows.append((row.id, key.bytes)) }
     }
 
     mutating func remove(_ key: HashedKey, id: UInt64) {
-        let earlier = byKey.update(key) { RowChange(row: nil, writtenID: $0.map(\.writtenID) ?? id) }
-        rowBytes += earlier.map { -($0.row?.value.count ?? 0) } ?? Self.entryBytes
+        let earlier = byKey.update(key) { RowChange(row: nil, idInFile: $0.map(\.idInFile) ?? id) }
+        rowBytes += earlier.map { -($0.row?.value.count ?? 0) } ?? Self.entryOverheadBytes
         pagedBytes -= earlier?.row?.pagedBytes ?? 0
     }
 
     /// Records the change of an element. A nil `value` removes it.
     mutating func put(_ value: [UInt8]?, at place: [UInt8], of collection: UInt64) {
         let earlier = elements[collection, default: SortedMap()].update(value, for: place)
-        elementBytes += (value?.count ?? 0) - ((earlier ?? nil)?.count ?? 0) + (earlier == nil ? place.count + Self.entryBytes : 0)
+        elementBytes += (value?.count ?? 0) - ((earlier ?? nil)?.count ?? 0) + (earlier == nil ? place.count + Self.entryOverheadBytes : 0)
         if earlier == nil, collection <= largestIDBefore { storedElementCount += 1 }
     }
 
     mutating func removeElements(of collection: Collection) {
         if let changes: SortedMap = elements.removeValue(forKey: collection.id) {
-            let byteCount: Int = changes.byteCount + changes.count * Self.entryBytes
+            let byteCount: Int = changes.byteCount + changes.count * Self.entryOverheadBytes
             elementBytes -= byteCount
             if collection.id <= largestIDBefore { storedElementCount -= changes.count }
-            if changes.count > Self.manyElements {
-                dropped.append(changes)
+            if changes.count > Self.largeCollectionElements {
+                droppedElementChanges.append(changes)
                 rowBytes += byteCount
             }
         }
@@ -106,26 +106,26 @@ struct RowChanges: Sendable {
     }
 
     /// Returns the index in `createdRows` of the first id above `id`.
-    func firstMade(above id: UInt64) -> Int {
+    func indexOfFirstCreatedRow(above id: UInt64) -> Int {
         var low = 0
-        var high = made.count
+        var high = createdRows.count
         while low < high {
             let middle = (low + high) / 2
-            if made[middle].id <= id { low = middle + 1 } else { high = middle }
+            if createdRows[middle].id <= id { low = middle + 1 } else { high = middle }
         }
         return low
     }
 
     /// How many changes may touch an arbitrary page of an index, which sizes the writer's page cache. The other changes only overwrite
     /// rows, in the order of their pages.
-    var scatteredCount: Int {
-        let rowCount = byKey.values.count { $0.writtenID != $0.row?.id || $0.row?.expiresAt != nil }
+    var scatteredChangeCount: Int {
+        let rowCount = byKey.values.count { $0.idInFile != $0.row?.id || $0.row?.expiresAt != nil }
         return elements.values.reduce(rowCount + removedTTLCount + removedCollections.count) { $0 + $1.count }
     }
 
     /// The ids of the rows to delete from the file, ascending.
     var removedIDs: [UInt64] {
-        byKey.values.compactMap { $0.writtenID == $0.row?.id ? nil : $0.writtenID }.sorted()
+        byKey.values.compactMap { $0.idInFile == $0.row?.id ? nil : $0.idInFile }.sorted()
     }
 
     /// Calls `body` for each row to update or insert in the file; only an insert comes with its key. The rows ascend by id, because
@@ -140,7 +140,7 @@ struct RowChanges: Sendable {
                 byKey.prefetchEntry(at: order[index + 2].place)
                 changes[order[index + 1].place].prefetchValue()
             }
-            if let row = changes[place].row { try body(row, changes[place].writtenID == id ? nil : byKey.keys[place]) }
+            if let row = changes[place].row { try body(row, changes[place].idInFile == id ? nil : byKey.keys[place]) }
         }
     }
 }

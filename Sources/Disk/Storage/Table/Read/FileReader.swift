@@ -15,12 +15,12 @@ final class FileReader {
     private var reader: ReadStatements?
     private var cacheBytes = 16 << 20
     /// The state of the file when it was last closed. Reopening checks that the file is not older.
-    private var closedAt: TableState?
+    private var stateAtClosing: TableState?
     /// Whether look-ups share one read transaction, which is so between `beginReading` and `endReading`.
-    private var isReading = false
+    private var sharesTransaction = false
     /// How many pages look-ups may read in non-blocking mode. It is set only between `forbidWaits` and `allowWaits`.
     private var pagesMax: Int?
-    let nonblocking = NonblockingReads()
+    let nonblockingReads = NonblockingReads()
     /// Whether `nonblockingReads` has been started. That is put off until the first look-up, since most reads need no file.
     private var isNonblocking = false
 
@@ -43,27 +43,27 @@ final class FileReader {
         return checksSinceUse <= 16
     }
 
-    var holdsLocks: Bool { isReading && reader?.connection.isInTransaction == true }
+    var holdsLocks: Bool { sharesTransaction && reader?.connection.isInTransaction == true }
 
     /// Closes the file until the next look-up.
     func close(at state: TableState) {
         reader = nil
-        closedAt = state
+        stateAtClosing = state
     }
 
     /// Makes the look-ups until `endReading` share one read transaction. SQLite then takes the file's locks only once, and shows the file
     /// as it is at the first look-up.
-    func beginReading() { isReading = true }
+    func beginReading() { sharesTransaction = true }
 
     /// Starts a read transaction immediately, so that this reader sees the file as it is now for as long as it lives.
-    func holdPresentState() throws {
+    func pinCurrentState() throws {
         beginReading()
-        _ = try opened().connection.integer("SELECT applied_up_to FROM state")
+        _ = try statementsForLookUp().connection.integer("SELECT applied_up_to FROM state")
     }
 
     func endReading() throws(StorageError) {
-        isReading = false
-        if let reader, reader.connection.isInTransaction { try reader.end.run() }
+        sharesTransaction = false
+        if let reader, reader.connection.isInTransaction { try reader.commit.run() }
     }
 
     /// Enters non-blocking mode. Until `allowWaits`, a look-up throws rather than wait for the disk or a lock, open the file, or read more
@@ -74,30 +74,30 @@ final class FileReader {
     @discardableResult func allowWaits() -> NonblockingReads.Refusal? {
         pagesMax = nil
         guard exchange(&isNonblocking, with: false) else { return nil }
-        reader?.connection.setBusyTimeout(milliseconds: Int32(Database.busyReadingMilliseconds))
-        return nonblocking.end()
+        reader?.connection.setBusyTimeout(milliseconds: Int32(Database.readBusyTimeoutMilliseconds))
+        return nonblockingReads.end()
     }
 
     /// Returns the statements for one look-up. It opens the file and begins the shared read transaction if necessary.
-    func opened() throws -> ReadStatements {
+    func statementsForLookUp() throws -> ReadStatements {
         checksSinceUse = 0
         if let pagesMax {
-            if !exchange(&isNonblocking, with: true) { nonblocking.begin(pageCount: pagesMax) }
+            if !exchange(&isNonblocking, with: true) { nonblockingReads.begin(pageCount: pagesMax) }
             guard let reader, pagesMax > 0, NonblockingReads.isAvailable else {
-                nonblocking.refuse(.needsWait)
+                nonblockingReads.refuse(.needsWait)
                 throw WouldWait()
             }
             reader.connection.setBusyTimeout(milliseconds: 0)
         }
         let reader: ReadStatements = try open()
-        if isReading, !reader.connection.isInTransaction { try reader.begin.run() }
+        if sharesTransaction, !reader.connection.isInTransaction { try reader.begin.run() }
         return reader
     }
 
     func open() throws(StorageError) -> ReadStatements {
         if let reader { return reader }
         let reader = try ReadStatements(path: path, cacheBytes: cacheBytes, vfs: vfs, checksums: checksums)
-        if let state = closedAt { try reader.check(isAtLeast: state) }
+        if let state = stateAtClosing { try reader.check(isAtLeast: state) }
         self.reader = reader
         return reader
     }

@@ -7,11 +7,11 @@ import DecreeRows
 ///
 /// The view is valid only within `OverlaidRows.readInline`. It points to the rows, since a copy would retain each of their arrays.
 struct InlineView: ReadableRows {
-    fileprivate struct NotInline: Error {}
+    fileprivate struct CannotRunInline: Error {}
 
     fileprivate let rows: UnsafeMutablePointer<OverlaidRows>
     /// How many more bytes the read may look at.
-    fileprivate let budget: UnsafeMutablePointer<Int>
+    fileprivate let remainingBytes: UnsafeMutablePointer<Int>
     let time: UInt64
 
     fileprivate static let bytesMax: Int = 48 << 10
@@ -33,7 +33,7 @@ struct InlineView: ReadableRows {
         guard let row = try row(of: key) else { return nil }
         if row.kind == nil { try spend(min(row.value.count, byteCount)) }
         // Leave a damaged row to the table's thread, which repeats the read and reports the damage.
-        guard let found = row.found else { throw NotInline() }
+        guard let found = row.foundRow else { throw CannotRunInline() }
         return found
     }
 
@@ -41,19 +41,19 @@ struct InlineView: ReadableRows {
 
     func state(of key: Key) throws -> KeyState? { try row(of: key)?.header.state }
 
-    func keys(after id: UInt64, limit: Int) throws -> [(id: UInt64, key: Key)] { throw NotInline() }
+    func keys(after id: UInt64, limit: Int) throws -> [(id: UInt64, key: Key)] { throw CannotRunInline() }
 
     func element(at subkey: Bytes, of collection: UInt64) throws -> Bytes? {
-        let value: Bytes? = try rows.pointee.lend { try $0.element(at: subkey, of: collection) }
+        let value: Bytes? = try rows.pointee.withoutCopy { try $0.element(at: subkey, of: collection) }
         try spend(Self.lookUpBytes + subkey.count + (value?.count ?? 0))
         return value
     }
 
     func elements(in range: ElementRange, of collection: UInt64, limit: Int) throws -> [Element] {
         // Read at most one element more than the budget allows. If this cuts the page short, `spend` throws, so no caller sees that page.
-        let limit = min(limit, budget.pointee / Self.lookUpBytes + 1)
-        guard let found = try rows.pointee.lend({ try $0.inlineElements(in: range, of: collection, limit: limit) }) else {
-            throw NotInline()
+        let limit = min(limit, remainingBytes.pointee / Self.lookUpBytes + 1)
+        guard let found = try rows.pointee.withoutCopy({ try $0.inlineElements(in: range, of: collection, limit: limit) }) else {
+            throw CannotRunInline()
         }
         try spend(found.reduce(Self.lookUpBytes) { $0 + Self.lookUpBytes + $1.subkey.count + $1.value.count })
         return found
@@ -61,12 +61,12 @@ struct InlineView: ReadableRows {
 
     private func row(of key: Key) throws -> ResidentRow? {
         try spend(Self.lookUpBytes + key.count)
-        return try rows.pointee.lend { try $0.settledRow(of: key, until: time) }
+        return try rows.pointee.withoutCopy { try $0.unexpiringRow(of: key, until: time) }
     }
 
     private func spend(_ byteCount: Int) throws {
-        guard byteCount <= budget.pointee else { throw NotInline() }
-        budget.pointee -= byteCount
+        guard byteCount <= remainingBytes.pointee else { throw CannotRunInline() }
+        remainingBytes.pointee -= byteCount
     }
 }
 
@@ -76,16 +76,16 @@ extension OverlaidRows {
     mutating func readInline<Answer>(at time: UInt64, _ read: (InlineView) throws -> Answer) -> Answer? {
         let time = time <= memory.time || isNothingExpired(at: time) ? memory.time : time
         var budget = InlineView.bytesMax
-        let effortBefore: Int = effort.count
+        let effortBefore: Int = effort.units
         isAnswering = true
-        stored.beginReading()
-        stored.forbidWaits(pagesMax: inlinePagesMax)
+        fileReader.beginReading()
+        fileReader.forbidWaits(pagesMax: inlinePagesMax)
         let answer: Answer? = withUnsafeMutablePointer(to: &self) { rows in
-            withUnsafeMutablePointer(to: &budget) { try? read(InlineView(rows: rows, budget: $0, time: time)) }
+            withUnsafeMutablePointer(to: &budget) { try? read(InlineView(rows: rows, remainingBytes: $0, time: time)) }
         }
-        let isRefused: Bool = stored.allowWaits() != nil
+        let isRefused: Bool = fileReader.allowWaits() != nil
         isAnswering = false
-        effort.count = effortBefore
+        effort.units = effortBefore
         // Errors are dropped here. The table's thread repeats the read, meets them again, and reports them.
         return isRefused ? nil : answer
     }
@@ -94,15 +94,17 @@ extension OverlaidRows {
     /// bytes. A paged value is refused, since it would have to be copied.
     mutating func inlineString(of key: Key, until time: UInt64) -> Outcome? {
         readInline(at: time) { view in
-            let row: ResidentRow? = try view.rows.pointee.lend { try $0.settledRow(of: key, until: time) }
-            if row?.value.isPaged == true { throw InlineView.NotInline() }
+            let row: ResidentRow? = try view.rows.pointee.withoutCopy { try $0.unexpiringRow(of: key, until: time) }
+            if row?.value.isPaged == true { throw InlineView.CannotRunInline() }
             return row?.kind == nil ? .value(row?.value.bytes) : .failed(.wrongKind)
         }
     }
 
     /// Gives `body` access to the rows behind a pointer without a copy. It is `mutating` because the compiler would copy the pointee for a
     /// non-mutating call.
-    @inline(never) fileprivate mutating func lend<Value>(_ body: (inout OverlaidRows) throws -> Value) rethrows -> Value { try body(&self) }
+    @inline(never) fileprivate mutating func withoutCopy<Value>(_ body: (inout OverlaidRows) throws -> Value) rethrows -> Value {
+        try body(&self)
+    }
 
     /// Implements `InlineTable.lendString`: passes a short cached string to `body` without a copy. Returns false if that is not possible,
     /// or if the string expires by `time`. It is `mutating` only so that the compiler does not copy `self`.
@@ -114,26 +116,26 @@ extension OverlaidRows {
             return true
         }
         guard cached.header.kind == nil, !cached.hasLongValue, !isDue(cached.header.expiresAt, at: max(time, memory.time)),
-            !memory.flushed.contains(cached.header.id, of: key)
+            !memory.flushedRows.contains(cached.header.id, of: key)
         else { return false }
         cached.withShortValue(body)
         return true
     }
 
     @inline(never) private mutating func fetchInline(_ key: HashedKey) -> CachedRow? {
-        guard case .miss = changed(key) else { return nil }
-        stored.beginReading()
-        stored.forbidWaits(pagesMax: inlinePagesMax)
-        _ = try? fetch(key, valueBytesMax: InlineView.bytesMax)
-        stored.allowWaits()
+        guard case .miss = lookUpInLayers(key) else { return nil }
+        fileReader.beginReading()
+        fileReader.forbidWaits(pagesMax: inlinePagesMax)
+        _ = try? fetchFromFile(key, valueBytesMax: InlineView.bytesMax)
+        fileReader.allowWaits()
         return cache[key]
     }
 
     /// Returns the key's row, or nil if the key does not exist. Throws if the key or one of its fields may expire between the log's time
     /// and `time`.
-    fileprivate func settledRow(of key: Key, until time: UInt64) throws -> ResidentRow? {
+    fileprivate func unexpiringRow(of key: Key, until time: UInt64) throws -> ResidentRow? {
         guard let row = try row(of: HashedKey(key), valueBytesMax: InlineView.bytesMax) else { return nil }
-        guard time <= memory.time || !isDue(row.expiresAt, at: time) else { throw InlineView.NotInline() }
+        guard time <= memory.time || !isDue(row.expiresAt, at: time) else { throw InlineView.CannotRunInline() }
         return row
     }
 }

@@ -23,19 +23,21 @@ final class TableView: RowsView {
         batchCount = memory.batchCount
         let stored = FileReader(path: path, vfs: file.vfs, checksums: file.checksums)
         try stored.fitCache(byteCount: Self.pageCacheBytes)
-        try stored.holdPresentState()
+        try stored.pinCurrentState()
         rows = Mutex(OverlaidRows(memory, over: stored, cachedBytesMax: 0))
     }
 
     /// Whether the changes in `later` can be laid over this view's read transaction. They can if the file is the same, and no batch has
     /// been taken since the view was opened.
-    func hasFile(of later: borrowing OverlaidRows) -> Bool { (later.stored.path, later.memory.batchCount) == (path, batchCount) }
+    func hasSameFileState(of later: borrowing OverlaidRows) -> Bool {
+        (later.fileReader.path, later.memory.batchCount) == (path, batchCount)
+    }
 
     /// Runs `body` on the view's rows. If `memory` is given, it replaces the view's own changes for this read.
     fileprivate func read(over memory: OverlaidRows.Memory?, _ body: (borrowing OverlaidRows) throws -> Outcome) throws -> Outcome {
         try rows.withLock { rows in
             guard let memory else { return try body(rows) }
-            return try body(OverlaidRows(memory, over: rows.stored, cachedBytesMax: 0))
+            return try body(OverlaidRows(memory, over: rows.fileReader, cachedBytesMax: 0))
         }
     }
 
@@ -62,37 +64,37 @@ final class LongReadViews {
     /// own keys in `keyChanges`.
     struct Source: Sendable {
         let view: TableView
-        let part: OverlaidRows.Memory?
+        let keyChanges: OverlaidRows.Memory?
 
-        func read(_ body: (borrowing OverlaidRows) throws -> Outcome) throws -> Outcome { try view.read(over: part, body) }
+        func read(_ body: (borrowing OverlaidRows) throws -> Outcome) throws -> Outcome { try view.read(over: keyChanges, body) }
     }
 
     /// The most views with a whole copy of the changes. Each holds memory, and keeps the write-ahead log from being reset.
     private static let viewsMax: Int = 4
     /// The limit on views when a read needs only the changes of its own keys. It is higher, since such views hold little memory.
-    private static let partViewsMax = 32
+    private static let partialViewsMax = 32
     /// The most keys for which a query gets a partial copy of the changes, since the table's thread has to look up each of them.
-    private static let partKeysMax = 16
+    private static let partialCopyKeysMax = 16
     /// The most unfinished reads at which a query still gets a partial copy, since each may keep its own copy of a collection's changes.
-    private static let partReadsMax = 256
+    private static let partialCopyReadsMax = 256
 
     /// The open views, oldest first, each with the number of its unfinished reads. Queries at the same applied `slot` share a view.
     private var views: Deque<(view: TableView, slot: Slot?, count: Int)> = []
-    private var added: [(Read, Source)] = []
-    private var lastNumber: UInt64 = 0
+    private var addedReads: [(Read, Source)] = []
+    private var lastQueryNumber: UInt64 = 0
 
     /// Assigns a view to a query. Returns false if too many views are open; the query then has to wait.
     func add(_ query: Query, at time: ReadTime, _ machine: StateMachine, over rows: borrowing OverlaidRows, slot: Slot) throws -> Bool {
-        let read = Read.query(number: lastNumber + 1, query, time, machine)
+        let read = Read.query(number: lastQueryNumber + 1, query, time, machine)
         if views.last?.slot != slot, views.count(where: { $0.slot != nil }) < Self.viewsMax {
-            views.append((try TableView(rows.memory, over: rows.stored), slot, 0))
+            views.append((try TableView(rows.memory, over: rows.fileReader), slot, 0))
         }
         if views.last?.slot == slot {
             addToLastView(read, part: nil)
         } else {
-            guard let keys = partKeys(of: query), add(read, part: try rows.memory(for: keys), over: rows) else { return false }
+            guard let keys = keysForPartialCopy(of: query), add(read, part: try rows.memory(for: keys), over: rows) else { return false }
         }
-        lastNumber += 1
+        lastQueryNumber += 1
         return true
     }
 
@@ -102,21 +104,21 @@ final class LongReadViews {
     }
 
     /// Returns the keys whose changes suffice to answer `query`, or nil if it can't use a partial copy.
-    private func partKeys(of query: Query) -> KeySet? {
+    private func keysForPartialCopy(of query: Query) -> KeySet? {
         // A coordinator may read a collection that its key no longer refers to, so the key's changes would not be enough.
         if case .part = query { return nil }
-        guard query.isOfClient, views.reduce(0, { $0 + $1.count }) < Self.partReadsMax else { return nil }
-        guard query.keys.all.count <= Self.partKeysMax, case .keys(let keys) = KeyScope(readBy: query) else { return nil }
+        guard query.isOfClient, views.reduce(0, { $0 + $1.count }) < Self.partialCopyReadsMax else { return nil }
+        guard query.keys.all.count <= Self.partialCopyKeysMax, case .keys(let keys) = KeyScope(readBy: query) else { return nil }
         return keys
     }
 
     private func add(_ read: Read, part: OverlaidRows.Memory?, over rows: borrowing OverlaidRows) -> Bool {
-        let hasFile = views.last?.view.hasFile(of: rows) == true
+        let hasFile = views.last?.view.hasSameFileState(of: rows) == true
         let whole = rows.memory
         if part == nil || !hasFile {
-            guard views.count < (part == nil ? Self.viewsMax : Self.partViewsMax) else { return false }
+            guard views.count < (part == nil ? Self.viewsMax : Self.partialViewsMax) else { return false }
             // Treat a failure like too many views, since the process may merely be short of file descriptors.
-            guard let view = try? TableView(part ?? whole, over: rows.stored) else { return false }
+            guard let view = try? TableView(part ?? whole, over: rows.fileReader) else { return false }
             views.append((view, nil, 0))
         }
         addToLastView(read, part: part)
@@ -125,13 +127,13 @@ final class LongReadViews {
 
     private func addToLastView(_ read: Read, part: OverlaidRows.Memory?) {
         views[views.count - 1].count += 1
-        added.append((read, Source(view: views[views.count - 1].view, part: part)))
+        addedReads.append((read, Source(view: views[views.count - 1].view, keyChanges: part)))
     }
 
     /// Removes and returns the reads that were added since the last call. The caller must have them answered in this order.
-    func takeAdded() -> [(Read, Source)] { added.isEmpty ? [] : exchange(&added, with: []) }
+    func takeAddedReads() -> [(Read, Source)] { addedReads.isEmpty ? [] : exchange(&addedReads, with: []) }
 
-    func firstIsDone() {
+    func finishOldestRead() {
         invariant(!views.isEmpty && views[0].count > 0, "a long read keeps its view until it is done")
         views[0].count -= 1
         if views[0].count == 0 { views.removeFirst() }

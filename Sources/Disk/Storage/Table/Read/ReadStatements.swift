@@ -6,11 +6,11 @@ import DecreeSQLite
 final class ReadStatements {
     let connection: Connection
     let begin: Statement
-    let end: Statement
+    let commit: Statement
     private let selectByKey: Statement
     private let selectByID: Statement
-    private let selectPage: Statement
-    private let selectExpiringTogether: Statement
+    private let selectKeysAfterID: Statement
+    private let selectExpiringAtSameTime: Statement
     private let selectExpiringLater: Statement
     private let selectElement: Statement
     private let selectElements: Statement
@@ -18,10 +18,10 @@ final class ReadStatements {
 
     init(path: String, cacheBytes: Int, vfs: String?, checksums: PageChecksums?) throws(StorageError) {
         connection = try Connection(
-            path: path, access: .readOnly, busyTimeout: Int32(Database.busyReadingMilliseconds), vfs: vfs, checksums: checksums)
+            path: path, access: .readOnly, busyTimeout: Int32(Database.readBusyTimeoutMilliseconds), vfs: vfs, checksums: checksums)
         try connection.limitCache(byteCount: cacheBytes)
         begin = try connection.prepare("BEGIN")
-        end = try connection.prepare("COMMIT")
+        commit = try connection.prepare("COMMIT")
         let row = """
             SELECT id, created_slot, checksum, modified_slot, expires_at, kind,
                 CASE WHEN kind > 0 OR ?2 = \(Int.max) OR length(value) <= ?2 THEN value ELSE length(value) END
@@ -29,8 +29,8 @@ final class ReadStatements {
             """
         selectByKey = try connection.prepare(row + " WHERE key = ?1")
         selectByID = try connection.prepare(row + " WHERE id = ?3 AND +key = ?1")
-        selectPage = try connection.prepare("SELECT id, key FROM key_values WHERE id > ?1 ORDER BY id LIMIT ?2")
-        selectExpiringTogether = try connection.prepare(
+        selectKeysAfterID = try connection.prepare("SELECT id, key FROM key_values WHERE id > ?1 ORDER BY id LIMIT ?2")
+        selectExpiringAtSameTime = try connection.prepare(
             "SELECT expires_at, id, key, kind FROM key_values WHERE expires_at = ?1 AND id > ?2 ORDER BY id LIMIT ?3")
         selectExpiringLater = try connection.prepare(
             "SELECT expires_at, id, key, kind FROM key_values WHERE expires_at > ?1 ORDER BY expires_at, id LIMIT ?2")
@@ -69,7 +69,7 @@ final class ReadStatements {
             guard length <= valueBytesMax || kind > 0 else {
                 let header = RowHeader(
                     id: id, createdSlot: createdSlot, modifiedSlot: modifiedSlot, expiresAt: expiresAt, checksum: checksum, kind: nil,
-                    header: [])
+                    collectionHeader: [])
                 return .withoutValue(header, length: length)
             }
             let value: Bytes = select.bytes(6)
@@ -123,16 +123,16 @@ final class ReadStatements {
     }
 
     /// Returns up to `limit` rows that expire after `place`, in the order of their expiry.
-    func expiring(after place: ExpiringRow.Place, limit: Int) throws(StorageError) -> [ExpiringRow] {
+    func expiring(after place: ExpiringRow.Position, limit: Int) throws(StorageError) -> [ExpiringRow] {
         var found: [ExpiringRow] = []
         defer {
-            selectExpiringTogether.reset()
+            selectExpiringAtSameTime.reset()
             selectExpiringLater.reset()
         }
-        try selectExpiringTogether.bind(place.expiresAt, at: 1)
-        try selectExpiringTogether.bind(place.id, at: 2)
-        try selectExpiringTogether.bind(Int64(limit), at: 3)
-        while try selectExpiringTogether.step() { found.append(ExpiringRow(selectExpiringTogether)) }
+        try selectExpiringAtSameTime.bind(place.expiresAt, at: 1)
+        try selectExpiringAtSameTime.bind(place.id, at: 2)
+        try selectExpiringAtSameTime.bind(Int64(limit), at: 3)
+        while try selectExpiringAtSameTime.step() { found.append(ExpiringRow(selectExpiringAtSameTime)) }
         guard found.count < limit else { return found }
         try selectExpiringLater.bind(place.expiresAt, at: 1)
         try selectExpiringLater.bind(Int64(limit - found.count), at: 2)
@@ -143,10 +143,10 @@ final class ReadStatements {
     /// Returns up to `limit` keys with ids above `id`, ascending by id.
     func keys(after id: UInt64, limit: Int) throws(StorageError) -> [(id: UInt64, key: [UInt8])] {
         var found: [(id: UInt64, key: [UInt8])] = []
-        defer { selectPage.reset() }
-        try selectPage.bind(min(id, UInt64(Int64.max)), at: 1)
-        try selectPage.bind(Int64(limit), at: 2)
-        while try selectPage.step() { found.append((selectPage.unsigned(0), selectPage.bytes(1))) }
+        defer { selectKeysAfterID.reset() }
+        try selectKeysAfterID.bind(min(id, UInt64(Int64.max)), at: 1)
+        try selectKeysAfterID.bind(Int64(limit), at: 2)
+        while try selectKeysAfterID.step() { found.append((selectKeysAfterID.unsigned(0), selectKeysAfterID.bytes(1))) }
         return found
     }
 }
@@ -156,7 +156,7 @@ extension ReadStatements {
     static let checkedColumns = "id, key, kind, created_slot, modified_slot, checksum, value, expires_at"
 
     /// Verifies the checksum of the current row of a query for `checkedColumns`. Returns that checksum, and the size of key and value.
-    static func check(_ row: borrowing Statement) throws(StorageError) -> (checksum: UInt64, byteCount: Int) {
+    static func verifyChecksum(_ row: borrowing Statement) throws(StorageError) -> (checksum: UInt64, byteCount: Int) {
         let key = row.bytes(1)
         return try row.withBytes(6) { (value) throws(StorageError) in
             let checksum = RowChecksum.of(
@@ -176,7 +176,7 @@ extension Collection.Kind {
 extension ExpiringRow {
     fileprivate init(_ row: borrowing Statement) {
         self.init(
-            place: Place(expiresAt: row.unsigned(0), id: row.unsigned(1)), key: row.bytes(2),
+            position: Position(expiresAt: row.unsigned(0), id: row.unsigned(1)), key: row.bytes(2),
             isHash: Collection.Kind(column: row.integer(3)) == .hash)
     }
 }

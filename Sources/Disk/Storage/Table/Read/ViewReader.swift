@@ -24,7 +24,7 @@ final class ViewReader: Sendable {
         executor.enqueue { [self] in
             guard !isClosed.load(ordering: .relaxed) else { return }
             do {
-                handlers.completed(try event(for: read, source))
+                handlers.onCompletion(try event(for: read, source))
                 done(nil)
             } catch {
                 done(StorageError(reading: error, path: source.view.path))
@@ -34,7 +34,7 @@ final class ViewReader: Sendable {
 
     private func event(for read: LongReadViews.Read, _ source: LongReadViews.Source) throws -> StorageEvent {
         switch read {
-        case .logged(let read): .answeredLate(AppliedCommand(read.command.id, late: try source.read { try read.outcome(from: $0) }))
+        case .logged(let read): .loggedReadAnswered(AppliedCommand(read.command.id, late: try source.read { try read.outcome(from: $0) }))
         case .query(let number, _, _, _) where number <= droppedUpTo.load(ordering: .relaxed): .longAnswer(number: number, nil)
         case .query(let number, let query, let time, let machine):
             .longAnswer(number: number, try source.read { try $0.answer(query, at: time, machine) })

@@ -6,16 +6,16 @@ import DecreeSQLite
 /// transaction has to fit on a full disk. `removed_collections` names the collections whose elements are left for later transactions.
 struct ElementRemover {
     /// How much more this transaction may change, in half pages.
-    private var freeHalfPages: Int64
+    private var halfPagesLeft: Int64
 
     /// A removed collection with at most this many elements is deleted by the batch that removes it. A larger one is deleted in steps.
-    private static let deletedPerStepMax: Int64 = 1000
+    private static let smallCollectionElementsMax: Int64 = 1000
     private static let elementsPerStep = 2000
     private static let collectionsPerStep = 64
     private static let bytesPerStep: Int64 = 16 << 20
     private static let rowOverheadBytes = 24
 
-    init(pagesMax: Int) { freeHalfPages = 2 * Int64(pagesMax) }
+    init(pagesMax: Int) { halfPagesLeft = 2 * Int64(pagesMax) }
 
     /// Estimates how many half pages a deletion changes. An element costs one: a collection's elements are neighbours, and a page holds at
     /// least two. A long value costs six: it may lie anywhere, and SQLite balances three pages for it.
@@ -24,34 +24,36 @@ struct ElementRemover {
     /// Deletes the small collections that a batch removes. It also deletes twice as many bytes of large removed collections as the batch
     /// adds, since the steps between batches alone would fall behind under a lasting load.
     mutating func remove(before changes: RowChanges, _ connection: borrowing Connection) throws(StorageError) {
-        try removeSmall(changes.removedCollections, connection)
+        try removeSmallCollections(changes.removedCollections, connection)
         var owed = 2 * changes.elements.values.reduce(0) { $0 + $1.byteCount + $1.count * Self.rowOverheadBytes }
-        while owed > 0, freeHalfPages > 0, let collection = try Self.next(connection) { owed -= try removeSome(of: collection, connection) }
+        while owed > 0, halfPagesLeft > 0, let collection = try Self.nextRemovedCollection(connection) {
+            owed -= try removeFirstElements(of: collection, connection)
+        }
     }
 
     /// Performs one step between two batches: deletes some elements of a large collection, or several small collections.
     mutating func removeStep(_ connection: borrowing Connection) throws(StorageError) {
         invariant(connection.isInTransaction, "elements and their long values are deleted in one transaction")
         var byteCount = 0
-        for _ in 0..<Self.collectionsPerStep where freeHalfPages > 0 && byteCount < Self.elementsPerStep * Self.rowOverheadBytes {
-            guard let collection = try Self.next(connection) else { return }
-            byteCount += try removeSome(of: collection, connection)
+        for _ in 0..<Self.collectionsPerStep where halfPagesLeft > 0 && byteCount < Self.elementsPerStep * Self.rowOverheadBytes {
+            guard let collection = try Self.nextRemovedCollection(connection) else { return }
+            byteCount += try removeFirstElements(of: collection, connection)
         }
     }
 
     /// Returns a collection whose elements wait to be deleted.
-    static func next(_ connection: borrowing Connection) throws(StorageError) -> UInt64? {
+    static func nextRemovedCollection(_ connection: borrowing Connection) throws(StorageError) -> UInt64? {
         try connection.integer("SELECT collection FROM removed_collections LIMIT 1").map { UInt64(bitPattern: $0) }
     }
 
     /// Deletes those of the collections that are small, and lists the others in `removed_collections`. It counts their rows in the file,
     /// since a collection's own count omits a stream's pending entries, and elements that the same batch has removed earlier.
-    private mutating func removeSmall(_ collections: [UInt64], _ connection: borrowing Connection) throws(StorageError) {
+    private mutating func removeSmallCollections(_ collections: [UInt64], _ connection: borrowing Connection) throws(StorageError) {
         guard !collections.isEmpty else { return }
         let count = try connection.prepare(
             """
             SELECT count(*), count(long_value)
-            FROM (SELECT long_value FROM element_rows WHERE collection = ?1 LIMIT \(Self.deletedPerStepMax + 1))
+            FROM (SELECT long_value FROM element_rows WHERE collection = ?1 LIMIT \(Self.smallCollectionElementsMax + 1))
             """)
         let long = try connection.prepare("DELETE FROM long_values WHERE id IN (SELECT long_value FROM element_rows WHERE collection = ?1)")
         let rows = try connection.prepare("DELETE FROM element_rows WHERE collection = ?1")
@@ -62,11 +64,11 @@ struct ElementRemover {
             let (elements, longValues) = (count.integer(0), count.integer(1))
             count.reset()
             let cost = Self.halfPages(elements: elements, longValues: longValues)
-            guard elements <= Self.deletedPerStepMax, cost <= freeHalfPages else {
+            guard elements <= Self.smallCollectionElementsMax, cost <= halfPagesLeft else {
                 try later.run(with: collection)
                 continue
             }
-            freeHalfPages -= cost
+            halfPagesLeft -= cost
             if longValues > 0 { try long.run(with: collection) }
             try rows.run(with: collection)
         }
@@ -74,7 +76,7 @@ struct ElementRemover {
 
     /// Deletes the first elements of a collection that is listed in `removed_collections`, and unlists it once none are left. Returns the
     /// size of the deleted elements in bytes.
-    private mutating func removeSome(of collection: UInt64, _ connection: borrowing Connection) throws(StorageError) -> Int {
+    private mutating func removeFirstElements(of collection: UInt64, _ connection: borrowing Connection) throws(StorageError) -> Int {
         let first = try connection.rows(
             """
             SELECT place, (SELECT length(value) FROM long_values WHERE id = long_value), length(value) FROM element_rows
@@ -83,10 +85,10 @@ struct ElementRemover {
         ) { (place: $0.bytes(0), longBytes: $0.integer(1), inlineBytes: $0.integer(2)) }
         var count = 0
         var byteCount = Int64(0)
-        for (place, longBytes, inlineBytes) in first where freeHalfPages > 0 && byteCount < Self.bytesPerStep {
+        for (place, longBytes, inlineBytes) in first where halfPagesLeft > 0 && byteCount < Self.bytesPerStep {
             count += 1
             byteCount += longBytes + inlineBytes + Int64(place.count + Self.rowOverheadBytes)
-            freeHalfPages -= Self.halfPages(elements: 1, longValues: longBytes > 0 ? 1 : 0)
+            halfPagesLeft -= Self.halfPages(elements: 1, longValues: longBytes > 0 ? 1 : 0)
         }
         if count > 0 { try Self.delete(through: first[count - 1].place, of: collection, connection) }
         if count == first.count, count < Self.elementsPerStep {

@@ -5,9 +5,9 @@ import DecreeSQLite
 struct ElementWriter: ~Copyable {
     private let put: Statement
     private let delete: Statement
-    private let putLong: Statement
-    private let deleteLong: Statement
-    private let findLong: Statement
+    private let insertLongValue: Statement
+    private let deleteLongValue: Statement
+    private let selectHasLongValues: Statement
 
     /// A longer value is stored in `long_values`. Together with its subkey, it might otherwise spill onto an overflow page.
     private static let inlineBytesMax: Int = 768
@@ -25,19 +25,19 @@ struct ElementWriter: ~Copyable {
         let findLong = try connection.prepare("SELECT EXISTS (SELECT 1 FROM long_values)")
         self.put = put
         self.delete = delete
-        self.putLong = putLong
-        self.deleteLong = deleteLong
-        self.findLong = findLong
+        self.insertLongValue = putLong
+        self.deleteLongValue = deleteLong
+        self.selectHasLongValues = findLong
     }
 
     borrowing func write(_ changes: RowChanges) throws(StorageError) {
         guard !changes.elements.isEmpty else { return }
-        let hasLongValues = try findLong.step() && findLong.integer(0) == 1
-        findLong.reset()
+        let hasLongValues = try selectHasLongValues.step() && selectHasLongValues.integer(0) == 1
+        selectHasLongValues.reset()
         for (collection, elements) in changes.elements.sorted(by: { $0.key < $1.key }) {
             let mayReplaceLong = hasLongValues && collection <= changes.largestIDBefore
             for (place, value) in elements.entries {
-                if mayReplaceLong { try Self.run(deleteLong, place, collection) }
+                if mayReplaceLong { try Self.run(deleteLongValue, place, collection) }
                 if let value { try write(value, at: place, of: collection) } else { try Self.run(delete, place, collection) }
             }
         }
@@ -45,7 +45,9 @@ struct ElementWriter: ~Copyable {
 
     private borrowing func write(_ value: Bytes, at place: Bytes, of collection: UInt64) throws(StorageError) {
         let isLong = value.count > Self.inlineBytesMax
-        if isLong { try put.bind(putLong.binding(value, at: 1) { () throws(StorageError) in try putLong.runInserting() }, at: 5) }
+        if isLong {
+            try put.bind(insertLongValue.binding(value, at: 1) { () throws(StorageError) in try insertLongValue.runInserting() }, at: 5)
+        }
         let inline: Bytes = isLong ? [] : value
         // Bind directly, since `binding` is generic and would reset the statement twice more. That is safe: `run` resets it even if it
         // fails.

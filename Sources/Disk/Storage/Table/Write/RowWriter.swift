@@ -8,7 +8,7 @@ struct RowWriter: ~Copyable {
     private let update: Statement
     /// The update for a row that has no TTL before or after. It does not set `expires_at`, so SQLite leaves the index of expiry times
     /// alone.
-    private let updatePersistent: Statement
+    private let updateWithoutTTL: Statement
     private let delete: Statement
     private let elements: ElementWriter
 
@@ -26,7 +26,7 @@ struct RowWriter: ~Copyable {
         let elements = try ElementWriter(connection)
         self.insert = insert
         self.update = update
-        self.updatePersistent = updatePersistent
+        self.updateWithoutTTL = updatePersistent
         self.delete = delete
         self.elements = elements
     }
@@ -53,7 +53,7 @@ struct RowWriter: ~Copyable {
                     try Self.run(insert, row)
                 }
             } else {
-                if row.expiresAt == nil, try Self.isWritten(row, by: updatePersistent) { return }
+                if row.expiresAt == nil, try Self.tryWriting(row, by: updateWithoutTTL) { return }
                 try Self.run(update, row)
             }
         }
@@ -64,11 +64,11 @@ struct RowWriter: ~Copyable {
 
     private static func run(_ statement: borrowing Statement, _ row: ResidentRow) throws(StorageError) {
         try statement.bind(row.expiresAt, at: 6)
-        guard try isWritten(row, by: statement) else { throw .missingRow(id: row.id, of: "key_values", in: statement.path) }
+        guard try tryWriting(row, by: statement) else { throw .missingRow(id: row.id, of: "key_values", in: statement.path) }
     }
 
     /// Runs an insert or an update for `row`, and returns whether it has changed a row of the file.
-    private static func isWritten(_ row: ResidentRow, by statement: borrowing Statement) throws(StorageError) -> Bool {
+    private static func tryWriting(_ row: ResidentRow, by statement: borrowing Statement) throws(StorageError) -> Bool {
         let bytes: Bytes = row.value.bytes
         return try bytes.span.withUnsafeBytes { (value) throws(StorageError) in
             try statement.bind(value, at: 2)

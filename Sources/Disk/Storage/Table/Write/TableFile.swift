@@ -11,7 +11,7 @@ struct TableFile: ~Copyable {
     let checksums: PageChecksums
     /// The table's state, as of the last commit.
     private(set) var state: TableState
-    private let rows: RowWriter
+    private let rowWriter: RowWriter
     private let sessions: SessionTable
     private let updateState: Statement
     /// A checkpoint has made the file durable up to this slot.
@@ -19,25 +19,25 @@ struct TableFile: ~Copyable {
     /// Whether the last checkpoint could not copy everything, because the disk is full.
     private(set) var lacksSpace = false
     /// Whether the last checkpoint could not copy everything, because a reader still needs the older pages.
-    private(set) var isLogPinned = false
-    private var checkpoints: CheckpointSchedule
+    private(set) var isWALPinned = false
+    private var checkpointSchedule: CheckpointSchedule
     /// A checkpoint truncates the write-ahead log only if it has at least this many frames. The disk's reserve is large enough for them.
-    let framesKept: Int
+    let walFramesKept: Int
     /// The file does not shrink while it has no more free pages than this.
     let freePagesKept: Int
     /// The running copy for a snapshot, if there is one.
     var backup: TableBackup?
     private var scrub = TableScrub()
     /// How many passes of the scrub in a row have found the table unchanged.
-    private var idlePasses = 0
+    private var idleScrubPasses = 0
     private var scrubbedUpTo = Slot.none
     /// The batches that have yet to be written, in order. They stay here while a lock, a reader or a full disk stalls the first.
-    var waiting: [TableBatch] = []
-    let gate: WALLimit
+    var pendingBatches: [TableBatch] = []
+    let walLimit: WALLimit
     /// Whether the file may still have elements of removed collections. It starts as true, so that the file is asked once.
     var hasRemovedCollections = true
     private var wasLastBatchFull = false
-    private var watch: FileWatch
+    private var fileWatch: FileReplacementDetector
     private var cacheBytes = DatabaseKind.table.cacheBytes
 
     /// Opens the table. Throws `foreign` if it belongs to another replica. Throws `damaged` if it is not the table that the ledger names;
@@ -58,14 +58,14 @@ struct TableFile: ~Copyable {
     /// Reopens the file of an idle table. Throws `damaged` if the file has changed since it was closed.
     init(_ closed: Closed, environment: StorageEnvironment) throws(StorageError) {
         let changed = StorageError(.damaged, "\(closed.path) was deleted or replaced while its replica was idle")
-        guard environment.fileSystem.fileNumber(of: closed.path) != nil else { throw changed }
+        guard environment.fileSystem.fileIdentity(of: closed.path) != nil else { throw changed }
         let connection = try Database.open(closed.path, .table, vfs: environment.pacedVFS, checksums: closed.checksums)
         guard try TableState.read(connection) == closed.state else { throw changed }
-        connection.setBusyTimeout(milliseconds: Int32(Database.busySliceMilliseconds))
+        connection.setBusyTimeout(milliseconds: Int32(Database.busyTimeoutMilliseconds))
         try self.init(connection, closed.state, closed.checksums, environment: environment)
         durableUpTo = closed.state.appliedUpTo
         scrubbedUpTo = closed.state.appliedUpTo
-        idlePasses = environment.limits.idlePassesMax ?? 0
+        idleScrubPasses = environment.limits.idleScrubPassesMax ?? 0
     }
 
     private init(_ connection: consuming Connection, _ state: TableState, _ checksums: PageChecksums, environment: StorageEnvironment)
@@ -79,22 +79,22 @@ struct TableFile: ~Copyable {
         self.path = path
         self.connection = connection
         self.state = state
-        self.rows = rows
+        self.rowWriter = rows
         self.sessions = sessions
         self.updateState = updateState
         self.checksums = checksums
-        checkpoints = CheckpointSchedule(every: environment.limits.tableCheckpointFrames)
-        framesKept = environment.limits.tableCheckpointFrames
+        checkpointSchedule = CheckpointSchedule(every: environment.limits.tableCheckpointFrames)
+        walFramesKept = environment.limits.tableCheckpointFrames
         freePagesKept = environment.limits.tableFreePagesKept
-        gate = WALLimit(framesMax: environment.limits.tableFramesMax, environment)
-        watch = FileWatch(path: path, environment.fileSystem)
+        walLimit = WALLimit(framesMax: environment.limits.tableWALFramesMax, environment)
+        fileWatch = FileReplacementDetector(path: path, environment.fileSystem)
     }
 
     private static func state(
         _ connection: borrowing Connection, _ expected: TableState
     ) throws(StorageError) -> TableState {
         if let found = try TableState.read(connection) {
-            try found.check(isOf: expected, path: connection.path)
+            try found.checkMatches(expected, path: connection.path)
             return found
         }
         let used = "SELECT EXISTS (SELECT 1 FROM key_values) OR EXISTS (SELECT 1 FROM sessions)"
@@ -111,7 +111,7 @@ struct TableFile: ~Copyable {
     static func machine(_ connection: borrowing Connection) throws(StorageError) -> StateMachine {
         let records = try SessionTable.read(connection)
         let absentKeys = try AbsentKeyTable.read(connection)
-        let deferred = try DeferredTable.read(connection).with(parts: try PartTable.read(connection))
+        let deferred = try DeferredCommandTable.read(connection).with(parts: try TransactionPartTable.read(connection))
         let libraries = FunctionLibraries(try LibraryTable.read(connection))
         let transfers = try KeyTransfers(TransferTable.read(connection))
         do throws(CodingError) {
@@ -138,23 +138,23 @@ struct TableFile: ~Copyable {
 
     /// Throws if the file or its write-ahead log was deleted or replaced while open. It runs between transactions, since it may make a
     /// checkpoint.
-    mutating func checkNames() throws(StorageError) { try watch.check(connection) }
+    mutating func checkFilesAreInPlace() throws(StorageError) { try fileWatch.checkNotReplaced(connection) }
 
     /// Verifies the checksums of the next few pages. Returns the delay before the next step, in multiples of the usual interval. While the
     /// table does not change, the delay between whole passes grows.
     mutating func scrubSomePages() throws(StorageError) -> Int64 {
         guard try scrub.step(connection, checksums) else { return 1 }
-        idlePasses = scrubbedUpTo == committedUpTo ? idlePasses + 1 : 0
-        if idlePasses > 0 { connection.releaseCache() }
+        idleScrubPasses = scrubbedUpTo == committedUpTo ? idleScrubPasses + 1 : 0
+        if idleScrubPasses > 0 { connection.releaseCache() }
         scrubbedUpTo = committedUpTo
-        return [1, 8, 64, 512][min(idlePasses, 3)]
+        return [1, 8, 64, 512][min(idleScrubPasses, 3)]
     }
 
     /// Empties the write-ahead log if the table has been unchanged for `passes` scrub passes, and returns what is needed to reopen it.
     /// Returns nil if the file has to stay open.
     mutating func prepareClosing(after passes: Int) throws(StorageError) -> Closed? {
-        guard idlePasses >= passes, waiting.isEmpty, backup == nil else { return nil }
-        try checkNames()
+        guard idleScrubPasses >= passes, pendingBatches.isEmpty, backup == nil else { return nil }
+        try checkFilesAreInPlace()
         guard try Database.truncateWAL(connection) else { return nil }
         return Closed(path: path, state: state, checksums: checksums)
     }
@@ -165,9 +165,9 @@ struct TableFile: ~Copyable {
         invariant(batch.state.generation == state.generation, "a batch is written into the table that it was applied to")
         invariant(batch.state.appliedUpTo > committedUpTo, "batches are written in their order, each once")
         do throws(StorageError) {
-            guard try gate.isOpen(connection) else { return .reader([]) }
+            guard try walLimit.admitWrite(connection) else { return .reader([]) }
             let transaction = try connection.begin()
-            try rows.write(batch.rows, removalPagesMax: batch.removalPagesMax, connection)
+            try rowWriter.write(batch.rows, removalPagesMax: batch.removalPagesMax, connection)
             try sessions.write(batch.machine.sessions)
             try batch.machine.write(connection)
             try RefusalTable.write(batch.refusals, at: batch.state.appliedUpTo, connection)
@@ -191,9 +191,9 @@ struct TableFile: ~Copyable {
         // In a large table, checkpoint right after a full batch. Memory holds only one further batch, so writes would stop during a long
         // checkpoint of several. Batches gain from sharing a checkpoint only in a small table, where they write the same pages.
         let frames = connection.framesInLog
-        let isEarly = exchange(&wasLastBatchFull, with: false) && frames >= framesKept / 4 && checksums.pageCount >= 8 * frames
+        let isEarly = exchange(&wasLastBatchFull, with: false) && frames >= walFramesKept / 4 && checksums.pageCount >= 8 * frames
         do throws(StorageError) {
-            checkpoint = try isWanted || isEarly ? checkpoints.runNow(connection) : checkpoints.run(connection)
+            checkpoint = try isWanted || isEarly ? checkpointSchedule.runNow(connection) : checkpointSchedule.runIfDue(connection)
         } catch {
             // A full disk is not fatal: the write-ahead log keeps the frames, and the next checkpoint copies them.
             lacksSpace = error.kind == .full
@@ -201,12 +201,12 @@ struct TableFile: ~Copyable {
             throw error
         }
         guard let checkpoint else { return nil }
-        isLogPinned = !checkpoint.isComplete
-        if isLogPinned { return nil }
+        isWALPinned = !checkpoint.isComplete
+        if isWALPinned { return nil }
         // Record the checkpoint in the page checksums explicitly. If another program has copied the frames, they have not seen it.
         try checksums.settle()
         // Truncate a long write-ahead log, since the next opening reads all of it. If a reader prevents that, a later checkpoint does it.
-        if checkpoint.frames >= framesKept {
+        if checkpoint.frames >= walFramesKept {
             do throws(StorageError) {
                 _ = try connection.checkpoint(.truncate)
             } catch {

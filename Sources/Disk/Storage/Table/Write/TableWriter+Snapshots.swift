@@ -7,7 +7,7 @@ import Synchronization
 /// The writer's side of snapshots: it copies the table's file, and replaces it with another one.
 extension TableWriter {
     /// Performs one step of the copy to `path`. Returns nil if the file is closing or has failed.
-    func copy(_ step: TableBackup.Step, to path: String) -> TableBackup.Progress? {
+    func copySnapshotStep(_ step: TableBackup.Step, to path: String) -> TableBackup.Progress? {
         executor.assertOwnedByCaller()
         guard !file.isClosing else { return nil }
         return file.perform { (file) throws(StorageError) in
@@ -25,9 +25,9 @@ extension TableWriter {
 
     /// Frees disk space for the next batch by deleting snapshots if necessary, including the running copy. That copy is checked here
     /// because it takes no step, and so makes no check of its own, while it waits for this batch.
-    func yieldSpace(to file: inout TableFile) throws(StorageError) {
+    func freeSnapshotSpace(to file: inout TableFile) throws(StorageError) {
         if let path = file.backup?.path { _ = try claimSpace(forCopyAt: path, &file) }
-        snapshotSpace.yieldToWrites()
+        snapshotSpace.freeSpaceForWrites()
     }
 
     /// Reserves disk space for the rest of the copy. If that does not fit, it deletes the copy and returns the shortage.
@@ -35,10 +35,10 @@ extension TableWriter {
         let byteCount = UInt64(try file.pageCount() * DatabaseKind.pageBytes)
         let written: UInt64 = try environment.fileSystem.byteCount(of: path) ?? 0
         claimedPath.withLock { $0 = path }
-        guard let shortage = snapshotSpace.claim(path, byteCount: byteCount, written: written) else { return nil }
+        guard let shortage = snapshotSpace.claimSpace(path, byteCount: byteCount, written: written) else { return nil }
         file.backup = nil
         try environment.fileSystem.delete(path)
-        snapshotSpace.release(path)
+        snapshotSpace.releaseClaim(path)
         return shortage
     }
 
@@ -47,9 +47,9 @@ extension TableWriter {
         to path: String, checksums: PageChecksums, _ expected: TableState, then: @escaping @Sendable (TableState, StateMachine) -> Void
     ) {
         executor.enqueue { [self] in
-            let found: Result<(TableState, StateMachine), StorageError>? = file.attempt { (file) throws(StorageError) in
+            let found: Result<(TableState, StateMachine), StorageError>? = file.performAllowingStall { (file) throws(StorageError) in
                 let next = try TableFile(path: path, checksums: checksums, environment: environment, expected: expected)
-                next.connection.setBusyTimeout(milliseconds: Int32(Database.busySliceMilliseconds))
+                next.connection.setBusyTimeout(milliseconds: Int32(Database.busyTimeoutMilliseconds))
                 let machine = try next.machine()
                 file = next
                 return (file.state, machine)

@@ -20,13 +20,13 @@ final class TableWriter: Sendable {
     let claimedPath = Mutex<String?>(nil)
     private let nodeDirectory: String
     /// Called when the file of an idle table has been closed.
-    private let hasClosed: @Sendable (TableState) -> Void
+    private let didCloseIdleFile: @Sendable (TableState) -> Void
     /// A number from 0 to 999 that spreads the maintenance timers of different tables. If a thousand closed tables reopened at the same
     /// moment, heartbeats would come too late for the leases.
-    private let spread: Int64
-    private let reports = Mutex(StallReports())
-    private let isCheckpointPlanned = Atomic(false)
-    private let isShrinkingPlanned = Atomic(false)
+    private let jitter: Int64
+    private let stallReports = Mutex(StallReportSchedule())
+    private let isCheckpointScheduled = Atomic(false)
+    private let isShrinkingScheduled = Atomic(false)
     let usedBytes = Atomic(0)
     private let hadLargeBatch = Atomic(false)
     /// How many batches have been written since the file was closed for idleness. It is nil once the table counts as active again, or if it
@@ -38,57 +38,58 @@ final class TableWriter: Sendable {
     private static let shrinkInterval = TimeSpan.milliseconds(20)
     /// A start closes the table only if its write-ahead log is at most this long. A longer one shows that the table was in use when the
     /// last process ended.
-    private static let idleLogBytesMax: UInt64 = 256 << 10
+    private static let idleWALBytesMax: UInt64 = 256 << 10
     private static let largeBatchBytes = 16 << 20
     /// The page cache that one scattered change needs: a page of each of the two indexes, and one of the rows.
-    private static let cacheBytesOfScatteredChange = 3 * DatabaseKind.pageBytes
+    private static let cacheBytesPerScatteredChange = 3 * DatabaseKind.pageBytes
     /// A table that was idle is closed again if it gets at most `batchCount` batches within `time`. Otherwise one write to each of a
     /// thousand shards would keep all their tables open.
-    private static let shortUse: (batchCount: Int, time: TimeSpan) = (3, .milliseconds(1000))
-    private static let lateMaintenance = TimeSpan.milliseconds(40_000)
-    static let retryInterval = TimeSpan.milliseconds(Int64(Database.busySliceMilliseconds))
+    private static let shortUseLimit: (batchCount: Int, time: TimeSpan) = (3, .milliseconds(1000))
+    private static let startupMaintenanceDelay = TimeSpan.milliseconds(40_000)
+    static let retryInterval = TimeSpan.milliseconds(Int64(Database.busyTimeoutMilliseconds))
 
     init(
         _ file: consuming sending TableFile, nodeDirectory: String, environment: StorageEnvironment, executor: any StorageExecutor,
-        handlers: StorageHandlers, failed: @escaping @Sendable (StorageError) -> Void, hasClosed: @escaping @Sendable (TableState) -> Void
+        handlers: StorageHandlers, failed: @escaping @Sendable (StorageError) -> Void,
+        didCloseIdleFile: @escaping @Sendable (TableState) -> Void
     ) {
-        self.hasClosed = hasClosed
+        self.didCloseIdleFile = didCloseIdleFile
         self.executor = executor
         self.handlers = handlers
         self.environment = environment
         share = environment.cacheBudget.map(CacheShare.init)
         self.nodeDirectory = nodeDirectory
         snapshotSpace = SnapshotSpace(directory: nodeDirectory, environment)
-        spread = Int64((file.state.incarnation.rawValue ^ UInt64(file.state.owner.shard.rawValue)) % 1000)
+        jitter = Int64((file.state.incarnation.rawValue ^ UInt64(file.state.owner.shard.rawValue)) % 1000)
         let logPath = file.path + "-wal"
-        self.file = GuardedFile(file, failed: failed)
+        self.file = GuardedFile(file, onFailure: failed)
         // Close an idle table right away, and put off its maintenance. The next replica that opens can then reuse its memory, and the
         // elections need not share the processors with maintenance.
-        if environment.limits.closesAtStart, (try? environment.fileSystem.byteCount(of: logPath)) ?? 0 <= Self.idleLogBytesMax,
+        if environment.limits.closesTableAtStart, (try? environment.fileSystem.byteCount(of: logPath)) ?? 0 <= Self.idleWALBytesMax,
             closeIfIdle(passes: 0)
         {
-            executor.enqueue(after: Self.lateMaintenance + .milliseconds(60 * spread)) { [weak self] in
-                self?.planShrinking()
-                self?.planScrub()
+            executor.enqueue(after: Self.startupMaintenanceDelay + .milliseconds(60 * jitter)) { [weak self] in
+                self?.scheduleShrinking()
+                self?.scheduleScrub()
             }
             return
         }
         // Schedule a checkpoint even without a new batch, since what an earlier process has written has to become durable too.
-        planCheckpoint()
-        planScrub()
-        planShrinking()
+        scheduleCheckpoint()
+        scheduleScrub()
+        scheduleShrinking()
     }
 
     /// Writes a batch, and calls `written` on this executor once it is in the file. The table sends one batch at a time, except that it may
     /// send a last one when it closes.
     func write(_ batch: TableBatch, written: @escaping @Sendable () -> Void) {
         executor.enqueue { [self] in
-            batch.obsolete.free()
+            batch.obsoleteChanges.free()
             let isFirst = file.perform { (file) throws(StorageError) in
-                file.waiting.append(batch)
-                return file.waiting.count == 1
+                file.pendingBatches.append(batch)
+                return file.pendingBatches.count == 1
             }
-            if isFirst == true { writeFirst(written) }
+            if isFirst == true { writeNextBatch(written) }
             releaseMemory(afterBatchOf: batch.rows.valueBytes)
         }
     }
@@ -100,39 +101,39 @@ final class TableWriter: Sendable {
         if byteCount < Self.largeBatchBytes / 16, hadLargeBatch.exchange(false, ordering: .relaxed) { FreeMemory.giveBackSoon() }
     }
 
-    private enum Attempt {
+    private enum WriteAttempt {
         /// No batch waits any more, because a snapshot has replaced the file.
-        case nothingWaits
+        case noPendingBatch
         case written
-        case met(StallCause)
+        case stalled(StallCause)
     }
 
-    private func writeFirst(_ written: @escaping @Sendable () -> Void) {
+    private func writeNextBatch(_ written: @escaping @Sendable () -> Void) {
         executor.assertOwnedByCaller()
-        let attempt: Attempt? = file.perform { (file) throws(StorageError) in
-            guard let batch = file.waiting.first else { return .nothingWaits }
-            try yieldSpace(to: &file)
+        let attempt: WriteAttempt? = file.perform { (file) throws(StorageError) in
+            guard let batch = file.pendingBatches.first else { return .noPendingBatch }
+            try freeSnapshotSpace(to: &file)
             try fitCache(of: &file, to: batch.rows)
-            if let stallCause = try file.write(batch) { return .met(stallCause) }
+            if let stallCause = try file.write(batch) { return .stalled(stallCause) }
             try fitCache(of: &file)
-            file.waiting.removeFirst()
+            file.pendingBatches.removeFirst()
             return .written
         }
         switch attempt {
-        case nil, .nothingWaits: return
+        case nil, .noPendingBatch: return
         case .written:
-            reports.withLock { $0 = StallReports() }
+            stallReports.withLock { $0 = StallReportSchedule() }
             written()
             checkpoint()
-            planShrinking()
+            scheduleShrinking()
             closeAfterShortUse()
-        case .met(let stallCause):
+        case .stalled(let stallCause):
             reportStall(stallCause)
             let delay: TimeSpan =
                 if case .reader = stallCause { .milliseconds(environment.limits.readerRetryMilliseconds) } else { Self.retryInterval }
             executor.enqueue(after: delay) { [weak self] in
                 guard let self, !file.isClosing else { return }
-                writeFirst(written)
+                writeNextBatch(written)
             }
         }
     }
@@ -143,73 +144,73 @@ final class TableWriter: Sendable {
             return count == 1
         }
         guard isFirst else { return }
-        executor.enqueue(after: Self.shortUse.time) { [weak self] in
+        executor.enqueue(after: Self.shortUseLimit.time) { [weak self] in
             guard let self, !file.isClosing else { return }
-            if batchesSinceIdle.withLock({ $0 ?? .max }) <= Self.shortUse.batchCount { _ = closeIfIdle(passes: 0) }
+            if batchesSinceIdle.withLock({ $0 ?? .max }) <= Self.shortUseLimit.batchCount { _ = closeIfIdle(passes: 0) }
             batchesSinceIdle.withLock { $0 = nil }
         }
     }
 
     private func fitCache(of file: inout TableFile) throws(StorageError) {
-        if let share { try file.fitCache(byteCount: share.byteCount) }
+        if let share { try file.fitCache(byteCount: share.bytesPerCache) }
     }
 
     /// Sizes the page cache for a batch. Pages that the batch changes repeatedly have to stay in the cache, or SQLite would write them many
     /// times. The cache is no larger than that, so that the other pages spill early, and their writes spread over the whole batch.
     private func fitCache(of file: inout TableFile, to changes: RowChanges) throws(StorageError) {
         guard let share else { return }
-        let wanted = environment.limits.batchPageBytesMin + changes.scatteredCount * Self.cacheBytesOfScatteredChange
-        try file.fitCache(byteCount: min(wanted, max(share.byteCount, environment.batchPageBytes)))
+        let wanted = environment.limits.batchPageBytesMin + changes.scatteredChangeCount * Self.cacheBytesPerScatteredChange
+        try file.fitCache(byteCount: min(wanted, max(share.bytesPerCache, environment.batchPageBytes)))
     }
 
     private func reportStall(_ stallCause: StallCause) {
-        if stallCause == .diskFull { giveReserveUp() }
-        if case .reader = stallCause { handlers.completed(.tableWaitsForReader) }
-        guard let milliseconds = reports.withLock({ $0.waited() }),
+        if stallCause == .diskFull { releaseDiskReserve() }
+        if case .reader = stallCause { handlers.onCompletion(.tableWaitsForReader) }
+        guard let milliseconds = stallReports.withLock({ $0.recordFailedAttempt() }),
             let path = file.perform({ (file) throws(StorageError) in file.path })
         else { return }
-        let named = stallCause.named { environment.fileSystem.lockHolders(of: path) }
-        let stall = StorageStall(path: path, milliseconds: milliseconds, stallCause: named)
-        reports.withLock { $0.stall = stall }
-        handlers.stalled(stall)
+        let named = stallCause.withLockHolders { environment.fileSystem.lockHolders(of: path) }
+        let stall = StorageStall(path: path, waitedMilliseconds: milliseconds, stallCause: named)
+        stallReports.withLock { $0.lastReport = stall }
+        handlers.onStall(stall)
     }
 
-    var stall: StorageStall? { reports.withLock { $0.stall } }
+    var stall: StorageStall? { stallReports.withLock { $0.lastReport } }
 
-    private func giveReserveUp() {
-        snapshotSpace.deleteIdle()
+    private func releaseDiskReserve() {
+        snapshotSpace.deleteIdleSnapshots()
         var diskSpace = DiskSpace(directory: nodeDirectory, environment)
-        _ = diskSpace.noteDiskFull()
+        _ = diskSpace.recordDiskFull()
     }
 
     /// Makes everything in the file durable although the disk is full. If the checkpoint lacks space, this releases the disk's reserve and
     /// tries again.
     func checkpointOnFullDisk() {
         executor.assertOwnedByCaller()
-        planShrinking(isLowOnSpace: true)
+        scheduleShrinking(isLowOnSpace: true)
         guard file.perform({ (file) throws(StorageError) in file.durableUpTo < file.committedUpTo }) == true else { return }
         checkpoint(isWanted: true)
         guard file.perform({ (file) throws(StorageError) in file.lacksSpace }) == true else { return }
-        giveReserveUp()
+        releaseDiskReserve()
         checkpoint(isWanted: true)
     }
 
     /// Schedules a step of shrinking, unless one is scheduled. This happens after each batch, and after a start, since an earlier process
     /// may have ended in the middle of shrinking. `isLowOnSpace` means that the disk is full.
-    private func planShrinking(isLowOnSpace: Bool = false) {
-        guard !isShrinkingPlanned.exchange(true, ordering: .relaxed) else { return }
+    private func scheduleShrinking(isLowOnSpace: Bool = false) {
+        guard !isShrinkingScheduled.exchange(true, ordering: .relaxed) else { return }
         executor.enqueue(after: Self.shrinkInterval) { [weak self] in
             guard let self, !file.isClosing else { return }
-            isShrinkingPlanned.store(false, ordering: .relaxed)
-            let result = file.attempt { (file) throws(StorageError) in try file.shrink(isLowOnSpace: isLowOnSpace) }
+            isShrinkingScheduled.store(false, ordering: .relaxed)
+            let result = file.performAllowingStall { (file) throws(StorageError) in try file.shrink(isLowOnSpace: isLowOnSpace) }
             // A step needs some free space before it can free any, so release the reserve. The next batch or `checkpointOnFullDisk` tries
             // again.
-            if case .failure(let error)? = result, error.kind == .full { giveReserveUp() }
+            if case .failure(let error)? = result, error.kind == .full { releaseDiskReserve() }
             guard case .success(let step)? = result, step != .notNeeded else { return }
             // Force a checkpoint unless more steps follow, since the file shrinks only at a complete one. A complete checkpoint also shows
             // that a reader has left.
             checkpoint(isWanted: step != .hasMore || isLowOnSpace)
-            if step == .last { FreeMemory.giveBackSoon() } else { planShrinking(isLowOnSpace: isLowOnSpace) }
+            if step == .last { FreeMemory.giveBackSoon() } else { scheduleShrinking(isLowOnSpace: isLowOnSpace) }
         }
     }
 
@@ -218,32 +219,32 @@ final class TableWriter: Sendable {
     func checkpoint(isWanted: Bool = false) {
         executor.assertOwnedByCaller()
         // On a full disk, checkpoint after every transaction, since the write-ahead logs of all tables have to fit into one reserve.
-        let isWanted = isWanted || DiskSpace(directory: nodeDirectory, environment).isShort
+        let isWanted = isWanted || DiskSpace(directory: nodeDirectory, environment).isBelowReserve
         let after: (durable: Slot?, isBehind: Bool)? = file.perform { (file) throws(StorageError) in
-            if isWanted { try file.checkNames() }
+            if isWanted { try file.checkFilesAreInPlace() }
             usedBytes.store(try file.usedBytes(), ordering: .relaxed)
             // A pinned log also counts as behind: steps of shrinking advance no slot, but their frames have to be checkpointed too.
-            return (try file.checkpoint(isWanted: isWanted), file.durableUpTo < file.committedUpTo || file.isLogPinned)
+            return (try file.checkpoint(isWanted: isWanted), file.durableUpTo < file.committedUpTo || file.isWALPinned)
         }
         guard let after else { return }
-        if let durable = after.durable { handlers.completed(.tableDurable(upTo: durable)) }
-        if after.isBehind { planCheckpoint() }
+        if let durable = after.durable { handlers.onCompletion(.tableDurable(upTo: durable)) }
+        if after.isBehind { scheduleCheckpoint() }
     }
 
     /// Schedules a checkpoint, unless one is scheduled. Otherwise a table with few writes would hold up the compaction of the ledger's log
     /// for long.
-    private func planCheckpoint() {
-        guard !isCheckpointPlanned.exchange(true, ordering: .relaxed) else { return }
+    private func scheduleCheckpoint() {
+        guard !isCheckpointScheduled.exchange(true, ordering: .relaxed) else { return }
         executor.enqueue(after: Self.checkpointInterval) { [weak self] in
             guard let self else { return }
-            isCheckpointPlanned.store(false, ordering: .relaxed)
+            isCheckpointScheduled.store(false, ordering: .relaxed)
             // Don't reopen an idle file for this: closing has already made it durable.
             if file.isOpen { checkpoint(isWanted: true) }
         }
     }
 
-    private func planScrub(after intervals: Int64 = 1) {
-        executor.enqueue(after: .milliseconds(intervals * environment.limits.scrubMilliseconds)) { [weak self] in
+    private func scheduleScrub(after intervals: Int64 = 1) {
+        executor.enqueue(after: .milliseconds(intervals * environment.limits.scrubIntervalMilliseconds)) { [weak self] in
             guard let self, !file.isClosing else { return }
             let pause = file.perform { (file) throws(StorageError) in
                 try fitCache(of: &file)
@@ -251,23 +252,23 @@ final class TableWriter: Sendable {
             }
             guard let pause else { return }
             // If the idle file gets closed, wait about eight times longer, since the next pass has to open it again.
-            planScrub(
-                after: pause > 1 && closeIfIdle(passes: environment.limits.idlePassesMax) ? 8 * pause * (1000 + spread) / 1000 : pause)
+            scheduleScrub(
+                after: pause > 1 && closeIfIdle(passes: environment.limits.idleScrubPassesMax) ? 8 * pause * (1000 + jitter) / 1000 : pause)
         }
     }
 
     /// Closes the file if it has been unchanged for `passes` scrub passes, and returns whether it has done so. The next use reopens it.
     private func closeIfIdle(passes: Int?) -> Bool {
         let diskSpace = DiskSpace(directory: nodeDirectory, environment)
-        guard let passes, !diskSpace.isShort,
+        guard let passes, !diskSpace.isBelowReserve,
             let closed = file.perform({ (file) throws(StorageError) in try file.prepareClosing(after: passes) }), let closed
         else { return false }
         file.close { [environment] (file) throws(StorageError) in
-            diskSpace.freeSpaceToOpen()
+            diskSpace.releaseReserveIfTooFullToOpen()
             file = try TableFile(closed, environment: environment)
         }
-        handlers.completed(.tableDurable(upTo: closed.state.appliedUpTo))
-        hasClosed(closed.state)
+        handlers.onCompletion(.tableDurable(upTo: closed.state.appliedUpTo))
+        didCloseIdleFile(closed.state)
         batchesSinceIdle.withLock { $0 = 0 }
         return true
     }
@@ -278,10 +279,10 @@ final class TableWriter: Sendable {
         file.beginClosing()
         executor.enqueue { [self] in
             // Release the copy's disk space here, since the snapshot store may have closed before the copy made its last claim.
-            if let path = claimedPath.withLock({ $0.take() }) { snapshotSpace.release(path) }
+            if let path = claimedPath.withLock({ $0.take() }) { snapshotSpace.releaseClaim(path) }
             _ = file.perform { (file) throws(StorageError) in
                 file.backup = nil
-                while let batch = file.waiting.first, try file.write(batch) == nil { file.waiting.removeFirst() }
+                while let batch = file.pendingBatches.first, try file.write(batch) == nil { file.pendingBatches.removeFirst() }
             }
             file.close()
         }

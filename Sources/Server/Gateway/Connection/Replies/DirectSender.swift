@@ -8,7 +8,7 @@ package struct DirectSender {
     private let channel: any Channel
     private let descriptor: Int32
     /// Whether the channel may still have bytes queued from an earlier, incomplete send. A direct send must not overtake them.
-    private var mayBeQueued = false
+    private var channelMayHoldBytes = false
 
     /// Nil if the channel has no socket.
     package init?(_ channel: any Channel) {
@@ -23,9 +23,9 @@ package struct DirectSender {
     package mutating func send(_ bytes: ByteBuffer) -> Int {
         // Once the channel has closed its socket, the descriptor may belong to another file.
         guard channel.isActive else { return 0 }
-        if mayBeQueued, (try? channel.syncOptions?.getOption(.bufferedWritableBytes)) != 0 { return 0 }
+        if channelMayHoldBytes, (try? channel.syncOptions?.getOption(.bufferedWritableBytes)) != 0 { return 0 }
         let count = bytes.withUnsafeReadableBytes { Glibc.send(descriptor, $0.baseAddress, $0.count, Int32(MSG_DONTWAIT | MSG_NOSIGNAL)) }
-        mayBeQueued = count < bytes.readableBytes
+        channelMayHoldBytes = count < bytes.readableBytes
         return max(count, 0)
     }
 }

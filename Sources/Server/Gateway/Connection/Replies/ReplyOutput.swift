@@ -5,32 +5,32 @@ import NIOCore
 /// The backlog may be large, so it is kept in chunks. Each chunk is sent as it is, and is not copied when further replies come.
 final class ReplyOutput {
     /// The buffer to which new replies are written. `closeChunkIfFull` moves it to `chunks` once it is large.
-    var newest = ByteBuffer()
+    var openChunk = ByteBuffer()
     /// Whether the channel is writable, as it last reported. This is cached, since asking the channel costs more.
     var isWritable = true
     /// Writes directly to the socket. Nil if everything has to go through the channel, as with TLS.
-    var direct: DirectSender?
+    var directSender: DirectSender?
     private let chunkBytesMax: Int
     private var chunks = CircularBuffer<ByteBuffer>()
     private var chunkBytes = 0
     private var sentBytes = 0
     /// An upper bound of the bytes in the channel's buffer: what it held when it was last asked, and everything written to it since.
-    private var untakenBytes = 0
-    private var isTakingWatched = false
+    private var channelBacklogBytes = 0
+    private var isAwaitingDrain = false
 
     init(chunkBytesMax: Int) { self.chunkBytesMax = chunkBytesMax }
 
     /// Whether all replies have been passed to the socket or the channel.
-    var isEmpty: Bool { chunkBytes + newest.readableBytes == 0 }
+    var isEmpty: Bool { chunkBytes + openChunk.readableBytes == 0 }
 
     /// The size of the replies that are still in memory, here or in the channel's buffer.
-    var heldBytes: Int { chunkBytes + newest.readableBytes + untakenBytes }
+    var heldBytes: Int { chunkBytes + openChunk.readableBytes + channelBacklogBytes }
 
-    func cut() {
-        guard newest.readableBytes > chunkBytesMax else { return }
-        chunkBytes += newest.readableBytes
-        chunks.append(newest)
-        newest = ByteBuffer()
+    func closeChunkIfFull() {
+        guard openChunk.readableBytes > chunkBytesMax else { return }
+        chunkBytes += openChunk.readableBytes
+        chunks.append(openChunk)
+        openChunk = ByteBuffer()
     }
 
     /// Sends replies while the channel is writable, and returns how many bytes it sent. If that leaves a large backlog in the channel,
@@ -40,21 +40,21 @@ final class ReplyOutput {
         let earlier = sentBytes
         // A long reply is sent in chunks. So the channel holds little, and its writability shows which client is slow.
         while isWritable, let chunk = takeChunk() { send(chunk, context) }
-        if isWritable, newest.readableBytes > 0 {
-            send(newest, context)
-            newest.clear()
+        if isWritable, openChunk.readableBytes > 0 {
+            send(openChunk, context)
+            openChunk.clear()
         }
         // Free a large buffer once it is empty, so that an idle client does not keep it.
-        if newest.readableBytes == 0, newest.capacity > SharedBound.uncountedBytes { newest = ByteBuffer() }
-        watchTaking(context, taken)
+        if openChunk.readableBytes == 0, openChunk.capacity > SharedBound.uncountedBytes { openChunk = ByteBuffer() }
+        notifyWhenDrained(context, taken)
         return sentBytes - earlier
     }
 
     /// Returns how many bytes the socket has accepted since the client connected, and refreshes `channelBacklogBytes`.
-    func takenBytes(_ context: ChannelHandlerContext) -> Int {
+    func measureDeliveredBytes(_ context: ChannelHandlerContext) -> Int {
         // A channel that does not report its buffer counts as empty.
-        untakenBytes = (try? context.channel.syncOptions?.getOption(.bufferedWritableBytes)) ?? 0
-        return sentBytes - untakenBytes
+        channelBacklogBytes = (try? context.channel.syncOptions?.getOption(.bufferedWritableBytes)) ?? 0
+        return sentBytes - channelBacklogBytes
     }
 
     func afterAllSent(_ context: ChannelHandlerContext, _ body: @escaping () -> Void) {
@@ -75,24 +75,24 @@ final class ReplyOutput {
 
     private func send(_ bytes: ByteBuffer, _ context: ChannelHandlerContext) {
         sentBytes += bytes.readableBytes
-        let directCount = direct?.send(bytes) ?? 0
+        let directCount = directSender?.send(bytes) ?? 0
         guard directCount < bytes.readableBytes else { return }
         var rest = bytes
         rest.moveReaderIndex(forwardBy: directCount)
-        untakenBytes += rest.readableBytes
+        channelBacklogBytes += rest.readableBytes
         context.writeAndFlush(NIOAny(rest), promise: nil)
     }
 
     /// Calls `taken` once a large backlog in the channel has drained. Asking the channel for its backlog takes time, so that happens only
     /// after much has been written to it.
-    private func watchTaking(_ context: ChannelHandlerContext, _ taken: @escaping () -> Void) {
-        guard untakenBytes > SharedBound.uncountedBytes else { return }
-        _ = takenBytes(context)
-        guard untakenBytes > SharedBound.uncountedBytes, !isTakingWatched else { return }
-        isTakingWatched = true
+    private func notifyWhenDrained(_ context: ChannelHandlerContext, _ taken: @escaping () -> Void) {
+        guard channelBacklogBytes > SharedBound.uncountedBytes else { return }
+        _ = measureDeliveredBytes(context)
+        guard channelBacklogBytes > SharedBound.uncountedBytes, !isAwaitingDrain else { return }
+        isAwaitingDrain = true
         afterAllSent(context) { [self] in
-            isTakingWatched = false
-            if context.channel.isActive { watchTaking(context, taken) }
+            isAwaitingDrain = false
+            if context.channel.isActive { notifyWhenDrained(context, taken) }
             taken()
         }
     }

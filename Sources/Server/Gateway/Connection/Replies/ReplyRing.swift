@@ -26,18 +26,20 @@ struct ReplyRing {
         let version: ProtocolVersion
         fileprivate(set) var answer: Answer
         /// Whether `CLIENT REPLY` suppresses this reply.
-        let isSilent: Bool
+        let isSuppressed: Bool
         /// The command's record for admission control and statistics. Nil if the gateway makes the reply itself, without a command in
         /// flight.
         fileprivate(set) var command: CommandInFlight?
         /// Decides which invalidations follow this reply. Nil unless the client uses `CLIENT TRACKING`.
-        var tracked: TrackedCommand?
+        var trackedCommand: TrackedCommand?
 
-        init(form: ReplyForm, version: ProtocolVersion, answer: Answer, isSilent: Bool = false, command: consuming CommandInFlight? = nil) {
+        init(
+            form: ReplyForm, version: ProtocolVersion, answer: Answer, isSuppressed: Bool = false, command: consuming CommandInFlight? = nil
+        ) {
             self.form = form
             self.version = version
             self.answer = answer
-            self.isSilent = isSilent
+            self.isSuppressed = isSuppressed
             self.command = command
         }
 
@@ -46,13 +48,13 @@ struct ReplyRing {
 
     private var slots: [Slot?] = []
     /// The sequence number of the oldest reply owed. A connection numbers its slots from 0.
-    private(set) var head = 0
+    private(set) var oldestSequence = 0
     private(set) var count = 0
     /// The approximate size in memory of the answers that wait for earlier ones.
     private(set) var heldBytes = 0
 
     var isEmpty: Bool { count == 0 }
-    var nextSequence: Int { head + count }
+    var nextSequence: Int { oldestSequence + count }
 
     /// Appends a slot, and returns its sequence number.
     mutating func append(_ slot: Slot) -> Int {
@@ -65,12 +67,14 @@ struct ReplyRing {
     }
 
     /// The slot with this sequence number. Nil if its reply has been written already.
-    private subscript(sequence: Int) -> Slot? { sequence >= head && sequence < head + count ? slots[sequence & (slots.count - 1)] : nil }
+    private subscript(sequence: Int) -> Slot? {
+        sequence >= oldestSequence && sequence < oldestSequence + count ? slots[sequence & (slots.count - 1)] : nil
+    }
 
-    func track(_ command: TrackedCommand, of sequence: Int) { self[sequence]?.tracked = command }
+    func track(_ command: TrackedCommand, of sequence: Int) { self[sequence]?.trackedCommand = command }
 
     /// The tracking state of the oldest reply owed, if it has one.
-    var firstTracked: TrackedCommand? { self[head]?.tracked }
+    var oldestTrackedCommand: TrackedCommand? { self[oldestSequence]?.trackedCommand }
 
     /// Returns the slot with this sequence number while it waits for its answer, and nil afterwards.
     func waitingSlot(_ sequence: Int) -> Slot? { self[sequence].flatMap { $0.isWaiting ? $0 : nil } }
@@ -91,15 +95,17 @@ struct ReplyRing {
         return slot.command?.work
     }
 
-    var waitingCommands: [CommandInFlight] { (head..<head + count).compactMap { waitingSlot($0)?.command } }
+    var waitingCommands: [CommandInFlight] { (oldestSequence..<oldestSequence + count).compactMap { waitingSlot($0)?.command } }
 
     /// Removes and returns the slot with this sequence number if it is the oldest one and still waits. Its answer can then be written
     /// immediately, and need not be stored.
-    mutating func popWaiting(_ sequence: Int) -> Slot? { sequence == head && self[head]?.isWaiting == true ? popFirst() : nil }
+    mutating func popWaiting(_ sequence: Int) -> Slot? {
+        sequence == oldestSequence && self[oldestSequence]?.isWaiting == true ? popFirst() : nil
+    }
 
     /// Removes and returns the oldest reply owed, if its answer has come.
     mutating func popAnswered() -> Slot? {
-        guard self[head]?.isWaiting == false, let slot = popFirst() else { return nil }
+        guard self[oldestSequence]?.isWaiting == false, let slot = popFirst() else { return nil }
         heldBytes -= slot.answer.byteCount
         invariant(heldBytes >= 0, "an answer is subtracted with the size that was added for it")
         return slot
@@ -107,15 +113,15 @@ struct ReplyRing {
 
     private mutating func popFirst() -> Slot? {
         defer {
-            head += 1
+            oldestSequence += 1
             count -= 1
         }
-        return slots[head & (slots.count - 1)].take()
+        return slots[oldestSequence & (slots.count - 1)].take()
     }
 
     private mutating func grow() {
         var larger = [Slot?](repeating: nil, count: max(4, slots.count * 2))
-        for sequence in head..<head + count {
+        for sequence in oldestSequence..<oldestSequence + count {
             larger[sequence & (larger.count - 1)] = slots[sequence & (slots.count - 1)]
         }
         slots = larger

@@ -28,66 +28,67 @@ final class ReplyWriter {
     private var subscribingSequence: Int?
     /// The sequence number of the reply to a request whose effects later requests have to see. The connection takes no request until that
     /// reply has come.
-    private(set) var barrier: Int?
+    private(set) var barrierSequence: Int?
 
     private let gateway: Gateway
-    private var share = Admission.Share()
+    private var admissionShare = Admission.ConnectionShare()
     private var suppression: Suppression = .noAction
     private var holdsPushes: Bool = false
     private var heldPushes = ByteBuffer()
 
     init(_ gateway: Gateway) {
         self.gateway = gateway
-        output = ReplyOutput(chunkBytesMax: gateway.limits.heldOutputBytes)
+        output = ReplyOutput(chunkBytesMax: gateway.limits.channelBufferBytes)
     }
 
     /// The size of the replies and messages that are held in memory for the client.
     var heldBytes: Int { output.heldBytes + ring.heldBytes + heldPushes.readableBytes }
 
     /// Whether admission control lets the connection begin another command.
-    var admitsCommand: Bool { gateway.admission.admits(share) }
+    var admitsCommand: Bool { gateway.admission.admits(admissionShare) }
 
-    private var isSilent: Bool { if case .dispatching(let isSilent) = suppression { isSilent } else { false } }
+    private var isReplySuppressed: Bool { if case .dispatching(let isSilent) = suppression { isSilent } else { false } }
 
     // MARK: - Actions
 
     func beginAction(of client: ClientState) {
-        let isSilent: Bool = if case .deferred(let isSilent) = suppression { isSilent } else { client.takeSilence() }
+        let isSilent: Bool = if case .deferred(let isSilent) = suppression { isSilent } else { client.takeReplySuppression() }
         suppression = .dispatching(isSilent: isSilent)
     }
 
-    func endAction(isDeferred: Bool) { suppression = isDeferred ? .deferred(isSilent: isSilent) : .noAction }
+    func endAction(isDeferred: Bool) { suppression = isDeferred ? .deferred(isSilent: isReplySuppressed) : .noAction }
 
     // MARK: - Replies that come later
 
     /// Reserves a slot for a command's reply, counts the command in `Admission`, and returns the slot's sequence number.
     func reserve(for command: consuming CommandInFlight, _ form: ReplyForm, _ version: ProtocolVersion) -> Int {
-        if command.work > 0 { gateway.admission.began(command.work, &share) }
-        return ring.append(ReplyRing.Slot(form: form, version: version, answer: .waiting, isSilent: isSilent, command: command))
+        if command.work > 0 { gateway.admission.commandBegan(command.work, &admissionShare) }
+        return ring.append(
+            ReplyRing.Slot(form: form, version: version, answer: .waiting, isSuppressed: isReplySuppressed, command: command))
     }
 
     /// Reserves a slot for a reply that the gateway makes itself, and returns the slot's sequence number.
     func reserve(_ version: ProtocolVersion) -> Int {
-        ring.append(ReplyRing.Slot(form: .value, version: version, answer: .waiting, isSilent: isSilent))
+        ring.append(ReplyRing.Slot(form: .value, version: version, answer: .waiting, isSuppressed: isReplySuppressed))
     }
 
-    func holdRequests(until sequence: Int) { barrier = sequence }
+    func holdRequests(until sequence: Int) { barrierSequence = sequence }
     func holdPushes(until sequence: Int) { subscribingSequence = sequence }
 
-    func routed(_ sequence: Int, to shard: Int?) {
-        if let work = ring.set(shard: shard, of: sequence) { gateway.admission.routed(work, to: shard, &share) }
+    func commandRouted(_ sequence: Int, to shard: Int?) {
+        if let work = ring.set(shard: shard, of: sequence) { gateway.admission.commandRouted(work, to: shard, &admissionShare) }
     }
 
     /// Fills a reserved reply, and writes all replies that no longer wait for an earlier one.
     func fill(_ sequence: Int, _ answer: ReplyRing.Answer) {
-        if case .service(.failed(let failure)) = answer { gateway.clock.failed(failure) }
-        if sequence == barrier { barrier = nil }
+        if case .service(.failed(let failure)) = answer { gateway.clock.recordFailure(failure) }
+        if sequence == barrierSequence { barrierSequence = nil }
         // Fast path: most answers are for the oldest reply owed, and are written without being stored in the ring.
         if let slot = ring.popWaiting(sequence) {
-            ended(slot.command)
+            recordCompletion(of: slot.command)
             write(answer, for: slot)
         } else {
-            ended(ring.fill(sequence, with: answer))
+            recordCompletion(of: ring.fill(sequence, with: answer))
         }
         while let slot = ring.popAnswered() { write(slot.answer, for: slot) }
         if sequence == subscribingSequence {
@@ -96,30 +97,30 @@ final class ReplyWriter {
         }
     }
 
-    private func ended(_ command: CommandInFlight?) {
+    private func recordCompletion(of command: CommandInFlight?) {
         guard let command else { return }
-        gateway.admission.ended(command, &share)
-        gateway.clock.answered(command, client, isBatchScheduled: gateway.scheduler.isBatchScheduled)
+        gateway.admission.commandEnded(command, &admissionShare)
+        gateway.clock.recordReply(command, client, isBatchScheduled: gateway.scheduler.isBatchScheduled)
     }
 
     private func write(_ answer: ReplyRing.Answer, for slot: ReplyRing.Slot) {
-        defer { if let tracked = slot.tracked, let client { writeInvalidations(after: tracked, client) } }
-        guard !slot.isSilent else { return }
-        let start: Int = output.newest.readableBytes
-        output.newest.write(answer, in: slot.form, as: slot.version)
-        if let command = slot.command, output.newest.getInteger(at: output.newest.readerIndex + start) == UInt8(ascii: "-") {
-            gateway.clock.countError(output.newest.readableBytesView.dropFirst(start + 1), command: command.ordinal)
+        defer { if let tracked = slot.trackedCommand, let client { writeInvalidations(after: tracked, client) } }
+        guard !slot.isSuppressed else { return }
+        let start: Int = output.openChunk.readableBytes
+        output.openChunk.write(answer, in: slot.form, as: slot.version)
+        if let command = slot.command, output.openChunk.getInteger(at: output.openChunk.readerIndex + start) == UInt8(ascii: "-") {
+            gateway.clock.countError(output.openChunk.readableBytesView.dropFirst(start + 1), command: command.commandOrdinal)
         }
-        output.cut()
+        output.closeChunkIfFull()
     }
 
     private func writeInvalidations(after command: TrackedCommand, _ client: ClientState) {
-        for keys in command.invalidations(client, gateway) {
+        for keys in command.invalidationsAfterReply(client, gateway) {
             guard let mode = client.tracking else { return }
-            if mode.redirect == nil, client.version == .resp3 {
-                output.newest.write(.invalidation(of: keys), as: .resp3)
+            if mode.redirect == nil, client.protocolVersion == .resp3 {
+                output.openChunk.write(.invalidation(of: keys), as: .resp3)
             } else {
-                gateway.withClients { $0.invalidate(keys, for: client.id) }
+                gateway.withClientDirectory { $0.invalidate(keys, for: client.id) }
             }
         }
     }
@@ -130,10 +131,10 @@ final class ReplyWriter {
     func append(_ reply: Reply, _ version: ProtocolVersion) {
         // `CLIENT REPLY` does not suppress pushes.
         let isPush: Bool = if case .push = reply { true } else { false }
-        if isSilent, !isPush { return }
+        if isReplySuppressed, !isPush { return }
         if ring.isEmpty {
-            output.newest.write(reply, as: version)
-            output.cut()
+            output.openChunk.write(reply, as: version)
+            output.closeChunkIfFull()
         } else {
             _ = ring.append(ReplyRing.Slot(form: .value, version: version, answer: .reply(reply)))
         }
@@ -142,8 +143,8 @@ final class ReplyWriter {
     /// Writes a bulk string, or null, directly to the output.
     func append(string: UnsafeRawBufferPointer?, _ version: ProtocolVersion) {
         invariant(ring.isEmpty, "an inline reply overtakes no reply that is owed")
-        if let string { output.newest.writeBulk(string) } else { output.newest.write(.null, as: version) }
-        output.cut()
+        if let string { output.openChunk.writeBulk(string) } else { output.openChunk.write(.null, as: version) }
+        output.closeChunkIfFull()
     }
 
     /// Writes an encoded message ahead of the replies that are owed.
@@ -151,8 +152,8 @@ final class ReplyWriter {
         if holdsPushes || subscribingSequence != nil {
             heldPushes.writeImmutableBuffer(message)
         } else {
-            output.newest.writeImmutableBuffer(message)
-            output.cut()
+            output.openChunk.writeImmutableBuffer(message)
+            output.closeChunkIfFull()
         }
     }
 
@@ -170,7 +171,7 @@ final class ReplyWriter {
     /// Removes the work of all unanswered commands from `Admission` when the connection closes, since some of them were never sent and get
     /// no answer. A second call would subtract the same work again.
     func releaseAdmission() {
-        for command in ring.waitingCommands { gateway.admission.ended(command, &share) }
+        for command in ring.waitingCommands { gateway.admission.commandEnded(command, &admissionShare) }
     }
 
     func discardOutput() { output = ReplyOutput(chunkBytesMax: 0) }

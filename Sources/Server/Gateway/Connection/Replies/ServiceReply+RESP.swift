@@ -18,7 +18,7 @@ extension ByteBuffer {
 
     mutating func write(_ reply: ServiceReply, in form: ReplyForm, as version: ProtocolVersion) {
         switch reply {
-        case .failed(let failure): writeError(failure.parts.code, failure.parts.text)
+        case .failed(let failure): writeError(failure.codeAndText.code, failure.codeAndText.text)
         case .outcome(let outcome): write(form.reply(to: outcome), as: version)
         }
     }
@@ -28,7 +28,7 @@ extension ByteBuffer {
         var outcomes = outcomes[...]
         for reply in replies {
             switch reply {
-            case .known(let reply): write(reply, as: version)
+            case .gatewayReply(let reply): write(reply, as: version)
             case .outcome(let form): write(form.reply(to: outcomes.popFirst() ?? .done), as: version)
             }
         }

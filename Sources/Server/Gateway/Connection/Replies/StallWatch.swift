@@ -4,16 +4,16 @@ import NIOCore
 final class StallWatch {
     private var timer: Scheduled<Void>?
     /// Whether the client has sent any input since the timer started.
-    var hasSent: Bool = false
+    var hasClientSentInput: Bool = false
 
     /// Starts the timer, unless it is running already. When it fires, `check` is told whether the client has read any output meanwhile.
     func start(_ context: ChannelHandlerContext, _ output: ReplyOutput, for time: TimeAmount, check: @escaping (_ isTaking: Bool) -> Void) {
         guard timer == nil else { return }
-        hasSent = false
-        let takenBytes: Int = output.takenBytes(context)
+        hasClientSentInput = false
+        let takenBytes: Int = output.measureDeliveredBytes(context)
         timer = context.eventLoop.assumeIsolated().scheduleTask(in: time) { [self] in
             timer = nil
-            check(output.takenBytes(context) > takenBytes)
+            check(output.measureDeliveredBytes(context) > takenBytes)
         }
     }
 

@@ -7,13 +7,13 @@ struct PubSubBatch {
     /// Whether this batch begins a full list of subscriber counts, so that the receiver has to discard the earlier ones.
     private(set) var replacesCounts: Bool = false
     /// How many subscribers these topics now have at the sender.
-    private(set) var counts: [TopicCount] = []
+    private(set) var subscriberCounts: [TopicCount] = []
     private(set) var publications: [Publication] = []
     private(set) var byteCount: Int = 8
 
     /// The size at which a new batch is started. It is small because a receiver delivers a batch under one lock, during which its other
     /// event loops can't publish.
-    private static let bytesAim: Int = 64 << 10
+    private static let targetBytes: Int = 64 << 10
 
     /// Packs counts and messages into one or more batches. Counts come first, for clients that subscribe to a response channel and then
     /// publish a request: the receiving node has then counted that subscriber before the response is published there.
@@ -21,12 +21,12 @@ struct PubSubBatch {
         var full: [PubSubBatch] = []
         var batch = PubSubBatch(replacesCounts: replacesCounts)
         for count in counts {
-            if batch.byteCount >= bytesAim { full.append(exchange(&batch, with: PubSubBatch())) }
-            batch.counts.append(count)
+            if batch.byteCount >= targetBytes { full.append(exchange(&batch, with: PubSubBatch())) }
+            batch.subscriberCounts.append(count)
             batch.byteCount += count.topic.byteCount + 4
         }
         for publication in publications {
-            if batch.byteCount >= bytesAim { full.append(exchange(&batch, with: PubSubBatch())) }
+            if batch.byteCount >= targetBytes { full.append(exchange(&batch, with: PubSubBatch())) }
             batch.publications.append(publication)
             batch.byteCount += publication.channel.count + publication.payload.count + 8
         }
@@ -38,7 +38,7 @@ struct PubSubBatch {
 extension PubSubBatch: ByteForm {
     func write(to writer: inout ByteWriter) {
         writer.write(flag: replacesCounts)
-        writer.write(list: counts) { writer, entry in
+        writer.write(list: subscriberCounts) { writer, entry in
             entry.topic.write(to: &writer)
             writer.write(UInt32(clamping: entry.count))
         }
@@ -52,7 +52,7 @@ extension PubSubBatch: ByteForm {
     init(from reader: inout ByteReader) throws(CodingError) {
         self.init(byteCount: reader.remaining)
         replacesCounts = try reader.readFlag("whether counts are replaced")
-        counts = try reader.readList { (reader) throws(CodingError) -> TopicCount in
+        subscriberCounts = try reader.readList { (reader) throws(CodingError) -> TopicCount in
             (try Topic(from: &reader), Int(try reader.read(UInt32.self)))
         }
         publications = try reader.readList { (reader) throws(CodingError) -> Publication in

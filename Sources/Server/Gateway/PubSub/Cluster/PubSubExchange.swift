@@ -12,15 +12,15 @@ import Synchronization
 package final class PubSubExchange {
     private unowned let gateway: Gateway
     private let node: NodeID
-    private let process: UInt64
+    private let processID: UInt64
     private let limits: PubSubLimits
-    private let isOlder: (NodeID) -> Bool
+    private let runsOlderRelease: (NodeID) -> Bool
     private let transmit: (Broadcast, NodeID) -> Void
     private var peers: [Peer] = []
     /// The nodes to which the transport has direct streams. They can relay packets to the others.
     private var neighbours: [NodeID] = []
     /// The messages published in this iteration of the event loop, which the next flush sends.
-    private var publications: [Publication] = []
+    private var pendingPublications: [Publication] = []
     private var isFlushScheduled: Bool = false
     private var isTickScheduled: Bool = false
 
@@ -37,10 +37,10 @@ package final class PubSubExchange {
             outbound = OutboundBatches(limits)
         }
 
-        var isInUse: Bool { outbound.last > 0 || inbound.process != nil }
+        var isInUse: Bool { outbound.lastBatchNumber > 0 || inbound.processID != nil }
         /// Whether the peer has to be probed at the next tick. An up-to-date peer with direct streams needs no probes, because the
         /// transport reports when it ends or restarts.
-        var needsProbes: Bool { isInUse && (!outbound.isConfirmed || inbound.needsCounts || !route.hasStreams) }
+        var needsProbes: Bool { isInUse && (!outbound.isFullyConfirmed || inbound.needsAllCounts || !route.hasStreams) }
     }
 
     /// - Parameters:
@@ -48,31 +48,32 @@ package final class PubSubExchange {
     ///   - isOlder: whether a peer is known to run a release without a Pub/Sub exchange.
     ///   - send: sends a message to a peer. Delivery is not guaranteed.
     package init(
-        _ gateway: Gateway, node: NodeID, process: UInt64, limits: PubSubLimits = PubSubLimits(), isOlder: @escaping (NodeID) -> Bool,
+        _ gateway: Gateway, node: NodeID, processID: UInt64, limits: PubSubLimits = PubSubLimits(),
+        runsOlderRelease: @escaping (NodeID) -> Bool,
         send: @escaping (Broadcast, NodeID) -> Void
     ) {
         self.gateway = gateway
         self.node = node
-        self.process = process
+        self.processID = processID
         self.limits = limits
-        self.isOlder = isOlder
+        self.runsOlderRelease = runsOlderRelease
         transmit = send
-        gateway.shared.clients.withLock { $0.subscriptions.recordChanges() }
+        gateway.shared.clients.withLock { $0.subscriptions.startRecordingChanges() }
     }
 
     private var now: NIODeadline { gateway.eventLoop.now }
-    private var allCounts: [TopicCount] { gateway.shared.clients.withLock { $0.subscriptions.localCounts } }
+    private var localSubscriberCounts: [TopicCount] { gateway.shared.clients.withLock { $0.subscriptions.localSubscriberCounts } }
 
     // MARK: Peers
 
-    package func use(nodes: [NodeID]) {
-        for peer in peers where !nodes.contains(peer.id) { count(peer.inbound.forgetCounts()) }
+    package func setPeers(nodes: [NodeID]) {
+        for peer in peers where !nodes.contains(peer.id) { applyRemoteCountChanges(peer.inbound.forgetCounts()) }
         peers.removeAll { !nodes.contains($0.id) }
         for id in nodes where id != node && !peers.contains(where: { $0.id == id }) {
             let peer = Peer(id, limits)
             peers.append(peer)
             if neighbours.contains(id) { peer.route.streamsChanged(to: true) }
-            let counts: [TopicCount] = allCounts
+            let counts: [TopicCount] = localSubscriberCounts
             if !counts.isEmpty { peer.outbound.append(allCounts: counts, at: now) }
             sendBatches(to: peer)
         }
@@ -82,17 +83,17 @@ package final class PubSubExchange {
         neighbours = nodes
         for peer in peers where peer.route.hasStreams != nodes.contains(peer.id) {
             peer.route.streamsChanged(to: nodes.contains(peer.id))
-            recheck(peer)
+            restartProbing(peer)
         }
     }
 
     /// Probes the peers again after one of them has answered on a new connection, since it may have restarted.
-    package func connected() { for peer in peers { recheck(peer) } }
+    package func peerConnected() { for peer in peers { restartProbing(peer) } }
 
-    private func recheck(_ peer: Peer) {
+    private func restartProbing(_ peer: Peer) {
         guard peer.isInUse else { return }
-        peer.outbound.beginRound()
-        probe(peer)
+        peer.outbound.beginProbeRound()
+        sendProbe(peer)
         scheduleTick()
     }
 
@@ -106,11 +107,11 @@ package final class PubSubExchange {
         isTickScheduled = false
         for peer in peers where peer.needsProbes {
             peer.route.tick()
-            if !peer.route.isReachable || isOlder(peer.id) {
-                count(peer.inbound.forgetCounts())
-                peer.outbound.dropOld(at: now)
+            if !peer.route.isReachable || runsOlderRelease(peer.id) {
+                applyRemoteCountChanges(peer.inbound.forgetCounts())
+                peer.outbound.dropExpiredBatches(at: now)
             }
-            if peer.route.probesAtThisTick { probe(peer) }
+            if peer.route.shouldProbeAtThisTick { sendProbe(peer) }
             scheduleTick()
         }
     }
@@ -120,7 +121,7 @@ package final class PubSubExchange {
     func publish(_ publication: Publication) {
         gateway.eventLoop.assertInEventLoop()
         guard !peers.isEmpty else { return }
-        publications.append(publication)
+        pendingPublications.append(publication)
         scheduleFlush()
     }
 
@@ -134,16 +135,16 @@ package final class PubSubExchange {
 
     private func flush() {
         isFlushScheduled = false
-        let counts: [TopicCount] = gateway.shared.clients.withLock { $0.subscriptions.takeChanges() }
-        guard !peers.isEmpty, !counts.isEmpty || !publications.isEmpty else { return publications.removeAll() }
-        for batch in PubSubBatch.split(counts: counts, publications: exchange(&publications, with: [])) {
+        let counts: [TopicCount] = gateway.shared.clients.withLock { $0.subscriptions.takeChangedCounts() }
+        guard !peers.isEmpty, !counts.isEmpty || !pendingPublications.isEmpty else { return pendingPublications.removeAll() }
+        for batch in PubSubBatch.split(counts: counts, publications: exchange(&pendingPublications, with: [])) {
             let entry = OutboundBatches.Entry(batch, at: now)
             for peer in peers {
                 peer.outbound.append(entry)
-                if isOlder(peer.id) {
+                if runsOlderRelease(peer.id) {
                     for publication in batch.publications { transmit(.published(publication), peer.id) }
                     // An older peer never confirms batches, so discard them. After its upgrade it gets a gap, and asks for the counts.
-                    peer.outbound.remove(through: peer.outbound.last)
+                    peer.outbound.remove(through: peer.outbound.lastBatchNumber)
                 }
                 sendBatches(to: peer)
             }
@@ -152,20 +153,20 @@ package final class PubSubExchange {
 
     private func sendBatches(to peer: Peer) {
         let now: NIODeadline = self.now
-        while peer.route.isReachable, let body = peer.outbound.next(at: now) {
+        while peer.route.isReachable, let body = peer.outbound.takeNextToSend(at: now) {
             send(body, to: peer, through: peer.route.relay)
-            if peer.outbound.isProbeDue { probe(peer) }
+            if peer.outbound.isProbeDue { sendProbe(peer) }
         }
         if peer.needsProbes { scheduleTick() }
     }
 
-    private func probe(_ peer: Peer) {
-        let body: PubSubPacket.Body = .probe(peer.outbound.probe(), peer.inbound.receipt)
+    private func sendProbe(_ peer: Peer) {
+        let body: PubSubPacket.Body = .probe(peer.outbound.makeProbe(), peer.inbound.receipt)
         for relay in peer.route.relaysToProbe(among: neighbours) { send(body, to: peer, through: relay) }
     }
 
     private func send(_ body: PubSubPacket.Body, to peer: Peer, through relay: NodeID?) {
-        let packet = PubSubPacket(origin: node, destination: peer.id, relay: relay, process: process, body: body)
+        let packet = PubSubPacket(origin: node, destination: peer.id, relay: relay, processID: processID, body: body)
         transmit(.pubSub(packet.bytes), relay ?? peer.id)
     }
 
@@ -173,7 +174,7 @@ package final class PubSubExchange {
 
     /// Handles a packet from another node, or relays it to its destination. Drops a packet that is malformed, or that names a node which is
     /// not in the cluster's map.
-    func received(_ bytes: Bytes) {
+    func handlePacket(_ bytes: Bytes) {
         gateway.eventLoop.assertInEventLoop()
         guard let packet = try? PubSubPacket(bytes: bytes), let peer = peers.first(where: { $0.id == packet.origin }) else { return }
         guard packet.destination == node else {
@@ -181,36 +182,36 @@ package final class PubSubExchange {
             return
         }
         guard packet.relay == nil || peers.contains(where: { $0.id == packet.relay }) else { return }
-        peer.route.heard()
-        if packet.process != peer.inbound.process {
-            count(peer.inbound.follow(packet.process))
-            recheck(peer)
+        peer.route.recordPacketReceived()
+        if packet.processID != peer.inbound.processID {
+            applyRemoteCountChanges(peer.inbound.switchToProcess(packet.processID))
+            restartProbing(peer)
         }
         switch packet.body {
         case .batch(let number, let ageMilliseconds, let bytes):
             // Ignore a batch that is out of order or can't be delivered now. It stays unconfirmed, so the peer will resend it.
-            guard peer.inbound.isNext(number), gateway.takesMessages, let batch = try? PubSubBatch(bytes: bytes) else { break }
-            count(peer.inbound.take(batch))
+            guard peer.inbound.isNext(number), gateway.hasCapacityForPeerMessages, let batch = try? PubSubBatch(bytes: bytes) else { break }
+            applyRemoteCountChanges(peer.inbound.accept(batch))
             let publishedAt: NIODeadline? = ageMilliseconds == 0 ? nil : time(before: ageMilliseconds)
-            gateway.withClients { for publication in batch.publications { _ = $0.publish(publication, at: publishedAt) } }
+            gateway.withClientDirectory { for publication in batch.publications { _ = $0.publish(publication, at: publishedAt) } }
         case .gap(let gap):
             let losses: [(Topic?, NIODeadline)] = peer.inbound.skip(gap).map { ($0.channel, time(before: $0.ageMilliseconds)) }
-            gateway.withClients { $0.report(losses: losses) }
-            probe(peer)
+            gateway.withClientDirectory { $0.report(losses: losses) }
+            sendProbe(peer)
         case .probe(let probe, let receipt):
             send(.answer(probe, peer.inbound.receipt), to: peer, through: packet.relay)
-            if receipt.process == process { take(receipt, from: peer) }
+            if receipt.process == processID { handleReceipt(receipt, from: peer) }
         case .answer(let probe, let receipt):
-            guard receipt.process == process else { break }
-            take(receipt, from: peer)
-            if peer.route.answered(through: packet.relay) { peer.outbound.answered(probe, position: receipt.position) }
+            guard receipt.process == processID else { break }
+            handleReceipt(receipt, from: peer)
+            if peer.route.recordAnswer(through: packet.relay) { peer.outbound.handleProbeAnswer(probe, position: receipt.position) }
         }
         sendBatches(to: peer)
     }
 
-    private func take(_ receipt: PubSubPacket.Receipt, from peer: Peer) {
+    private func handleReceipt(_ receipt: PubSubPacket.Receipt, from peer: Peer) {
         peer.outbound.remove(through: receipt.position)
-        if peer.outbound.owesAllCounts(after: receipt) { peer.outbound.append(allCounts: allCounts, at: now) }
+        if peer.outbound.shouldSendAllCounts(after: receipt) { peer.outbound.append(allCounts: localSubscriberCounts, at: now) }
     }
 
     private func time(before milliseconds: UInt32) -> NIODeadline {
@@ -218,8 +219,8 @@ package final class PubSubExchange {
         return .uptimeNanoseconds(uptime - min(uptime, UInt64(milliseconds) * 1_000_000))
     }
 
-    private func count(_ changes: [TopicCount]) {
+    private func applyRemoteCountChanges(_ changes: [TopicCount]) {
         guard !changes.isEmpty else { return }
-        gateway.shared.clients.withLock { for (topic, change) in changes { $0.subscriptions.addRemote(change, to: topic) } }
+        gateway.shared.clients.withLock { for (topic, change) in changes { $0.subscriptions.addRemoteSubscribers(change, to: topic) } }
     }
 }

@@ -8,7 +8,7 @@ struct PubSubPacket {
     /// The third node that passes the packet on. Nil on the direct link.
     let relay: NodeID?
     /// The random id of the sending process, by which the receiver detects a restart. Each process numbers its batches from 1.
-    let process: UInt64
+    let processID: UInt64
     let body: Body
 
     enum Body {
@@ -21,9 +21,9 @@ struct PubSubPacket {
 
     /// Tells the receiver to skip all batches up to the number `lastBatch`, because the sender no longer has them.
     struct Gap {
-        let last: UInt64
+        let lastBatch: UInt64
         /// The number of the last skipped batch that had subscriber counts.
-        let lastWithCounts: UInt64
+        let lastBatchWithCounts: UInt64
         let losses: [Loss]
     }
 
@@ -31,7 +31,7 @@ struct PubSubPacket {
     struct Loss {
         /// The channel that lost messages. Nil if any channel may have.
         let channel: Topic?
-        let number: UInt64
+        let batchNumber: UInt64
         let ageMilliseconds: UInt32
     }
 
@@ -65,7 +65,7 @@ extension PubSubPacket: ByteForm {
         writer.write(origin.rawValue)
         writer.write(destination.rawValue)
         writer.write(relay?.rawValue ?? UInt16(0))
-        writer.write(process)
+        writer.write(processID)
         switch body {
         case .batch(let number, let ageMilliseconds, let bytes):
             writer.write(Kind.batch.rawValue)
@@ -74,12 +74,12 @@ extension PubSubPacket: ByteForm {
             writer.write(counted: bytes)
         case .gap(let gap):
             writer.write(Kind.gap.rawValue)
-            writer.write(gap.last)
-            writer.write(gap.lastWithCounts)
+            writer.write(gap.lastBatch)
+            writer.write(gap.lastBatchWithCounts)
             writer.write(list: gap.losses) { writer, loss in
                 writer.write(flag: loss.channel != nil)
                 loss.channel?.write(to: &writer)
-                writer.write(loss.number)
+                writer.write(loss.batchNumber)
                 writer.write(loss.ageMilliseconds)
             }
         case .probe(let probe, let receipt): Self.write(.probe, probe, receipt, to: &writer)
@@ -92,11 +92,13 @@ extension PubSubPacket: ByteForm {
         destination = NodeID(rawValue: try reader.read())
         let relayNumber: UInt16 = try reader.read()
         relay = relayNumber == 0 ? nil : NodeID(rawValue: relayNumber)
-        process = try reader.read()
+        processID = try reader.read()
         guard let kind = Kind(rawValue: try reader.read()) else { throw .malformed("the kind of a Pub/Sub packet") }
         switch kind {
         case .batch: body = .batch(number: try reader.read(), ageMilliseconds: try reader.read(), bytes: try reader.readCounted())
-        case .gap: body = .gap(Gap(last: try reader.read(), lastWithCounts: try reader.read(), losses: try reader.readList(Self.readLoss)))
+        case .gap:
+            body = .gap(
+                Gap(lastBatch: try reader.read(), lastBatchWithCounts: try reader.read(), losses: try reader.readList(Self.readLoss)))
         case .probe, .answer:
             let probe = Probe(round: try reader.read(), lastSent: try reader.read(), sentBytes: try reader.read())
             let receipt = Receipt(
@@ -114,6 +116,6 @@ extension PubSubPacket: ByteForm {
     private static func readLoss(_ reader: inout ByteReader) throws(CodingError) -> Loss {
         let hasChannel: Bool = try reader.readFlag("whether a loss names a channel")
         let channel: Topic? = hasChannel ? try Topic(from: &reader) : nil
-        return Loss(channel: channel, number: try reader.read(), ageMilliseconds: try reader.read())
+        return Loss(channel: channel, batchNumber: try reader.read(), ageMilliseconds: try reader.read())
     }
 }

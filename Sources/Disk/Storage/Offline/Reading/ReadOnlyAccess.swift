@@ -6,21 +6,21 @@ import DecreeSQLite
 /// A file with a write-ahead log is opened read-only. SQLite locks it as for every reader, and such a connection can't checkpoint the log,
 /// or delete it when it closes. A file without a log is not in use, since a running node always has one. Opening it in the usual way would
 /// create a log, so it is read as immutable.
-enum Reading {
+enum ReadOnlyAccess {
     private static let attemptsMax = 10
 
     /// Runs `body` in one read transaction on the file, and returns its result. Returns nil if the file is missing or empty.
-    static func file<Result>(
+    static func withConnection<Result>(
         _ path: String, _ kind: DatabaseKind, _ body: (borrowing Connection) throws(StorageError) -> Result
     ) throws(StorageError) -> Result? {
         for _ in 0..<attemptsMax {
             // Do not open an empty file, since SQLite would delete its write-ahead log.
             guard try FileSystem().byteCount(of: path) ?? 0 > 0 else { return nil }
-            if hasLog(path) { return try read(path, .readOnly, kind, body) }
+            if hasWAL(path) { return try read(path, .readOnly, kind, body) }
             // An immutable read takes no locks. If a log has appeared since, a node has started and may have changed the file during the
             // read, so discard the result or error and try again.
             let outcome = Swift.Result { () throws(StorageError) in try read(path, .immutable, kind, body) }
-            if !hasLog(path) { return try outcome.get() }
+            if !hasWAL(path) { return try outcome.get() }
         }
         throw StorageError(.busy, "\(path): the node starts and stops too often for it to be read")
     }
@@ -29,20 +29,20 @@ enum Reading {
     /// frame.
     static func writeAheadLog(of path: String) throws(StorageError) -> WriteAheadLog {
         var log = WriteAheadLog()
-        if hasLog(path) { try FileSystem.readChunks(of: path + "-wal") { log.read($0) } }
+        if hasWAL(path) { try FileSystem.readChunks(of: path + "-wal") { log.parse($0) } }
         return log
     }
 
     /// Whether the database has a write-ahead log. An empty `-wal` without a `-shm`, as in a copy of a stopped node, does not count: on a
     /// read-only disk, SQLite could not open it as a log.
-    static func hasLog(_ path: String) -> Bool {
+    static func hasWAL(_ path: String) -> Bool {
         FileLookup.mayExist(path + "-wal") && (FileLookup.mayExist(path + "-shm") || (try? FileSystem().byteCount(of: path + "-wal")) != 0)
     }
 
     private static func read<Result>(
         _ path: String, _ access: Connection.Access, _ kind: DatabaseKind, _ body: (borrowing Connection) throws(StorageError) -> Result
     ) throws(StorageError) -> Result? {
-        let connection = try Connection(path: path, access: access, busyTimeout: Int32(Database.busySliceMilliseconds))
+        let connection = try Connection(path: path, access: access, busyTimeout: Int32(Database.busyTimeoutMilliseconds))
         try connection.execute("BEGIN")
         let version = try Schema.check(connection, kind)
         return version == 0 ? nil : try body(connection)

@@ -10,36 +10,36 @@ enum Setback {
     case conflict
     /// A shard has refused for now: it does not have the keys, takes no locks at the moment, or wants a higher transaction number. The
     /// command is retried after a delay, and gets this reply if it runs out of time.
-    case again(ServiceReply)
+    case retryLater(ServiceReply)
     /// These shards do not answer. The command waits for them without holding a thread, a position in a queue or a lock.
-    case silent([String])
+    case silentShards([String])
     /// The command ends with this reply.
     case final(ServiceReply)
 
     init(_ reply: ServiceReply) {
         switch reply {
         case .outcome(.failed(.conflict)): self = .conflict
-        case .keysElsewhere, .failed(.busy): self = .again(reply)
+        case .keysElsewhere, .failed(.busy): self = .retryLater(reply)
         default: self = .final(reply)
         }
     }
 }
 
 /// One attempt at a two-phase commit, under a transaction id of its own. It may lock keys first, and ends with `commit` or `release`.
-final class Attempt {
-    typealias Part = (transaction: Transaction, ranges: [KeyBounds])
+final class TransactionAttempt {
+    typealias ShardTransaction = (transaction: Transaction, ranges: [KeyBounds])
 
     let id: TransactionID
     let layout: ShardLayout
     private let coordinator: Coordinator
     /// The shards that were asked for locks. A lock is no promise to commit, so it can be released at any time before the prepares.
-    private var locked: [String] = []
+    private var lockedShards: [String] = []
     private(set) var hasPrepared: Bool = false
     /// The participants whose prepares are undecided. Empty again once the votes have decided, or the attempt has given up on them.
-    private var voting: [String] = []
+    private var undecidedParticipants: [String] = []
 
     /// How long locks last unless they are renewed. It is short, since they keep other commands waiting if this node fails.
-    private static let lockTime: TimeSpan = .milliseconds(1000)
+    private static let lockTimeToLive: TimeSpan = .milliseconds(1000)
 
     init(_ coordinator: Coordinator) {
         self.coordinator = coordinator
@@ -49,10 +49,10 @@ final class Attempt {
 
     private var links: ShardLinks { coordinator.links }
 
-    var hasLocks: Bool { !locked.isEmpty }
+    var hasLocks: Bool { !lockedShards.isEmpty }
 
     /// The shards that may hold this attempt's locks or undecided prepares.
-    var shards: [String] { hasPrepared ? voting : locked }
+    var shards: [String] { hasPrepared ? undecidedParticipants : lockedShards }
 
     /// Tells the shards' leaders that the coordinator is alive, so that they neither end its locks nor begin a recovery.
     func renew() { for shard in shards { links.renew(id, at: shard) } }
@@ -61,40 +61,43 @@ final class Attempt {
     /// 4 ignores renewals. So its locks are requested for long enough to cover the later shards' locks and `runTime`.
     func lock(_ locks: [String: ReadWriteSet], runTime: TimeSpan, completion: @escaping (Setback?) -> Void) {
         guard let shard = locks.keys.min(), let readWriteSet = locks[shard] else { return completion(nil) }
-        invariant(!hasPrepared && locked.last ?? "" < shard, "locks come before the prepares, in the order of the shards")
-        locked.append(shard)
-        let unrenewed: TimeSpan = links.takesRenewals(shard) ? .zero : runTime * 2 + Self.lockTime / 2 * Int64(locks.count - 1)
-        links.write(.lock(id, readWriteSet, milliseconds: UInt32(clamping: Int64((Self.lockTime + unrenewed).milliseconds))), to: shard) {
+        invariant(!hasPrepared && lockedShards.last ?? "" < shard, "locks come before the prepares, in the order of the shards")
+        lockedShards.append(shard)
+        let unrenewed: TimeSpan = links.supportsRenewals(shard) ? .zero : runTime * 2 + Self.lockTimeToLive / 2 * Int64(locks.count - 1)
+        links.write(
+            .lock(id, readWriteSet, milliseconds: UInt32(clamping: Int64((Self.lockTimeToLive + unrenewed).milliseconds))), to: shard
+        ) {
             [self] reply in
-            guard reply == .outcome(.done) else { return completion(setback(reply.ofLoggedRead)) }
+            guard reply == .outcome(.done) else { return completion(setback(reply.adjustedForLoggedRead)) }
             lock(locks.filter { $0.key != shard }, runTime: runTime, completion: completion)
         }
     }
 
     func release() {
         invariant(!hasPrepared, "after a prepare only the votes decide")
-        abort(in: exchange(&locked, with: []))
+        abort(in: exchange(&lockedShards, with: []))
     }
 
     private func abort(in shards: [String]) { for shard in shards { links.write(.abort(id), to: shard) { _ in } } }
 
     private func setback(_ reply: ServiceReply) -> Setback {
         guard case .outcome(let outcome) = reply, case .outdated(let floor) = Vote(outcome) else { return Setback(reply) }
-        coordinator.pass(floor: floor)
-        return .again(.outcome(.failed(.conflict)))
+        coordinator.skipTransactionNumbers(floor: floor)
+        return .retryLater(.outcome(.failed(.conflict)))
     }
 
     /// Sends all prepares at the same time, and commits if every shard votes yes. `committed` gets each shard's outcomes. With `mayWait`,
     /// the prepare in the last shard by name may wait for locked keys instead of being refused.
     func commit(
-        _ parts: [String: Part], mayWait: Bool, committed: @escaping ([String: [Outcome]]) -> Void, failed: @escaping (Setback) -> Void
+        _ parts: [String: ShardTransaction], mayWait: Bool, committed: @escaping ([String: [Outcome]]) -> Void,
+        failed: @escaping (Setback) -> Void
     ) {
         invariant(!hasPrepared, "an identity is prepared once")
         hasPrepared = true
         let participants: [String] = parts.keys.sorted()
-        voting = participants
-        let waiting: String? = mayWait && locked.allSatisfy { $0 < participants.last ?? "" } ? participants.last : nil
-        abort(in: locked.filter { parts[$0] == nil })
+        undecidedParticipants = participants
+        let waiting: String? = mayWait && lockedShards.allSatisfy { $0 < participants.last ?? "" } ? participants.last : nil
+        abort(in: lockedShards.filter { parts[$0] == nil })
         var votes = Votes(on: id, of: participants)
         var outcomes: [String: [Outcome]] = [:]
         var answered: [String] = []
@@ -108,11 +111,11 @@ final class Attempt {
                 if let vote { votes.add(vote, of: shard) } else { doubt = reply }
                 if case .prepared(_, let own)? = vote { outcomes[shard] = own }
                 // An abort must not overtake its prepare, so each shard is sent the abort only after it has answered the prepare.
-                let mayHaveLocks: Bool = if case .prepared? = vote { true } else { vote == nil || locked.contains(shard) }
+                let mayHaveLocks: Bool = if case .prepared? = vote { true } else { vote == nil || lockedShards.contains(shard) }
                 answered.append(mayHaveLocks ? shard : "")
-                if votes.decision != nil || doubt != nil { voting = [] }
+                if votes.decision != nil || doubt != nil { undecidedParticipants = [] }
                 switch votes.decision {
-                case .commit(_, let slots)?: finish(parts, slots, outcomes, committed: committed, failed: failed)
+                case .commit(_, let slots)?: sendCommits(parts, slots, outcomes, committed: committed, failed: failed)
                 case _?:
                     abort(in: (wasDecided ? answered.suffix(1) : answered[...]).filter { !$0.isEmpty })
                     if !wasDecided { failed(setback(reply)) }
@@ -132,14 +135,15 @@ final class Attempt {
 
     /// Sends the commits, and calls `committed` once all outcomes are known. They normally came with the votes (`known`), so the client
     /// need not wait. Only a long command's outcomes come with the reply to its commit.
-    private func finish(
-        _ parts: [String: Part], _ slots: [PreparedSlot], _ known: [String: [Outcome]], committed: @escaping ([String: [Outcome]]) -> Void,
+    private func sendCommits(
+        _ parts: [String: ShardTransaction], _ slots: [PreparedSlot], _ known: [String: [Outcome]],
+        committed: @escaping ([String: [Outcome]]) -> Void,
         failed: @escaping (Setback) -> Void
     ) {
         invariant(slots.map(\.shard) == parts.keys.sorted(), "a commit has the vote of every participant")
         var outcomes: [String: [Outcome]] = known
         var isLost: Bool = false
-        coordinator.decisions.commit(id, slots, keys: parts.mapValues { Command.query(.transaction($0.transaction)).keys.all }) {
+        coordinator.commitSender.commit(id, slots, keys: parts.mapValues { Command.query(.transaction($0.transaction)).keys.all }) {
             shard, reply in
             guard known[shard] == nil, !isLost else { return }
             guard case .outcome(.transaction(let own?)) = reply else {

@@ -2,21 +2,21 @@ import DecreeSQLite
 
 /// Finds and drops the indexes and statistics that a person has added to a file with `CREATE INDEX` or `ANALYZE`. An index would slow each
 /// write down, and a unique one would refuse some. Statistics get outdated, and then make SQLite scan a table.
-enum Additions {
+enum ManualSchemaAdditions {
     /// A subquery for the names of Decree's own tables. It recognizes them by their triggers.
-    private static let ownTables = "(SELECT tbl_name FROM sqlite_schema WHERE type = 'trigger')"
+    private static let ownTablesSQL = "(SELECT tbl_name FROM sqlite_schema WHERE type = 'trigger')"
     /// The names of Decree's own indexes. A migration that adds an index must list it here, or each node drops it as a person's addition.
-    private static let ownIndexes = "('key_values_by_expiry', 'transaction_locks_by_id')"
-    private static let query = """
+    private static let ownIndexesSQL = "('key_values_by_expiry', 'transaction_locks_by_id')"
+    private static let additionsSQL = """
         SELECT format('%s "%w"', type, name) FROM sqlite_schema
         WHERE type = 'table' AND name GLOB 'sqlite_stat*'
-            OR type = 'index' AND sql IS NOT NULL AND name NOT IN \(ownIndexes) AND tbl_name IN \(ownTables)
+            OR type = 'index' AND sql IS NOT NULL AND name NOT IN \(ownIndexesSQL) AND tbl_name IN \(ownTablesSQL)
         """
 
     /// Returns the SQL that defines Decree's own tables and indexes. An added index or `ANALYZE` leaves it unchanged, so a difference
     /// reveals a `DROP` or `ALTER`.
     static func ownDefinitions(_ connection: borrowing Connection) throws(StorageError) -> [String] {
-        try connection.rows("SELECT sql FROM sqlite_schema WHERE name IN \(ownTables) OR name IN \(ownIndexes) ORDER BY name") {
+        try connection.rows("SELECT sql FROM sqlite_schema WHERE name IN \(ownTablesSQL) OR name IN \(ownIndexesSQL) ORDER BY name") {
             $0.text(0)
         }
     }
@@ -25,7 +25,7 @@ enum Additions {
     /// false, and they stay until the next call.
     @discardableResult
     static func drop(_ connection: borrowing Connection) throws(StorageError) -> Bool {
-        let all = try connection.rows(query) { $0.text(0) }
+        let all = try connection.rows(additionsSQL) { $0.text(0) }
         do throws(StorageError) {
             for addition in all { try connection.execute("DROP \(addition)") }
             return !all.isEmpty

@@ -4,9 +4,9 @@ import DecreeShardState
 
 /// Builds the `TableExpiry` reports with which a table tells its replica which keys have expired, when the next will, and how the shard's
 /// time has changed. It remembers the last report, so that it reports only news.
-struct ExpiryReports {
+struct ExpiryReporter {
     /// The most skipped keys that are tracked one by one. Beyond that, the search starts over on all rows.
-    private static let skippedMax: Int = 4096
+    private static let skippedKeysMax: Int = 4096
 
     /// The next expiry time that the last report named, in the shard's time.
     private var reportedExpiry: UInt64?
@@ -14,10 +14,10 @@ struct ExpiryReports {
     private var reportedOffset: ClockOffset = .zero
     /// The key transfers at the time when a search first ignored expired keys that the shard did not serve. If the served ranges change,
     /// the search has to start over.
-    private var passedOverUnder: KeyTransfers?
+    private var transfersAtIgnoredKeys: KeyTransfers?
     /// Expired keys that a removal has skipped, because they were in use. They are kept here to be reported again, since the `ExpiryQueue`
     /// yields each key only once.
-    private var skipped: [Key] = []
+    private var skippedKeys: [Key] = []
     /// Whether an entry may have released some of the skipped keys since they were last checked.
     var mayHaveFreedKeys: Bool = false
     /// Set when the shard's time has jumped forward, because keys have come from a shard whose time is later.
@@ -27,70 +27,73 @@ struct ExpiryReports {
     /// serving shard may have extended their TTLs.
     mutating func search(at time: UInt64, onlyDebt: Bool, _ rows: inout OverlaidRows, _ machine: StateMachine) throws -> TableExpiry {
         guard !machine.deferred.isResettingClock else {
-            rows.forgetExpiring()
-            return report(next: nil, expired: [], rows, machine)
+            rows.discardExpiryQueue()
+            return makeReport(next: nil, expired: [], rows, machine)
         }
-        rows.stored.beginReading()
-        let due = try rows.takeExpired(at: machine.clockOffset.shardTime(of: time), extraWork: onlyDebt ? 0 : ExpiryWork.keysOfEntry)
-        try rows.stored.endReading()
-        let keys: [Key] = due.keys + takeFreed(machine)
+        rows.fileReader.beginReading()
+        let due = try rows.takeExpired(at: machine.clockOffset.shardTime(of: time), extraWork: onlyDebt ? 0 : ExpiryWork.keysPerEntryMax)
+        try rows.fileReader.endReading()
+        let keys: [Key] = due.keys + takeFreedKeys(machine)
         let expired: [Key] = keys.filter(machine.transfers.serves)
-        if expired.count < keys.count, passedOverUnder == nil { passedOverUnder = machine.transfers }
-        var found: TableExpiry = report(next: rows.nextExpiry, expired: expired, rows, machine)
+        if expired.count < keys.count, transfersAtIgnoredKeys == nil { transfersAtIgnoredKeys = machine.transfers }
+        var found: TableExpiry = makeReport(next: rows.nextExpiry, expired: expired, rows, machine)
         found.fieldCounts = due.fieldCounts
         return found
     }
 
     /// Remembers which of these expired keys the removal that was just applied has skipped, because they were in use.
-    mutating func noteSkipped(among keys: [Key], _ rows: OverlaidRows, _ machine: StateMachine) {
+    mutating func recordSkippedKeys(among keys: [Key], _ rows: OverlaidRows, _ machine: StateMachine) {
         // Only a table that has searched, as a leader's does, tracks skipped keys. A new leader searches all rows anyway.
-        guard rows.memory.expiring != nil, !machine.deferred.isIdle, skipped.count <= Self.skippedMax else { return }
+        guard rows.memory.expiryQueue != nil, !machine.deferred.isIdle, skippedKeys.count <= Self.skippedKeysMax else { return }
         let used = keys.filter(machine.deferred.use)
         guard !used.isEmpty else { return }
         // Avoid duplicates. Each step of a long command makes its key due again, and each duplicate would cost a log entry once the key is
         // free.
-        let known = KeySet(skipped)
-        skipped += used.filter { !known.contains($0) }
+        let known = KeySet(skippedKeys)
+        skippedKeys += used.filter { !known.contains($0) }
     }
 
-    private mutating func takeFreed(_ machine: StateMachine) -> [Key] {
-        guard !skipped.isEmpty, skipped.count <= Self.skippedMax else { return [] }
-        let freed: [Key] = skipped.filter { !machine.deferred.use($0) }
-        skipped.removeAll { !machine.deferred.use($0) }
+    private mutating func takeFreedKeys(_ machine: StateMachine) -> [Key] {
+        guard !skippedKeys.isEmpty, skippedKeys.count <= Self.skippedKeysMax else { return [] }
+        let freed: [Key] = skippedKeys.filter { !machine.deferred.use($0) }
+        skippedKeys.removeAll { !machine.deferred.use($0) }
         return freed
     }
 
     /// Returns a new report if the leader has to search sooner than the last report said, and otherwise nil.
-    mutating func earlierExpiry(_ rows: inout OverlaidRows, _ machine: StateMachine) -> TableExpiry? {
-        if let earlier = passedOverUnder, earlier.servedRanges != machine.transfers.servedRanges { return restart(&rows, machine) }
-        if exchange(&mayHaveFreedKeys, with: false), skipped.contains(where: { !machine.deferred.use($0) }) {
-            return skipped.count > Self.skippedMax ? restart(&rows, machine) : report(next: max(rows.time, 1), expired: nil, rows, machine)
+    mutating func takeEarlierExpiry(_ rows: inout OverlaidRows, _ machine: StateMachine) -> TableExpiry? {
+        if let earlier = transfersAtIgnoredKeys, earlier.servedRanges != machine.transfers.servedRanges {
+            return restartSearch(&rows, machine)
+        }
+        if exchange(&mayHaveFreedKeys, with: false), skippedKeys.contains(where: { !machine.deferred.use($0) }) {
+            return skippedKeys.count > Self.skippedKeysMax
+                ? restartSearch(&rows, machine) : makeReport(next: max(rows.time, 1), expired: nil, rows, machine)
         }
         guard let next = rows.nextExpiry, next < reportedExpiry ?? .max || rows.hasExpiryDebt && !isDebtReported else { return nil }
-        return report(next: next, expired: nil, rows, machine)
+        return makeReport(next: next, expired: nil, rows, machine)
     }
 
     /// Returns a report if the shard's time has jumped, by a clock reset or by keys from another shard, and otherwise nil.
-    mutating func timeChange(_ rows: inout OverlaidRows, _ machine: StateMachine) -> TableExpiry? {
+    mutating func takeTimeChange(_ rows: inout OverlaidRows, _ machine: StateMachine) -> TableExpiry? {
         guard hasAdoptedTime || machine.clockOffset != reportedOffset else { return nil }
         hasAdoptedTime = false
         reportedOffset = machine.clockOffset
-        return restart(&rows, machine)
+        return restartSearch(&rows, machine)
     }
 
     /// Makes the leader search all rows again.
-    private mutating func restart(_ rows: inout OverlaidRows, _ machine: StateMachine) -> TableExpiry {
-        passedOverUnder = nil
-        skipped = []
-        rows.forgetExpiring()
-        return report(next: max(rows.time, 1), expired: nil, rows, machine)
+    private mutating func restartSearch(_ rows: inout OverlaidRows, _ machine: StateMachine) -> TableExpiry {
+        transfersAtIgnoredKeys = nil
+        skippedKeys = []
+        rows.discardExpiryQueue()
+        return makeReport(next: max(rows.time, 1), expired: nil, rows, machine)
     }
 
-    private mutating func report(next: UInt64?, expired: [Key]?, _ rows: OverlaidRows, _ machine: StateMachine) -> TableExpiry {
+    private mutating func makeReport(next: UInt64?, expired: [Key]?, _ rows: OverlaidRows, _ machine: StateMachine) -> TableExpiry {
         reportedExpiry = next
         isDebtReported = rows.hasExpiryDebt
         let offset: ClockOffset = machine.clockOffset
-        var report = TableExpiry(time: offset.groupTime(of: rows.time), next: next.map(offset.groupTime), expired: expired)
+        var report = TableExpiry(time: offset.groupTime(of: rows.time), nextExpiry: next.map(offset.groupTime), expiredKeys: expired)
         report.hasDebt = isDebtReported
         report.clockOffset = offset
         return report

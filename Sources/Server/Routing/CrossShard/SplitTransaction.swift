@@ -4,8 +4,8 @@ import DecreeRows
 import DecreeShardState
 
 /// A transaction, split into one independent transaction for each shard. That is possible if no shard's commands need another shard's keys.
-struct ShardParts {
-    private enum Source {
+struct SplitTransaction {
+    private enum OutcomeSource {
         /// The outcome is that of the command at `index` in this shard's transaction.
         case one(shard: String, index: Int)
         /// The command was split by key, and its outcome is merged from the outcomes at these positions.
@@ -15,30 +15,32 @@ struct ShardParts {
     private var conditions: [String: [WatchedKey]] = [:]
     private var commands: [String: [Command]] = [:]
     /// Where to find the outcome of each command of the original transaction.
-    private var sources: [Source] = []
+    private var outcomeSources: [OutcomeSource] = []
 
     /// Fails if a command reads in one shard what it needs in another, or if no shard owns one of the keys.
     init?(_ whole: Transaction, _ layout: ShardLayout) {
         for watched in whole.conditions {
-            guard let shard = layout.holder(of: watched.key) else { return nil }
+            guard let shard = layout.servingShard(of: watched.key) else { return nil }
             conditions[shard, default: []].append(watched)
         }
         for command in whole.commands {
             guard let source = add(command, layout) else { return nil }
-            sources.append(source)
+            outcomeSources.append(source)
         }
     }
 
-    private mutating func add(_ command: Command, _ layout: ShardLayout) -> Source? {
-        if command.write?.isFlush == true { return layout.ranges.keys.sorted().map { append(command, to: $0) }.last.map(Source.one) }
+    private mutating func add(_ command: Command, _ layout: ShardLayout) -> OutcomeSource? {
+        if command.write?.isFlush == true {
+            return layout.rangesByShard.keys.sorted().map { append(command, to: $0) }.last.map(OutcomeSource.one)
+        }
         let keys: [Key] = command.keys.all
-        let holders: [String] = keys.compactMap(layout.holder)
+        let holders: [String] = keys.compactMap(layout.servingShard)
         guard holders.count == keys.count, let first = holders.first, command.operation?.hasKeyPatterns != true else { return nil }
         guard holders.contains(where: { $0 != first }) else { return .one(shard: first, index: append(command, to: first).index) }
         let names: [String] = Set(holders).sorted()
         if let set = command.operation as? SetStrings, !set.onlyIfAbsent {
             let pairs: [String: [SetStrings.Pair]] = Dictionary(grouping: zip(holders, set.pairs), by: \.0).mapValues { $0.map(\.1) }
-            return names.map { append(.mutation(.write(SetStrings(pairs: pairs[$0] ?? []))), to: $0) }.last.map(Source.one)
+            return names.map { append(.mutation(.write(SetStrings(pairs: pairs[$0] ?? []))), to: $0) }.last.map(OutcomeSource.one)
         }
         let numbers: [String: Int] = Dictionary(uniqueKeysWithValues: zip(names, names.indices))
         guard let split = FanOutCommand(command, keys: keys, ordinals: holders.compactMap { numbers[$0] }) else { return nil }
@@ -62,7 +64,7 @@ struct ShardParts {
     func merged(_ outcomes: [String: [Outcome]]) -> [Outcome]? {
         guard commands.allSatisfy({ outcomes[$0.key]?.count == $0.value.count }) else { return nil }
         func outcome(_ shard: String, _ index: Int) -> Outcome { outcomes[shard]?[index] ?? .done }
-        return sources.map { source in
+        return outcomeSources.map { source in
             switch source {
             case .one(let shard, let index): return outcome(shard, index)
             case .split(let split, let parts):

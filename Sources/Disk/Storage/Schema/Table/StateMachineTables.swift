@@ -3,32 +3,32 @@ import DecreeSQLite
 import DecreeShardState
 
 /// An SQL table that stores some of the state machine's data other than keys. It is small, and is read whole when the file is opened.
-protocol MachineTable {
+protocol StateMachineTable {
     associatedtype Contents
 
-    static var damage: String { get }
+    static var damageMessage: String { get }
     /// Returns the table's contents, or nil if a row is damaged.
-    static func rows(_ connection: borrowing Connection) throws(StorageError) -> Contents?
+    static func readIfIntact(_ connection: borrowing Connection) throws(StorageError) -> Contents?
 }
 
-extension MachineTable {
+extension StateMachineTable {
     static func read(_ connection: borrowing Connection) throws(StorageError) -> Contents {
-        guard let contents = try rows(connection) else { throw .damaged(connection.path, damage) }
+        guard let contents = try readIfIntact(connection) else { throw .damaged(connection.path, damageMessage) }
         return contents
     }
 
-    fileprivate static func problem(in connection: borrowing Connection) throws(StorageError) -> String? {
-        try rows(connection) == nil ? damage : nil
+    fileprivate static func findDamage(in connection: borrowing Connection) throws(StorageError) -> String? {
+        try readIfIntact(connection) == nil ? damageMessage : nil
     }
 }
 
 /// Remembers what the small tables will contain once the batch in flight is written, so that the next batch writes only the differences.
-struct MachineTables: Sendable {
+struct StateMachineTables: Sendable {
     struct Changes: Sendable {
         let sessions: SessionChanges
         fileprivate let absentKeys: [(checksum: UInt64, version: UInt64?)]
-        fileprivate let deferred: [DeferredCommands.Record]
-        fileprivate let parts: TransactionParts.Changes
+        fileprivate let deferredCommands: [DeferredCommands.Record]
+        fileprivate let transactionParts: TransactionParts.Changes
         /// All libraries, or nil if none has changed. Libraries and transfers are rewritten whole at each change.
         fileprivate let libraries: [FunctionLibrary]?
         fileprivate let transfers: [KeyTransfer]?
@@ -36,23 +36,23 @@ struct MachineTables: Sendable {
         /// Writes all changes except those of the sessions. `SessionTable` writes these, with statements that stay prepared.
         func write(_ connection: borrowing Connection) throws(StorageError) {
             try AbsentKeyTable.write(absentKeys, connection)
-            try DeferredTable.write(deferred, connection)
-            try PartTable.write(parts, connection)
+            try DeferredCommandTable.write(deferredCommands, connection)
+            try TransactionPartTable.write(transactionParts, connection)
             if let libraries { try LibraryTable.write(libraries, connection) }
             if let transfers { try TransferTable.write(transfers, connection) }
         }
     }
 
     private var absentKeys: AbsentKeys
-    private var deferred: [UInt64: UInt64]
-    private var parts: TransactionParts.Written
+    private var deferredChecksums: [UInt64: UInt64]
+    private var transactionParts: TransactionParts.Written
     private var libraries: FunctionLibraries
     private var transfers: KeyTransfers
 
     init(_ machine: StateMachine) {
         absentKeys = machine.absentKeys
-        deferred = machine.deferred.checksums
-        parts = TransactionParts.Written(machine.deferred.parts)
+        deferredChecksums = machine.deferred.checksums
+        transactionParts = TransactionParts.Written(machine.deferred.parts)
         libraries = machine.libraries
         transfers = machine.transfers
     }
@@ -61,34 +61,36 @@ struct MachineTables: Sendable {
         Changes(
             sessions: machine.takeSessionChanges(),
             absentKeys: machine.absentKeys.changes(since: exchange(&absentKeys, with: machine.absentKeys)),
-            deferred: machine.deferred.takeChanges(since: &deferred), parts: machine.deferred.parts.takeChanges(since: &parts),
+            deferredCommands: machine.deferred.takeChanges(since: &deferredChecksums),
+            transactionParts: machine.deferred.parts.takeChanges(since: &transactionParts),
             libraries: exchange(&libraries, with: machine.libraries) == machine.libraries ? nil : machine.libraries.all,
             transfers: exchange(&transfers, with: machine.transfers) == machine.transfers ? nil : machine.transfers.all)
     }
 
     /// The SQL expression for `state.machine_hash`, the sum of the row checksums of all small tables. It adds only the upper 40 bits of
     /// each, since SQLite refuses a sum that overflows. This is part of the disk format.
-    static let hash: String = [
+    static let hashSQL: String = [
         "sessions", "absent_keys", "deferred", "transaction_parts", "transaction_floor", "function_libraries", "key_transfers",
     ].map { "(SELECT ifnull(sum(checksum >> 24), 0) FROM \($0))" }.joined(separator: " + ")
 
     /// Recomputes `state.machine_hash`, if the file has that column. A batch does so itself, but any other change of the small tables must
     /// end with this call.
     static func writeHash(_ connection: borrowing Connection) throws(StorageError) {
-        if try hasHash(connection) { try connection.execute("UPDATE state SET machine_hash = \(hash)") }
+        if try hasHashColumn(connection) { try connection.execute("UPDATE state SET machine_hash = \(hashSQL)") }
     }
 
-    private static func hasHash(_ connection: borrowing Connection) throws(StorageError) -> Bool {
+    private static func hasHashColumn(_ connection: borrowing Connection) throws(StorageError) -> Bool {
         try connection.integer("SELECT count(*) FROM pragma_table_info('state') WHERE name = 'machine_hash'") == 1
     }
 
     static func problems(in connection: borrowing Connection) throws(StorageError) -> [String] {
         let problems = try [
-            AbsentKeyTable.problem(in: connection), DeferredTable.problem(in: connection), PartTable.problem(in: connection),
-            LibraryTable.problem(in: connection), TransferTable.problem(in: connection),
+            AbsentKeyTable.findDamage(in: connection), DeferredCommandTable.findDamage(in: connection),
+            TransactionPartTable.findDamage(in: connection),
+            LibraryTable.findDamage(in: connection), TransferTable.findDamage(in: connection),
         ].compactMap(\.self)
-        guard problems.isEmpty, try hasHash(connection) else { return problems }
-        let isCurrent = try connection.integer("SELECT machine_hash = \(hash) FROM state") == 1
+        guard problems.isEmpty, try hasHashColumn(connection) else { return problems }
+        let isCurrent = try connection.integer("SELECT machine_hash = \(hashSQL) FROM state") == 1
         return isCurrent ? [] : ["its sessions, libraries or open commands are not those that its state sums up"]
     }
 }

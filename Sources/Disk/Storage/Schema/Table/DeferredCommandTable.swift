@@ -2,8 +2,8 @@ import DecreeSQLite
 import DecreeShardState
 
 /// The SQL table `deferred`: the long commands that are applied in steps, and the commands that wait for them.
-enum DeferredTable: MachineTable {
-    static let damage: String = "the row of a deferred command does not match its checksum"
+enum DeferredCommandTable: StateMachineTable {
+    static let damageMessage: String = "the row of a deferred command does not match its checksum"
 
     static func write(_ records: [DeferredCommands.Record], _ connection: borrowing Connection) throws(StorageError) {
         guard !records.isEmpty else { return }
@@ -20,7 +20,7 @@ enum DeferredTable: MachineTable {
         }
     }
 
-    static func rows(_ connection: borrowing Connection) throws(StorageError) -> DeferredCommands? {
+    static func readIfIntact(_ connection: borrowing Connection) throws(StorageError) -> DeferredCommands? {
         guard try connection.hasTable("deferred") else { return DeferredCommands() }
         let rows = try connection.checkedRows("SELECT id, checksum, bytes FROM deferred") { row in
             let id = row.unsigned(0)

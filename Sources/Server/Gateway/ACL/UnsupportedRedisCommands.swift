@@ -1,6 +1,6 @@
 /// The commands and categories of Redis 8.8 and Valkey 9.1 that Decree lacks. An ACL rule that names one is accepted and has no effect. A
 /// rule with any other unknown name is rejected as a typing error.
-enum ForeignCommands {
+enum UnsupportedRedisCommands {
     private static let names = Set<Substring>(
         """
         arcount ardel ardelrange arget argetrange argrep arinfo arinsert arlastitems arlen armget armset arnext arop arring arscan arseek
@@ -14,9 +14,9 @@ enum ForeignCommands {
         """.split(whereSeparator: \.isWhitespace))
 
     /// The prefixes of the commands of the modules that are bundled with Redis and Valkey.
-    private static let prefixes: [String] = [
+    private static let modulePrefixes: [String] = [
         "bf.", "cf.", "cms.", "ft.", "_ft.", "json.", "search.", "tdigest.", "timeseries.", "topk.", "ts.",
     ]
 
-    static func contains(_ name: String) -> Bool { names.contains(name[...]) || prefixes.contains(where: name.hasPrefix) }
+    static func contains(_ name: String) -> Bool { names.contains(name[...]) || modulePrefixes.contains(where: name.hasPrefix) }
 }

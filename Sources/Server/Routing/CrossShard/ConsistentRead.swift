@@ -5,7 +5,7 @@ import DecreeRows
 import DecreeShardState
 
 /// Reads several shards as of one instant, without an entry in any log: it reads all, and then checks that none has changed.
-struct InstantRead {
+struct ConsistentRead {
     typealias Answers = [String: PartAnswer]
 
     let links: ShardLinks
@@ -14,18 +14,18 @@ struct InstantRead {
     /// Reads the shards, and then checks that their keys have not changed. A shard that is at least twice as slow as the others is read
     /// between their reads and their checks. It then needs no check itself, which saves the slowest round trip.
     func read(_ reads: [String: PartRead], then: @escaping (Answers) -> Void) {
-        let byDistance: [String] = reads.keys.sorted { (links.readTime(of: $0), $0) < (links.readTime(of: $1), $1) }
-        let next: TimeSpan = byDistance.dropLast().last.map(links.readTime) ?? .zero
-        let last: String? = byDistance.last.flatMap { next * 2 <= links.readTime(of: $0) ? $0 : nil }
+        let byDistance: [String] = reads.keys.sorted { (links.lastReadDuration(of: $0), $0) < (links.lastReadDuration(of: $1), $1) }
+        let next: TimeSpan = byDistance.dropLast().last.map(links.lastReadDuration) ?? .zero
+        let last: String? = byDistance.last.flatMap { next * 2 <= links.lastReadDuration(of: $0) ? $0 : nil }
         let near: [String: PartRead] = reads.filter { $0.key != last }
-        ask(near) { first in
-            ask(reads.filter { $0.key == last }) { second in
+        sendReads(near) { first in
+            sendReads(reads.filter { $0.key == last }) { second in
                 var checks: [String: PartRead] = near
                 for (shard, answer) in first {
                     checks[shard]?.since = answer.moment
                     checks[shard]?.transaction = Transaction(conditions: near[shard]?.transaction.conditions ?? [], commands: [])
                 }
-                ask(checks) { third in
+                sendReads(checks) { third in
                     guard first.allSatisfy({ third[$0.key]?.stamps == $0.value.stamps }) else { return failed(.conflict) }
                     then(first.merging(second) { $1 })
                 }
@@ -34,7 +34,7 @@ struct InstantRead {
     }
 
     /// Sends the reads in parallel, and passes the answers to `then`. A key without a stamp can't be checked, and counts as a conflict.
-    func ask(_ reads: [String: PartRead], then: @escaping (Answers) -> Void) {
+    func sendReads(_ reads: [String: PartRead], then: @escaping (Answers) -> Void) {
         let sorted: [(key: String, value: PartRead)] = reads.sorted { $0.key < $1.key }
         gather(sorted.count) { index, done in
             links.read(sorted[index].value, at: sorted[index].key, completion: done)

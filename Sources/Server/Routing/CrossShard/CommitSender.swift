@@ -6,10 +6,10 @@ import DecreeShardState
 
 /// Sends a coordinator's commits to their participants, and later tells those to forget the transactions. Clients do not wait for this. If
 /// a message gets lost, the participants' leaders recover the transaction.
-final class Decisions {
+final class CommitSender {
     /// A commit that one shard has not confirmed yet.
-    private final class Pending {
-        var waiting: [() -> Void] = []
+    private final class PendingCommit {
+        var waiters: [() -> Void] = []
     }
 
     /// How long finished transactions are collected before `forget` is sent, so that one log entry covers many.
@@ -17,8 +17,8 @@ final class Decisions {
 
     private let links: ShardLinks
     private let clock: RouterClock
-    private var pending: [Key: Pending] = [:]
-    private var forgotten: [String: [TransactionID]] = [:]
+    private var pendingCommitByKey: [Key: PendingCommit] = [:]
+    private var transactionsToForget: [String: [TransactionID]] = [:]
 
     init(_ links: ShardLinks, clock: RouterClock) {
         self.links = links
@@ -30,41 +30,41 @@ final class Decisions {
     func commit(_ id: TransactionID, _ slots: [PreparedSlot], keys: [String: [Key]], then: @escaping (String, ServiceReply) -> Void) {
         gather(slots.count) { index, done in
             let shard: String = slots[index].shard
-            let own = Pending()
-            for key in keys[shard] ?? [] { pending[key] = own }
+            let own = PendingCommit()
+            for key in keys[shard] ?? [] { pendingCommitByKey[key] = own }
             links.write(.commit(id, slots), to: shard) { [self] reply in
-                for key in keys[shard] ?? [] where pending[key] === own { pending[key] = nil }
+                for key in keys[shard] ?? [] where pendingCommitByKey[key] === own { pendingCommitByKey[key] = nil }
                 then(shard, reply)
                 done(reply)
-                for waiter in own.waiting { waiter() }
+                for waiter in own.waiters { waiter() }
             }
         } then: { [self] replies in
             // Forget the transaction only if every participant has applied the commit. Otherwise one that recovers it would be told that
             // the others never prepared it.
-            if replies.allSatisfy({ if case .outcome = $0 { true } else { false } }) { forget(id, in: slots.map(\.shard)) }
+            if replies.allSatisfy({ if case .outcome = $0 { true } else { false } }) { scheduleForget(id, in: slots.map(\.shard)) }
         }
     }
 
     /// Calls `then` once the commits in flight that lock any of these keys have been applied. An earlier read would be refused because of
     /// their locks.
     func awaitCommits(of keys: [Key], then: @escaping () -> Void) {
-        guard !pending.isEmpty else { return then() }
+        guard !pendingCommitByKey.isEmpty else { return then() }
         var seen: Set<ObjectIdentifier> = []
-        let commits: [Pending] = keys.compactMap { pending[$0] }.filter { seen.insert(ObjectIdentifier($0)).inserted }
+        let commits: [PendingCommit] = keys.compactMap { pendingCommitByKey[$0] }.filter { seen.insert(ObjectIdentifier($0)).inserted }
         gather(commits.count) { index, done in
-            commits[index].waiting.append { done(.outcome(.done)) }
+            commits[index].waiters.append { done(.outcome(.done)) }
         } then: { _ in
             then()
         }
     }
 
-    private func forget(_ id: TransactionID, in shards: [String]) {
-        let isFirst: Bool = forgotten.isEmpty
-        for shard in shards { forgotten[shard, default: []].append(id) }
+    private func scheduleForget(_ id: TransactionID, in shards: [String]) {
+        let isFirst: Bool = transactionsToForget.isEmpty
+        for shard in shards { transactionsToForget[shard, default: []].append(id) }
         guard isFirst else { return }
-        clock.later(Self.forgetDelay) { [weak self] in
+        clock.runAfter(Self.forgetDelay) { [weak self] in
             guard let self else { return }
-            for (shard, ids) in exchange(&forgotten, with: [:]).sorted(by: { $0.key < $1.key }) {
+            for (shard, ids) in exchange(&transactionsToForget, with: [:]).sorted(by: { $0.key < $1.key }) {
                 links.write(.forget(ids), to: shard) { _ in }
             }
         }

@@ -4,7 +4,7 @@ import DecreeSQLite
 
 /// A table that is being opened and does not serve yet. The opening thread owns both the file and the applied state, which later go to
 /// separate executors.
-struct OpenTable: ~Copyable {
+struct OpeningTable: ~Copyable {
     var file: TableFile
     var applied: AppliedTable
 
@@ -39,9 +39,9 @@ struct OpenTable: ~Copyable {
 
     mutating func writeBatch() throws(StorageError) {
         let batch: TableBatch = applied.takeBatch()
-        batch.obsolete.free()
+        batch.obsoleteChanges.free()
         if let stallCause = try file.write(batch) { throw StorageError(stallCause, path: file.path) }
-        applied.batchIsWritten()
+        applied.didWriteBatch()
         _ = try file.checkpoint()
     }
 }

@@ -3,7 +3,7 @@ package import DecreePaxos
 /// The table hashes that the replicas report for one slot, and the hash that a quorum has agreed on.
 ///
 /// A table that came from a peer's snapshot counts as a copy: a wrong table and its copies must not outvote the right one.
-struct HashCount: Hashable {
+struct HashTally: Hashable {
     private(set) var votes: [Vote] = []
 
     struct Vote: Hashable {
@@ -21,7 +21,7 @@ struct HashCount: Hashable {
 
     /// Returns the hash that a quorum has reported, not counting copies, or nil if there is none. If all voters have the same hash, copies
     /// count as well: no other table is left to compare with.
-    func agreed(_ electorate: Electorate) -> UInt64? {
+    func agreedHash(_ electorate: Electorate) -> UInt64? {
         let counted = votes.filter { electorate.voters.contains($0.node) }
         if let first = counted.first, counted.count == electorate.voters.count, counted.allSatisfy({ $0.hash == first.hash }) {
             return first.hash

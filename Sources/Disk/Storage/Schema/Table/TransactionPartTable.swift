@@ -4,12 +4,12 @@ import DecreeShardState
 
 /// The SQL tables that hold this shard's records as a participant of cross-shard transactions: `transaction_parts`, `transaction_locks` and
 /// `transaction_floor`.
-enum PartTable: MachineTable {
-    static let damage: String = "the row of a transaction across shards does not match its checksum"
+enum TransactionPartTable: StateMachineTable {
+    static let damageMessage: String = "the row of a transaction across shards does not match its checksum"
 
     /// The most locks of one transaction that `transaction_locks` lists. That table is only for people who query the file, so it need not
     /// be complete.
-    private static let shownLocksMax: Int = 10_000
+    private static let listedLocksMax: Int = 10_000
 
     static func write(_ changes: TransactionParts.Changes, _ connection: borrowing Connection) throws(StorageError) {
         if let floor = changes.floor {
@@ -33,13 +33,13 @@ enum PartTable: MachineTable {
             try put.binding(bytes, at: 7) { () throws(StorageError) in
                 try put.run(with: name, "\(open.state)", open.slot, part.time, participants, RowChecksum.of(part: bytes))
             }
-            for (key, isExclusive) in open.locks.locks.prefix(shownLocksMax) {
+            for (key, isExclusive) in open.locks.locks.prefix(listedLocksMax) {
                 try lock.run(with: name, isExclusive ? "write" : "read", Int64(key == nil ? 0 : 1), key ?? [])
             }
         }
     }
 
-    static func rows(_ connection: borrowing Connection) throws(StorageError) -> TransactionParts? {
+    static func readIfIntact(_ connection: borrowing Connection) throws(StorageError) -> TransactionParts? {
         guard try connection.hasTable("transaction_parts") else { return TransactionParts() }
         let parts: [TransactionPart]? = try connection.checkedRows("SELECT checksum, bytes FROM transaction_parts") { row in
             let bytes: Bytes = row.bytes(1)

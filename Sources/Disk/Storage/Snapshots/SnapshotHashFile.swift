@@ -4,12 +4,12 @@ import DecreeSQLite
 
 /// The contents of `SLOT.hash`: the slot and the file's size in decimal, the file's hash in hexadecimal, and `agreed` once a quorum
 /// had the same rows.
-struct SnapshotLine {
+struct SnapshotHashFile {
     let offer: SnapshotOffer
 
-    private static let agreed = "agreed"
+    private static let agreedMarker = "agreed"
 
-    var isAgreed: Bool { offer.rows == nil }
+    var isAgreed: Bool { offer.unconfirmedRowsHash == nil }
 
     init(offer: SnapshotOffer) { self.offer = offer }
 
@@ -22,15 +22,15 @@ struct SnapshotLine {
         let line = String(decoding: try fileSystem.read(path + ".hash", at: 0, count: Int(length)), as: UTF8.self)
         let words = line.split { $0 == " " || $0 == "\n" }
         guard line.hasSuffix("\n"), 3...4 ~= words.count, UInt64(words[0]) == slot.rawValue, UInt64(words[1]) == size,
-            let hash = UInt64(words[2], radix: 16), words.count == 3 || words[3] == Self.agreed
+            let hash = UInt64(words[2], radix: 16), words.count == 3 || words[3] == Self.agreedMarker
         else { return nil }
         // A non-nil `rows` marks the snapshot as not agreed. The file does not store the hash of the rows, so the value is a placeholder.
         let rows = words.count == 4 ? nil : TableHash(slot: slot, value: 0)
-        offer = SnapshotOffer(slot: slot, byteCount: size, hash: hash, rows: rows)
+        offer = SnapshotOffer(slot: slot, byteCount: size, hash: hash, unconfirmedRowsHash: rows)
     }
 
     var bytes: [UInt8] {
-        let words = ["\(offer.slot.rawValue)", "\(offer.byteCount)", hexadecimal(offer.hash)] + (isAgreed ? [Self.agreed] : [])
+        let words = ["\(offer.slot.rawValue)", "\(offer.byteCount)", hexadecimal(offer.hash)] + (isAgreed ? [Self.agreedMarker] : [])
         return Array((words.joined(separator: " ") + "\n").utf8)
     }
 }

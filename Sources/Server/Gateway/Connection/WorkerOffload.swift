@@ -14,7 +14,7 @@ final class ParsedRequest: Sendable {
 }
 
 /// Moves the parsing of a long request, or the encoding of a long reply, from the event loop to the `GatewayWorker`.
-struct LongWork {
+struct WorkerOffload {
     private let worker: GatewayWorker
     private let gateway: Gateway
 
@@ -33,7 +33,8 @@ struct LongWork {
         @Sendable func withArguments<Value>(_ body: (Arguments) -> Value) -> Value {
             input.withUnsafeReadableBytes { scanner.withArguments(in: $0, body) }
         }
-        guard client.transaction == nil, let command: DataCommand = withArguments({ (try? CommandTable.command(of: $0))?.data }) else {
+        guard client.transaction == nil, let command: DataCommand = withArguments({ (try? CommandTable.command(of: $0))?.dataCommand })
+        else {
             return false
         }
         let parser: CommandParser = gateway.parser

@@ -6,49 +6,49 @@ import DecreeRows
 import NIOCore
 
 /// Carries out `KEYS`: reads page after page of `SCAN`, up to a limit. Between pages, the event loop serves other clients.
-final class KeysCollection {
+final class KeysCommandScan {
     private let gateway: Gateway
     private let pattern: [UInt8]
     private let database: Database
-    private let isLocal: Bool
-    private let isWanted: () -> Bool
+    private let readsLocally: Bool
+    private let isStillWanted: () -> Bool
     private let completion: (Reply) -> Void
     private var keys: [Reply] = []
     private var byteCount = 0
-    private var seen: Set<[UInt8]> = []
+    private var seenKeys: Set<[UInt8]> = []
 
     /// `completion` is called exactly once, even if the scan ends early because `isWanted` returns false.
     init(
-        gateway: Gateway, pattern: [UInt8], in database: Database, isLocal: Bool, isWanted: @escaping () -> Bool,
+        gateway: Gateway, pattern: [UInt8], in database: Database, readsLocally: Bool, isStillWanted: @escaping () -> Bool,
         completion: @escaping (Reply) -> Void
     ) {
-        self.isWanted = isWanted
+        self.isStillWanted = isStillWanted
         self.gateway = gateway
         self.pattern = pattern
         self.database = database
-        self.isLocal = isLocal
+        self.readsLocally = readsLocally
         self.completion = completion
     }
 
     func begin() { readPage(from: 0) }
 
     private func readPage(from cursor: UInt64) {
-        let page = ServiceRequest.scan(cursor: cursor, count: 1000, pattern: pattern, isLocal: isLocal, in: database)
-        gateway.service.execute(page) { [self] in take($0) }
+        let page = ServiceRequest.scan(cursor: cursor, count: 1000, pattern: pattern, isLocal: readsLocally, in: database)
+        gateway.service.execute(page) { [self] in handlePage($0) }
     }
 
-    private func take(_ reply: ServiceReply) {
+    private func handlePage(_ reply: ServiceReply) {
         switch reply {
         case .failed(let failure): completion(.error(failure.errorText))
         case .outcome(.failed(let failure)): completion(.error(failure.errorText))
         case .outcome(.page(let next, let found)):
             // Remove duplicates if there are several shards: a key that moves to a later shard during the scan is returned twice.
-            keys += (gateway.service.shardCount == 1 ? found : found.filter { seen.insert($0).inserted }).map { .bulk($0) }
+            keys += (gateway.service.shardCount == 1 ? found : found.filter { seenKeys.insert($0).inserted }).map { .bulk($0) }
             byteCount += found.reduce(0) { $0 + $1.count + 16 }
             if keys.count > gateway.limits.keysReplyMax || byteCount > gateway.limits.keysReplyBytesMax {
                 completion(
                     .error("ERR more than \(gateway.limits.keysReplyMax) keys or \(gateway.limits.keysReplyBytesMax) bytes: use SCAN"))
-            } else if next == 0 || !isWanted() {
+            } else if next == 0 || !isStillWanted() {
                 completion(.array(keys))
             } else {
                 gateway.eventLoop.assumeIsolated().execute { [self] in readPage(from: next) }

@@ -1,0 +1,62 @@
+import DecreeInvariants
+import DecreePaxos
+import DequeModule
+
+/// The hash of a table's rows at each of the most recent slots. A peer may make a snapshot at any slot, and then asks for this replica's
+/// hash at that slot to compare it.
+struct RowsHashHistory: Sendable {
+    /// How many slots are remembered. That takes 256 KB for each busy replica, and covers about two seconds of its writes.
+    static let slotsMax = 32_768
+    private static let requestedHashesMax: Int = 16
+
+    /// The hash at each slot up to `lastSlot`, without the postponed checksums, which `unhashedHistory` adds on demand.
+    private var hashes: Deque<UInt64>
+    private var unhashedHistory: UnhashedHistory
+    /// The hashes that were most recently asked for. They are kept longer, since a finished snapshot or `decree trust` refers to one of
+    /// them later, when `hashes` may have dropped its slot.
+    private var requestedHashes: Deque<(slot: Slot, hash: UInt64)> = []
+    /// Slots that were asked for before they were applied. Their hashes are added to `requestedHashes`, since the peer will ask again.
+    private var awaitedSlots: [Slot] = []
+    private var lastSlot: Slot
+
+    init(_ hash: UInt64, at slot: Slot, stringBytesMax: Int) {
+        hashes = [hash]
+        unhashedHistory = UnhashedHistory(bytesMax: stringBytesMax)
+        lastSlot = slot
+    }
+
+    /// Records the hash at `slot`, which has to be the next slot.
+    mutating func append(_ hash: UInt64, at slot: Slot) {
+        invariant(slot == lastSlot.next, "hashes are kept without a gap")
+        if !awaitedSlots.isEmpty, let index = awaitedSlots.firstIndex(of: lastSlot) { _ = requestHash(at: awaitedSlots.remove(at: index)) }
+        if hashes.count == Self.slotsMax { hashes.removeFirst() }
+        hashes.append(hash)
+        lastSlot = slot
+    }
+
+    /// Replaces the hash of the last slot, and records which rows' checksums it lacks. It may be called again for the same slot, once some
+    /// of those checksums have been added to `hash`.
+    mutating func amendLastHash(_ hash: UInt64, _ changes: [UnhashedRows.Change]) {
+        hashes[hashes.count - 1] = hash
+        unhashedHistory.record(changes, at: lastSlot)
+    }
+
+    /// Frees the old versions of strings that only forgotten slots need. An idle table frees all old versions.
+    mutating func trim(isIdle: Bool) {
+        if isIdle { unhashedHistory.forgetPastVersions() }
+        unhashedHistory.forget(before: Slot(lastSlot.rawValue + 1 - UInt64(hashes.count)))
+    }
+
+    /// Returns the hash at `slot`, or nil if that is not applied yet or is forgotten. It remembers the request, since the peer asks twice.
+    mutating func requestHash(at slot: Slot) -> UInt64? {
+        if let answer = requestedHashes.first(where: { $0.slot == slot }) { return answer.hash }
+        if slot > lastSlot, !awaitedSlots.contains(slot) { awaitedSlots = awaitedSlots.suffix(Self.requestedHashesMax - 1) + [slot] }
+        guard slot <= lastSlot, slot.distance(to: lastSlot) < hashes.count, let sum = unhashedHistory.checksumSum(at: slot) else {
+            return nil
+        }
+        let hash: UInt64 = sum &+ hashes[hashes.count - 1 - slot.distance(to: lastSlot)]
+        if requestedHashes.count == Self.requestedHashesMax { requestedHashes.removeFirst() }
+        requestedHashes.append((slot, hash))
+        return hash
+    }
+}
