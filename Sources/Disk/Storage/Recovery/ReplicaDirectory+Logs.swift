@@ -1,14 +1,15 @@
 import DecreeSQLite
 
-/// Checks the write-ahead logs and rewrites them in place, before SQLite opens their databases. Only the sync of a table's log happens
-/// later, in the background. That is safe although closing a file drops the process's locks on it, because SQLite takes no locks on a
-/// `-wal` file.
+/// Checks the write-ahead logs of the ledger and the table, and rewrites them in place before SQLite opens these databases.
+///
+/// A table's `-wal` is synced later, in the background, when SQLite has it open. Closing a file drops all of the process's POSIX locks on
+/// it, but that is harmless here because SQLite takes no locks on a `-wal` file.
 extension ReplicaDirectory {
     /// Rewrites and syncs the ledger's write-ahead log. Throws if SQLite would lose synced commits from it. Returns whether the log has a
     /// torn tail.
     ///
-    /// An earlier process may have ended at a failed sync. The page cache then holds the whole log, with its pages marked clean, but the
-    /// file on the disk has a hole that another sync would not fill. Rewriting the log fills it.
+    /// The rewrite is needed if an earlier process exited after a failed `fsync`. The kernel's page cache then holds the whole log with its
+    /// pages marked clean, so another `fsync` would not write what the disk lacks. Rewriting the log makes the pages dirty again.
     static func rewriteWAL(ofLedger ledgerPath: String, _ fileSystem: any StorageFileSystem) throws(StorageError) -> Bool {
         let logPath = ledgerPath + "-wal"
         var log = WriteAheadLog()
@@ -39,8 +40,8 @@ extension ReplicaDirectory {
         throw StorageError(.damaged, "\(path)-wal is missing, and had synced commits; put it back if you can. Without it, \(advice)")
     }
 
-    /// Whether the `-wal` is gone while its index in `-shm` counts frames that the database file lacks. SQLite deletes the index first.
-    /// Format: <https://www.sqlite.org/walformat.html#the_wal_index_header>.
+    /// Whether the `-wal` is gone although its index in `-shm` counts frames that were not checkpointed. That is never SQLite's own doing,
+    /// since it deletes the `-shm` before the `-wal`. Format: <https://www.sqlite.org/walformat.html#the_wal_index_header>.
     private static func hasLostWAL(_ path: String, _ fileSystem: any StorageFileSystem) throws(StorageError) -> Bool {
         guard try fileSystem.byteCount(of: path + "-wal") == nil, try fileSystem.byteCount(of: path + "-shm") != nil else { return false }
         let index = try fileSystem.read(path + "-shm", at: 0, count: 100)
@@ -49,8 +50,8 @@ extension ReplicaDirectory {
         return written != copied
     }
 
-    /// Rewrites a table's write-ahead log in place, and returns what its frames show. The caller needs that to detect lost commits, after
-    /// which the table's file may have pages that are newer than the commits that remain.
+    /// Rewrites a table's write-ahead log in place, and returns the result of parsing its frames. The caller uses that to detect lost
+    /// commits: after such a loss, the table's file may have pages that are newer than the last surviving commit.
     ///
     /// The sync runs in the background on `executor`. Nothing relies on it before a checkpoint, which syncs the log again.
     static func rewriteWAL(

@@ -3,11 +3,11 @@ package import DecreeSQLite
 import DecreeShardState
 
 extension ReplicaDirectory {
-    /// A replica reports the hash of its table once in this many slots. It does so no more often because the hash needs a read of every
-    /// session.
+    /// The interval, in slots, at which a replica hashes its table for comparison with its peers. It is this long because each hash has to
+    /// read every session.
     package static let slotsPerTableHash: UInt64 = 1024
 
-    /// Opens the replica, creates it if there is none, and counts the boot. The calling thread does the work.
+    /// Opens the replica, or creates it if there is none, and increments its boot counter. It blocks the calling thread.
     ///
     /// - A table without its ledger is refused. It may be the only copy, and the promises are unknown.
     /// - With a ledger but without a table that fits it, the table is made again: from one of the replica's own snapshots, from the
@@ -56,7 +56,8 @@ extension ReplicaDirectory {
         let tableState = file.state
         ledger.connection.setBusyTimeout(milliseconds: Int32(Database.busyTimeoutMilliseconds))
         file.connection.setBusyTimeout(milliseconds: Int32(Database.busyTimeoutMilliseconds))
-        // Recovery has filled the page cache with pages that are mostly not needed again. Free them for the next replica to open.
+        // Recovery has filled SQLite's cache with pages that are mostly not needed again. Free that memory before the node opens its next
+        // replica.
         file.connection.releaseCache()
         if environment.limits.closesTableAtStart { ledger.connection.releaseCache() }
         let ledgerStore = LedgerStore(

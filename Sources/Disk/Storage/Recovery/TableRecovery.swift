@@ -22,17 +22,17 @@ struct TableRecovery: Sendable {
 
     struct Recovered: ~Copyable {
         let file: TableFile
-        /// The changes of the replayed entries that are still in memory, and not yet written to the file.
+        /// The in-memory changes of the replayed entries, which are not written to the table's file yet.
         let replayed: AppliedTable.ReplayedState
-        /// The last chosen entries, which the replica applies once it runs. Each needs a look-up in a file that is not cached yet, so they
-        /// are slow, and the group can elect a leader meanwhile.
+        /// The last chosen entries, which the table applies only after the replica has started. Applying them is slow while the file is not
+        /// cached, so postponing them lets the group elect a leader in the meantime.
         let postponedEntries: [SlottedEntry]
-        /// The lowest slot of a peer's snapshot that can replace the table. Nil unless the log lacks entries to roll the table forward.
+        /// If a gap in the log keeps the table from catching up, the lowest slot at which a peer's snapshot bridges it. Otherwise nil.
         let neededSnapshotSlot: Slot?
     }
 
-    /// Opens the table that the ledger names, and applies the chosen entries that it lacks, except for the postponed ones at the end. After
-    /// a page checksum mismatch it marks the table as suspect and tries once more, which checks all rows.
+    /// Opens the table file that the ledger refers to, and applies the chosen entries that it lacks, except for the last few. If a page
+    /// fails its checksum, it marks the table as suspect and starts over once. That second attempt verifies all rows.
     mutating func recover(_ ledger: inout LedgerFile) throws(StorageError) -> sending Recovered {
         do throws(StorageError) {
             return try rollForward(&ledger)
@@ -43,8 +43,8 @@ struct TableRecovery: Sendable {
         return try rollForward(&ledger)
     }
 
-    /// Whether the error proves that the table is damaged. A page checksum mismatch does not, since the stored checksums may be wrong
-    /// instead.
+    /// Whether the error proves that the table is damaged. A page checksum mismatch does not, since the fault may be in the separate file
+    /// of checksums.
     private func provesTableDamage(_ error: StorageError) -> Bool { error.kind == .damaged && lastOpenedTable?.checksums.mismatch == nil }
 
     private mutating func rollForward(_ ledger: inout LedgerFile) throws(StorageError) -> sending Recovered {
@@ -84,10 +84,12 @@ struct TableRecovery: Sendable {
             file: table.file, replayed: table.applied.replayedState, postponedEntries: postponed, neededSnapshotSlot: leastSlot)
     }
 
-    /// Reads the next chunk of chosen entries to replay. The log's last entries come as one chunk, so that they can be postponed.
+    /// Reads the next chunk of chosen entries to replay. The log's last entries are returned as one chunk, so that the caller can postpone
+    /// them until the replica has started.
     ///
-    /// A crash under load leaves up to two batches unwritten. If the first fills the memory and the rest fits one batch, that rest is the
-    /// last chunk. The replica can then write the first batch while it already serves.
+    /// The table buffers changes in memory and writes them in batches, so a crash under load leaves up to two batches to replay. Once the
+    /// first has filled the buffer, all remaining entries form the last chunk if they fit one batch. The replica can then start without
+    /// waiting for the first batch to be written.
     private func nextEntries(after applied: Slot, in ledger: borrowing LedgerFile, isMemoryFull: Bool) throws(StorageError)
         -> [SlottedEntry]
     {
@@ -104,7 +106,8 @@ struct TableRecovery: Sendable {
         ).entries
     }
 
-    /// How many of the log's last entries may be postponed until the replica runs. An entry with several commands counts once for each.
+    /// How many entries at the end of `entries` can be left to apply after the replica has started. The limit on them counts commands, of
+    /// which one entry can hold several.
     private func postponableCount(of entries: [SlottedEntry], isMemoryFull: Bool) -> Int {
         var entriesLeft = max(isMemoryFull ? environment.limits.unwrittenEntriesMax : 0, environment.limits.replayEntriesMax)
         var count = 0
@@ -193,7 +196,8 @@ struct TableRecovery: Sendable {
             return try openTable(expectedState(ledger.acceptor.tableGeneration, ledger), WriteAheadLog())
         }
         let hasWholeLog = ledger.acceptor.compactedUpTo == .none
-        // Throw before the ledger names a new generation, so that an operator can still put the missing file back.
+        // Without the whole log or a peer, the table can't be rebuilt. Throw before the ledger switches to a new table file, so that an
+        // operator can still put the old one back.
         if !hasWholeLog, try isOnlyMember(ledger) { throw .onlyCopyDamaged(reason, inReplica: directory) }
         let generation = try files.nextGeneration(above: ledger.acceptor.tableGeneration)
         try ledger.setTable(generation: generation)
@@ -201,8 +205,8 @@ struct TableRecovery: Sendable {
         return try createTable(expectedState(generation, ledger))
     }
 
-    /// Makes a table of the newest snapshot that the log can roll forward and that a quorum has agreed on. Returns its slot, or nil if
-    /// there is none. A snapshot without agreement is not used, since it may have the same fault as the table.
+    /// Rebuilds the table from the newest snapshot that the log continues from, and whose rows a quorum has confirmed. Returns its slot, or
+    /// nil if there is none. An unconfirmed snapshot is not used, since it may have the same damage as the table.
     private mutating func adoptOwnSnapshot(_ ledger: inout LedgerFile) throws(StorageError) -> Slot? {
         let least = max(ledger.acceptor.compactedUpTo, Slot(1))
         while let offer = folder.newestAgreed(atLeast: least) {
@@ -224,8 +228,8 @@ struct TableRecovery: Sendable {
         return nil
     }
 
-    /// Copies the snapshot to `adoptingPath`, and returns the copy's verified contents. Returns nil if it is damaged, or of another shard
-    /// or slot.
+    /// Copies the snapshot to `snapshotBeingInstalledPath`, verifies the copy, and returns its metadata. Returns nil if it is damaged, or
+    /// belongs to another shard or slot.
     private func copyForAdoption(_ offer: SnapshotOffer) throws(StorageError) -> SnapshotContents? {
         try folder.deleteUnfinishedAdoption()
         guard try environment.fileSystem.copy(folder.filePath(offer.slot), to: folder.adoptingPath) else { return nil }
@@ -249,8 +253,8 @@ struct TableRecovery: Sendable {
         return try !isOnlyMember(ledger)
     }
 
-    /// Throws if a newer table than the one that the ledger names is ahead of the log. The ledger is then an older copy that was put back.
-    /// Peers would detect that, so this check is only for a group of one member.
+    /// Throws if there is a later table file than the one that the ledger refers to, and it has applied slots beyond the end of the log.
+    /// The ledger was then replaced with an old copy. Peers would detect that, so only a group of one member needs this check.
     private func refuseNewerTable(_ ledger: borrowing LedgerFile) throws(StorageError) {
         guard let newest = try files.generations().max(), newest > ledger.acceptor.tableGeneration, try isOnlyMember(ledger) else { return }
         let path = ReplicaDirectory.tablePath(directory, generation: newest)

@@ -8,11 +8,12 @@ package struct DamagedTable {
 
     package let path: String
     let pages: RawPages
-    /// The slot that the table has applied, according to its state row. If that row is damaged, the last slot that has written a key.
+    /// The last slot that the table has applied, according to its state row. If that row is damaged, the highest slot that wrote a key.
     let slot: Slot
     /// The table's state row. Nil if it is lost, or does not match its checksum.
     let state: TableState?
-    /// The cluster, node and shard that the state row names. No checksum covers them, so they are read even from a damaged row.
+    /// The cluster, node and shard that the state row names. The row's checksum does not cover them, so they are taken even from a row that
+    /// fails it.
     package let owner: ReplicaOwner?
     /// The state row's hash of all keys. It is read even from a damaged row: if the salvaged keys have this hash, they are complete.
     let rowsHash: UInt64?
@@ -20,7 +21,7 @@ package struct DamagedTable {
     let machineHash: Int64?
     let isOfWitness: Bool
 
-    /// The columns of `state`, in the order in which migrations have added them. `machine_hash` follows.
+    /// The columns of the SQL table `state` in their stored order, except for the last one, `machine_hash`, which is read separately.
     private static let stateColumns = [
         "id", "cluster", "node", "node_id", "shard", "shard_id", "incarnation", "generation", "applied_up_to", "key_count", "largest_id",
         "rows_hash", "stamp", "is_copy", "time", "other_databases", "ttl_counts", "state_checksum",
@@ -52,7 +53,7 @@ package struct DamagedTable {
         owner = found?.state.owner
         rowsHash = found?.state.rowsHash
         machineHash = found?.machineHash
-        // Also require zero keys, so that one flipped bit in the incarnation does not make a table with data pass for a witness's.
+        // A witness's table has no keys. Check that too, so that one flipped bit in the witness flag can't make a salvage skip real data.
         isOfWitness = found.map { $0.state.incarnation.isWitness && $0.state.keyCount == 0 } ?? false
         slot = found.flatMap { $0.isIntact ? $0.state.appliedUpTo : nil } ?? Slot(lastWrite)
     }

@@ -27,7 +27,7 @@ struct FreePages {
         return !votes.contains(true) ? .used : votes.contains(false) ? .disputed : .free
     }
 
-    /// Whether the pointer map has the page as part of a b-tree.
+    /// Whether SQLite's pointer map lists the page as part of a b-tree.
     mutating func isInTree(_ number: Int) throws(StorageError) -> Bool { [.root, .child].contains(try pointerMapEntry(of: number)) }
 
     private mutating func pointerMapEntry(of number: Int) throws(StorageError) -> PointerMapEntry? {

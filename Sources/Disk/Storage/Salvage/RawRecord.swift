@@ -59,7 +59,7 @@ struct RawRecord {
     func bytes(_ index: Int) -> [UInt8] { isNull(index) ? [] : Array(payload[columns[index].range]) }
     func text(_ index: Int) -> String { String(decoding: bytes(index), as: UTF8.self) }
 
-    /// Binds the first `count` columns to the parameters from 1 on.
+    /// Binds the record's first `count` columns to the statement's parameters `?1`, `?2` and so on.
     func bind(to statement: borrowing Statement, count: Int = .max, hasText: Bool = false) throws(StorageError) {
         for (index, column) in columns.prefix(count).enumerated() {
             let parameter = Int32(index + 1)

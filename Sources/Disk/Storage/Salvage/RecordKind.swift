@@ -1,13 +1,14 @@
 import DecreeRows
 import DecreeShardState
 
-/// Which SQL table or index a raw record belongs to, judged by its column types and its checksum. The page in which it was found can't
-/// tell: the schema may be lost, or the page misplaced.
+/// Which SQL table or index a raw record belongs to, judged by its column types and its checksum. The page that holds the record is no
+/// reliable guide, since the schema may be lost or the page written to the wrong offset.
 enum RecordKind: Equatable {
     case key, damagedKey, indexEntry, element, longValue, state, migration, users
     case machine(MachineRowKind)
 
-    /// Classifies a record. Returns nil if it is damaged (except for a key's row), or if a salvage does not need it.
+    /// Classifies a record. Returns nil if a salvage does not need it, or if it is damaged. Only a damaged row of `key_values` is still
+    /// classified, as `damagedKeyRow`, so that its key can be reported as lost.
     init?(_ record: RawRecord) {
         switch (record.rowID != nil, record.typeSignature) {
         case (true, "nbbiiini"), (true, "nbbiiiii"): self = record.computedKeyChecksum == record.unsigned(7) ? .key : .damagedKey

@@ -28,7 +28,7 @@ struct RecordScan {
         freePages = try FreePages(pages)
     }
 
-    /// Whether `visitUsedPages` has met damage that may hide records of this tree.
+    /// Whether `visitUsedPages` has met damage that may hide records of the SQL table or index with this name.
     func isBroken(_ tree: String) -> Bool { brokenTrees.contains(treeNamesByRootPage.values.contains(tree) ? tree : nil) }
 
     mutating func visitUsedPages(_ visit: RecordVisitor) throws(StorageError) {
@@ -44,7 +44,7 @@ struct RecordScan {
             let verdict = try freePages.status(of: number)
             guard verdict != .free else { continue }
             let page = try TreePage(number, of: pages)
-            // Skip what is not a b-tree page. Most pages that the walks have not visited are overflow pages.
+            // Skip pages that are not b-tree pages. Most pages that no b-tree has led to are overflow pages.
             guard try freePages.isInTree(number) || page.isWellFormed else { continue }
             if verdict == .used {
                 try visitRecords(page, number, of: nil, visit)
@@ -55,8 +55,8 @@ struct RecordScan {
         }
     }
 
-    /// Visits the records of malformed pages, and of pages that may be free. They are doubtful, since they may have been deleted or
-    /// overwritten. `visitUsedPages` finds those pages, so it has to run first.
+    /// Visits the records of malformed pages, and of pages that may be free. These records may be remains of deleted or overwritten rows.
+    /// `visitUsedPages` finds those pages, so it has to run first.
     func visitDoubtfulRecords(_ visit: (RawRecord) throws(StorageError) -> Void) throws(StorageError) {
         for number in pages.pageNumbers where malformedPages.contains(number) || doubtfulPages.contains(number) {
             let page = try TreePage(number, of: pages)

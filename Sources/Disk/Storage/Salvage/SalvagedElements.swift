@@ -2,7 +2,7 @@ import DecreeRows
 import DecreeSQLite
 
 /// Copies the elements of collections into a fresh table. A collection is kept only if its elements' checksums add up to the hash in its
-/// key's row. An incomplete one is dropped, since its counts, ranks and groups would not match the remaining elements.
+/// key's row. An incomplete one is dropped, since its metadata (counts, ranks, consumer groups) would not match the remaining elements.
 struct SalvagedElements: ~Copyable {
     private let insertElement: Statement
     private let insertLongValue: Statement
@@ -34,20 +34,20 @@ struct SalvagedElements: ~Copyable {
         try insertLongValue.run()
     }
 
-    /// Deletes stray elements, if the collection's elements do not match its hash. Returns whether they match it afterwards.
+    /// If the collection's elements do not match its hash, deletes those that may not belong to it. Returns whether the rest matches.
     func removeStrayElements(_ collection: Collection, _ connection: borrowing Connection) throws(StorageError) -> Bool {
         guard case let excess = try checksumExcess(of: collection), excess != 0 else { return true }
         let delete = "DELETE FROM element_rows WHERE collection = ?1 AND"
-        // Delete an element whose checksum is exactly the excess. No checksum covers an element's collection id, so a flipped bit can have
-        // moved it here from another collection.
+        // If one element's checksum equals the whole difference, delete that element. It may belong to another collection, since no
+        // checksum protects an element's collection id against a flipped bit.
         if let excess { try connection.prepare("\(delete) checksum = ?2").run(with: collection.id, excess) }
         guard try self.checksumExcess(of: collection) != 0 else { return true }
         try connection.prepare("\(delete) place IN (SELECT place FROM doubtful_elements WHERE collection = ?1)").run(with: collection.id)
         return try self.checksumExcess(of: collection) == 0
     }
 
-    /// Drops the keys whose collections are incomplete, and the elements that belong to no key. `drafts` are the complete collections that
-    /// long commands are building, which are kept too. Returns the largest id of a kept collection.
+    /// Drops the keys whose collections are incomplete, and the elements that belong to no key. It keeps `drafts`: intact collections that
+    /// unfinished commands are still building, and that have no key yet. Returns the largest id of a kept collection.
     func dropIncompleteCollections(drafts: [Collection], lost: inout TableLosses.Keys, _ connection: borrowing Connection)
         throws(StorageError) -> UInt64
     {
@@ -60,7 +60,8 @@ struct SalvagedElements: ~Copyable {
                 try removeStrayElements(drafts.first { $0.id == own.id } ?? own, connection)
             {
                 try keep.bind(own.id, at: 1)
-                // Keep a collection only under its newest key. An outdated page may still have it under a name from before a rename.
+                // If two keys refer to one collection, keep only the newest key. The other is its name from before a `RENAME`, on an
+                // outdated page.
                 if try keep.runCounting() > 0 { continue }
             }
             lost.add(rows.bytes(1))

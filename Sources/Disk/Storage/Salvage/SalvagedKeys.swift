@@ -8,14 +8,15 @@ struct SalvagedKeys: ~Copyable {
     /// The sum of the copied rows' checksums.
     private(set) var rowsHash: UInt64 = 0
     private(set) var lastWriteSlot: UInt64 = 0
-    /// The damaged rows' checksums added up, both as stored and as recomputed. The damage has hit either the stored checksum or the row's
-    /// data, so one of the two totals may explain the difference from the state row's hash.
+    /// The total of the damaged rows' stored checksums, and the total of their recomputed ones. Damage hits either a row's checksum or its
+    /// data, so one total may be the original. If it makes up the difference to the state row's hash, no other row is missing or outdated.
     private var damagedChecksumTotals: (stored: UInt64, computed: UInt64) = (0, 0)
     /// Whether a key was found in two used pages, which shows that the file mixes pages of different ages.
     private var hasDuplicateKeys = false
 
-    /// The SQL condition for a row that the index of keys (`listed`) does not have. Index entries have no checksums, and may be damaged. So
-    /// a row from a used page counts as listed if either its key or its id is there, while a doubtful row needs both.
+    /// The SQL condition for a row that is missing from `listed`, the salvaged entries of the keys' index. These entries have no checksums
+    /// and may be damaged, so a row from a page in use needs only its key or its id there. A row that may have been deleted
+    /// (`doubtful_keys`) needs both.
     private static let notInIndexCondition = """
         NOT EXISTS (SELECT 1 FROM listed WHERE listed.key = key_values.key AND listed.id = key_values.id)
         AND (id IN doubtful_keys OR key NOT IN (SELECT key FROM listed) AND id NOT IN (SELECT id FROM listed))
@@ -60,8 +61,8 @@ struct SalvagedKeys: ~Copyable {
 
     func record(indexEntry entry: RawRecord) throws(StorageError) { try insertIndexEntry.run(with: entry.bytes(0), entry.integer(1)) }
 
-    /// Compares the copied keys with the state row and the index, drops those that had been deleted, and returns the losses.
-    /// `hasDestroyedRows` says that pages of keys are unreadable, so the checksums of missing keys may be unknown.
+    /// Compares the copied keys with the state row and the keys' index, drops those that had been deleted, and returns the losses.
+    /// `hasDestroyedRows` says that some pages of `key_values` are unreadable, which explains missing keys and a hash that does not match.
     mutating func reconcile(statedHash: UInt64?, statedCount: Int?, hasDestroyedRows: Bool, _ connection: borrowing Connection)
         throws(StorageError) -> TableLosses
     {
@@ -80,14 +81,14 @@ struct SalvagedKeys: ~Copyable {
             return losses
         }
         try losses.doubtful.add(selectedBy: "SELECT key FROM doubtful_keys JOIN key_values USING (id)", connection)
-        // The hash still differs. The checksums of destroyed rows are unknown, so nothing proves that the other rows are current.
+        // The damaged rows do not explain the hash mismatch. Rows may be lost without trace, or some copied rows may be old versions.
         losses.mayBeOutdated = true
         losses.isCountExact = isIndexWhole || hasDestroyedRows && missingCount > 0 && !hasDuplicateKeys && losses.deleted.count == 0
         return losses
     }
 
-    /// Deletes the keys that the index does not have, and returns those that came from used pages. The others are not worth reporting:
-    /// remains of deleted rows are normal in free space.
+    /// Deletes the copied keys that the keys' index does not list, and returns those that came from pages in use. The others are not worth
+    /// reporting, since free space normally holds remains of deleted rows.
     private mutating func dropKeysNotInIndex(_ connection: borrowing Connection) throws(StorageError) -> TableLosses.Keys {
         var deleted = TableLosses.Keys()
         let rows = try connection.prepare("SELECT key, checksum, id IN doubtful_keys FROM key_values WHERE \(Self.notInIndexCondition)")

@@ -2,7 +2,7 @@ import DecreeSQLite
 
 /// What a salvage could not save of one table.
 package struct TableLosses: Equatable, Sendable {
-    /// A count of keys, with the names of up to `namesMax` of them for the report.
+    /// A count of keys, with the names of up to `exampleNamesMax` of them for the report.
     package struct Keys: Equatable, Sendable {
         package static let namesMax = 100
 
@@ -22,13 +22,13 @@ package struct TableLosses: Equatable, Sendable {
     }
 
     package internal(set) var lost = Keys()
-    /// False if more keys may be lost than `lost` counts.
+    /// False if more keys may be lost than `lostKeys` counts.
     package internal(set) var isCountExact = true
-    /// These keys are kept, but their rows may have been overwritten or deleted.
+    /// Keys that were salvaged from malformed or possibly free pages. They are kept, but may have been deleted or changed since.
     package internal(set) var doubtful = Keys()
     /// These keys have intact rows, but are left out because the index of keys shows that they were deleted.
     package internal(set) var deleted = Keys()
-    /// Whether any of the kept keys may have an earlier value than its last one.
+    /// Whether any of the salvaged keys may have an old value instead of its latest one.
     package internal(set) var mayBeOutdated = false
     /// One message for each loss of something other than keys, such as sessions or function libraries.
     package internal(set) var warnings: [String] = []

@@ -31,7 +31,7 @@ package struct TableRepair: ~Copyable {
     package static func run(from source: DamagedTable, to path: String, as owner: ReplicaOwner, slot: KnownSlot) throws(StorageError)
         -> Outcome
     {
-        // The working lists of keys go into a scratch database, since they may be larger than memory.
+        // Temporary lists of keys go into a scratch database, since they may be larger than memory.
         let notes = (path.hasPrefix("/") ? "" : "./") + path + "-notes"
         try FileSystem().delete(notes)
         defer { try? FileSystem().delete(notes) }
@@ -66,8 +66,8 @@ package struct TableRepair: ~Copyable {
         try scan.visitUsedPages { (record, tree) throws(StorageError) in try copyRecord(record, in: tree, connection) }
         damagedRowKinds.formUnion(MachineRowKind.allCases.filter { scan.isBroken($0.rawValue) })
         try scan.visitDoubtfulRecords { (record) throws(StorageError) in try copyRecord(doubtful: record, connection) }
-        // With a write-ahead log, a broken tree does not prove that rows were destroyed. An older file beneath a newer log has broken trees
-        // too, and its rows are outdated.
+        // If the file has a write-ahead log, a damaged b-tree does not prove that rows were destroyed. The file may just be too old for
+        // that log, which also breaks b-trees, but leaves outdated rows.
         let hasDestroyedRows = scan.isBroken("key_values") && !source.pages.hasWALPages
         let statedCount = trustedState.map { Int($0.keyCount) }
         var losses = try keys.reconcile(
@@ -75,8 +75,8 @@ package struct TableRepair: ~Copyable {
         try compareMachineHash(hasOlderKeys: losses.mayBeOutdated, connection)
         let drafts = try keepOrDropLongCommands(connection)
         let lastCollection = try elements.dropIncompleteCollections(drafts: drafts, lost: &losses.lost, connection)
-        // Drop all key transfers if some may be lost. With only some, the table could deny owning keys that it has. With none, it owns them
-        // all.
+        // If the record of moved key ranges is damaged, drop all of it. With a partial record the shard could refuse keys that it holds.
+        // With an empty one it serves them all.
         if damagedRowKinds.contains(.transfer) { try TransferTable.write([], connection) }
         losses.warnings = MachineRowKind.allCases.filter(damagedRowKinds.contains).map(\.damageWarning)
         if try writeState(slot: slot, lastCollection: lastCollection, connection) != trustedState?.appliedUpTo {
@@ -91,7 +91,7 @@ package struct TableRepair: ~Copyable {
         switch kind {
         case .key: try keys.add(record, isDoubtful: false, connection)
         case .damagedKey: try keys.record(damaged: record, connection)
-        // Skip the index of the libraries' names, whose entries look like those of the keys' index.
+        // Skip the index of function library names, whose entries have the same column types as those of the keys' index.
         case .indexEntry: if tree != "sqlite_autoindex_function_libraries_1" { try keys.record(indexEntry: record) }
         case .element: try elements.add(record, isDoubtful: false, connection)
         case .longValue: try elements.add(longValue: record)
@@ -108,7 +108,8 @@ package struct TableRepair: ~Copyable {
         case .element: try elements.add(record, isDoubtful: true, connection)
         case .longValue: try elements.add(longValue: record)
         case .machine(let row):
-            // Take doubtful rows only for sessions and libraries. A finished command or transaction that came back would be applied twice.
+            // Accept possibly deleted rows only for sessions and function libraries. Reviving the row of a finished command or transaction
+            // would apply it twice.
             if damagedRowKinds.contains(row), row == .session || row == .library { try Self.insert(record, as: row, connection) }
         case .users: if usersJSON == nil, record.text(0).hasPrefix("{") { usersJSON = record.text(0) }
         case .damagedKey, .indexEntry, .migration, .state, nil: break
@@ -130,11 +131,12 @@ package struct TableRepair: ~Copyable {
         throw StorageError(.newerVersion, "\(source.path) is of a newer release: salvage it with decree \(migration.text(4)) or newer")
     }
 
-    /// Checks the sessions, libraries and other small tables against the hash in the state row. A match proves all of them intact. A
-    /// mismatch without known damage reveals an outdated page, but not in which table, so all count as damaged.
+    /// Checks the SQL tables of sessions, function libraries and other bookkeeping against their common hash in the state row. A match
+    /// proves all of them intact. On a mismatch with no damage found so far, any of them may have an outdated page, so all count as
+    /// damaged.
     private mutating func compareMachineHash(hasOlderKeys: Bool, _ connection: borrowing Connection) throws(StorageError) {
         guard trustedState != nil, let expected = source.machineHash else {
-            // Without the hash, the function libraries may be as outdated as the keys.
+            // There is no hash to check against. If some keys are outdated, assume that the function libraries may be too.
             if hasOlderKeys { damagedRowKinds.insert(.library) }
             return
         }
@@ -145,8 +147,8 @@ package struct TableRepair: ~Copyable {
         }
     }
 
-    /// Returns the collections that unfinished long commands are building. If one of the commands can't be resumed, all are dropped, since
-    /// each may depend on those before it.
+    /// Keeps the partly applied commands if all of them can be resumed, and returns the collections that they are building. Otherwise it
+    /// drops all of them, since each may depend on those before it.
     private mutating func keepOrDropLongCommands(_ connection: borrowing Connection) throws(StorageError) -> [Collection] {
         if let drafts = try DeferredCommandTable.readIfIntact(connection)?.drafts {
             var wholeCount = 0
@@ -154,13 +156,14 @@ package struct TableRepair: ~Copyable {
             if wholeCount == drafts.count { return drafts }
         }
         damagedRowKinds.insert(.deferred)
-        // Delete only the commands. The rows with the other ids hold outcomes and the clock's offset, and stay.
+        // `id % 4` is the row's type. Delete the commands (0) and their progress (1), but keep stored results (2) and the expiry clock's
+        // offset (3).
         try connection.execute("DELETE FROM deferred WHERE id % 4 < 2")
         return []
     }
 
-    /// Writes the fresh table's state row, and returns its slot. A guessed slot may be too low, but never too high. That is safe, because
-    /// the sessions reject entries that the table has applied already.
+    /// Writes the fresh table's state row, and returns its applied slot. If that slot has to be guessed, it may be too low but never too
+    /// high. Too low is safe, because the sessions' duplicate detection skips the entries that are replayed a second time.
     private func writeState(slot: KnownSlot, lastCollection: UInt64, _ connection: borrowing Connection) throws(StorageError) -> Slot {
         guard var state = try TableState.read(connection) else { throw .missingRow(id: 1, of: "state", in: connection.path) }
         switch slot {

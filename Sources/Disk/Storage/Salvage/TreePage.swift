@@ -7,7 +7,7 @@ struct TreePage {
         fileprivate let rowID: Int?
         fileprivate let columns: [RawRecord.Column]
         fileprivate let byteCount: Int
-        /// The range of the page that holds the start of the record. The rest is in overflow pages.
+        /// The byte range in this page that holds the first part of the record. Any remainder is in overflow pages.
         fileprivate let localRange: Range<Int>
 
         fileprivate var endOffset: Int { localRange.upperBound + (localRange.count < byteCount ? 4 : 0) }
@@ -49,8 +49,8 @@ struct TreePage {
         isWellFormed = starts.count == count && contentStart + usedBytes == RawPages.pageBytes
     }
 
-    /// Finds cells by trying to parse one at every offset, for a page that has lost its cell pointers. It returns them from the end of the
-    /// page backwards, because the remains of deleted cells lie before the live ones.
+    /// Finds cells by trying to parse one at every offset, for a page that has lost its cell pointers. The cells are returned from the
+    /// highest offset down, so that live ones come first: remains of deleted cells tend to lie at lower offsets.
     func cellsFoundByScanning() -> [Cell] {
         bytes.indices.reversed().filter { bytes[$0] != 0 }.flatMap { offset in [true, false].compactMap { cell(at: offset, hasRowID: $0) } }
     }

@@ -6,14 +6,14 @@ import DecreeShardState
 struct SnapshotContents: Sendable {
     let state: TableState
     let group: GroupRecord
-    /// The hash of the table, sessions included. Replicas compare it at equal slots.
+    /// The hash of the table's rows and sessions. Replicas compare their hashes at the same slot to detect divergence.
     let hash: UInt64
 
     /// Verifies and reads the snapshot at `path`, which no connection may have open. Throws `damaged`, `foreign` or `newerVersion` if the
     /// file can't be used.
     ///
-    /// `hasMakersHash` says that the file matches the hash computed by the node that made it. From 0.6.0 on, a node hashes only pages that
-    /// it has verified, so the check of all rows is skipped then.
+    /// Pass true for `isFileHashVerified` if the file is known to match the hash from the node that made it. The check of all rows is then
+    /// skipped, unless the file predates release 0.6.0. Since that release, a node verifies each page before it hashes it.
     init(path: String, vfs: String?, checksums: PageChecksums? = nil, hasMakersHash: Bool = false) throws(StorageError) {
         let connection = try Database.connect(path, .immutable, vfs: vfs, checksums: checksums)
         let version = try Schema.check(connection, .table)
@@ -27,8 +27,8 @@ struct SnapshotContents: Sendable {
         hash = try SessionTable.read(connection).reduce(state.rowsHash) { $0 &+ RowChecksum.of($1) }
     }
 
-    /// For a witness, which receives only a `LogStart` instead of a table: replaces that file at `path` with an empty table at the same
-    /// slot.
+    /// Creates the snapshot of a witness, which stores no keys. The file received at `path` holds only a `LogStart`: the slot after which
+    /// the witness's log begins. That file is replaced with an empty table at that slot.
     init(replacingLogStartAt path: String, of witness: TableState, _ environment: StorageEnvironment) throws(StorageError) {
         guard let start = LogStart(bytes: try environment.fileSystem.read(path, at: 0, count: SnapshotChunk.bytesMax)) else {
             throw StorageError(.damaged, "\(path) does not say where the log of a witness begins")

@@ -4,8 +4,8 @@ import DecreeSQLite
 
 /// Operations on a table's file that no replica has open. They turn a copy of a table into a snapshot, or a snapshot into a table.
 enum SnapshotFile {
-    /// Turns a copy made by SQLite's backup API into a self-contained snapshot. It removes the write-ahead log and free pages, and adds the
-    /// group's configurations and settings up to the snapshot's slot.
+    /// Turns a table's copy from SQLite's backup API into a self-contained snapshot file. It removes the write-ahead log and free pages,
+    /// and stores `group`, the Paxos group's configurations and settings up to the snapshot's slot.
     static func makeSelfContained(_ path: String, _ group: GroupRecord, vfs: String?, checksums: PageChecksums? = nil) throws(StorageError)
     {
         let mode = try withWriteConnection(path, vfs, checksums) { (connection) throws(StorageError) in

@@ -6,11 +6,11 @@ import DecreeShardState
 /// The directory `DIR/shard/snapshots/`. It holds complete snapshots, each as `SLOT.sqlite` with its size and hash in `SLOT.hash`, and the
 /// temporary files of a snapshot that is being made or installed.
 ///
-/// `SLOT.hash` also says whether the snapshot is *agreed*: a quorum had the same rows at its slot. Only an agreed snapshot survives a
-/// restart, and may be used to rebuild this replica's own table.
+/// `SLOT.hash` also says whether a quorum has confirmed the snapshot, by having the same rows at its slot. Only a confirmed snapshot
+/// survives a restart, and may be used to rebuild this replica's own table.
 ///
 /// SQLite opens a file here only to make it or to check it. No snapshot changes once it has its final name, but `SnapshotSpace` may delete
-/// it at any time.
+/// it at any time to free disk space.
 struct SnapshotFolder: Sendable {
     let path: String
     let fileSystem: any StorageFileSystem
@@ -56,7 +56,7 @@ struct SnapshotFolder: Sendable {
         for name in try fileSystem.names(in: path).sorted() where name.hasPrefix(prefix) { try fileSystem.delete(path + "/" + name) }
     }
 
-    /// The newest snapshot at `slot` or above that a quorum has agreed on. Its bytes may not have been checked yet.
+    /// The newest snapshot at `slot` or above whose rows a quorum has confirmed. The caller still has to verify its file.
     func newestAgreed(atLeast slot: Slot) -> SnapshotOffer? { snapshots.first { $0.slot >= slot && $0.unconfirmedRowsHash == nil } }
 
     subscript(slot: Slot) -> SnapshotUsage {
@@ -73,8 +73,8 @@ struct SnapshotFolder: Sendable {
 
     func offer(at slot: Slot) -> SnapshotOffer? { snapshots.first { $0.slot == slot } }
 
-    /// Renames the synced file at `makingPath` to the snapshot at the slot of `state`, durably. If there are more than `countMax` snapshots
-    /// then, it deletes the oldest, except those in transfer and the newest one that a quorum has agreed on.
+    /// Durably renames the synced file at `snapshotInProgressPath` to the snapshot at the slot of `state`. Then it deletes the oldest
+    /// snapshots beyond `countMax`, except those being sent and the newest one that a quorum has confirmed.
     mutating func addFinishedCopy(_ state: TableState, byteCount size: UInt64, hash: UInt64, countMax: Int) throws(StorageError)
         -> SnapshotOffer
     {
@@ -96,7 +96,7 @@ struct SnapshotFolder: Sendable {
         return offer
     }
 
-    /// Records that a quorum had the same rows at the snapshot's slot.
+    /// Records that a quorum of replicas had the same rows as this snapshot at its slot, so that it may be used to rebuild the table.
     mutating func markAgreed(at slot: Slot) throws(StorageError) {
         guard let index = snapshots.firstIndex(where: { $0.slot == slot }), snapshots[index].unconfirmedRowsHash != nil else { return }
         let offer = SnapshotOffer(slot: slot, byteCount: snapshots[index].byteCount, hash: snapshots[index].hash)
@@ -108,7 +108,7 @@ struct SnapshotFolder: Sendable {
     }
 
     mutating func delete(_ slot: Slot) throws(StorageError) {
-        // A crash in between does no harm: a start deletes a hash without its file, and a file without its hash.
+        // A crash between the two deletions does no harm: the next start deletes whichever file is left.
         try fileSystem.delete(filePath(slot))
         try fileSystem.delete(hashPath(slot))
         snapshots.removeAll { $0.slot == slot }
@@ -128,7 +128,8 @@ struct SnapshotFolder: Sendable {
 
     /// Returns the snapshot's chunk at `offset`. If the file turns out to be damaged, deletes it and returns nil.
     mutating func readChunk(_ offer: SnapshotOffer, at offset: UInt64) throws(StorageError) -> [UInt8]? {
-        // A peer may resume a transfer that began before a restart. No offer has verified the file then, so verify it here.
+        // A snapshot is normally verified when it is offered. A peer that resumes a download after this node's restart skips that step, so
+        // verify the file here.
         if self[offer.slot].stage == .unused, try !verifyOrDelete(offer) { return nil }
         let bytes: [UInt8] = try fileSystem.read(filePath(offer.slot), at: offset, count: SnapshotChunk.bytesMax)
         let end: UInt64 = offset + UInt64(bytes.count)
@@ -140,8 +141,8 @@ struct SnapshotFolder: Sendable {
         return bytes
     }
 
-    /// Deletes the long unused snapshots that lie below the start of the log. The entries that follow them are compacted, so neither a
-    /// peer, nor a start, nor a restore could roll them forward. `coveredUpTo` is the slot that the table has reached.
+    /// Deletes the snapshots that have been unused for long and are older than the log's first entry. Nothing can bring them up to date,
+    /// since the entries that follow them are compacted. A snapshot that is ahead of the table is kept.
     mutating func deleteUselessSnapshots(coveredUpTo: Slot, compactedUpTo: Slot) throws(StorageError) {
         for slot in snapshots.map(\.slot) {
             self[slot].idleReviewCount += 1
@@ -162,7 +163,7 @@ struct SnapshotFolder: Sendable {
 
 /// Computes the `Checksum` of a snapshot's whole file, chunk by chunk. The result is part of the disk and wire formats.
 enum SnapshotHash {
-    /// Returns the file's hash. It also compares each page with `checksums`, which record the pages that they do not know yet. If
+    /// Returns the file's hash. It also verifies each page against `checksums`, and adds the checksums that are still unknown there. If
     /// `shouldContinue` returns false, reading stops and the result is meaningless.
     static func of(
         _ path: String, byteCount: UInt64, _ fileSystem: any StorageFileSystem, checksums: PageChecksums? = nil,

@@ -2,8 +2,8 @@ import DecreePaxos
 import DecreeReplica
 import DecreeSQLite
 
-/// The contents of `SLOT.hash`: the slot and the file's size in decimal, the file's hash in hexadecimal, and `agreed` once a quorum
-/// had the same rows.
+/// The one line in a snapshot's `SLOT.hash`: the slot and the snapshot's size in decimal, and its hash in hexadecimal. The word `agreed`
+/// follows once a quorum of replicas has confirmed the snapshot's rows.
 struct SnapshotHashFile {
     let offer: SnapshotOffer
 
@@ -24,7 +24,7 @@ struct SnapshotHashFile {
         guard line.hasSuffix("\n"), 3...4 ~= words.count, UInt64(words[0]) == slot.rawValue, UInt64(words[1]) == size,
             let hash = UInt64(words[2], radix: 16), words.count == 3 || words[3] == Self.agreedMarker
         else { return nil }
-        // A non-nil `rows` marks the snapshot as not agreed. The file does not store the hash of the rows, so the value is a placeholder.
+        // A snapshot counts as unconfirmed if it has an `unconfirmedRowsHash`. The file does not store that hash, so 0 is a placeholder.
         let rows = words.count == 4 ? nil : TableHash(slot: slot, value: 0)
         offer = SnapshotOffer(slot: slot, byteCount: size, hash: hash, unconfirmedRowsHash: rows)
     }

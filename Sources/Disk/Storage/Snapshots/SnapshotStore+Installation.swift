@@ -32,12 +32,12 @@ extension SnapshotStore {
         let slot: Slot
         let replayThrough: Slot
         let contents: SnapshotContents
-        /// The file's page checksums, computed in the same pass that verified the peer's hash.
+        /// The file's page checksums, computed in the same pass that checked the file against the hash sent by the peer.
         let checksums: PageChecksums
     }
 
-    /// Checks that the received file is what the peer made, and is of this shard and slot. It moves the file to `adoptingPath`, where the
-    /// next start would delete it after a crash.
+    /// Checks that the received file matches the peer's hash, and belongs to this shard and slot. It moves the file to
+    /// `snapshotBeingInstalledPath`, which the next start cleans up if the node crashes.
     private func verifyReceivedSnapshot(_ slot: Slot, _ state: inout SnapshotStoreState) throws(StorageError) -> (
         SnapshotContents, PageChecksums
     ) {
@@ -111,7 +111,8 @@ extension SnapshotStore {
                 )
             } catch {
                 guard error.kind == .damaged else { throw error }
-                // The table is paused for the installation, and only reopening the replica resumes it. Reporting damage causes that.
+                // The table was paused for the installation, and would stay paused. Report damage, which reopens the replica and so resumes
+                // it.
                 table.damage.reportSuspicion("the snapshot that was to replace it is damaged: \(error)")
                 return nil
             }

@@ -6,8 +6,8 @@ package import DecreeShardState
 /// Stores the chunks of a peer's snapshot. A transfer begins once the whole snapshot fits on the disk, and is abandoned if clients' writes
 /// need the space.
 extension SnapshotStore {
-    /// A transfer is abandoned and starts over after this many checks without progress, which take five minutes. Its sender may be gone, or
-    /// have a smaller snapshot by then.
+    /// A transfer is abandoned after this many periodic checks without a new chunk, which is five minutes. Starting over can help, since
+    /// the sender may be gone, or may have a smaller snapshot by then.
     private static let idleTransferChecksMax: Int = 600
 
     package func store(_ chunk: SnapshotChunk) {
@@ -21,8 +21,8 @@ extension SnapshotStore {
         }
     }
 
-    /// Schedules the next check of an unfinished transfer, unless one is scheduled. The check retries the chunks that did not fit on the
-    /// disk, and renews the transfer's claim on disk space even while its sender is silent.
+    /// Schedules the next periodic check of an unfinished download, unless one is scheduled. The check retries the chunks that did not fit
+    /// on the disk, and renews the reservation of disk space even if no chunks arrive.
     func scheduleTransferCheck() {
         let isDue: Bool? = state.perform { (state) throws(StorageError) in
             (!state.pendingChunks.isEmpty || state.receiver.incoming?.isComplete == false)
@@ -63,7 +63,8 @@ extension SnapshotStore {
         if let incoming = state.receiver.incoming, incoming.offer != offer { try discardIncomingSnapshot(&state) }
         var shortage = claimDiskSpace(offer.byteCount, state)
         if shortage != nil {
-            // Free space by deleting abandoned tables. They were kept as possibly the only copy, but now a peer is sending its own.
+            // Free space by deleting older table files. They were kept in case they were the only copy of the data, but a peer is now
+            // sending one.
             try TableFiles(directory, environment.fileSystem).delete { $0 < expectedTableState.generation }
             shortage = claimDiskSpace(offer.byteCount, state)
         }
@@ -88,8 +89,8 @@ extension SnapshotStore {
         }
     }
 
-    /// Claims disk space for the incoming snapshot, and returns what is lacking, or nil on success. A witness needs no claim: its snapshot
-    /// is only a few bytes, which let it drop its log.
+    /// Reserves disk space for the incoming snapshot. Returns nil on success, and otherwise how much space is missing. A witness reserves
+    /// nothing: its snapshot is only a few bytes, and installing it frees space by truncating the log.
     private func claimDiskSpace(_ byteCount: UInt64, _ state: SnapshotStoreState) -> DiskShortage? {
         guard !expectedTableState.incarnation.isWitness, state.receiver.incoming?.isComplete != true else { return nil }
         return snapshotSpace.claimSpace(state.folder.adoptingPath, byteCount: byteCount, written: state.receiver.incoming?.storedBytes ?? 0)

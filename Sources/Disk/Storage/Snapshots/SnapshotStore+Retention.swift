@@ -4,14 +4,15 @@ import DecreeSQLite
 
 /// Decides which of the kept snapshots may be deleted, and deletes those that nobody can use any more.
 extension SnapshotStore {
-    /// Compares the snapshots' slots with those of the table and the log, and deletes the useless snapshots. This review repeats
-    /// periodically for as long as any snapshot exists.
+    /// Deletes the snapshots that can no longer be used, judging by how far the table has applied and the log is compacted. This check
+    /// repeats periodically for as long as any snapshot exists.
     func reviewRetention() {
         ledger.perform(
             { (file) throws(StorageError) in (file.acceptor.stage == .bootstrapped, file.acceptor.compactedUpTo) },
             then: { [self] isMember, compactedUpTo in
                 table.findAppliedSlot { [self] applied in
-                    // A non-member's table may have another history than the snapshots beside it, so it covers none of them.
+                    // A replica that is not a member may have a table whose history differs from its snapshots'. So treat that table as
+                    // having applied nothing, so that it does not make a snapshot look redundant.
                     executor.enqueue { [self] in reviewRetention(coveredUpTo: isMember ? applied : .none, compactedUpTo: compactedUpTo) }
                 }
             })
@@ -29,7 +30,7 @@ extension SnapshotStore {
         }
     }
 
-    /// Tells the node's other stores which snapshots they may delete when disk space is short, and schedules the next review.
+    /// Registers the snapshots that any store of this node may delete when disk space is short, and schedules the next retention check.
     func publishExpendableSnapshots(_ state: inout SnapshotStoreState) {
         snapshotSpace.setDeletable(state.folder.expendableSnapshots(noticed: handlers.onNotice), in: state.folder.path)
         guard state.hasFiles, !exchange(&state.isReviewScheduled, with: true) else { return }

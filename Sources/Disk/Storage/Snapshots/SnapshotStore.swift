@@ -6,23 +6,23 @@ import DecreeShardState
 /// Manages a replica's snapshot files, on an executor of their own so that the table does not wait for them. It copies the table into
 /// snapshots for peers and backups, and it receives a peer's snapshot to replace a table that has fallen behind the log.
 ///
-/// An *offer* names a finished snapshot by its slot, size and hash. A snapshot is *agreed* once a quorum had the same rows at its slot, and
-/// *covered* once this replica's table has reached that slot (docs/internals/snapshot-files.md).
+/// An *offer* names a finished snapshot by its slot, size and hash. A snapshot is *confirmed* once a quorum of replicas has reported the
+/// same rows at its slot (docs/internals/snapshot-files.md).
 package final class SnapshotStore: SnapshotPort, Sendable {
     let executor: any StorageExecutor
     let handlers: StorageHandlers
     let environment: StorageEnvironment
     let table: TableStore
     let ledger: LedgerStore
-    /// The owner and incarnation that a received snapshot gets when it becomes the table. Its generation is that of the table at the start,
-    /// and is not updated: an installed snapshot gets a higher one.
+    /// The table's state row when the replica was opened. A received snapshot takes its owner and incarnation from it when it becomes the
+    /// table. Its generation (the number in the table's file name) is never updated, and serves as a lower bound for later tables.
     let expectedTableState: TableState
     let directory: String
     let state: GuardedFile<SnapshotStoreState>
 
     var snapshotSpace: SnapshotSpace { table.writer.snapshotSpace }
 
-    /// How long to wait after an attempt that found the disk full.
+    /// How long to wait before retrying a write that found the disk full.
     static let retryInterval = TimeSpan.milliseconds(500)
 
     init(
@@ -49,7 +49,7 @@ package final class SnapshotStore: SnapshotPort, Sendable {
     package func offer(atLeast: Slot, isFresh: Bool) {
         executor.enqueue { [self] in
             guard !expectedTableState.incarnation.isWitness else { return handlers.onCompletion(.snapshotOffered(nil)) }
-            // Requests for offers are answered in order, so an existing snapshot is offered only if no earlier request waits.
+            // Requests for snapshots have to be answered in order, so offer an existing snapshot only if no earlier request is waiting.
             let found: SnapshotOffer?? = state.perform { (state) throws(StorageError) in
                 if !isFresh, state.requestedMinimumSlots.isEmpty, let offer = try offerIntactSnapshot(atLeast: atLeast, &state) {
                     return offer
@@ -78,7 +78,7 @@ package final class SnapshotStore: SnapshotPort, Sendable {
 
     package func recordJudgement(_ slot: Slot, _ judgement: SnapshotJudgement) {
         executor.enqueue { [self] in
-            // A full disk is not fatal here: the snapshot just stays unmarked, as if no quorum had agreed on it.
+            // A full disk is not fatal here: the confirmation is just not recorded, as if no quorum had given it.
             let isOpen: Result<Void, StorageError>? = state.performAllowingStall { (state) throws(StorageError) in
                 switch judgement {
                 case .confirmedByQuorum: try state.folder.markAgreed(at: slot)
@@ -92,7 +92,7 @@ package final class SnapshotStore: SnapshotPort, Sendable {
         }
     }
 
-    /// Closes the store after the work that is already enqueued, and releases its claims on disk space.
+    /// Closes the store once the tasks already on its executor have run, and releases its reservations of disk space.
     package func close() {
         state.beginClosing()
         executor.enqueue { [self] in
@@ -112,13 +112,13 @@ package final class SnapshotStore: SnapshotPort, Sendable {
         return nil
     }
 
-    /// Verifies an existing snapshot before it is offered to another reader. If it is damaged, deletes it and returns false.
+    /// Verifies an existing snapshot before it is offered again to a peer or a backup. If it is damaged, deletes it and returns false.
     private func verifyAndOfferAgain(_ offer: SnapshotOffer, _ state: inout SnapshotStoreState) throws(StorageError) -> Bool {
         let slot: Slot = offer.slot
         let isOffered: Bool? = try withSnapshotFile(offer, &state) { (state) throws(StorageError) in
             guard try state.folder.verifyOrDelete(offer) else { return nil }
-            // A snapshot from an earlier process may be by an older release, which could copy damage from its table. The file's hash does
-            // not show such damage, so check the contents too.
+            // A snapshot from before this process started may have been made by an older release, which could copy damaged pages from its
+            // table. The file's hash does not show such damage, so check the contents too.
             let isInherited = state.folder[slot].stage == .unused && state.folder[slot].isCoveredByTable
             if isInherited, try findDamage(in: state.folder.filePath(slot), hasMakersHash: true) != nil { return nil }
             state.folder[slot].stage = .offered
@@ -141,8 +141,8 @@ package final class SnapshotStore: SnapshotPort, Sendable {
             }
         } catch {
             if state.folder.exists(offer.slot) {
-                // This error ends the process. Delete the file if the table has all its writes, so that it does not end the next process
-                // too.
+                // The error is fatal to the process. Delete the snapshot, so that it does not fail again after the restart, unless it has
+                // writes that the table lacks.
                 if state.folder[offer.slot].isCoveredByTable { try? state.folder.delete(offer.slot) }
                 throw error
             }
@@ -151,8 +151,9 @@ package final class SnapshotStore: SnapshotPort, Sendable {
         return nil
     }
 
-    /// Reads all rows of a snapshot in which a backup has found damage. Bad memory or a bug may have changed a page before it got its
-    /// checksum. So if the file matches its hash and still has damaged rows, they came from the table, which is then checked too.
+    /// Verifies all rows of a snapshot that a backup has reported as damaged, and deletes it if it is. If the file matches its hash but has
+    /// damaged rows, they were copied from the table, so the table is checked too. Page checksums miss such damage if bad memory or a bug
+    /// changed a page before its checksum was computed.
     private func checkRows(at slot: Slot, _ state: inout SnapshotStoreState) throws(StorageError) {
         guard let offer = state.folder.offer(at: slot) else { return }
         _ = try withSnapshotFile(offer, &state) { (state) throws(StorageError) -> Bool? in
@@ -173,7 +174,7 @@ package final class SnapshotStore: SnapshotPort, Sendable {
         }
     }
 
-    // MARK: Making
+    // MARK: Making a snapshot
 
     /// Starts copying the table if a request waits for a snapshot, and none is being made or installed. Requests that arrive during the
     /// copy are answered with the same snapshot.
@@ -220,7 +221,7 @@ package final class SnapshotStore: SnapshotPort, Sendable {
     ) throws(StorageError) -> Result<SnapshotOffer, SnapshotFailure> {
         let tableState = copy.state
         let path: String = state.folder.makingPath
-        // A snapshot at this slot exists already. Keep that file and discard the copy, since a transfer may be reading it.
+        // If a snapshot at this slot exists already, keep it and discard the new copy, since a peer may be downloading the existing file.
         if let offer = state.folder.offer(at: tableState.appliedUpTo), try verifyAndOfferAgain(offer, &state) {
             try state.folder.deleteUnfinishedCopy()
             return .success(offer)
@@ -276,7 +277,7 @@ struct SnapshotStoreState: Sendable {
     var pendingChunks: [SnapshotChunk] = []
     var isMakingSnapshot = false
     var isInstalling = false
-    /// One element for each request that waits for a snapshot: the lowest slot at which a snapshot is of use to it.
+    /// For each request that waits for a snapshot, the lowest snapshot slot that it accepts.
     var requestedMinimumSlots: [Slot] = []
     var isReviewScheduled: Bool = false
     var isTransferCheckScheduled: Bool = false

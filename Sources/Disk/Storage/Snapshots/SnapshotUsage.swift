@@ -1,13 +1,13 @@
 import DecreePaxos
 
-/// Tracks whether a snapshot is in use, to decide when it may be deleted. Idle time is counted in retention reviews, which run every
-/// `reviewInterval`.
+/// Tracks whether a snapshot is in use, to decide when it may be deleted. Idle time is counted in periodic retention checks, which run
+/// every `retentionCheckInterval`.
 struct SnapshotUsage: Sendable {
     enum Stage: Sendable { case unused, offered, beingRead, sent }
 
     static let reviewInterval: TimeSpan = .milliseconds(10_000)
-    /// A transfer counts as ended after this many reviews without a read. A reader that is silent for more than 30 s has no use for the
-    /// snapshot, since the log entries that follow it are no longer kept for that reader.
+    /// A download counts as abandoned after this many retention checks without a chunk being read. A peer that is silent for more than 30 s
+    /// can't use the snapshot anyway, since the log entries that follow it are no longer retained for that peer.
     private static let idleReviewsToEndTransfer: Int = 4
     private static let idleReviewsToExpire: Int = 30
 
@@ -17,7 +17,8 @@ struct SnapshotUsage: Sendable {
     var isCoveredByTable: Bool = false
 
     var isInTransfer: Bool { stage == .beingRead && idleReviewCount < Self.idleReviewsToEndTransfer }
-    /// Whether the snapshot was offered recently, and is not being read yet. It may never be: some are made only to learn their size.
+    /// Whether the snapshot was offered recently, and nobody has begun to download it. Perhaps nobody will: some snapshots are requested
+    /// only to learn their size.
     var awaitsReader: Bool { stage == .offered && idleReviewCount < Self.idleReviewsToEndTransfer }
     var isLongUnused: Bool { idleReviewCount >= Self.idleReviewsToExpire }
 }

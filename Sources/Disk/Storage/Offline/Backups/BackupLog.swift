@@ -4,7 +4,7 @@ import DecreeRows
 package import DecreeSQLite
 
 /// A backup's copy of one shard's log: consecutive chosen entries, in a plain SQLite file or in `LogSegments`. A file is open only during a
-/// call, and only one page (a few megabytes) of entries is in memory.
+/// call, and only one batch of entries (a few megabytes) is in memory.
 ///
 /// The caller keeps track of the last valid slot, and passes it when it opens the log. Stored entries beyond that slot are overwritten.
 package final class BackupLog {
@@ -19,9 +19,9 @@ package final class BackupLog {
     package private(set) var lastStamp: Stamp = .zero
 
     private static let pageBytesMax: Int = 4 << 20
-    /// How long to wait for SQLite's lock, since a restore may read the file while the backup follower writes it.
+    /// How long to wait for SQLite's lock, since a restore may read the file while `decree backup --follow` writes it.
     private static let busyTimeoutMilliseconds: Int32 = 30_000
-    /// The same columns as a ledger's `log_rows`. Here the row id, `place`, is simply the slot.
+    /// The backup's log has the same columns as a ledger's `log_rows`. Here the row id (the column `place`) is simply the slot.
     private static let schema: String = """
         CREATE TABLE IF NOT EXISTS log_rows (
             place INTEGER PRIMARY KEY, slot INTEGER NOT NULL, ballot_round INTEGER NOT NULL, ballot_node INTEGER NOT NULL,
@@ -33,8 +33,8 @@ package final class BackupLog {
         (self.path, self.environment, self.isDurable, self.baseSlot, self.lastSlot) = (path, environment, isDurable, start, last ?? start)
     }
 
-    /// Opens a durable log in append-only segment files, which may be copied while they grow. A copy of a SQLite file could mix pages of
-    /// different transactions. `copyCount` returns how many copies of the directory have begun, and each change starts a new segment.
+    /// Opens a durable log in append-only segment files. Unlike a SQLite file, they stay consistent if an operator copies the backup's
+    /// directory while they grow. `copyCount` returns how many such copies have begun. Whenever it rises, a new segment starts.
     package convenience init(
         segments prefix: String, after start: Slot, through last: Slot, environment: StorageEnvironment,
         copyCount: @escaping () -> Int = { 0 }
@@ -71,7 +71,8 @@ package final class BackupLog {
         try transaction.commit()
     }
 
-    /// Stores a correction of entries' times. It replaces the stored corrections that begin at the same slot or later.
+    /// Stores the time to use for entries whose own timestamps lie in the future. It replaces the stored corrections that begin at the same
+    /// slot or later.
     package func add(_ correction: EntryTimes.Correction) throws(StorageError) {
         if let segments { return try segments.add(correction) }
         let connection: Connection = try connect()
@@ -97,7 +98,7 @@ package final class BackupLog {
             })
     }
 
-    /// Passes the entries after `first` and up to `end` to `body`, in order, one page at a time.
+    /// Passes the entries after `first` and up to `end` to `body`, in order, a few megabytes at a time.
     package func forEachPage(after first: Slot = .none, through end: Slot, _ body: ([SlottedEntry]) throws(StorageError) -> Void)
         throws(StorageError)
     {
@@ -150,8 +151,8 @@ package final class BackupLog {
         return page
     }
 
-    /// Opens the file read-write even for reading, because SQLite may have to roll back the transaction of a killed backup follower. If the
-    /// file is write-protected, SQLite falls back to read-only.
+    /// Opens the file read-write even for reading, because SQLite may have to roll back a transaction that a killed
+    /// `decree backup --follow` left open. If the file is write-protected, SQLite falls back to read-only.
     private func connect() throws(StorageError) -> Connection {
         try Database.connect(path, .readWrite, busyTimeout: Self.busyTimeoutMilliseconds, vfs: environment.vfs)
     }

@@ -3,13 +3,13 @@ package import DecreeRows
 package import DecreeSQLite
 package import DecreeShardState
 
-/// The keys of a backup's file, as a cluster that is restored from it would have them. The file stays unchanged.
+/// Reads the keys of a backup's file, as a cluster that is restored from it would have them. The file stays unchanged.
 package final class BackupRows {
     private let path: String
     private var machine: StateMachine
     private var rows: OverlaidRows
 
-    /// Elements are read in small batches, since each may have megabytes.
+    /// A collection's elements are read in small batches, since each element may be megabytes long.
     private static let elementsPerBatch: Int = 64
 
     package var transfers: KeyTransfers { machine.transfers }
@@ -35,7 +35,7 @@ package final class BackupRows {
         rows = OverlaidRows(OverlaidRows.Memory(state, machine), over: stored, cachedBytesMax: 8 << 20)
         do {
             try stored.pinCurrentState()
-            // Finish, in memory, any long command that was running when the backup was taken.
+            // A large command is applied in several steps. Finish, in memory, any that was only partly applied when the backup was taken.
             var slot: UInt64 = state.appliedUpTo.rawValue
             while machine.deferred.wantsStep {
                 slot += 1
@@ -47,10 +47,10 @@ package final class BackupRows {
         }
     }
 
-    /// The time by which the backup's keys expire: the log's clock at the backup's slot, in milliseconds since 1970.
+    /// The "now" against which the backup's TTLs are checked: the shard's expiry clock at the backup's slot, in milliseconds since 1970.
     package var logTimeMilliseconds: UInt64 { rows.time }
 
-    /// Passes the rows of the keys in these ranges to `body`, in the form in which a shard's split sends them. Expired keys are included.
+    /// Passes the rows of the keys in these ranges to `body`, in the format that moves keys between shards. Expired keys are included.
     package func forEachRow(in ranges: [KeyBounds], _ body: (Key, TransferredRow) throws -> Void) throws {
         let time: UInt64 = rows.time
         rows.forgetTime()

@@ -3,9 +3,9 @@ import DecreeRows
 package import DecreeSQLite
 package import DecreeShardState
 
-/// A backup's copy of a table, which no other program has open. Shards are copied at different moments, so a backup *rolls each copy
-/// forward* by applying a `BackupLog` with the replicas' state machine. It then *settles* the copy: it finishes or drops the commands and
-/// transactions that are still open (docs/internals/backups.md).
+/// A backup's copy of one shard's table, which no other program has open. Shards are copied at different moments, so a backup brings each
+/// copy to a common point by applying a `BackupLog` with the replicas' state machine. It then finishes or drops the commands and
+/// transactions that are still open in the copy (docs/internals/backups.md).
 ///
 /// The file is open only during a call, so that a backup of many shards has one of them in memory at a time.
 package struct BackupTable: Sendable {
@@ -53,7 +53,7 @@ package struct BackupTable: Sendable {
         return (state.appliedUpTo, state.stamp, state.keyCount)
     }
 
-    /// Replaces the record of which keys the shard serves.
+    /// Replaces the record of the key ranges that have moved into or out of the shard, which decides the keys that it serves.
     package func replaceTransfers(_ transfers: KeyTransfers) throws(StorageError) {
         let connection: Connection = try Database.connect(path, .readWrite, vfs: environment.vfs)
         try TransferTable.write(transfers.all, connection)
@@ -75,28 +75,29 @@ package struct BackupTable: Sendable {
             try log.forEachPage(after: start, through: end) { (entries) throws(StorageError) in
                 for entry in entries { group.addChosen(entry) }
                 try table.replay(entries)
-                // Discard the reports of changed transactions. Only a running replica consumes them, so they would pile up here.
+                // Discard the notifications about cross-shard transactions. Only a running replica consumes them, so they would pile up
+                // here.
                 _ = table.applied.takePartChanges()
                 observer.onProgress?(table.applied.appliedUpTo)
             }
         }
     }
 
-    /// Applies the entries that `settle` has returned for another copy of the table. Does nothing unless this copy is at the slot where
-    /// that one was.
+    /// Applies the entries that `resolveOpenWork` has returned for another copy of the same table. Does nothing unless the first of them is
+    /// for this copy's next slot.
     package func applySettlingEntries(_ entries: [SlottedEntry], _ observer: Observer) throws(StorageError) {
         guard try entries.first?.slot == position().slot.next else { return }
         try withOpenTable(observer) { (table, _) throws(StorageError) in try table.replay(entries) }
     }
 
-    /// Leaves nothing open in the table: finishes the long commands, cancels the writes that wait for locks, commits the transactions
-    /// across shards that `commits` names, and aborts the others. It does so by applying entries of its own, which the cluster's log does
-    /// not have, and returns them.
+    /// Leaves no unfinished command or transaction in the table. It completes partly applied commands, cancels the writes that wait for
+    /// locks, commits the cross-shard transactions that `commits` names, and aborts the others. To do so it makes up log entries, which the
+    /// cluster's log does not have, applies them, and returns them.
     package func settle(committing commits: [TransactionID: [PreparedSlot]]) throws(StorageError) -> [SlottedEntry] {
         guard !Self.nextSettlingMutations(try TableFile.machine(openForReading()).deferred, commits).isEmpty else { return [] }
         var added: [SlottedEntry] = []
         try withOpenTable { (table, _) throws(StorageError) in
-            // A decision may let a waiting prepare or lock through, which then needs a decision too.
+            // Repeat, since a commit or abort releases locks. A waiting transaction may then acquire them, and has to be decided too.
             while case let mutations = Self.nextSettlingMutations(table.applied.deferred, commits), !mutations.isEmpty {
                 for mutation in mutations { added.append(try Self.apply(mutation, to: &table)) }
             }
@@ -104,7 +105,8 @@ package struct BackupTable: Sendable {
         return added
     }
 
-    /// Like `settle`, but leaves open the transactions that `commits` does not name, for an operator to look at.
+    /// Like `resolveOpenWork`, but does not abort the transactions that are missing from `commits`. They stay open for an operator to
+    /// inspect.
     package func settleKeepingUndecided(committing commits: [TransactionID: [PreparedSlot]], _ observer: Observer = Observer())
         throws(StorageError)
     {
@@ -132,8 +134,8 @@ package struct BackupTable: Sendable {
 
     private static func nextSettlingMutations(_ deferred: DeferredCommands, _ commits: [TransactionID: [PreparedSlot]]) -> [Mutation] {
         if deferred.wantsStep { return [.step(workMax: .max)] }
-        // Cancel the writes that wait for locks before any decision releases those. The cluster may yet refuse such a write, so the backup
-        // must not apply it.
+        // Cancel the writes that wait for locks first, since a commit or abort would release the locks and let them run. The live cluster
+        // may yet refuse such a write, so the backup must not apply it.
         if case let writes = deferred.waitingWrites, !writes.isEmpty { return [.cancel(writes)] }
         let parts: [OpenTransaction] = deferred.parts.all.map(\.open)
         let decisions: [Mutation] = parts.filter { $0.state != .committed }.map { part in

@@ -1,10 +1,11 @@
 package import DecreePaxos
 
-/// Tells when each entry in a continuous backup's log was written, for a point-in-time restore. That is the entry's stamp, unless the stamp
-/// lay in the future when the backup follower fetched it. Stamps never decrease, so one leader whose clock was ahead also spoils the stamps
-/// of its successors.
+/// Tells when each entry in a continuous backup's log was written, for a point-in-time restore. Normally that is the entry's stamp, the
+/// leader's wall clock. But a leader whose clock is ahead writes stamps in the future, and so do its successors, since stamps never
+/// decrease. The backup records a corrected time for such entries when it fetches them.
 package struct EntryTimes {
-    /// A time that replaces the stamps of the entries in `slots`, which lay in the future. None of them was acknowledged before `time`.
+    /// The write time to assume for a range of entries whose stamps lay in the future when the backup fetched them. None of these entries
+    /// was acknowledged before that time.
     package struct Correction {
         package let slots: ClosedRange<Slot>
         package let time: UInt64
@@ -18,12 +19,12 @@ package struct EntryTimes {
     /// How far a stamp may be ahead of the nodes' clocks and still be trusted as its entry's time.
     package static let skewMillisecondsMax: UInt64 = 1_000
 
-    /// The corrections, ascending by slot.
+    /// The replacement times for entries with stamps in the future, ascending by slot.
     private let corrections: [Correction]
-    /// For each correction, the earliest time of it and all later ones.
+    /// Element `i` is the smallest corrected time in `stampCorrections[i...]`.
     private let earliestTimes: [UInt64]
-    /// Whether the log's last stamp was still ahead of the clocks when the backup follower last polled. Only then does `time(of:)` use
-    /// `upperBound(of:)`. Otherwise the clocks may just have been behind for a while, and the stamps right.
+    /// Whether the last entry's stamp was still ahead of the nodes' clocks when the backup last polled the cluster. Only then are write
+    /// times capped by `latestPossibleWriteTime(of:)`. Otherwise the stamps may be right, and the clocks were just slow for a while.
     package var isLastStampInFuture: Bool = false
 
     init(corrections: [Correction]) {
@@ -35,7 +36,7 @@ package struct EntryTimes {
         corrections.prefix(correctionCount(upTo: slot)).last.flatMap { $0.slots.contains(slot) ? $0 : nil }
     }
 
-    /// The number of corrections that begin at this slot or before it.
+    /// The number of stamp corrections whose slot range begins at or before `slot`.
     private func correctionCount(upTo slot: Slot) -> Int {
         var low: Int = 0
         var high: Int = corrections.count
@@ -46,8 +47,9 @@ package struct EntryTimes {
         return low
     }
 
-    /// Returns the latest time at which the entry can have been written, given that the nodes' clocks were set back after it was fetched
-    /// and have been right since. Returns nil if they were not set back.
+    /// Returns the latest time at which the entry can have been written: the earliest corrected time of any later entry. This assumes that
+    /// the nodes' clocks were set back in between, and have been right since. Returns nil unless the entry's own time exceeds that bound by
+    /// more than the tolerated clock skew.
     package func upperBound(of row: SlottedEntry) -> UInt64? {
         let time: UInt64 = correction(of: row.slot)?.time ?? row.entry.stamp.rawValue
         guard let later = earliestTimes.dropFirst(correctionCount(upTo: row.slot)).first else { return nil }

@@ -9,8 +9,8 @@ import DecreeSQLite
 /// moment has a valid prefix of each.
 ///
 /// A segment has the entries from its slot on, and is valid up to where the next one begins. It is a series of frames, each with three u64
-/// (last slot, length of the body, checksum of the body) and then the body, a `LogPage`. If the slot is 0, the body is instead an
-/// `EntryTimes.Correction`, as three u64.
+/// (last slot, length of the body, checksum of the body) and then the body, a `LogPage`. If the slot is 0, the body is instead a
+/// `FutureStampCorrection`, as three u64.
 final class LogSegments {
     private struct Frame {
         let lastSlot: Slot
@@ -27,28 +27,27 @@ final class LogSegments {
     private let prefix: String
     private let fileSystem: any StorageFileSystem
     private let copyCount: () -> Int
-    /// The result of `copyCount` at the last append.
+    /// How many copies of the backup's directory had begun at the last append. If another has begun since, a new segment starts.
     private var lastCopyCount: Int = 0
     private var cachedFirstSlots: [Slot]?
-    /// The segment that appends go to. It is always one that this instance has created, since an earlier process may have left half a frame
-    /// at the end of its last one.
+    /// The segment file that appends go to. A segment of an earlier process is never continued, since it may end in half a frame.
     private var openSegment: (path: String, byteCount: UInt64)?
 
     private static let segmentBytes: UInt64 = 4 << 20
     private static let headerBytes: Int = 24
 
-    /// `prefix` is the segments' path without `.SLOT.log`, and has to include a directory. `copyCount` returns how many copies of that
-    /// directory have begun.
+    /// `prefix` is the segments' path without `.SLOT.log`, and has to include a directory. `countDirectoryCopies` returns how often another
+    /// program, such as `rsync`, has begun to copy that directory.
     init(_ prefix: String, _ fileSystem: any StorageFileSystem, copyCount: @escaping () -> Int) {
         self.prefix = prefix
         self.fileSystem = fileSystem
         self.copyCount = copyCount
     }
 
-    /// Appends consecutive entries. They are durable on return, but the name of a new segment only after the next sync of the directory.
+    /// Appends consecutive entries, and syncs them. The name of a new segment file is durable only once the caller syncs the directory.
     ///
-    /// A killed backup follower may have left segments beyond its last recorded slot. Those are rewritten under the same names, and not
-    /// just deleted: a copy of the directory could keep a deleted one, which would hide later entries there.
+    /// A killed backup process may have left segments beyond the last slot that it recorded. They are rewritten under the same names
+    /// instead of deleted. An incremental copy of the directory could keep a deleted segment, which would hide later entries in that copy.
     func append(_ entries: [SlottedEntry]) throws(StorageError) {
         var rest: ArraySlice<SlottedEntry> = entries[...]
         while let first = rest.first?.slot {
@@ -57,7 +56,8 @@ final class LogSegments {
             let page: [SlottedEntry] = Array(rest.prefix { $0.slot < next })
             let last: Slot = first.advanced(by: page.count - 1)
             let frame: [UInt8] = Self.encodeFrame(LogPage(page, availableUpTo: last).bytes, last: last)
-            // Check for a new copy of the directory as late as possible, so that one can hardly begin between the check and the write.
+            // A segment must not grow while another program copies the directory. Check for that as late as possible, just before the
+            // write.
             let copies: Int = copyCount()
             if copies != lastCopyCount || openSegment?.byteCount ?? .max >= Self.segmentBytes || all.contains(first) {
                 try fileSystem.delete(path(first))
@@ -97,7 +97,7 @@ final class LogSegments {
         return page
     }
 
-    /// Returns the stored corrections of entries' times, ascending by slot. It reads all segments up to `end` for that.
+    /// Returns the replacement times for entries with stamps in the future, ascending by slot. It reads all segments up to `end`.
     func corrections(through end: Slot) throws(StorageError) -> [EntryTimes.Correction] {
         var all: [EntryTimes.Correction] = []
         for first in try firstSlots() where first <= end {

@@ -15,7 +15,8 @@ package struct ReplicaCopy {
     package init(of replica: StoredReplica) throws(StorageError) {
         // Ignore an unreadable table here, since a snapshot or the log alone may be enough.
         let damage = try replica.log.scan(appliedUpTo: (try? replica.table())?.appliedUpTo ?? .none)
-        // The scan covers the whole log, because damage may have moved the row of an open slot to the row id of a chosen one.
+        // Damage in a slot that is not known to be chosen is fatal, since an accepted entry may be lost. The scan above covers the whole
+        // log to find it, because the damaged row may sit at the row id of a chosen slot.
         if let slot = damage.openSlots.first?.lowerBound { throw .damaged(replica.ledgerPath, "it has no sound row at slot \(slot)") }
         self.replica = replica
         logBaseSlot = damage.chosenSlots.last?.upperBound ?? replica.compactedUpTo
@@ -33,15 +34,15 @@ package struct ReplicaCopy {
     }
 
     /// Copies the table to `table` and the log to `logPath`, and returns that log. It includes the entries that this replica or the
-    /// `others` of its group have accepted but do not know to be chosen, since those may have been acknowledged. Gaps between them get
-    /// no-operations, as a new leader would fill them after phase 1.
+    /// `others` of its group have accepted but do not know to be chosen, since those may have been acknowledged. Gaps between them are
+    /// filled with no-ops, as a new leader would fill them after phase 1.
     package func write(to table: BackupTable, logPath: String, with others: [StoredReplica]) throws(StorageError) -> BackupLog {
         if let base = baseTablePath { try table.copy(from: base) } else { try table.makeEmpty(for: replica.owner) }
         return try writeLog(to: logPath, with: others)
     }
 
-    /// Like `write`, but copies the table row by row instead of page by page. That leaves behind any damage in free pages and views, which
-    /// the check of the rows has not read.
+    /// Like `writeTableAndLog`, but copies the table row by row instead of page by page. The copy is then free of any damage in free pages
+    /// and view definitions, which the verification of rows does not detect.
     package func salvage(to table: BackupTable, logPath: String, with others: [StoredReplica]) throws(StorageError) -> (
         BackupLog, TableLosses
     ) {

@@ -4,12 +4,12 @@ import DecreeShardState
 
 /// Creates a replica's directory from a backup, while the node is stopped.
 ///
-/// The replica gets a new incarnation. It has promised nothing, and votes only once all first members of its group hold the same backup. It
-/// has the backup's keys but not its sessions, because no client of the old cluster continues one. A witness takes only the backup's slot
-/// and hash, its `Origin`.
+/// The replica gets a new incarnation (its random identity) and has promised nothing. It votes only once all bootstrap members of its group
+/// hold the same backup. It has the backup's keys but not its client sessions, because no client of the old cluster continues one. A
+/// witness stores no keys, and records only the backup's slot and hash.
 package enum ReplicaRestore {
     /// Restores the snapshot file `backup`, which stays unchanged, into the empty directory of `replica`. On return everything is durable.
-    /// After a failure the node's `RestoreMark` is still there, so the leftover files are never opened as a replica.
+    /// After a failure the node's `RESTORING` marker file remains, and keeps the node from starting on the leftover files.
     package static func restore(
         _ backup: String, to replica: ReplicaDirectory, environment: StorageEnvironment = .operatingSystem(), random: () -> UInt64
     ) throws(StorageError) -> Origin {
@@ -25,7 +25,8 @@ package enum ReplicaRestore {
             throw StorageError(
                 .foreign, "\(backup) is a backup of shard \(contents.state.owner.shardName), not of \(replica.owner.shardName)")
         }
-        // The origin has to be the same on every member that gets the same backup. It covers the rows only, since the sessions are dropped.
+        // Members compare this slot and hash at bootstrap, to confirm that they have the same backup. The hash leaves out the sessions,
+        // since a restore drops them.
         let origin = Origin(slot: contents.state.appliedUpTo, hash: contents.state.rowsHash)
         guard origin.slot > .none else { throw StorageError(.other, "\(backup) holds nothing: an empty replica needs no backup") }
         let incarnation = Incarnation(random: random(), isWitness: replica.makesWitness)
@@ -35,7 +36,7 @@ package enum ReplicaRestore {
         let checksums = try TableChecksums(path: copy, environment: environment).compute()
         let table = try TableFiles(replica.path, fileSystem).adopt(
             copy, checksums: checksums, as: expected, forgetsSessions: true, environment)
-        // Ignore a failure to link to the table. The first start tries again, and reports it.
+        // Ignore a failure to create the symlink to the table's file. The node tries again when it starts, and reports a failure then.
         TableFiles(replica.path, fileSystem).updateSymlink(to: table.generation) { _ in }
         // The ledger comes last: without one, the directory is not a replica.
         let fresh = LedgerFile.InitialState(

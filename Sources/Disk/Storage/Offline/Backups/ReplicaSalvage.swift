@@ -13,8 +13,8 @@ package struct ReplicaSalvage {
     /// The replica's tables and snapshots, newest first.
     private let tables: [(slot: Slot, path: String)]
 
-    /// Finds the tables and logs to salvage. `members` are replicas of the shard with intact ledgers, whose logs can fill gaps in this
-    /// one's.
+    /// Finds the tables and logs to salvage. `members` are other replicas of the shard with intact ledgers. Their logs can fill gaps in
+    /// this replica's log.
     package init(directory: String, members: [StoredReplica] = []) throws(StorageError) {
         let replica = try? StoredReplica(directory: directory)
         var files = StoredReplica.snapshots(in: directory)
@@ -54,8 +54,8 @@ package struct ReplicaSalvage {
         try body(merged)
     }
 
-    /// Salvages the replica that loses least, into `table` and a log at `logPath`. Each slot by which a replica lags counts as one lost
-    /// key.
+    /// Picks the replica that would lose the fewest keys, and salvages it into `table` and a log at `logPath`. In that comparison, each
+    /// slot by which a replica lags behind the newest one counts as one lost key.
     package static func write(bestOf replicas: [ReplicaSalvage], to table: BackupTable, logPath: String, as owner: ReplicaOwner)
         throws(StorageError) -> (BackupLog, TableLosses)
     {

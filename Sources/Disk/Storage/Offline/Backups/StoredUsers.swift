@@ -15,8 +15,8 @@ package enum StoredUsers {
         try StoredTable.ifPresent(path)?.value(of: Array(key.utf8)).map { String(decoding: $0, as: UTF8.self) }
     }
 
-    /// Returns each JSON text of the users that these entries of the cluster map's log try to write. Each write is a compare-and-swap that
-    /// raises the version, so of several texts with one version, the first has won.
+    /// Returns each value that these entries of the cluster map's log try to store as the ACL users' JSON, in log order. Each write is a
+    /// compare-and-swap that raises the JSON's version. So if several values have the same version, only the first took effect.
     package static func proposedJSONTexts(in entries: [SlottedEntry]) -> [String] {
         var texts: [String] = []
         for case .command(let bytes) in entries.map(\.entry.content) {
@@ -34,15 +34,15 @@ package enum StoredUsers {
         } ?? nil
     }
 
-    /// Stores the users in an extra SQL table of a single-file backup, which has no `users.json` for them.
+    /// Stores the ACL users in an extra SQL table of a single-file backup. A backup directory has the file `users.json` for them instead.
     package static func add(_ text: String, toBackup path: String) throws(StorageError) {
         let connection: Connection = try Database.connect(path, .readWrite, vfs: nil)
         try connection.execute("CREATE TABLE saved_users (json TEXT NOT NULL)")
         try connection.prepare("INSERT INTO saved_users VALUES (?1)").run(with: text)
     }
 
-    /// Erases the users from a backup's copy before it becomes a replica's table. Otherwise each of that replica's snapshots would contain
-    /// them.
+    /// Erases the ACL users from a backup's copy before it becomes a replica's table, so that they do not end up in that replica's
+    /// snapshots.
     static func remove(fromCopy path: String, vfs: String?) throws(StorageError) {
         let connection: Connection = try Database.connect(path, .readWrite, vfs: vfs)
         try connection.execute("PRAGMA secure_delete = ON; DROP TABLE IF EXISTS saved_users")

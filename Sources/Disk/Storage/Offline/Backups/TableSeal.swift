@@ -3,11 +3,12 @@ import DecreePaxos
 package import DecreeSQLite
 
 /// A fingerprint of the rows in a backup's table. Adding an index or a view, `ANALYZE` and `VACUUM` change the file's hash but not its
-/// rows, so the seal lets a restore accept a file that was edited in these ways.
+/// rows. The fingerprint lets a restore accept a file that an operator has edited in these ways.
 package struct TableSeal: Codable, Hashable, Sendable {
-    /// The table's slot, the hash of its rows, and the hash of their schema.
+    /// The table's applied slot, the hash of its rows and the hash of its schema, separated by spaces.
     private let rows: String
-    /// The file change counter in SQLite's header. Each commit raises it and damage hardly ever does, so it tells edits from damage.
+    /// The file change counter in SQLite's header. Each commit raises it and damage hardly ever does, so it distinguishes a deliberate edit
+    /// from damage.
     private let commits: Int
 
     init(_ connection: borrowing Connection) throws(StorageError) {
@@ -20,10 +21,10 @@ package struct TableSeal: Codable, Hashable, Sendable {
         try connection.readFile(at: 24, count: 4).reduce(0) { $0 << 8 | Int($1) }
     }
 
-    /// Whether SQLite has committed to the file at `path` since this seal was taken.
+    /// Whether SQLite has committed to the file at `path` since this fingerprint was taken.
     package func isEdited(_ path: String) -> Bool { (try? Self.commitCount(Database.connect(path, .immutable, vfs: nil))) ?? 0 > commits }
 
-    /// Returns whether the file at `path` has the sealed rows and schema. It reads all rows, and throws if any is damaged.
+    /// Returns whether the rows and schema of the file at `path` match this fingerprint. It reads all rows, and throws if any is damaged.
     package func hasSameRows(_ path: String) throws(StorageError) -> Bool {
         _ = try SnapshotContents(path: path, vfs: nil)
         let connection = try Database.connect(path, .immutable, vfs: nil)

@@ -2,13 +2,13 @@ import DecreePaxos
 import DecreeRows
 package import DecreeSQLite
 
-/// A temporary SQLite file with the view `writes`, which `decree sql` fills from the logs.
+/// A temporary SQLite file whose view `writes` lists the write commands in the shards' logs, so that `decree sql` can query them.
 package final class WritesFile {
     /// One logged command with the keys that it writes. Its text is stored once, however many keys it has.
     package struct Row {
         package enum Keys {
             case named([(database: UInt8, name: [UInt8])])
-            /// The command flushes this database, or all databases if it is nil.
+            /// The command is a `FLUSHDB` of this database, or a `FLUSHALL` if the database is nil.
             case flushed(database: UInt8?)
         }
 
@@ -32,8 +32,8 @@ package final class WritesFile {
     }
 
     private let path: String
-    /// The shard whose rows are being added, and for each database the last rowid of `logged_keys` at its latest flush, or when the shard
-    /// began. The database's next flush lists the keys after that rowid.
+    /// The shard being added, and one rowid of `logged_keys` for each Redis database: the last one at that database's latest flush, or
+    /// before the shard's first row. The next `FLUSHDB` or `FLUSHALL` is listed as deleting the keys in the rows after it.
     private var flushBoundaries: (shard: String, lastRows: [Int64])?
 
     package init(path: String) throws(StorageError) {
@@ -82,8 +82,8 @@ package final class WritesFile {
         try transaction.commit()
     }
 
-    /// Adds the rows of a flush to `logged_keys`: one without a key, and one for each key that the log has written since the previous
-    /// flush.
+    /// Records a `FLUSHDB` or `FLUSHALL` in `logged_keys`. It adds one row without a key, so that the command always shows, and one row for
+    /// each key that the log has written since the previous flush.
     private func addFlush(_ id: Int64, of database: UInt8?, _ connection: borrowing Connection) throws(StorageError) {
         try connection.execute("INSERT INTO logged_keys (id) VALUES (\(id))")
         for (number, last) in (flushBoundaries?.lastRows ?? []).enumerated() where database == nil || database == UInt8(number) {

@@ -3,7 +3,8 @@ import DecreeSQLite
 
 /// Reads a whole ledger and reports all damage, where opening it would stop at the first. It changes nothing.
 package enum LedgerVerification {
-    /// Verifies the ledger in a replica's directory (`DIR/shard`). Unless its node `isRunning`, the caller holds the node's `LOCK`.
+    /// Verifies the ledger in a replica's directory (`DIR/shard`). If `isRunning` is false, the caller has to hold the node's `LOCK` file,
+    /// so that the node can't start meanwhile.
     package static func findings(inReplica directory: String, isRunning: Bool = false) -> [Finding] {
         let path = ReplicaDirectory.ledgerPath(directory)
         var findings: [Finding] = []
@@ -15,8 +16,8 @@ package enum LedgerVerification {
                 if !findings.contains(finding) { findings.append(finding) }
             }
         }
-        // Compare files with each other only if the node is stopped. A running node changes them between two reads, and has made these
-        // checks at its start.
+        // Run the checks that compare two files only if the node is stopped. A running node could change the files between the two reads,
+        // and has made the same checks when it started.
         if !isRunning { check { () throws(StorageError) in try walFindings(path) } }
         check { () throws(StorageError) in try pageFindings(path) }
         check { () throws(StorageError) in

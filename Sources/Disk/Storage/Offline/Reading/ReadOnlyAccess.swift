@@ -25,8 +25,8 @@ enum ReadOnlyAccess {
         throw StorageError(.busy, "\(path): the node starts and stops too often for it to be read")
     }
 
-    /// Scans the write-ahead log of a database whose node is stopped. It does so without SQLite, which silently ignores all after a bad
-    /// frame.
+    /// Parses the write-ahead log of a database whose node is stopped. It bypasses SQLite, which would silently ignore everything after a
+    /// bad frame.
     static func writeAheadLog(of path: String) throws(StorageError) -> WriteAheadLog {
         var log = WriteAheadLog()
         if hasWAL(path) { try FileSystem.readChunks(of: path + "-wal") { log.parse($0) } }

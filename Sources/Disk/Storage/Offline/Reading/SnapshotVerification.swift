@@ -22,7 +22,8 @@ package enum SnapshotVerification {
         }
     }
 
-    /// Whether a start could rebuild the table from this snapshot: it is intact, and a quorum has agreed on it. A start deletes the others.
+    /// Whether a starting node could rebuild its table from this snapshot. The snapshot has to be intact, and a quorum has to have
+    /// confirmed its rows. A starting node deletes unconfirmed snapshots.
     static func canBecomeTable(at slot: Slot, inReplica directory: String) -> Bool {
         let folder = ReplicaDirectory.snapshotsPath(directory)
         return (try? SnapshotHashFile(at: slot, in: folder, FileSystem()))?.isAgreed == true && finding(slot, folder).severity == .intact

@@ -14,7 +14,7 @@ package struct StoredKeys: Sendable {
         case backup(path: String)
     }
 
-    /// Takes the `transfers` from the caller, and so reads no file until a key is looked up.
+    /// Reads no file until a key is looked up, since the caller supplies the shard's record of moved key ranges.
     package init(replica directory: String, transfers: KeyTransfers) {
         self.transfers = transfers
         source = .replica(directory: directory)
@@ -32,8 +32,8 @@ package struct StoredKeys: Sendable {
     /// Returns any key of the table that lies in one of these ranges, or nil if there is none.
     package func key(in ranges: [KeyBounds]) throws(StorageError) -> [UInt8]? { ranges.isEmpty ? nil : try table()?.key(in: ranges) }
 
-    /// Returns any key in these ranges that the log writes after the slot of the table's file. After a crash, such a write may have been
-    /// acknowledged and be in no table yet.
+    /// Returns any key in these ranges that is written by a log entry that the table's file has not applied yet. After a crash, such a
+    /// write may have been acknowledged although no table has it.
     package func loggedKey(in ranges: [KeyBounds]) throws(StorageError) -> [UInt8]? {
         guard !ranges.isEmpty, case .replica(let directory) = source else { return nil }
         var found: [UInt8]?
@@ -47,8 +47,8 @@ package struct StoredKeys: Sendable {
         return found
     }
 
-    /// Returns the keys that a mutation may store. Keys that it only watches or deletes are left out, since release 0.2.0 logged watched
-    /// keys of other shards.
+    /// Returns the keys that a mutation may store. Keys that it only watches or deletes are left out: in logs of release 0.2.0, a watched
+    /// key may belong to another shard, and must not count as stored here.
     private static func keys(writtenBy mutation: Mutation) -> [[UInt8]] {
         switch mutation {
         case .transaction(let transaction):

@@ -1,8 +1,8 @@
 package import DecreePaxos
 package import DecreeSQLite
 
-/// Reads a ledger's log for a tool, whether its node runs or not. It verifies each row's checksum, and that the row id is the one for its
-/// slot.
+/// Reads a ledger's log for a command-line tool, whether its node runs or not. It verifies each row's checksum, and that the row is stored
+/// at the row id that belongs to its slot.
 package struct StoredLog: Sendable {
     /// The slots whose rows are missing, or are not what was written.
     package struct Damage {
@@ -24,9 +24,9 @@ package struct StoredLog: Sendable {
         throw StorageError(.damaged, "\(path) lacks slot \(slot), or its row is damaged; ask another node, \(advice)")
     }
 
-    /// Passes the intact entries after `first` to `body`, ascending, and returns the damage found. A read transaction stays open only for
-    /// one page of entries. `appliedUpTo` is the table's slot: a missing row up to there is damage, even if the ledger does not know yet
-    /// that the slot is chosen.
+    /// Passes the intact entries after `first` to `body`, ascending, and returns the damage found. Each batch of entries is read in a
+    /// transaction of its own. `appliedUpTo` is the last slot that the table has applied. A missing row up to there counts as damage, even
+    /// if the ledger has not recorded yet that the slot is chosen.
     package func scan(
         after first: Slot = .none, appliedUpTo: Slot = .none, _ body: ([SlottedEntry]) throws(StorageError) -> Void = { _ in }
     ) throws(StorageError) -> Damage {
@@ -43,8 +43,8 @@ package struct StoredLog: Sendable {
         return damage
     }
 
-    /// Reads one page of entries, and returns the slot at which the next page begins. It rereads the segment map each time, because a
-    /// running node compacts its log and reuses the row ids.
+    /// Reads one batch of entries, and returns it with the slot at which the next batch begins. The mapping from slots to row ids is reread
+    /// each time, because a running node compacts its log and reuses the row ids.
     private func page(from: Slot, appliedUpTo: Slot, _ connection: borrowing Connection, _ damage: inout Damage) throws(StorageError)
         -> (entries: [SlottedEntry], next: Slot?)
     {
@@ -76,8 +76,8 @@ package struct StoredLog: Sendable {
         return (entries, nil)
     }
 
-    /// Passes the consecutive intact entries after `first` to `body`, using nothing but `log_rows`, for a ledger whose other SQL tables may
-    /// be damaged. Row ids can be ignored, since each row's checksum covers its slot.
+    /// Passes the consecutive intact entries after `first` to `body`. It reads only `log_rows`, since the ledger's other SQL tables may be
+    /// damaged. It need not check row ids, because each row's checksum covers its slot.
     func salvage(after first: Slot, _ body: ([SlottedEntry]) throws(StorageError) -> Void) throws(StorageError) {
         var page: [SlottedEntry] = []
         do throws(StorageError) {

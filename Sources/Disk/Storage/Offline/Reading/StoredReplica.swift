@@ -4,9 +4,9 @@ package import DecreeSQLite
 /// A read-only view of a replica's files for the command-line tools, whether its node runs or not. It verifies what it reads.
 package struct StoredReplica: Sendable {
     package let directory: String
-    /// The newest slot that the log has, or has compacted.
+    /// The highest slot in the log. If compaction has removed all entries, the last compacted slot.
     package let lastSlot: Slot
-    /// The members that bootstrap the group, once this replica has stored them.
+    /// The members of the group's initial configuration, as this replica's ledger has recorded them. Empty until it has.
     package let firstMembers: [Configuration.Member]
     private let header: LedgerHeader
 
@@ -34,8 +34,8 @@ package struct StoredReplica: Sendable {
         self.directory = directory
         self.header = header
         lastSlot = max(try header.segmentMap.newestSlot(connection), header.acceptor.compactedUpTo)
-        // Only a founding member has rows in the SQL table `genesis`. A member that joined later got the first configuration with its
-        // snapshot, so look there first.
+        // Take the initial members from the configuration at slot 0, which a member that joined later got with its snapshot. Fall back on
+        // the SQL table `genesis`, which has rows only on a founding member.
         let genesis = try Members.genesis(connection)
         firstMembers = header.group.configurations.first { $0.slot == .none }?.configuration.members ?? genesis
     }
@@ -53,19 +53,19 @@ package struct StoredReplica: Sendable {
     package var hasWAL: Bool { ReadOnlyAccess.hasWAL(ledgerPath) }
     package var log: StoredLog { StoredLog(path: ledgerPath) }
 
-    /// Whether the replica has yet to finish bootstrap: it waits for the other first members, or has not met its group.
+    /// Whether the replica has yet to finish bootstrap: it has not contacted its group, or waits for the other founding members.
     package var awaitsBootstrap: Bool { stage == .bootstrapping || stage == .ready }
     /// Whether the replica holds a copy of its shard's keys. A witness does not, nor does a replica that has never been part of its group.
     package var hasKeys: Bool { hasJoined && !identity.incarnation.isWitness }
-    /// The group's first members, which identify the group: a restore or a recovery gives it other ones. Empty if the replica has never
-    /// been part of any group.
+    /// The members that founded the group, or none if this replica has never joined a group. They identify the group, since a restore or a
+    /// recovery founds a new one with other member ids.
     package var genesis: [Configuration.Member] { hasJoined ? firstMembers : [] }
-    /// Whether the replica has bootstrapped its group, and still votes.
+    /// Whether the replica is one of the group's founding members, and still votes.
     package var isFirstMember: Bool { genesis.contains { $0.memberID == voterID } }
     var isOnlyMember: Bool { header.group.hasSingleMember }
     private var hasJoined: Bool { stage == .bootstrapped || chosenUpTo > .none }
-    /// The member id under which the replica votes, or nil if it does not vote. A directory that was put back to an earlier state does not,
-    /// for example, since it has forgotten what it accepted.
+    /// The member id under which the replica votes, or nil if it does not vote. For example, a replica whose directory was restored from an
+    /// old copy does not vote, since it has forgotten what it accepted.
     private var voterID: MemberID? { stage == .bootstrapped ? identity.memberID : nil }
 
     /// Returns the replica's table. Throws if it belongs to another ledger, or if the log has compacted entries that the table lacks.
@@ -79,8 +79,8 @@ package struct StoredReplica: Sendable {
         return table
     }
 
-    /// Throws if the ledger is an older copy, which shows in a table that has applied more than the log has. Such a ledger may name a table
-    /// that has been replaced since, so the newest table is checked if the named one is missing.
+    /// Throws if the table has applied slots beyond the end of the log, which means that the ledger was replaced with an old copy. Such a
+    /// ledger may refer to a table file that no longer exists. In that case the newest table file is checked instead.
     func checkLedgerIsNotOlderCopy() throws(StorageError) {
         let newest = try TableFiles(directory, FileSystem()).generations().max() ?? 0
         let path = FileLookup.mayExist(tablePath) ? tablePath : ReplicaDirectory.tablePath(directory, generation: newest)
@@ -103,9 +103,9 @@ package struct StoredReplica: Sendable {
         return Dictionary(rows ?? []) { $1 }
     }
 
-    /// Whether every quorum that may have chosen a slot after `chosenUpTo` includes this replica or one of the `others` of its group. If
-    /// so, their logs together have every chosen entry. A new configuration counts once one of them has accepted it, since its members may
-    /// have gone on without them.
+    /// Whether this replica and the `others` together intersect every quorum that may have chosen a slot after `chosenUpTo`. If so, their
+    /// logs hold every chosen entry. The quorums of a configuration that one of them has merely accepted count too, since that
+    /// configuration may have been chosen without their knowledge.
     package func intersectsEveryQuorum(with others: [StoredReplica]) throws(StorageError) -> Bool {
         let alpha = UInt64(header.group.settings.last?.settings.alpha ?? Settings().alpha)
         let governing = configurations.lastIndex { $0.slot.rawValue &+ alpha <= chosenUpTo.rawValue &+ 1 }
@@ -125,14 +125,14 @@ package struct StoredReplica: Sendable {
     package func copyHistory(to folder: String) throws(StorageError) {
         try FileSystem().makeDirectory(ReplicaDirectory.snapshotsPath(folder))
         let tables = compactedUpTo == .none ? [] : Self.snapshots(in: directory).map(\.path) + [tablePath]
-        // The ledger comes last, so that it has all that the tables have applied.
+        // Copy the ledger last, so that the copied log reaches at least as far as the copied tables.
         for path in tables + [ledgerPath] where try FileLookup.exists(path) {
             let connection = try Database.connect(path, .readOnly, busyTimeout: Int32(Database.readBusyTimeoutMilliseconds), vfs: nil)
             try connection.prepare("VACUUM INTO ?1").run(with: folder + path.dropFirst(directory.count))
         }
     }
 
-    /// The files of the snapshots in a replica's directory, ascending.
+    /// The snapshot files in a replica's directory, ascending by slot.
     package static func snapshots(in directory: String) -> [(slot: Slot, path: String)] {
         let folder = ReplicaDirectory.snapshotsPath(directory)
         let names = (try? FileSystem().names(in: folder)) ?? []

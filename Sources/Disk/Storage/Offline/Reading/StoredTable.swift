@@ -8,9 +8,9 @@ package import DecreeShardState
 package struct StoredTable: Sendable {
     package let path: String
     let state: TableState
-    /// Whether the file has all views of this release.
+    /// Whether the file has had all schema migrations of this release, and so has all of its SQL views.
     package let hasCurrentSchema: Bool
-    /// Whether any key or field may have a TTL. It is always true for the file of an older release, which is not queried.
+    /// Whether any key or hash field may have a TTL. For a file with an older schema it is assumed to be true, without a query.
     package let mayExpireKeys: Bool
     package let transfers: KeyTransfers
     private let deferred: DeferredCommands
@@ -45,21 +45,21 @@ package struct StoredTable: Sendable {
     package var stamp: Stamp { state.stamp }
     package var keyCount: UInt64 { state.keyCount }
     package var largestID: UInt64 { state.largestRowID }
-    /// The slot of the oldest unfinished command: a long one that runs in steps, or one that waits. Nil if there is none.
+    /// The slot of the oldest command that is not fully applied, because it is applied in steps or waits for another. Nil if there is none.
     package var firstDeferredSlot: Slot? { deferred.firstSlot.map { Slot($0) } }
     /// The open transactions across shards in which this shard is a participant.
     package var openTransactions: [OpenTransaction] { deferred.parts.all.map(\.open) }
-    /// Whether the file has rows that a flush has already hidden from clients, but has not deleted yet.
+    /// Whether the file has rows that `FLUSHDB` or `FLUSHALL` has already hidden from clients, but has not deleted yet.
     package var hasFlushedRows: Bool { !deferred.flushedRows.isEmpty }
 
-    /// Whether a deferred command or an open transaction may change this stored key.
+    /// Whether this key may still be changed by a logged command that is not fully applied, or by an open transaction.
     package func mayChange(_ key: [UInt8]) -> Bool { hasFlushedRows || deferred.write(key) }
 
     package func sessions() throws(StorageError) -> [SessionRecord] {
         try read { (connection) throws(StorageError) in try SessionTable.read(connection) }
     }
 
-    /// Returns the record of the logged commands that the state machine has refused. The file has to have the current schema.
+    /// Returns the record of which logged commands failed when they were applied. The file has to have the current schema.
     package func refusals() throws(StorageError) -> RefusalTable {
         var refusals = try read { (connection) throws(StorageError) in try RefusalTable(connection) }
         addUnreportedRefusals(to: &refusals)

@@ -7,9 +7,9 @@ package enum TableSample {
     private static let idRangesMax: Int64 = 2048
     private static let rowsPerIDRange = 8
 
-    /// Selects the first rows of a range of ids, each with its estimated size. A collection's value is short and begins with its id and its
-    /// element count, which is multiplied by the average size of four elements. A long value is taken for a string without reading `kind`:
-    /// that column is stored after the value, so reading it would load all of the value's pages.
+    /// Selects the first rows of a range of ids, each with its estimated size in bytes. A collection's size is its element count (the
+    /// second number in its `value`) times the average size of four of its elements. A `value` above 1,024 bytes must be a string, so
+    /// `kind` is not read for it: that column is stored after the value, and reading it would load all of the value's pages.
     private static let sampleQuery = """
         SELECT id, substr(key, 1, 1024), 32 + 2 * length(key) + length(value) + CASE WHEN length(value) > 1024 THEN 0 WHEN kind = 0 THEN 0 ELSE
             CAST(substr(CAST(value AS TEXT), instr(CAST(value AS TEXT), ' ') + 1) AS INTEGER) * (

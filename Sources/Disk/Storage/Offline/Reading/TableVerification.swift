@@ -3,12 +3,12 @@ import DecreeSQLite
 
 /// Reads a replica's whole table and reports everything that it finds.
 package enum TableVerification {
-    /// How often the check is tried. It starts over if the running node replaces its table meanwhile.
+    /// The maximum number of attempts to verify a running node's table. An attempt is repeated if the node replaces the table during it.
     private static let attemptsMax = 3
     private static let peerAdvice = "ONLY A PEER CAN REPAIR THAT: verify the other nodes. If none is sound, see decree restore --salvage"
 
-    /// Checks the table of a running node in one read transaction. If it is damaged, leaves a `SuspectMark`, which makes the node check it
-    /// too.
+    /// Checks the table of a running node in one read transaction. If it is damaged, creates a marker file (`SuspectMark`) that tells the
+    /// node to verify the table itself.
     package static func findings(inRunningReplica directory: String) -> [Finding] {
         for _ in 0..<attemptsMax {
             guard let replica = try? StoredReplica(directory: directory) else { return [] }
@@ -45,14 +45,14 @@ package enum TableVerification {
         return Finding(.needsPeer, path, "\(told), and asks for a snapshot within 5 s. \(peerAdvice)")
     }
 
-    /// Returns a finding if the replica is an empty non-member that stands in for a lost one. Such a replica has no table to check, and
-    /// must not be reported as an intact copy of its shard.
+    /// Returns a finding if the replica is an empty replacement for a lost one, and has not joined its group yet. It has no table to check,
+    /// and must not be reported as an intact copy of its shard.
     private static func nonMemberFinding(_ replica: StoredReplica) -> Finding? {
         guard replica.stage == .notMember, replica.chosenUpTo == .none else { return nil }
         return Finding(.needsPeer, replica.directory, "is empty, and not a member of its group: see decree status and decree replace")
     }
 
-    /// Whether `TableRecovery` can make a complete table of the replica's own files.
+    /// Whether `TableRecovery` can rebuild a complete table from the replica's own snapshots and log, without a peer.
     private static func canRebuildTable(of replica: StoredReplica) -> Bool {
         let snapshots = StoredReplica.snapshots(in: replica.directory).map(\.slot).filter { $0 >= replica.compactedUpTo }
         let start = snapshots.last { SnapshotVerification.canBecomeTable(at: $0, inReplica: replica.directory) } ?? .none
