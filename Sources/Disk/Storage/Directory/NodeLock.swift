@@ -4,18 +4,19 @@ import Glibc
 /// Keeps other processes out of a node's directory. It holds a lock on the file `LOCK` there for as long as this value lives, or until
 /// it is released.
 package final class NodeLock: Sendable {
-    /// The descriptor of the `LOCK` file, or -1 if a reader found no such file.
+    /// The descriptor of the `LOCK` file, or -1 if `init(reading:)` found no such file.
     private let descriptor: Int32
 
-    /// The free space that a start needs before it opens a replica, for files such as the cluster file. With less, the reserve is deleted.
+    /// The free disk space that a starting node needs for its small files, such as the cluster file. With less, it deletes `RESERVE`, the
+    /// file that holds disk space back for emergencies.
     private static let freeBytesToStart: UInt64 = 128 << 10
 
     private static var lastErrorIsDiskFull: Bool { errno == ENOSPC || errno == EDQUOT }
 
-    /// Locks the directory exclusively, and creates it if needed. On a full disk it deletes the file `RESERVE` to get space.
+    /// Locks the directory exclusively, and creates it if needed. On a full disk it gets space by deleting the placeholder file `RESERVE`.
     package init(directory: String) throws(StorageError) {
-        // Check the SQLite library here, since everything that changes a node's directory takes this lock first, even a program that embeds
-        // a node.
+        // Refuse an unsuitable SQLite library here, since no writer can bypass this place: every program that changes a node's directory
+        // takes this lock first, even one that embeds a node.
         if let problem = SQLiteLibrary.problem { throw StorageError(.other, problem) }
         try FileSystem().makeDirectory(directory)
         let path = directory + "/LOCK"
@@ -38,8 +39,8 @@ package final class NodeLock: Sendable {
                 defer { close(descriptor) }
                 throw FileSystem.errnoError("write", path)
             }
-            // The process id only serves an error message, so go on without it. Delete the reserve, since the writes that follow need its
-            // space.
+            // The disk is full. Go on without writing the process id, which only serves an error message. Delete the reserve file, to free
+            // space for the writes that follow.
             unlink(reserve)
         }
         self.descriptor = descriptor
@@ -54,7 +55,8 @@ package final class NodeLock: Sendable {
             if errno == ENOENT { return }
             throw FileSystem.errnoError("open", path)
         }
-        // The lock is shared. Others may read as well, and network file systems allow no exclusive lock on a file that is open for reading only.
+        // Take a shared lock, so that several tools can read at the same time. Also, network file systems refuse an exclusive lock on a
+        // read-only descriptor.
         guard flock(descriptor, LOCK_SH | LOCK_NB) == 0 else {
             guard errno == EWOULDBLOCK else { throw FileSystem.errnoError("lock", path) }
             throw StorageError(.inUse, "\(directory) is in use by \(Self.describeLockOwner(descriptor)): stop it first")
@@ -75,7 +77,8 @@ package final class NodeLock: Sendable {
         let count = pread(descriptor, &bytes, bytes.count, 0)
         let digits = bytes.prefix(max(count, 0)).prefix { $0 != UInt8(ascii: "\n") }
         guard let process = Int32(String(decoding: digits, as: UTF8.self)) else { return "another process" }
-        // If no process has this id, the lock's owner is either a reader, which does not write its id, or a process in another container.
+        // If the process id in the file is not in use, the lock belongs to a read-only tool, which writes no id, or to a process in another
+        // container.
         return kill(process, 0) == 0 || errno == EPERM ? "process \(process)" : "process \(process), or by decree verify"
     }
 }

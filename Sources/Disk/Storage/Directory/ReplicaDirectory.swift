@@ -5,16 +5,17 @@ package import DecreeSQLite
 /// the ledger records which generation is current.
 package struct ReplicaDirectory: Hashable, Sendable {
     package let path: String
-    /// The node's directory, which holds `LOCK` and `RESERVE`.
+    /// The node's data directory, which holds the lock file `LOCK` and the disk space reserve `RESERVE`.
     let nodeDirectory: String
     package let owner: ReplicaOwner
-    /// Whether a new replica here is a witness. An existing replica keeps its role.
+    /// Whether a replica that is created here becomes a witness, which votes and stores no keys. An existing replica keeps its role.
     let makesWitness: Bool
-    /// Whether a new replica here replaces a lost one. It then begins as a non-member, and so never bootstraps an empty group.
+    /// Whether a replica that is created here replaces one whose files were lost. It then begins as a non-member of its Paxos group, so
+    /// that it never founds a second, empty group.
     package var replacesLostReplica = false
 
-    /// `nodeDirectory` exists, and the caller holds its `NodeLock` for as long as the replica is open. `folder` lies in it, and is by default
-    /// named after the shard.
+    /// Names the replica's directory: `folder` in `nodeDirectory`, by default the shard's name. `nodeDirectory` must exist, and the caller
+    /// must hold its `NodeDirectoryLock` for as long as the replica is open.
     package init(nodeDirectory: String, owner: ReplicaOwner, folder: String? = nil, makesWitness: Bool = false) throws(StorageError) {
         guard !owner.shardName.isEmpty, !owner.shardName.hasPrefix("."), !owner.shardName.contains("/") else {
             throw StorageError(.other, "a shard's name is a directory's name: '\(owner.shardName)' can't be one")
@@ -25,8 +26,8 @@ package struct ReplicaDirectory: Hashable, Sendable {
         self.makesWitness = makesWitness
     }
 
-    /// Whether the directory has a table while its ledger is missing or empty. That proves a loss, since a ledger is durable before its
-    /// first table is made.
+    /// Whether the directory has a table file while its ledger file is missing or empty. That proves that the ledger was lost, since a
+    /// replica syncs its ledger before it creates its first table.
     package static func hasLostLedger(_ directory: String, _ fileSystem: any StorageFileSystem) throws(StorageError) -> Bool {
         guard try fileSystem.byteCount(of: ledgerPath(directory)) ?? 0 == 0 else { return false }
         return try TableFiles(directory, fileSystem).hasOrHadTable()
@@ -42,7 +43,7 @@ package struct ReplicaDirectory: Hashable, Sendable {
 
     static func snapshotsPath(_ directory: String) -> String { directory + "/snapshots" }
 
-    /// Returns the generation in the name of a table's file, or nil for any other name.
+    /// Returns the generation number in a table file's name, such as 7 for `table-000007.sqlite`. Returns nil for any other name.
     static func tableGeneration(ofName name: Substring) -> UInt64? {
         guard name.hasPrefix(tablePrefix), name.hasSuffix(tableSuffix) else { return nil }
         let generation = UInt64(name.dropFirst(tablePrefix.count).dropLast(tableSuffix.count))

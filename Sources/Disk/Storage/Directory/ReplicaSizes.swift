@@ -6,15 +6,15 @@ package struct ReplicaSizes: Hashable, Sendable {
     package var tableWALBytes: UInt64 = 0
     package var snapshotBytes: UInt64 = 0
 
-    /// The bytes of each write-ahead log that is larger than regular checkpoints would leave it, by the path of its database.
+    /// The sizes of the write-ahead logs that have grown beyond what regular checkpoints allow. The key is the path of the database.
     package private(set) var oversizedWALs: [String: UInt64] = [:]
 
     private static let usualWALBytesMax: UInt64 = 16 << 20
 
     package var totalBytes: UInt64 { ledgerBytes + ledgerWALBytes + tableBytes + tableWALBytes + snapshotBytes }
 
-    /// Measures the files in a replica's directory. The replica may be running, so this opens no file (docs/internals/files.md, rules 2 and
-    /// 3). A file that is deleted meanwhile counts as empty.
+    /// Measures the files in a replica's directory. It opens none of them, since closing one would drop a running replica's SQLite locks
+    /// (docs/internals/files.md, rules 2 and 3). A file that is deleted meanwhile counts as empty.
     package init(of directory: String, _ fileSystem: any StorageFileSystem) {
         func size(_ path: String) -> UInt64 { ((try? fileSystem.byteCount(of: path)) ?? nil) ?? 0 }
         func names(_ directory: String) -> [String] { (try? fileSystem.names(in: directory)) ?? [] }
@@ -22,7 +22,7 @@ package struct ReplicaSizes: Hashable, Sendable {
         ledgerBytes = size(ledgerPath)
         ledgerWALBytes = size(ledgerPath + "-wal")
         if ledgerWALBytes > Self.usualWALBytesMax { oversizedWALs[ledgerPath] = ledgerWALBytes }
-        // Add up all generations, since there are two tables for a moment after a snapshot has been installed.
+        // Add up all table files, since the old and the new one both exist for a moment after a snapshot has been installed.
         for name in names(directory) {
             let base = name.hasSuffix("-wal") ? name.dropLast(4) : name[...]
             guard ReplicaDirectory.tableGeneration(ofName: base) != nil else { continue }

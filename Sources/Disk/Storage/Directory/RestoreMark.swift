@@ -1,26 +1,27 @@
 package import DecreeSQLite
 import Glibc
 
-/// The file `DIR/RESTORING`. It is in a node's directory from before a restore begins until everything restored is durable, and no node starts there
-/// meanwhile. A node that started on half a restore would be empty, and several of them would form a cluster that takes writes.
+/// The marker file `DIR/RESTORING`, which keeps a node from starting on a half-restored backup. It exists from the beginning of a restore
+/// until everything restored is durable. Without it, such a node would start empty, and several of them would form a cluster that accepts
+/// writes.
 package struct RestoreMark {
     private static let fileName = "RESTORING"
-    /// The prefixes of the files that a restore makes in the directory of a shard or of the cluster's map, before the node has ever run.
-    /// Only such files may be deleted as leftovers of an earlier attempt.
+    /// The name prefixes of the files that a restore creates in each replica's folder. When a restore cleans up after an unfinished one, it
+    /// deletes only such files.
     private static let restoredFilePrefixes = ["restoring.sqlite", "table-", "table.sqlite", "ledger.sqlite", "users.json", "held"]
 
     /// The folder for a restore's temporary files. Its name can't collide with a shard's folder, since no shard has a dot in its name.
     package static let scratchFolderName: String = "restoring.files"
-    /// The folder into which a streamed backup is unpacked. It may be the source of the current restore, so `deleteEarlierAttempt` spares
-    /// it, and the restore deletes it itself.
+    /// The folder into which a streamed backup is unpacked. `deleteUnfinishedRestore` spares it, since the current restore may be reading
+    /// from it. The restore deletes it later.
     package static let streamFolderName: String = "restoring.stream"
 
     private let path: String
     private let directory: String
     private let fileSystem = FileSystem()
 
-    /// Whether the directory has the mark. An error counts as false, since the caller gets it again when it reads the directory. A node's
-    /// start uses `checkIsAbsent` instead, which throws the error.
+    /// Whether the directory has the marker file. An I/O error counts as false, since the caller gets it again when it reads the directory.
+    /// A starting node uses `checkIsAbsent` instead, which throws the error.
     package static func exists(in directory: String) -> Bool { (try? FileLookup.exists("\(directory)/\(fileName)")) == true }
 
     package static func checkIsAbsent(in directory: String) throws(StorageError) {
@@ -39,19 +40,20 @@ package struct RestoreMark {
         "\(directory) holds an unfinished restore: run decree restore again, which begins anew, or name another directory"
     }
 
-    /// Deletes what an earlier attempt has left, and makes the mark, which is durable on return. `directory` exists, and the caller holds its
-    /// `NodeLock`.
+    /// Deletes the files of an earlier, unfinished restore, and creates the marker file durably. `directory` must exist, and the caller
+    /// must hold its `NodeDirectoryLock`.
     package init(directory: String) throws(StorageError) {
         path = "\(directory)/\(Self.fileName)"
         self.directory = directory
-        // Throw if the directory can't be listed: `blockingFile` has then found nothing, although a node's files may be there.
+        // An error in listing the directory must be thrown here. The earlier check, `fileBlockingRestore`, takes such a directory for
+        // empty, although it may hold a node's files.
         if try fileSystem.entries(of: directory).contains(Self.fileName) { try deleteEarlierAttempt() }
         try fileSystem.write(Array("decree restore has not finished here: run it again.\n".utf8), to: path, at: 0)
         try fileSystem.sync(path)
         try fileSystem.syncDirectory(directory)
     }
 
-    /// Deletes the mark durably. This is a restore's last step, after everything else is durable, since a node may start from then on.
+    /// Deletes the marker file durably, which allows a node to start. This must be a restore's last step, after everything else is durable.
     package func remove() throws(StorageError) {
         try fileSystem.delete(path)
         try fileSystem.syncDirectory(directory)
@@ -87,7 +89,7 @@ package struct RestoreMark {
 }
 
 extension StorageFileSystem {
-    /// A directory's entries, ascending, without those that the file system creates on a new volume.
+    /// Returns the sorted names in a directory, without `.`, `..` and `lost+found`, which even a new volume has.
     func entries(of directory: String) throws(StorageError) -> [String] {
         try names(in: directory).filter { ![".", "..", "lost+found"].contains($0) }.sorted()
     }

@@ -1,7 +1,7 @@
 import DecreeSQLite
 
-/// Lists, names and deletes the table files in a replica's directory. Each generation of the table has one database file, and companion
-/// files such as its `-wal`.
+/// Lists, names and deletes the table files in a replica's directory. Each time the table is replaced, it gets a new database file with the
+/// next number, its generation. Each database file has sidecar files, such as its `-wal`.
 struct TableFiles: Sendable {
     let directory: String
     let fileSystem: any StorageFileSystem
@@ -16,8 +16,8 @@ struct TableFiles: Sendable {
     static let suspectSuffix = "-suspect"
     private static let companionSuffixes = ["-wal", "-shm", "-journal", checksumsSuffix, partialChecksumsSuffix, suspectSuffix]
 
-    /// Returns the generations that have a table, in no order. Empty files don't count, since the `sqlite3` shell creates one for any
-    /// mistyped name.
+    /// Returns the generation numbers of the table files in the directory, unsorted. Empty files don't count, since the `sqlite3` shell
+    /// creates one for any mistyped name.
     func generations() throws(StorageError) -> [UInt64] {
         var found: [UInt64] = []
         for generation in try generationsIncludingEmptyFiles()
@@ -27,16 +27,16 @@ struct TableFiles: Sendable {
         return found
     }
 
-    /// Whether there is a table, or a table's file that was emptied. An empty file counts only beside `snapshots` or a `-wal`, which show
-    /// that a replica has run here. Otherwise the `sqlite3` shell may have created it.
+    /// Whether the directory has a table file, even one that was truncated to zero bytes. An empty file counts only if `snapshots` or a
+    /// `-wal` shows that a replica has run here. Otherwise the `sqlite3` shell may have created it.
     func hasOrHadTable() throws(StorageError) -> Bool {
         let hasBeenOpen = try fileSystem.names(in: directory).contains { $0 == "snapshots" || $0.hasSuffix("-wal") }
         return try !(hasBeenOpen ? generationsIncludingEmptyFiles() : generations()).isEmpty
     }
 
-    /// Points the symbolic link `table.sqlite` to a generation, for other programs. SQLite resolves the link before it looks for the
-    /// `-wal`, so they share the node's locks. A failure is only reported, since the node itself never uses the link, and each start makes
-    /// it again.
+    /// Points the symbolic link `table.sqlite` to the table file with this generation number, so that other programs have a fixed name to
+    /// open. They still share the node's locks, since SQLite resolves the link before it looks for the `-wal`. A failure is only logged:
+    /// the node never uses the link, and recreates it at each startup.
     func updateSymlink(to generation: UInt64, noticed: (String) -> Void) {
         let name = ReplicaDirectory.tableName(generation: generation)
         do { try fileSystem.linkDatabase(directory + "/table.sqlite", to: name) } catch {
@@ -48,8 +48,8 @@ struct TableFiles: Sendable {
         try fileSystem.names(in: directory).compactMap { ReplicaDirectory.tableGeneration(ofName: $0[...]) }
     }
 
-    /// Returns a generation above `generation` and above that of every file here. Leftover companion files count too, since a new table
-    /// would mistake an old `-wal` for its own.
+    /// Returns a generation number for a new table file: above `generation`, and above that in every file name here. Leftover sidecar files
+    /// count too, since a new table would mistake an old `-wal` for its own.
     func nextGeneration(above generation: UInt64) throws(StorageError) -> UInt64 {
         let names = try fileSystem.names(in: directory)
         let taken = names.compactMap { (name) -> UInt64? in
@@ -59,8 +59,8 @@ struct TableFiles: Sendable {
         return max(generation, taken.max() ?? 0) + 1
     }
 
-    /// Deletes the tables for which `isObsolete` is true. The ledger must not name them, and this process must have closed them. The
-    /// companion files go first, so that a crash leaves none without its table.
+    /// Deletes the table files for which `isObsolete` is true. None of them may be the ledger's current table, or open in this process.
+    /// Sidecar files such as the `-wal` go first, so that a crash leaves no orphans.
     func delete(where isObsolete: (_ generation: UInt64) -> Bool) throws(StorageError) {
         for other in try generationsIncludingEmptyFiles().sorted() where isObsolete(other) {
             let path = ReplicaDirectory.tablePath(directory, generation: other)

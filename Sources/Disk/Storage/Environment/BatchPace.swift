@@ -1,11 +1,11 @@
 import Synchronization
 
-/// Makes each table wait longer between its batches of writes while many tables of the node have writes. Otherwise each would spend a
-/// transaction on one or two rows, which costs as much as committing them in the ledger.
+/// Makes each table wait longer between its batches of writes while many tables of the node have pending writes. Otherwise each table would
+/// run an SQLite transaction for just one or two rows, which costs as much as logging those writes did.
 package final class BatchPace: Sendable {
     /// A token that a table holds while it waits for its next batch. The table counts as waiting until the token is deallocated.
     package final class Wait: Sendable {
-        /// How many of its usual intervals the table waits before it writes.
+        /// The factor by which the table lengthens its usual delay between two batches of writes.
         package let intervalCount: Int
         private let pace: BatchPace
 

@@ -2,17 +2,19 @@ import DecreeInvariants
 import DecreePaxos
 import Synchronization
 
-/// The memory that the caches of all of a node's tables share, so that splitting a shard does not make the node need more.
+/// The cache memory that all tables of a node share. Because the total is fixed, splitting a shard into two does not increase the node's
+/// memory use.
 package final class CacheBudget: Sendable {
-    /// The bytes for each of the four kinds of cache: rows, elements, the writers' pages, and the readers' pages.
+    /// The bytes that all tables together get for each of the four kinds of cache: keys' rows, collection elements, SQLite's pages for
+    /// writing, and SQLite's pages for reading.
     let bytesPerCacheKind: Int
     fileprivate let totalWeight = Atomic(0)
 
     package init(byteCount: Int) { self.bytesPerCacheKind = max(byteCount / 4, 1) }
 }
 
-/// One table's share of a `CacheBudget`. The tables in use divide the budget by their weights, which follow their file sizes. A periodic
-/// `rebalance` updates the share.
+/// One table's share of the node's `CacheBudget`. Each table in use requests memory according to its file size, and the budget is divided
+/// in proportion to these requests. A periodic `rebalance` updates the share.
 final class CacheShare: Sendable {
     private struct State {
         var weight = 0
@@ -28,13 +30,13 @@ final class CacheShare: Sendable {
     private let isRebalanceScheduled = Atomic(false)
 
     static let rebalanceInterval = TimeSpan.milliseconds(1000)
-    /// After this many rebalances without a use, a table gives up its share. A small table does so after the first, since a thousand other
-    /// tables may need the memory.
+    /// A table that was not accessed for this many calls of `rebalance` gives up its cache memory. A small table does so after one call,
+    /// since a node may have a thousand others that need the memory.
     private static let idleRebalancesMax = 120
 
     init(of budget: CacheBudget) { self.budget = budget }
 
-    /// The bytes that each of the table's caches may use. A table that has given up its share still gets a small minimum.
+    /// The size limit of each of the table's caches. An idle table that has given up its share of the budget still gets a small minimum.
     var bytesPerCache: Int { max(state.withLock { $0.byteCount }, budget.bytesPerCacheKind / 1024) }
 
     /// Records that the table is in use. Returns true if the caller has to start the periodic calls of `rebalance`.
@@ -44,13 +46,13 @@ final class CacheShare: Sendable {
         return !isRebalanceScheduled.load(ordering: .relaxed) && !isRebalanceScheduled.exchange(true, ordering: .relaxed)
     }
 
-    /// Recomputes the share from the size of the table's files and the other tables' weights. Returns false if the table has given up its
-    /// share, and needs no more calls until its next use.
+    /// Recomputes this table's cache memory from the size of its files and from what the other tables request. Returns false if the table
+    /// has given up its share. The periodic calls can then stop until the table is accessed again.
     func rebalance(fileBytes: Int) -> Bool {
         state.withLock { state in
             let small = max(budget.bytesPerCacheKind / 64, 1)
             state.idleRebalanceCount = wasUsedSinceRebalance.exchange(false, ordering: .relaxed) ? 0 : state.idleRebalanceCount + 1
-            // The caches of a large table take long to fill again, so it keeps them until other tables need the memory.
+            // Let a large table keep its caches even while it is idle, unless other tables need the memory. They would take long to refill.
             let isUncontested: Bool =
                 fileBytes > 4 * budget.bytesPerCacheKind && budget.totalWeight.load(ordering: .relaxed) <= state.weight + 4 * small
             let goesOn = !state.isReleased && (isUncontested || state.idleRebalanceCount < (fileBytes < small ? 1 : Self.idleRebalancesMax))

@@ -9,8 +9,8 @@ package struct CheckProgress: Sendable, CustomStringConvertible {
     package let path: String
     package let tableBytes: Int
     package fileprivate(set) var step = Step.structure
-    /// The bytes read by all steps so far. They can exceed `tableBytes`: each step reads up to the whole table, and the first reads some
-    /// pages several times.
+    /// The bytes that the check has read so far. They can exceed `tableBytes`: each step of the check reads up to the whole table, and the
+    /// first step reads some pages several times.
     package fileprivate(set) var readBytes = 0
 
     package var description: String {
@@ -18,8 +18,9 @@ package struct CheckProgress: Sendable, CustomStringConvertible {
     }
 }
 
-/// Reports the progress of a table's integrity check to a callback, the supervisor, and aborts the check when that returns false. It counts
-/// the reads of the file, since older versions of SQLite call no progress handler while they check a file's structure.
+/// Reports the progress of a table's integrity check to a callback, and aborts the check if the callback returns false. It measures
+/// progress by counting the bytes read from the file, since older versions of SQLite call no progress handler during `PRAGMA
+/// integrity_check`.
 final class CheckProgressReporter {
     private static let bytesPerReport = 256 << 10
 
@@ -33,7 +34,8 @@ final class CheckProgressReporter {
         progress = CheckProgress(path: path, tableBytes: byteCount)
     }
 
-    /// Runs `check`, which reads through `connection`. Throws `interrupted` if the supervisor refuses or ends it.
+    /// Runs the integrity check `check`, which reads through `connection`. Throws `interrupted` if the progress handler returns false,
+    /// before or during the check.
     func runCheck<Value>(_ connection: borrowing Connection, _ check: () throws(StorageError) -> Value) throws(StorageError) -> Value {
         guard supervisor != nil else { return try check() }
         let interruption = StorageError(.interrupted, "\(progress.path) has yet to be checked")
@@ -41,7 +43,7 @@ final class CheckProgressReporter {
         if isInterrupted { throw interruption }
         connection.admitReads(by: admitRead)
         let result = Result(catching: check)
-        // Throw the interruption in place of the result, since SQLite reports a read that we refused as damage to the table.
+        // If the check was aborted, discard its result: we abort it by failing a read, which SQLite misreports as damage to the table.
         if isInterrupted { throw interruption }
         return try result.get()
     }

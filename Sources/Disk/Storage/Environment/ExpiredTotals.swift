@@ -1,7 +1,8 @@
 package import DecreeRows
 import Synchronization
 
-/// Counts the expirations in all tables of a node. A table adds to the counts before the write that caused them is answered.
+/// Counts the keys and hash fields that have expired in all tables of a node. A table updates the counts before it answers the write that
+/// removed them.
 package final class ExpiredTotals: Sendable {
     private let totals = Mutex<ExpiredCounts>(ExpiredCounts())
 

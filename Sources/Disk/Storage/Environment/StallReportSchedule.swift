@@ -1,7 +1,7 @@
 import DecreeInvariants
 
-/// Decides when to report that a write still waits. The time between two reports doubles until it is about a minute, since a write may wait
-/// overnight.
+/// Decides when to report again that a write to a database file is still blocked. The time between two reports doubles up to about a
+/// minute, so that a write that waits overnight does not flood the operator's log.
 struct StallReportSchedule {
     private static let attemptsBetweenReportsMax = 256
 
@@ -10,8 +10,8 @@ struct StallReportSchedule {
     private var failedAttempts = 0
     private var nextReportAtAttempt = 1
 
-    /// Counts one failed attempt of the write, as one busy timeout of waiting. Returns the milliseconds waited so far if a report is due,
-    /// and otherwise nil.
+    /// Counts one failed attempt of the blocked write. If a report is due, returns the milliseconds waited so far, estimated as one busy
+    /// timeout for each attempt. Otherwise returns nil.
     mutating func recordFailedAttempt() -> Int? {
         invariant(failedAttempts < nextReportAtAttempt, "the next report lies ahead")
         failedAttempts += 1

@@ -1,29 +1,30 @@
 import DecreeSQLite
 
-/// Everything that a node's stores get from outside: the file system (the operating system's, or a simulated one), the limits, and the
-/// budgets of memory and disk space that the node's replicas share. Passing it in lets the simulator run the real stores.
+/// Everything that a node's storage layer gets from outside: the file system (real or simulated), the limits, and the budgets of memory and
+/// disk space that the node's replicas share. Passing it in lets the simulator run the real storage code.
 package struct StorageEnvironment: Sendable {
-    /// Gets the progress of a table's check before it begins, and often while it runs. Returns whether the check may go on.
+    /// Receives the progress of a table's integrity check, before it begins and often while it runs. Returns false to abort the check.
     package typealias CheckSupervisor = @Sendable (CheckProgress) -> Bool
 
     /// The name of the SQLite virtual file system (VFS) that opens the databases. Nil is the operating system's.
     package let vfs: String?
-    /// The VFS for the connection that writes a table. It pauses between its writes, so that the ledgers' syncs don't queue behind them on
-    /// the disk.
+    /// The VFS for the connection that writes a table. This VFS pauses between writes, so that the syncs of the Paxos logs don't queue
+    /// behind them on the disk.
     let pacedVFS: String?
     package let fileSystem: any StorageFileSystem
     package let limits: StorageLimits
-    /// The cache memory that the node's tables share. If it is nil, each table is limited only by `limits.cachedBytesMax`.
+    /// The cache memory that the node's tables share. If it is nil, each table is limited only by `limits.rowCacheBytesMax`.
     let cacheBudget: CacheBudget?
-    /// Spaces out the batches of the node's tables. All tables of a node must share this instance, as well as the three below.
+    /// Lengthens the delay between batches of writes while many tables are busy. All tables of a node must share this instance, and those
+    /// of the next three properties.
     package var batchPace = BatchPace()
     package var writeBudget = WriteBudget(memoryLimit: nil)
     package var expiredTotals = ExpiredTotals()
     package var snapshotRegistry = SnapshotRegistry()
-    /// Watches the integrity checks of tables, and may abort them. If it is nil, each check runs to its end.
+    /// Receives the progress of the tables' integrity checks, and can abort them. If it is nil, each check runs to its end.
     package var checkSupervisor: CheckSupervisor?
 
-    /// The most memory that SQLite's page cache may use while a batch is written.
+    /// The size limit of SQLite's page cache while a table writes a batch of changes.
     var batchPageBytes: Int { min(limits.batchPageBytes, 2 * writeBudget.shareBytes) }
 
     package init(

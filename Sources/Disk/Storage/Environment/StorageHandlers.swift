@@ -1,12 +1,13 @@
 package import DecreeReplica
 package import DecreeSQLite
 
-/// The callbacks to which a replica's stores report. The stores call them on their executors.
+/// The callbacks through which a replica's ledger, table and snapshot stores report results and problems. Each store calls them on its own
+/// executor, and not on the event loop.
 package struct StorageHandlers: Sendable {
-    /// Receives the results of storage requests. A store delivers them in the order of its requests.
+    /// Receives the results of storage requests. Each store delivers its results in the order in which it got the requests.
     package let onCompletion: @Sendable (StorageEvent) -> Void
-    /// Receives a fatal error, and ends the process with its message and exit code 74. Afterwards the store does nothing and answers
-    /// nothing. Damage to a table is not fatal: it is reported as the event `tableDamaged` instead.
+    /// Receives a fatal storage error, and ends the process with its message and exit code 74. The store that failed handles no further
+    /// requests. Damage to a table is not fatal: it is reported as the event `tableDamaged` instead.
     package let onFailure: @Sendable (StorageError) -> Void
     /// Receives a report that a write is blocked. The write continues by itself once the cause is gone.
     package let onStall: @Sendable (StorageStall) -> Void

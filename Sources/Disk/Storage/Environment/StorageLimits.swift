@@ -1,46 +1,48 @@
-/// The limits on a replica's files, caches and batches. The defaults suit a node. A simulation draws small limits at random, so that it
-/// often reaches them.
+/// The limits on a replica's files, caches and batches of writes. The defaults are for production. The simulator picks small limits at
+/// random, so that its runs often reach them.
 package struct StorageLimits: Hashable, Sendable {
     /// A checkpoint is due when a commit leaves this many frames (of 4 KiB) in the file's write-ahead log.
     package var ledgerCheckpointFrames = DatabaseKind.ledger.checkpointFrames
     package var tableCheckpointFrames = DatabaseKind.table.checkpointFrames
-    /// A long-running read transaction makes a write-ahead log grow. With this many frames in it, and less free space than
-    /// `readerFreeBytesMin`, nothing more is written until the reader has left.
+    /// The length limit of the write-ahead log, which a long-running read transaction makes grow. At this many frames, and with less free
+    /// disk space than `freeBytesMinForWALGrowth`, writes wait until that transaction ends.
     package var ledgerWALFramesMax = 16_384
     package var tableWALFramesMax = 65_536
-    /// The free space below which writes wait for a reader that keeps a write-ahead log too long. Nil means twice the reserve, which leaves
-    /// the other shards space to go on.
+    /// With less free disk space, writes wait rather than extend a write-ahead log that a reader has made too long. Nil means twice
+    /// `diskReserveBytes`, which leaves the other shards enough space to keep writing.
     package var readerFreeBytesMin: UInt64?
-    /// The delay before the retry of a batch that an open read transaction has blocked. Each attempt also waits for that reader, and
-    /// proceeds as soon as it has left.
+    /// The delay before a table retries a batch of writes that an open read transaction has blocked. Each attempt also waits for that
+    /// transaction, and proceeds as soon as it ends.
     package var readerRetryMilliseconds = Int64(Database.busyTimeoutMilliseconds)
-    /// A table applies entries in memory first, and then writes them into its file in one batch. A batch is due at this many entries, or at this many
-    /// bytes of entries or of the values that they have changed. As much again may gather while the batch is being written.
+    /// A table applies log entries in memory first, and later writes them to its file in one batch. A batch is due at `entriesPerBatchMax`
+    /// entries, or once the entries or the changed values reach `bytesPerBatchMax`. A second batch can fill while the first is being
+    /// written.
     package var unwrittenEntriesMax = 65_536
     package var unwrittenBytesMax = 32 << 20
     /// The size of the cache of recently used rows, and also of the cache of recently written collection elements. If there is a
     /// `CacheBudget`, the table's share of it replaces this limit.
     package var cachedBytesMax = 64 << 20
-    /// The size up to which SQLite's page cache may grow while a batch is written, even beyond the table's share of the `CacheBudget`.
+    /// The size up to which SQLite's page cache may grow while a table writes a batch, even beyond the table's share of the `CacheBudget`.
     package var batchPageBytes = DatabaseKind.table.cacheBytes
-    /// The size of SQLite's page cache for a batch that changes no index. Changes of indexes add to it.
+    /// The base size of SQLite's page cache while a table writes a batch. Each change of an index adds to it, since it can touch any page.
     package var batchPageBytesMin = 2 << 20
-    /// The most pages that a read on the event loop may fetch from the kernel, which takes about 50 µs. With 0, such reads use only
-    /// Decree's own memory.
+    /// The most database pages that a read command may fetch from the kernel while it runs on the event loop. The default takes about 50
+    /// µs. With 0, the event loop answers only from this process's caches.
     package var inlineReadPagesMax = 16
-    /// Once reads have visited this many collection elements, which takes a few milliseconds, the table does its other work before the next
-    /// read.
+    /// After read commands have visited this many collection elements, which takes a few milliseconds, the table yields to its other queued
+    /// work before it runs the next read.
     package var elementsPerReadTurnMax: Int = 4096
-    /// Recovery replays the log in chunks of at most this many bytes and entries. A start leaves the last chunk to the running replica, so
-    /// that it serves sooner.
+    /// At startup, the log is replayed into the table in chunks of at most this many bytes and entries. The last chunk is applied only once
+    /// the replica is running, so that it starts to serve sooner.
     package var replayBytesMax = 8 << 20
     package var replayEntriesMax = 16_384
-    /// The maximum size of the log's rows. Beyond it, the ledger compacts even those that a slow follower still needs.
+    /// The maximum total size of the Paxos log. Beyond it, the ledger compacts even entries that a slow follower still needs.
     package var logBytesMax = 256 << 20
-    /// The size of a compaction step. A commit compacts only once at least the lower bound of slots is due. A step that deletes rows
-    /// deletes at most the upper bound.
+    /// How many slots one step of log compaction covers. A commit compacts only if at least the lower bound of slots can go. If the step
+    /// also deletes their rows, it deletes at most the upper bound.
     package var compactionStepSlots = 256...1024
-    /// The number of slots in a segment of the log. It applies to ledgers that are made from now on.
+    /// The number of slots in a log segment, the unit in which the ledger reuses row ids. An existing ledger keeps the number that it was
+    /// created with.
     package var logSegmentSlots = 1024
     /// A table's file returns free pages to the file system once more than this many, and more than a quarter of all pages, are free.
     package var tableFreePagesKept = 1024
@@ -48,21 +50,22 @@ package struct StorageLimits: Hashable, Sendable {
     package var snapshotsMax = 2
     /// The time between two steps of the scrub, the background check of a table's pages. Each step reads 32 pages.
     package var scrubIntervalMilliseconds: Int64 = 100
-    /// The space that the node keeps free on its disk. With less, it accepts only writes that free space.
+    /// The disk space that the node keeps free. With less, it accepts only commands that free space, such as deletes.
     package var reserveBytes: UInt64 = 64 << 20
     var reserve: DiskReserve { DiskReserve(byteCount: reserveBytes) }
 
-    /// The number of scrub passes without a change after which a table's file is closed. If it is set, an idle ledger also empties its
-    /// write-ahead log. With nil neither happens.
+    /// A table's file is closed once the scrub, the background check of its pages, has made this many passes with no write in between. If
+    /// this is set, an idle ledger also truncates its write-ahead log. With nil neither happens.
     package var idleScrubPassesMax: Int?
-    /// Whether a start closes the table's file right after opening it, to save memory. A table with a long write-ahead log stays open.
+    /// Whether a starting node closes each table's file right after opening it, to save memory. A table with a long write-ahead log stays
+    /// open.
     package var closesTableAtStart = false
-    /// Whether log entries without a command, which change no row, cause a batch. If not, they wait in memory for the next command, so that
-    /// an election does not reopen a closed table.
+    /// Whether a table writes to its file for log entries without a command, such as a new leader's no-op. If not, they wait in memory for
+    /// the next command, so that an election does not reopen an idle table's closed file.
     package var writesBatchesWithoutCommands = true
 
-    /// How often a table checks, in each interval between two batches, whether its writes have paused so that it can write early. With 1,
-    /// only a whole interval without writes counts as a pause.
+    /// A table writes its pending changes early if clients stop writing. This is how often it checks for that during its usual delay
+    /// between two batches. With 1, it notices only a pause that lasts the whole delay.
     package var pauseChecksPerInterval = 1
 
     /// With more replicas than this, idle tables are closed, since their open files would be most of the node's memory.
@@ -71,15 +74,15 @@ package struct StorageLimits: Hashable, Sendable {
 
     package init() {}
 
-    /// Shrinks the batches to suit a small cache budget: fewer pages and fewer entries. `unwrittenBytesMax` stays, or each change of a long
-    /// string would fill a batch.
+    /// Shrinks the tables' batches of writes to suit a small cache budget: a smaller page cache and fewer entries. `bytesPerBatchMax` stays
+    /// as it is, since otherwise a single change of a long string would fill a batch.
     package mutating func fit(_ budget: CacheBudget) {
         batchPageBytes = min(batchPageBytes, budget.bytesPerCacheKind)
         unwrittenEntriesMax = min(unwrittenEntriesMax, budget.bytesPerCacheKind / 1024)
     }
 
-    /// Limits a start's replay and caches to one replica's share of the memory. All replicas replay their logs at the same time, before the
-    /// cache budget has been divided among them.
+    /// Limits the log replay at startup, and the row cache, to one replica's share of the memory. All replicas replay their logs at the
+    /// same time, before the cache budget has been divided among them.
     package mutating func fit(_ budget: WriteBudget) {
         replayBytesMax = min(replayBytesMax, budget.shareBytes)
         cachedBytesMax = min(cachedBytesMax, budget.shareBytes)
@@ -95,8 +98,8 @@ package struct StorageLimits: Hashable, Sendable {
         }
     }
 
-    /// Sets the reserve, and limits batches and checkpoints to fit: on a full disk the reserve has to hold what a batch writes and what a checkpoint
-    /// copies.
+    /// Sets the disk space that is held back for a full disk. It also shrinks batches of writes and checkpoints, since on a full disk both
+    /// have to fit into that space.
     package mutating func setReserve(_ byteCount: UInt64) {
         reserveBytes = byteCount
         let frames = max(Int(byteCount) / 4 / DatabaseKind.pageBytes, Self.checkpointFramesMin)

@@ -1,11 +1,11 @@
 import Synchronization
 
-/// Divides a node's memory limit among the writes of its replicas (docs/limits.md, "Memory").
+/// Divides a node's memory limit among its replicas, for the writes that they buffer (docs/limits.md, "Memory").
 ///
-/// Idle replicas count too, since each keeps its last batch and the end of its log.
+/// Idle replicas get a share too, since each keeps its last batch of writes and its newest log entries in memory.
 package final class WriteBudget: Sendable {
-    /// The memory limit is divided by this number, and then among the replicas. The divisor is large because a replica holds about ten
-    /// shares: two batches with their maps, their pages, the ledger's pages, and its log.
+    /// The budget is the node's memory limit divided by this number. The divisor is large because each replica really uses about ten times
+    /// its share: for two batches of writes with their lookup tables, the page caches of both files, and its log entries.
     private static let memoryLimitDivisor = 32
     private static let shareBytesMin = 128 << 10
     private static let expectedReplicasMin = 8
@@ -14,7 +14,8 @@ package final class WriteBudget: Sendable {
     private let replicaCounter = Atomic(1)
     private let busyReplicaCounter = Atomic(0)
 
-    /// A token that counts its replica in `busyReplicaCount` until it is deallocated.
+    /// A token that a replica holds while it has changes that are not yet in its table's file. It counts in `dirtyReplicaCount` until it is
+    /// deallocated.
     final class BusyMark: Sendable {
         private let budget: WriteBudget
 
@@ -26,7 +27,7 @@ package final class WriteBudget: Sendable {
         deinit { budget.busyReplicaCounter.subtract(1, ordering: .relaxed) }
     }
 
-    /// With no `memoryLimit`, the shares are so large that only the other limits apply.
+    /// Creates the budget for a node's memory limit in bytes. With nil, the budget is practically unlimited.
     package init(memoryLimit: Int?) { totalShareBytes = (memoryLimit ?? .max) / Self.memoryLimitDivisor }
 
     var replicaCount: Int { replicaCounter.load(ordering: .relaxed) }
@@ -34,12 +35,12 @@ package final class WriteBudget: Sendable {
     /// The number of replicas with applied commands that are not yet written to their table's file, but at least 1.
     var busyReplicaCount: Int { max(busyReplicaCounter.load(ordering: .relaxed), 1) }
 
-    /// One replica's share, which is the most bytes that its batch may have. It shrinks when a split adds a replica, also for the replicas
-    /// that are already open.
+    /// One replica's share of the budget, which limits the size of its batches of writes. Every replica's share shrinks when a shard split
+    /// adds a replica to the node.
     package var shareBytes: Int { max(totalShareBytes / replicaCount, Self.shareBytesMin) }
 
-    /// The share to use for a limit that is set once and can't shrink later. It assumes at least `expectedReplicasMin` replicas, which
-    /// leaves memory for those that splits will add.
+    /// A smaller share for a replica, for limits that are set once and can't shrink later. It assumes at least `assumedReplicaCountMin`
+    /// replicas, which leaves memory for those that shard splits will add.
     package var fixedShareBytes: Int { min(shareBytes, max(totalShareBytes / Self.expectedReplicasMin, Self.shareBytesMin)) }
 
     package func divide(among count: Int) { replicaCounter.store(max(count, 1), ordering: .relaxed) }

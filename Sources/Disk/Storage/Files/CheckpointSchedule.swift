@@ -1,9 +1,10 @@
 import DecreeSQLite
 
-/// Limits the write-ahead log. Each time the log has grown by a number of frames, the connection that writes does a passive checkpoint.
+/// Keeps SQLite's write-ahead log (WAL) short. Each time it has grown by a fixed number of frames, the writing connection runs a passive
+/// checkpoint.
 ///
-/// SQLite restarts the log at the next commit if the checkpoint copied everything and no reader uses the log. A long-running reader, such as a shell
-/// in a transaction, makes the log grow until it ends.
+/// SQLite restarts the WAL at the next commit if the checkpoint copied everything and no reader uses it. A long-running reader, such as a
+/// `sqlite3` shell in a transaction, makes the WAL grow until that transaction ends.
 struct CheckpointSchedule {
     private let intervalFrames: Int
     private var dueAtFrames: Int
@@ -13,12 +14,12 @@ struct CheckpointSchedule {
         dueAtFrames = interval
     }
 
-    /// Runs a checkpoint if the write-ahead log has grown enough, and returns its result, or nil if none was due. It follows a commit,
-    /// since SQLite can't checkpoint inside a transaction.
+    /// Runs a checkpoint if the write-ahead log has grown enough, and returns its result, or nil if none was due. No transaction may be
+    /// open, since SQLite can't checkpoint inside one.
     @discardableResult
     mutating func runIfDue(_ connection: borrowing Connection) throws(StorageError) -> Checkpoint? {
         let frames = connection.framesInLog
-        // A log that is shorter than at the last checkpoint has restarted, so count from its beginning again.
+        // If the write-ahead log is shorter than at the last checkpoint, SQLite has restarted it. Count its frames from zero again.
         if frames < dueAtFrames - intervalFrames { dueAtFrames = intervalFrames }
         guard frames >= dueAtFrames else { return nil }
         return try runNow(connection)

@@ -1,12 +1,12 @@
 import DecreeHashing
 import DecreeMigrations
 
-/// The two kinds of database files, and their settings in SQLite. docs/internals/files.md gives the reasons.
+/// The two kinds of a replica's database files, and their SQLite settings. docs/internals/files.md gives the reasons for the settings.
 enum DatabaseKind {
     case ledger
     case table
 
-    /// "DcrL" or "DcrT" in the file's header, by which `file` and SQLite tell our files from others.
+    /// The value of `PRAGMA application_id`: "DcrL" or "DcrT" in ASCII. It tells Decree's files from other SQLite files, also for file(1).
     var applicationID: Int64 { self == .ledger ? 0x4463_724C : 0x4463_7254 }
 
     var migrations: [Migration] { self == .ledger ? Migration.ledger : Migration.table }

@@ -1,7 +1,7 @@
 package import DecreeSQLite
 import Glibc
 
-/// Checks whether files exist, and never mistakes an error for absence. `FileManager.fileExists` does: it also returns false for a missing
+/// Checks whether files exist, and throws if that can't be determined. `FileManager.fileExists` would instead return false for a missing
 /// permission or a failing disk.
 package enum FileLookup {
     package static func exists(_ path: String) throws(StorageError) -> Bool {

@@ -1,7 +1,7 @@
 import DecreeSQLite
 
-/// Detects that an open database file or its write-ahead log was deleted or replaced. Later writes would go into a file without a
-/// name. They would be lost with the process, without any error.
+/// Detects that an open database file or its write-ahead log was deleted or replaced. Otherwise SQLite would keep writing to the unlinked
+/// file without any error, and those writes would be lost when the process ends.
 struct FileReplacementDetector {
     private let path: String
     private let fileSystem: any StorageFileSystem
@@ -9,7 +9,8 @@ struct FileReplacementDetector {
     /// The identity of the `-wal` file when it was first seen. It is nil until that file exists.
     private var walIdentity: FileIdentity?
 
-    /// Remembers which files have the database's names now. The caller has just opened the database, so they are the files in use.
+    /// Remembers the inodes of the database file and its `-wal`. The caller has just opened the database, so these are the files that
+    /// SQLite uses.
     init(path: String, _ fileSystem: any StorageFileSystem) {
         self.path = path
         self.fileSystem = fileSystem
@@ -17,11 +18,12 @@ struct FileReplacementDetector {
         walIdentity = fileSystem.fileIdentity(of: path + "-wal")
     }
 
-    /// Throws if the database file or its write-ahead log was deleted or replaced. In the log's case it first copies all of the log into
-    /// the database file, so that no commit is lost. That checkpoint needs the connection that writes, outside of any transaction.
+    /// Throws if the database file or its write-ahead log was deleted or replaced. If it was the write-ahead log, this first checkpoints
+    /// it, so that no commit is lost. `connection` must therefore be the writing one, with no open transaction.
     mutating func checkNotReplaced(_ connection: borrowing Connection) throws(StorageError) {
         guard fileSystem.fileIdentity(of: path) == databaseIdentity else {
-            // The lookup also fails if the file exists but `stat` fails. `byteCount` then throws that error, which is the accurate one.
+            // `fileIdentity` also returns nil if `stat` fails on an existing file. Call `byteCount` to throw that I/O error, rather than
+            // wrongly report a deletion.
             _ = try fileSystem.byteCount(of: path)
             throw StorageError(
                 .inputOutput,

@@ -1,8 +1,8 @@
 import DecreeSQLite
 import Glibc
 
-/// Reads and writes files that no SQLite connection has open, or on which SQLite has no locks. Each call opens and closes the file, which
-/// costs next to nothing for chunks of 256 KiB.
+/// Reads and writes files on which SQLite holds no locks, such as snapshots. Each call opens and closes the file, which costs next to
+/// nothing for chunks of 256 KiB.
 extension FileSystem {
     func byteCount(of path: String) throws(StorageError) -> UInt64? {
         var status = stat()

@@ -1,7 +1,7 @@
 import DecreeSQLite
 import Glibc
 
-/// Metadata that is available without opening a file, and the file that reserves disk space.
+/// Queries about files, locks and free disk space, and the placeholder file that reserves disk space.
 extension FileSystem {
     func fileIdentity(of path: String) -> FileIdentity? {
         var status = stat()
@@ -17,7 +17,7 @@ extension FileSystem {
 
     func freeInodes(in directory: String) -> UInt64? {
         var status = statvfs()
-        // File systems without a fixed number of inodes report none at all.
+        // A file system without a fixed number of inodes reports a total of 0, which means that there is no limit.
         return statvfs(directory, &status) == 0 && status.f_files > 0 ? UInt64(status.f_favail) : nil
     }
 
@@ -25,7 +25,7 @@ extension FileSystem {
         let descriptor = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0o644)
         guard descriptor >= 0 else { return false }
         defer { close(descriptor) }
-        // Allocate blocks, not only a length: a file with a hole would keep nothing free.
+        // Allocate the blocks with `posix_fallocate`, since a sparse file would reserve no disk space.
         if posix_fallocate(descriptor, 0, off_t(byteCount)) == 0, ftruncate(descriptor, off_t(byteCount)) == 0 { return true }
         unlink(path)
         return false
@@ -48,7 +48,8 @@ extension FileSystem {
 
     private static let procFileBytesMax = 4 << 20
 
-    /// Reads a whole file that no connection of this process has open.
+    /// Reads a whole file and passes it to `chunk`, 1 MiB at a time. No SQLite connection of this process may have the file open, since
+    /// closing the descriptor would drop its locks.
     static func readChunks(of path: String, _ chunk: ([UInt8]) -> Void) throws(StorageError) {
         let descriptor = open(path, O_RDONLY | O_CLOEXEC)
         guard descriptor >= 0 else { throw errnoError("open", path) }

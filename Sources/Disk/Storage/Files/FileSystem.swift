@@ -41,8 +41,8 @@ struct FileSystem: StorageFileSystem {
 
     func linkDatabase(_ path: String, to target: String) throws(StorageError) {
         try replaceSymlink(path, to: target)
-        // Link the `-wal` too. SQLite never uses that link, but a copy of the directory that follows links would lack the table's last
-        // commits without it.
+        // Link the `-wal` too, although SQLite never uses that link. Without it, a copy of the directory that follows links would contain
+        // the database without its last commits.
         if try FileLookup.exists("\(Self.parentDirectory(of: path))/\(target)-wal") {
             try replaceSymlink(path + "-wal", to: target + "-wal")
         }
@@ -55,8 +55,8 @@ struct FileSystem: StorageFileSystem {
         let part = path + ".link"
         try delete(part)
         guard symlink(target, part) == 0 else { throw Self.errnoError("make the link", path) }
-        // A regular file may stand where the link belongs, since `scp -r` replaces links by copies. It is outdated, but it is not ours to
-        // delete, so rename it.
+        // `scp -r` replaces links by copies, so there may be a regular file in the link's place. Rename it: it is outdated, but this
+        // program did not create it and must not delete it.
         if length < 0, try byteCount(of: path) ?? 0 > 0 {
             var number = 1
             while try FileLookup.exists("\(path).copy\(number)") { number += 1 }
@@ -86,7 +86,7 @@ struct FileSystem: StorageFileSystem {
         return true
     }
 
-    /// The size of the chunks of `rewriteInPlace`. It is small enough that the allocator reuses one chunk's memory for the next.
+    /// The chunk size of `readAndRewriteUnchanged`. It is small enough that the allocator reuses one chunk's memory for the next.
     private static let chunkBytes = 1 << 16
 
     static func errnoError(_ action: String, _ path: String) -> StorageError {

@@ -2,7 +2,7 @@ import DecreeSQLite
 import Glibc
 import Synchronization
 
-/// Guards a store's open database file with a lock, and refuses all further work once the file is closed or an operation has failed.
+/// Guards an open database file with a mutex, and refuses all further operations once the file is closed or one of them has failed.
 final class GuardedFile<File: ~Copyable>: Sendable {
     typealias Reopener = @Sendable (inout File?) throws(StorageError) -> Void
 
@@ -10,12 +10,12 @@ final class GuardedFile<File: ~Copyable>: Sendable {
     private let file: Mutex<File?>
     /// The function that opens the file again at its next use. It is nil unless the file was closed temporarily.
     private let reopener = Mutex<Reopener?>(nil)
-    /// The retry budget of `performIfAvailable`. Its lock also serializes those callers, so that one does not give up merely because
-    /// another one holds the file.
+    /// Limits how often `performIfLockIsFree` retries the file's mutex. This second mutex makes its callers take turns, so that none of
+    /// them gives up merely because another one holds the file.
     private let inlineRetries = Mutex(LockRetries())
     private let closingFlag = Atomic(false)
-    /// Set by the first failure, after which no work runs any more. To go on would be unsafe: a sync that succeeds after a failed one does
-    /// not prove that the data is durable.
+    /// Set by the first failed operation, after which no other one runs. To go on would be unsafe: a sync that succeeds after a failed one
+    /// does not prove that the data is durable.
     private let hasFailed = Atomic(false)
     private let onFailure: @Sendable (StorageError) -> Void
 
@@ -24,7 +24,7 @@ final class GuardedFile<File: ~Copyable>: Sendable {
         self.onFailure = onFailure
     }
 
-    /// Whether calls that wait for a lock should give up.
+    /// Whether `beginClosing` was called. Blocked writes then stop retrying, and `performIfLockIsFree` returns nil.
     var isClosing: Bool { closingFlag.load(ordering: .relaxed) }
 
     var isOpen: Bool { file.withLock { $0 != nil } }
@@ -37,7 +37,7 @@ final class GuardedFile<File: ~Copyable>: Sendable {
         file.withLock { $0 = nil }
     }
 
-    /// Like `perform`, but a full disk or a lock does not end the use of the file. The caller gets that error, and may try again.
+    /// Like `perform`, but a full disk or another program's lock is not fatal. The caller gets that error as a result, and can try again.
     func performAllowingStall<Value: Sendable>(_ body: (inout File) throws(StorageError) -> Value) -> Result<Value, StorageError>? {
         perform { (file) throws(StorageError) in
             do throws(StorageError) {
@@ -49,13 +49,13 @@ final class GuardedFile<File: ~Copyable>: Sendable {
         }
     }
 
-    /// Runs `body` inline, for an event loop that must not block. It waits only for other inline callers, and never reopens the file.
-    /// Returns the result of `body`, or nil if the file is in use, is closed or has failed. `isCrowded` tells `body` that recent callers
-    /// have used up the retry budget without getting a result.
+    /// Runs `body` on the caller's thread if the file's mutex is free. It is for event loops, which must not block: it waits only for other
+    /// callers of this function, and never reopens the file. Returns the result of `body`, or nil if the file is in use, is closed or has
+    /// failed. `isCrowded` tells `body` that the mutex is so contended that retries are suspended.
     func performIfAvailable<Result: Sendable>(mayRetry: Bool, _ body: (inout File, _ isCrowded: Bool) -> Result?) -> Result? {
         if hasFailed.load(ordering: .relaxed) { return nil }
-        // A closing file counts as unavailable: a closing table may drop an unwritten batch from memory, and a read would miss those
-        // writes.
+        // Below, a file that is being closed counts as unavailable. Its table may already have dropped unwritten changes from memory, and a
+        // read would miss them.
         return inlineRetries.withLock { retries in
             let retriesMax = mayRetry ? retries.grantRetries() : 0
             let isCrowded = mayRetry && retriesMax == 0

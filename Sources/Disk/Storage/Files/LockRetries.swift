@@ -1,6 +1,6 @@
-/// Bounds how often an event loop retries a table's lock for an inline read. Retrying lets reads of cached keys overtake reads that wait
-/// for the disk. But if nearly all reads need the disk, retries only keep the loop from its sockets. So each read adds one retry to a
-/// budget, and retries that bring no answer use it up.
+/// Limits how often an event loop spins on a table's mutex in order to answer a read itself. Spinning lets reads of cached keys overtake
+/// reads that wait for the disk. But if nearly all reads need the disk, it only keeps the loop from serving its sockets. So each read adds
+/// one retry to a budget, and unsuccessful retries are subtracted from it.
 package struct LockRetries {
     package static let retriesPerRead = 200
     private static let retryBudgetMax = 64 * retriesPerRead
@@ -9,12 +9,12 @@ package struct LockRetries {
 
     package init() {}
 
-    /// Returns how many retries the next read gets.
+    /// Returns how often the next read may retry the table's mutex: `lockRetriesPerReadMax`, or 0 if the budget is too low.
     package mutating func grantRetries() -> Int {
         retryBudget = min(retryBudget + 1, Self.retryBudgetMax)
         return retryBudget >= Self.retriesPerRead ? Self.retriesPerRead : 0
     }
 
-    /// Charges the budget for a read that retried `count` times and still got no answer.
+    /// Charges the budget for a read that retried the table's mutex `count` times and still could not be answered.
     package mutating func recordWasted(_ count: Int) { retryBudget -= count }
 }

@@ -1,5 +1,6 @@
-/// Finds the locks of SQLite's write-ahead logs in Linux's list of file locks, `/proc/locks` (proc_locks(5)). They are byte locks of the `-shm` file:
-/// 120 for the writer, 121 and 122 for checkpoints and recovery, 123 to 127 for readers (<https://www.sqlite.org/walformat.html#wal_locks>).
+/// Finds the locks of SQLite's write-ahead logs in Linux's list of file locks, `/proc/locks` (proc_locks(5)). They are byte locks of the
+/// `-shm` file: 120 for the writer, 121 and 122 for checkpoints and recovery, 123 to 127 for readers
+/// (<https://www.sqlite.org/walformat.html#wal_locks>).
 package enum LockTable {
     private static let walLockBytes: ClosedRange<UInt64> = 120...127
 

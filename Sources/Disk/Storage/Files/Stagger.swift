@@ -1,14 +1,14 @@
 import DecreePaxos
 
-/// Keeps the replicas of a group from doing maintenance, such as checkpoints, at the same time, by shortening each node's thresholds by a
-/// different percentage. The replicas get the same writes, so they would otherwise reach a threshold together. Every quorum would then wait
-/// for the maintenance, and on a shared disk each replica would also wait for that of the others.
+/// Keeps the replicas of a shard from doing maintenance, such as checkpoints, at the same time. They get the same writes, so they would
+/// reach the thresholds for it together. Every quorum would then be slow, and replicas that share a disk would also wait for each other. So
+/// each node lowers its thresholds by a different percentage.
 struct Stagger {
-    /// The percentage by which this node shortens each threshold.
+    /// The percentage by which this node lowers each threshold that triggers maintenance, such as the frames between two checkpoints.
     private let reductionPercent: Int
 
-    /// Gives three consecutive node numbers 0, 16 and 32 %. A table's batch and its checkpoint take less time than the 16 % between two
-    /// nodes, so they don't overlap.
+    /// Lowers the thresholds by 0, 16 or 32 %, depending on the node's number. A gap of 16 % gives one node enough time to write and
+    /// checkpoint a batch before the next node begins.
     init(node: NodeID) { reductionPercent = (Int(node.rawValue) + 2) % 3 * 16 }
 
     func shorten(_ bound: Int) -> Int { bound - bound * reductionPercent / 100 }

@@ -28,6 +28,7 @@ extension StorageError {
         StorageError(.damaged, "\(path) is damaged: the row with id \(id) of \(table) is not there")
     }
 
-    /// Recovers the `StorageError` of a failed read of the table, which commands pass on as `any Error`. Any other error is wrapped.
+    /// Unwraps the `StorageError` of a failed table read, which reaches the caller through a command's code as `any Error`. Any other error
+    /// becomes a `StorageError` of the kind `other`.
     init(reading error: any Error, path: String) { self = error as? StorageError ?? StorageError(.other, "\(path): \(error)") }
 }

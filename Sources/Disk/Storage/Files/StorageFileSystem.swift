@@ -1,17 +1,17 @@
 package import DecreeSQLite
 
 /// The file operations that a replica needs besides SQLite's: directories, free space, and the bytes of snapshots and write-ahead logs.
-/// They are behind a protocol so that the simulator can replace the disk and inject faults. A change is durable only where a comment here
-/// says so.
+/// They are behind a protocol so that the simulator can replace the disk and inject faults. No operation is durable unless its comment says
+/// so.
 package protocol StorageFileSystem: Sendable {
     /// Makes a directory if there is none. Its name is durable on return.
     func makeDirectory(_ path: String) throws(StorageError)
     /// All names in a directory, in no order.
     func names(in directory: String) throws(StorageError) -> [String]
-    /// Reads a file in chunks, passes each to `chunk`, and writes it back unchanged. A `sync` afterwards thus makes everything durable that
-    /// was read. Returns false if there is no such file.
+    /// Reads a file in chunks, passes each to `chunk`, and writes it back unchanged. That marks its pages as dirty, so that the next `sync`
+    /// writes them even if an earlier sync has failed. Returns false if there is no such file.
     func rewriteInPlace(_ path: String, _ chunk: ([UInt8]) -> Void) throws(StorageError) -> Bool
-    /// Identifies the file that has this name now, without opening it. Nil if there is none.
+    /// Returns the device and inode of the file at `path`, without opening it. Nil if there is no such file.
     func fileIdentity(of path: String) -> FileIdentity?
     /// How many bytes may still be written to the file system that holds a directory. Nil if that is unknown.
     func freeBytes(in directory: String) -> UInt64?
@@ -24,14 +24,15 @@ package protocol StorageFileSystem: Sendable {
     /// Other processes that hold locks of the database at `path`, as far as the system reports them.
     func lockHolders(of path: String) -> [LockHolder]
 
-    // The operations below are only for files on which SQLite holds no locks, since closing a descriptor would drop those: snapshots, files
-    // that become snapshots, and write-ahead logs.
+    // The operations below are only for files on which SQLite holds no locks: snapshots, unfinished snapshots and write-ahead logs. They
+    // open and close the file, and closing any descriptor drops all of the process's POSIX locks on it.
 
     /// The size in bytes. Nil if there is no such file.
     func byteCount(of path: String) throws(StorageError) -> UInt64?
     /// Reads up to `count` bytes from `offset` on; fewer at the end of the file.
     func read(_ path: String, at offset: UInt64, count: Int) throws(StorageError) -> [UInt8]
-    /// Creates the file if there is none. The bytes are durable after `sync` of the file and `syncDirectory` of its directory.
+    /// Writes `bytes` at `offset`, and creates the file if there is none. They are durable after `sync` of the file and `syncDirectory` of
+    /// its directory.
     func write(_ bytes: [UInt8], to path: String, at offset: UInt64) throws(StorageError)
     func sync(_ path: String) throws(StorageError)
     /// Renames `path` to `other`, and replaces any file there. The new name is durable after `syncDirectory` of the directory of `other`.

@@ -58,7 +58,7 @@ package struct StorageStall: Hashable, Sendable, CustomStringConvertible {
 }
 
 extension StallCause {
-    /// Maps a temporary error, after which the write can be retried, to its cause. Returns nil for an error that ends the use of the file.
+    /// Maps a temporary error, after which the write can be retried, to its cause. Returns nil for any other error.
     init?(_ error: StorageError) {
         switch error.kind {
         case .busy: self = .lock([])

@@ -1,20 +1,20 @@
 import DecreeHashing
 import DecreeSQLite
 
-/// Reads a write-ahead log frame by frame, as SQLite does, and continues where SQLite stops.
+/// Parses SQLite's write-ahead log (WAL) frame by frame, to find damage that SQLite would ignore.
 ///
-/// SQLite treats the first bad frame as the end of the log, and does not report what comes after it. That is right for a tail that a loss of power
-/// has torn. If a disk has changed a bit in the middle, it silently loses synced commits. Format:
-/// <https://www.sqlite.org/fileformat2.html#the_write_ahead_log>.
+/// SQLite treats the first bad frame as the end of the WAL, and does not report what comes after it. That is right for a tail that was torn
+/// by a power loss. But if the disk has flipped a bit in the middle, SQLite silently loses synced commits. So this parser reads on to the
+/// end. Format: <https://www.sqlite.org/fileformat2.html#the_write_ahead_log>.
 struct WriteAheadLog {
     /// The first frame that SQLite will not accept, counted from 1; 0 is the header.
     private(set) var firstBadFrame: Int?
-    /// Whether a commit lies at or after the first bad frame. SQLite drops that transaction.
+    /// Whether a commit frame lies at or after the first bad frame. SQLite would silently drop that transaction.
     private(set) var losesCommits = false
-    /// Whether a valid frame of a later transaction follows the first bad frame. If each commit is synced, as in a ledger, the bad frame
-    /// had been synced before that one was written, so it is damage and no torn tail.
+    /// Whether a valid frame of a later transaction follows the first bad frame. In a file that syncs each commit, such as a ledger, this
+    /// proves that the bad frame had been synced. So it was damaged afterwards, and not torn by a crash.
     private(set) var losesSyncedCommits = false
-    /// Whether the log has frames after the last commit that SQLite will accept. SQLite would write its new frames among those.
+    /// Whether leftover frames follow the last commit that SQLite will accept. If they stayed, SQLite's new frames would mix with them.
     private(set) var hasTornTail = false
 
     /// All frames of the file, whether SQLite accepts them or not.
@@ -22,8 +22,8 @@ struct WriteAheadLog {
     private var committedFrameCount = 0
     private var hasZeroHeader = false
 
-    /// Like `losesCommits`, but false if the header is all zeros. A table's writer zeroes the header on purpose before it truncates a fully
-    /// checkpointed log (`FileLayer`), so nothing is lost then.
+    /// Like `hasCommitAfterBadFrame`, but false if the header is all zeros. That is no loss in a table's write-ahead log: Decree's VFS
+    /// (`FileLayer`) zeroes the header on purpose, after a complete checkpoint and before it truncates the file.
     var losesTableCommits: Bool { losesCommits && !hasZeroHeader }
 
     /// The frames that SQLite will accept.
@@ -32,8 +32,8 @@ struct WriteAheadLog {
     private var unparsedBytes: [UInt8] = []
     private var salts: ArraySlice<UInt8>?
     private var isBigEndian = false
-    /// The values from which the next frame's checksum may continue: the checksum stored in the previous frame and, if that frame is bad,
-    /// the one computed over it. Either of the two may be the undamaged one.
+    /// The values that may seed the next frame's checksum, since each checksum continues from the previous frame's. Normally that is the
+    /// stored one. After a bad frame the computed one is tried too, since the damage may be in either the stored checksum or the data.
     private var previousChecksums: [FrameChecksum] = []
     private var previousIsCommit = true
 
@@ -68,8 +68,8 @@ struct WriteAheadLog {
         if stored == computed, !hasZeroHeader {
             salts = header.dropFirst(16).prefix(8)
         } else {
-            // SQLite syncs the header before it writes the first frame, so a bad header with frames after it is damage and no torn write.
-            // `readFrame` takes the salts from the frames instead, which repeat them.
+            // Count a bad header as damage. It can't be a torn write if frames follow it, since SQLite syncs the header first. `readFrame`
+            // then takes the salts from the frames, which repeat them.
             firstBadFrame = 0
         }
     }
@@ -80,7 +80,8 @@ struct WriteAheadLog {
         frames.append(PageVersion(page: page, checksum: sum))
         let stored = FrameChecksum(stored: frame, at: 16)
         let found = frame.dropFirst(8).prefix(8)
-        // After a bad header, take the salts from the first frame that has any. A zeroed sector wipes out the first frame's salts too.
+        // If the header was bad, take the salts from the first frame in which they are not zero. A zeroed sector that has destroyed the
+        // header also covers the first frame's salts.
         if salts == nil, found.contains(where: { $0 != 0 }) { salts = found }
         let isOfThisLog = salts.map { $0.elementsEqual(found) } ?? false
         let computed = previousChecksums.map { link in
@@ -104,7 +105,7 @@ struct WriteAheadLog {
     }
 }
 
-/// SQLite's checksum, which continues from frame to frame.
+/// The checksum of SQLite's write-ahead log. It is cumulative: each frame's checksum continues from that of the frame before.
 private struct FrameChecksum: Equatable {
     private var first: UInt32 = 0
     private var second: UInt32 = 0

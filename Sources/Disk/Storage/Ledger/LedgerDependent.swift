@@ -1,8 +1,9 @@
-/// The calls that the ledger's periodic maintenance makes to the replica's table. The table's code depends on the ledger's, so this
-/// protocol avoids a cycle.
+/// The calls that the ledger's periodic maintenance makes to the replica's table. The table's code already depends on the ledger's, so this
+/// protocol avoids a dependency cycle.
 protocol LedgerDependent: AnyObject, Sendable {
-    /// Makes the table durable while the disk is full, so that the log's rows can be deleted.
+    /// Writes the table's pending changes and syncs them. The ledger calls this on a full disk, since it can delete log entries only once
+    /// the table holds them durably.
     func makeDurable()
-    /// Starts a check of the table if `decree verify` has marked it as suspect.
+    /// Starts an integrity check of the table if `decree verify` has left a marker file to say that it may be damaged.
     func checkIfMarkedSuspect()
 }

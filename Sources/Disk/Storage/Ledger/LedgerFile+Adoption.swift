@@ -1,37 +1,37 @@
 import DecreePaxos
 import DecreeSQLite
 
-/// What the ledger has to record about a snapshot before the snapshot's file becomes the table.
+/// What the ledger has to record about a snapshot before the snapshot's file replaces the replica's table.
 struct SnapshotAdoption: Sendable {
     let slot: Slot
     let stamp: Stamp
     let group: GroupRecord
-    /// The generation in the name of the file, which exists already and is durable.
+    /// The generation number in the name of the new table file. That file must already exist and be durable.
     let generation: UInt64
-    /// Whether the snapshot came from a peer. Only then can it show that the group has admitted this replica, since the replica's own
-    /// snapshots are older than its ledger.
+    /// Whether the snapshot came from a peer. Only a peer's snapshot can show that the group has admitted this replica as a member, since
+    /// its own snapshots contain nothing that its ledger does not know.
     let isFromPeer: Bool
 }
 
-/// How the ledger switches to another table. Each switch is one synced transaction, so that after a crash the ledger names the old table or the new
-/// one.
+/// Switches the replica to another table file. Each switch is one synced transaction in the ledger, so that after a crash the ledger points
+/// to either the old file or the new one.
 extension LedgerFile {
-    /// Makes the snapshot the current table, and lets the log begin after it. The promise stays, and so does everything accepted above the snapshot.
-    /// If this replica is not a member yet, and the newest configuration in a peer's snapshot names it as a learner, it becomes a member.
+    /// Makes a snapshot's file the current table, and compacts the log up to the snapshot's slot. The Paxos promise and all entries above
+    /// that slot are kept. If the newest configuration in a peer's snapshot lists this replica as a learner, the replica becomes a member.
     mutating func adopt(_ adoption: SnapshotAdoption) throws(StorageError) {
         let transaction = try connection.begin()
         try adoption.group.write(connection)
         var next = acceptor
         next.tableGeneration = adoption.generation
         next.chosenUpTo = max(next.chosenUpTo, adoption.slot)
-        // Compact the log up to the snapshot. Its rows there may have been accepted and never chosen, and must not be mistaken for chosen
-        // ones.
+        // Compact the log up to the snapshot's slot. This replica may hold entries there that it accepted but that were never chosen, and
+        // they must not pass for chosen ones now.
         if adoption.slot > next.compactedUpTo {
             next.compactedUpTo = adoption.slot
             next.compactedStamp = max(next.compactedStamp, adoption.stamp)
         }
-        // Become a member only if the snapshot names this replica as a learner. If it is named as a voter and its own ledger does not say
-        // that it is a member, it has forgotten its votes.
+        // Become a member only if the snapshot lists this replica as a learner. A replica that is listed as a voter, but is no member
+        // according to its own ledger, has lost its promises and must not vote.
         if adoption.isFromPeer, let member = adoption.group.configurations.last?.configuration.member(identity.node),
             member.incarnation == identity.incarnation, !member.isVoter
         {
@@ -41,8 +41,8 @@ extension LedgerFile {
         try writeStateAndCommit(transaction, next)
     }
 
-    /// Returns the configurations and settings that were chosen up to `slot`, which the caller knows to be chosen. The table may be ahead
-    /// of the ledger's `chosenUpTo`, so the log's rows between the two are searched as well.
+    /// Returns the configurations and settings that were chosen up to `slot`, which the caller knows to be chosen. The ledger's stored
+    /// `chosenUpTo` may lag behind `slot`, so the log entries between the two are searched as well.
     borrowing func groupRecord(upTo slot: Slot) throws(StorageError) -> GroupRecord {
         var known = try GroupRecord.read(connection)
         known.configurations.removeAll { $0.slot > slot }
@@ -59,10 +59,10 @@ extension LedgerFile {
 }
 
 extension LedgerFile {
-    /// Gives up a damaged table by recording a new generation, so that the next opening builds another table. If that write is blocked, the
-    /// next opening finds the damage again.
+    /// Gives up a damaged table: the ledger points to a table file that does not exist yet, so that the replica builds a new one when it is
+    /// next opened. If this write is blocked, the replica just finds the damage again then.
     mutating func abandonTable(_ fileSystem: any StorageFileSystem) throws(StorageError) {
-        // Skip the generations that have a file: a snapshot that is about to be installed may already have the next one.
+        // Choose a generation number that no file has yet: a snapshot that is about to be installed may already use the next one.
         let generation = try TableFiles(FileSystem.parentDirectory(of: path), fileSystem).nextGeneration(above: acceptor.tableGeneration)
         _ = try attemptWrite { (file) throws(StorageError) in try file.setTable(generation: generation) }
     }

@@ -2,9 +2,9 @@ import DecreePaxos
 import DecreeReplica
 import DecreeSQLite
 
-/// Handles chosen log rows that the disk has changed or lost. Peers have these entries too, and no candidate asks what this replica
-/// accepted there, so the replica just compacts its log past them. A damaged row that is not known to be chosen is fatal: the replica has
-/// forgotten what it accepted.
+/// Handles log rows that the disk has corrupted or lost. If the entry is chosen, the replica just compacts its log past it: peers have the
+/// entry too, and phase 1 never asks about a chosen slot. If the entry is not known to be chosen, the damage is fatal, since the replica
+/// has forgotten what it accepted.
 extension LedgerFile {
     /// Returns the log rows that a peer has asked for, and a message for the operator if it has found a damaged row.
     mutating func serveRead(_ request: LedgerRead) throws(StorageError) -> (rows: LogRows, notice: String?) {
@@ -14,8 +14,8 @@ extension LedgerFile {
             compaction.damagedUpTo = slot
             notice = "\(path): the log's row at slot \(slot) is not what was written; peers have it, and this replica gives it up"
         }
-        // Compact past the damage only as far as the table is durable, since a restart needs the later rows. Those are compacted after the
-        // table's next checkpoint.
+        // Compact the damaged rows away, but only up to the last slot that the table holds durably, since a restart replays the rows after
+        // that. The rest is compacted after the table's next checkpoint.
         let damaged = min(compaction.damagedUpTo, compaction.durableUpTo)
         if damaged > acceptor.compactedUpTo { try compact(upTo: damaged) }
         let entries = request.from > acceptor.compactedUpTo ? chunk.entries : []
@@ -32,8 +32,8 @@ extension LedgerFile {
         return missing <= acceptor.chosenUpTo ? missing : nil
     }
 
-    /// The newest chosen slot above `slot` whose row is missing or damaged. A table that ends below it has to be replaced by a snapshot at that slot
-    /// or above.
+    /// Returns the newest chosen slot above `slot` whose row is missing or damaged. The log can't be replayed across that slot, so a table
+    /// that has not reached it must be replaced by a snapshot that has.
     borrowing func newestDamagedChosenSlot(above slot: Slot) throws(StorageError) -> Slot? {
         var newest: Slot?
         var next = max(slot, acceptor.compactedUpTo).next
@@ -47,7 +47,7 @@ extension LedgerFile {
         return newest
     }
 
-    /// Makes the log begin after `slot`. The rows up to there are not needed any more. The change is synced.
+    /// Compacts the log up to and including `slot`, in a synced transaction.
     mutating func compact(upTo slot: Slot) throws(StorageError) {
         let step = try makeCompactionStep(through: slot)
         try updateAcceptor { $0.compact(step) }

@@ -1,7 +1,7 @@
 import DecreePaxos
 import DecreeSQLite
 
-/// Reads the log.
+/// Reads entries from the ledger's Paxos log.
 extension LedgerFile {
     /// The result of one read of the log: the intact entries, and the slot of the damaged row that ended the read, if any.
     struct Chunk {
@@ -11,9 +11,10 @@ extension LedgerFile {
         var endsAtGap = false
     }
 
-    /// Reads the rows from `from` to at most `through`, ascending. It stops before a damaged row, and, if `stopsAtGap`, before a slot without a row.
-    /// It also stops before a row that would exceed `byteLimit` bytes or `countLimit` rows, but it returns at least one. Empty if `from` has been
-    /// compacted.
+    /// Reads the log entries from `from` to at most `through`, ascending. The result is empty if `from` has been compacted.
+    ///
+    /// The read stops before a damaged row and, if `stopsAtGap`, before a slot without a row. It also stops at `byteLimit` or `countLimit`,
+    /// but these limits always allow one entry.
     borrowing func readChunk(
         from: Slot, through: Slot, byteLimit: Int = .max, countLimit: Int = .max, stopsAtGap: Bool = true
     ) throws(StorageError) -> Chunk {
@@ -47,12 +48,14 @@ extension LedgerFile {
             }
         }
         chunk.endsAtGap = !isFull && chunk.damagedSlot == nil
-        // A misplaced row of a slot that is not known to be chosen is fatal: it is the only record of what this replica accepted there.
+        // A row at the wrong row id is fatal unless its slot is known to be chosen, since it is the only record of what this replica
+        // accepted for that slot.
         if let misplaced, misplaced > acceptor.chosenUpTo { throw damageError(at: misplaced) }
         return chunk
     }
 
-    /// Like `readChunk`, but throws if a row is damaged. That error is fatal, so this is only for rows that the replica can't do without.
+    /// Like `readLogChunk`, but throws if a row is damaged. That error is fatal, so this is only for rows that the replica can't do
+    /// without.
     borrowing func readIntactEntries(
         from: Slot, through: Slot, byteLimit: Int = .max, countLimit: Int = .max, stopsAtGap: Bool = true
     ) throws(StorageError) -> [SlottedEntry] {
@@ -61,7 +64,7 @@ extension LedgerFile {
         return chunk.entries
     }
 
-    /// Returns the state from which the Paxos core starts, given that the table has applied the log up to `appliedUpTo`.
+    /// Returns the state with which Paxos resumes after a restart, given that the table has applied the log up to `appliedUpTo`.
     borrowing func recoveredState(appliedUpTo: Slot) throws(StorageError) -> LedgerState {
         let group = try groupRecord(upTo: acceptor.chosenUpTo)
         return LedgerState(
@@ -72,7 +75,8 @@ extension LedgerFile {
             starts: try StoredStarts.read(connection), peers: try StoredPeers.read(connection))
     }
 
-    /// The stamp of the entry at `slot`, or else the newest known stamp below it. Stamps never decrease along the log.
+    /// Returns the leader's timestamp in the entry at `slot`. If that entry can't be read, it returns that of the last compacted entry.
+    /// This is a lower bound, since timestamps never decrease along the log.
     private borrowing func newestKnownStamp(at slot: Slot) throws(StorageError) -> Stamp {
         let stamp = try readChunk(from: slot, through: slot).entries.first?.entry.stamp
         return max(stamp ?? .zero, acceptor.compactedStamp)

@@ -2,15 +2,15 @@ import DecreeInvariants
 import DecreePaxos
 import DecreeSQLite
 
-/// A replica's open ledger, with the one connection that writes it.
+/// A replica's open ledger, the SQLite file with its Paxos promise and log. It holds the only connection that writes the file.
 struct LedgerFile: ~Copyable {
     let path: String
     let connection: Connection
     let identity: ReplicaIdentity
     let origin: Origin
-    /// The acceptor's row, as of the last commit.
+    /// The Paxos acceptor's stored state, such as its promise, as of the last commit.
     private(set) var acceptor: Acceptor
-    /// The row ids of the log's rows, as of the last commit.
+    /// The map from log slots to SQLite row ids, as of the last commit.
     private(set) var segmentMap: SegmentMap
     var compaction: LogCompaction
     let readRowsStatement: Statement
@@ -22,19 +22,20 @@ struct LedgerFile: ~Copyable {
     /// The connection's commit count when the write-ahead log was last truncated.
     private var commitCountAtTruncation = 0
 
-    /// What a new ledger begins with.
+    /// The contents of a newly created ledger.
     struct InitialState {
         let incarnation: Incarnation
         var stage = Stage.bootstrapping
         var tableGeneration: UInt64 = 1
-        /// The backup from which the replica is restored, if any. The log begins after its slot.
+        /// The slot and hash of the backup from which the replica is restored, if any. The log begins after that slot.
         var origin = Origin.empty
-        /// The stamp of the last entry that was applied at the origin.
+        /// The leader's timestamp in the last log entry that the restored backup contains.
         var stamp = Stamp.zero
     }
 
-    /// Opens the ledger, and increments its boot count. `startNumber` is random, drawn for this start, and never 0. If there is no ledger,
-    /// this creates one from `fresh`, or throws if that is nil. A ledger that fails the checks keeps its rows unchanged.
+    /// Opens the ledger, and increments its count of boots. `startNumber` is a random number, never 0, that identifies this boot. If there
+    /// is no ledger, this creates one from `fresh`, or throws if that is nil. If the ledger is damaged or belongs to another replica, this
+    /// throws before it changes any row.
     init(
         path: String, environment: StorageEnvironment, owner: ReplicaOwner, fresh: InitialState?, startNumber: UInt32,
         nodeNames: [NodeID: String] = [:],
@@ -80,7 +81,7 @@ struct LedgerFile: ~Copyable {
         self.origin = identity.origin
     }
 
-    /// Stores the nodes' names. They are only for people who query the log, in which a ballot names its leader by number.
+    /// Stores the nodes' names for people who query the log with SQL, since a ballot identifies its node only by number.
     private static func write(nodeNames: [NodeID: String], _ connection: borrowing Connection) throws(StorageError) {
         let statement = try connection.prepare("INSERT OR REPLACE INTO nodes (node_id, name) VALUES (?1, ?2)")
         for (node, name) in nodeNames { try statement.run(with: Int64(node.rawValue), name) }
@@ -102,15 +103,15 @@ struct LedgerFile: ~Copyable {
         return (identity, acceptor)
     }
 
-    /// Copies what SQLite recovered into the database file, and restarts the write-ahead log. This removes the frames after a torn tail, so that they
-    /// never mix with frames of this process.
+    /// Checkpoints and truncates the write-ahead log. This removes the partly written frames that a crash has left at its end, so that they
+    /// never mix with new frames.
     private static func discardTornTail(_ connection: borrowing Connection) throws(StorageError) {
         let checkpoint = try connection.checkpoint(.truncate)
         guard checkpoint.isComplete else { throw .locked(connection.path) }
     }
 
-    /// Commits everything in the write in one transaction, and so with one sync. The same transaction compacts obsolete rows. Returns nil
-    /// on success. If the write is blocked, it returns the cause, and nothing was written.
+    /// Commits all of `write` in one transaction, and so with one sync. The same transaction compacts log entries that are no longer
+    /// needed. Returns nil on success. If the write is blocked, it returns the cause, and nothing was written.
     mutating func commit(_ write: LedgerWrite) throws(StorageError) -> StallCause? {
         try attemptWrite { (file) throws(StorageError) in
             let step = try file.dueCompactionStep(atLeast: file.compaction.stepSlots.lowerBound, alongside: write.entries)
@@ -137,8 +138,8 @@ struct LedgerFile: ~Copyable {
                 next.membersChecksum = try Members.checksum(file.connection) ?? next.membersChecksum
             }
             if write.promise != nil, next == file.acceptor {
-                // The core repeats a promise to test the disk, so this commit must sync. Delete the row first, since SQLite would not sync
-                // for a row that is replaced by the same bytes.
+                // Paxos writes an unchanged promise to test that the disk still works, so this commit must sync. Delete the row first,
+                // since SQLite skips the sync if a row is replaced by the same bytes.
                 try file.connection.execute("DELETE FROM acceptor")
                 try next.write(with: file.writeAcceptorStatement)
             }
@@ -165,7 +166,7 @@ struct LedgerFile: ~Copyable {
         }
     }
 
-    /// Changes the acceptor's row in a synced transaction.
+    /// Changes the stored Paxos acceptor state in a synced transaction.
     mutating func updateAcceptor(_ change: (inout Acceptor) -> Void) throws(StorageError) {
         let transaction = try connection.begin()
         var next = acceptor
@@ -173,12 +174,12 @@ struct LedgerFile: ~Copyable {
         try writeStateAndCommit(transaction, next)
     }
 
-    /// Records which generation of the table belongs to this ledger. The record is durable before that table's file is made.
+    /// Durably records which table file, by its generation number, is the replica's current one. This precedes the creation of that file.
     mutating func setTable(generation: UInt64) throws(StorageError) {
         try updateAcceptor { $0.tableGeneration = generation }
     }
 
-    /// Writes the acceptor and the segment map where they have changed, and commits. If it throws, the file is unchanged.
+    /// Writes the acceptor row and the segment map if they have changed, and commits `transaction`. If it throws, the file is unchanged.
     mutating func writeStateAndCommit(
         _ transaction: consuming Transaction, _ next: Acceptor, _ segmentMap: SegmentMap? = nil
     ) throws(StorageError) {
@@ -194,8 +195,8 @@ struct LedgerFile: ~Copyable {
         self.segmentMap = nextMap
     }
 
-    /// Empties the write-ahead log, which speeds up the next start: a start reads and rewrites the whole log, and SQLite reads it again. A
-    /// log of a few frames is left alone, since truncating it would cost more.
+    /// Truncates the write-ahead log to speed up the next startup, which reads and rewrites all of it before SQLite reads it again. With
+    /// only a few frames it is left alone, since truncating would cost more than it saves.
     mutating func truncateWAL() throws(StorageError) {
         guard connection.commitCount > commitCountAtTruncation, connection.framesInLog >= 16, try Database.truncateWAL(connection) else {
             return
@@ -203,10 +204,12 @@ struct LedgerFile: ~Copyable {
         commitCountAtTruncation = connection.commitCount
     }
 
-    /// Whether a reader has kept the write-ahead log from starting over.
+    /// Whether the write-ahead log is more than twice as long as checkpoints should keep it. That happens if a reader keeps SQLite from
+    /// restarting it.
     var hasLongWAL: Bool { connection.framesInLog > 2 * DatabaseKind.ledger.checkpointFrames }
 
-    /// On a full disk, a checkpoint is due at this many frames, since the write-ahead logs of all ledgers have to fit into the one reserve.
+    /// On a full disk, a checkpoint is due at this many frames, since the write-ahead logs of all the node's ledgers have to fit into the
+    /// space that deleting the reserve file has freed.
     private static let framesMaxOnFullDisk = 128
 
     /// Runs a checkpoint if one is due, or if `isWanted`. A full disk is no error here: nothing is lost, and a later call tries again.
@@ -227,7 +230,7 @@ extension Acceptor {
     fileprivate func applying(_ write: LedgerWrite) -> Acceptor {
         var next = self
         next.promise = write.promise ?? promise
-        // An installed snapshot may have raised `chosenUpTo` before the core knows of it.
+        // Take the maximum, since installing a snapshot may have raised the stored `chosenUpTo` above the one that Paxos sends.
         next.chosenUpTo = max(write.chosenUpTo ?? .none, chosenUpTo)
         next.stage = write.membership?.stage ?? stage
         return next

@@ -22,7 +22,8 @@ package final class LedgerStore: LedgerPort, Sendable {
         var blockedRequests: Deque<Request> = []
         var stallReports = StallReportSchedule()
         var diskSpace: DiskSpace
-        /// The replica's table. The log can drop entries only once the table has made them durable, so a full disk asks it to do that.
+        /// The replica's table. On a full disk the ledger tells it to flush, since log entries can be deleted only once the table holds
+        /// them durably.
         weak var table: (any LedgerDependent)?
         /// Whether anything was committed since the last maintenance run.
         var hasCommittedSinceMaintenance = false
@@ -30,7 +31,7 @@ package final class LedgerStore: LedgerPort, Sendable {
         var commitTimeSinceMaintenance = TimeSpan.zero
         var wantedExtraLogBytes = 0
         var maintenanceRunCount = 0
-        /// The number of the maintenance run that was scheduled last. A timer with an older number does nothing.
+        /// The id of the most recently scheduled maintenance timer. A timer with an older id counts as cancelled, and does nothing.
         var scheduledRunNumber = 0
         /// The time to the next maintenance run.
         var maintenanceDelay = LedgerStore.maintenanceInterval
@@ -46,19 +47,19 @@ package final class LedgerStore: LedgerPort, Sendable {
     private let state: Mutex<State>
     private let commitTimeHistogram = Mutex(DurationHistogram())
 
-    /// How often the store runs maintenance, and checks the free disk space.
+    /// The usual delay between two runs of maintenance, which compacts the log and checks the free disk space.
     private static let maintenanceInterval = TimeSpan.milliseconds(250)
     /// While nothing is committed, the delay between maintenance runs doubles up to this limit.
     private static let maintenanceIntervalMax = TimeSpan.milliseconds(4000)
-    /// The delays between maintenance runs while work is left over. `idle` applies once several runs have seen no commit, or on a full disk
-    /// once one run has.
+    /// The short delays between maintenance runs while compaction has a backlog. `idle` applies after several runs without a commit, or on
+    /// a full disk after one such run. Otherwise `busy` applies.
     private static let backlogIntervals = (busy: TimeSpan.milliseconds(20), idle: TimeSpan.milliseconds(1))
-    /// While maintenance has work left over, it waits this multiple of the time that commits took since its last run, up to
-    /// `maintenanceInterval`. So it backs off while commits take more than an eighth of the time: each step would delay them, and a busy
-    /// log soon needs its free pages again.
+    /// While compaction has a backlog, the next maintenance run waits this many times as long as the commits since the last run took, up to
+    /// `maintenanceInterval`. Backing off under load keeps maintenance from delaying commits, and from releasing free pages that a busy log
+    /// soon needs again.
     private static let backlogDelayFactor: Int64 = 8
-    /// Once in this many maintenance runs, the store checks that the files were not deleted or replaced. If the disk is full, it then also
-    /// asks the table to write what it can.
+    /// Once in this many maintenance runs, the ledger checks that its files were not deleted or replaced. If the disk is full, it then also
+    /// tells the table to flush, so that the log can be compacted.
     private static let runsBetweenFileChecks = 4
     private static let retryInterval = TimeSpan.milliseconds(Int64(Database.busyTimeoutMilliseconds))
 
@@ -112,7 +113,7 @@ package final class LedgerStore: LedgerPort, Sendable {
     /// The latest report about the blocked write, or nil if no write is blocked.
     package var stall: StorageStall? { state.withLock { $0.stallReports.lastReport } }
 
-    /// Closes the file after all earlier work. A write that still waits is dropped without an answer.
+    /// Closes the file after all requests that were enqueued before. A write that is still blocked is dropped without an answer.
     package func close() {
         file.beginClosing()
         executor.enqueue { [self] in
@@ -171,14 +172,14 @@ package final class LedgerStore: LedgerPort, Sendable {
         if stallCause == nil { commitTimeHistogram.withLock { $0.add(nanoseconds: time.nanoseconds) } }
         if let stallCause {
             reportStall(stallCause)
-            // On a full disk, retry immediately: `reportStall` may just have freed space by deleting the reserve.
+            // On a full disk, retry immediately: `reportStall` may just have freed space by deleting the reserve file.
             guard stallCause == .diskFull, file.perform({ (file) throws(StorageError) in try file.commit(write) }) == .some(nil) else {
                 return false
             }
         }
         recordCommit(taking: time)
         handlers.onCompletion(.ledgerCommitted(SyncReceipt(committed: write, within: time)))
-        // The checkpoint comes after the answer, so that the replica continues while pages are copied.
+        // Checkpoint only after reporting the commit, so that the replica does not wait while SQLite copies pages.
         _ = file.perform { (file) throws(StorageError) in try file.checkpointIfDue() }
         return true
     }
@@ -210,7 +211,8 @@ package final class LedgerStore: LedgerPort, Sendable {
             state.commitTimeSinceMaintenance = state.commitTimeSinceMaintenance + time
             guard state.maintenanceDelay > Self.maintenanceInterval else { return false }
             state.maintenanceDelay = Self.maintenanceInterval
-            // The ledger has been idle, so its files may have been deleted unnoticed. Make the next maintenance run check them.
+            // The ledger has been idle and has checked its files only rarely. Make the next maintenance run check that they were not
+            // deleted meanwhile.
             state.maintenanceRunCount = Self.runsBetweenFileChecks - 1
             return true
         }
@@ -229,8 +231,8 @@ package final class LedgerStore: LedgerPort, Sendable {
         }
     }
 
-    /// Checks the free space and the files, does one small step of compaction, and schedules the next run. It runs even while a write is
-    /// blocked.
+    /// Checks the free disk space and that the ledger's files still exist, does one small step of log compaction, and schedules the next
+    /// run. It runs even while a write is blocked.
     private func runMaintenance() {
         executor.assertOwnedByCaller()
         let free: UInt64? = state.withLock { $0.diskSpace }.measureFreeBytes()
@@ -251,7 +253,8 @@ package final class LedgerStore: LedgerPort, Sendable {
         }
         if let hasFreeSpace { reportSpaceChange(hasFreeSpace: hasFreeSpace) }
         crowded?.makeDurable()
-        // Check for the mark of `decree verify` from here, since an idle table's own timers may sleep for minutes.
+        // Tell the table to look for the marker file with which `decree verify` reports damage. The ledger's timer does this, since an idle
+        // table's own timers may sleep for minutes.
         if checksFiles { state.withLock { $0.table }?.checkIfMarkedSuspect() }
         let extraBytes: Int = state.withLock { $0.diskSpace.hasFreeSpace ? min($0.wantedExtraLogBytes, Int(clamping: (free ?? 0) / 4)) : 0 }
         let hasMore = file.perform { (file) throws(StorageError) in
@@ -268,8 +271,8 @@ package final class LedgerStore: LedgerPort, Sendable {
             try file.checkpointIfDue(
                 isWanted: isIdle && !file.compaction.hasFreeSpace || isLongIdle && !hasMore && file.compaction.hasReleasedPages)
             if truncatesWALWhenIdle && isLongIdle && !hasMore || isIdle && file.hasLongWAL { try file.truncateWAL() }
-            // Drop any index that a person has added. A table does that when it reopens after another program's commit, but a ledger never
-            // reopens.
+            // Drop any index that a person has added to the ledger. It has to happen here because the ledger stays open, unlike a table,
+            // which drops such indexes when it reopens after another program's commit.
             if checksFiles, !isIdle { try ManualSchemaAdditions.drop(file.connection) }
             if isIdle, !hasMore { file.connection.releaseCache() }
             return hasMore && stallCause == nil

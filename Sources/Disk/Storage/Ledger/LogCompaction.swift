@@ -2,40 +2,40 @@ import DecreeInvariants
 import DecreePaxos
 import DecreeSQLite
 
-/// Decides which rows may leave the log, and measures the log's size.
+/// Decides how far the Paxos log may be compacted, and tracks the size of the ledger file that holds it.
 struct LogCompaction {
     let stepSlots: ClosedRange<Int>
     /// The newest slot whose row was found damaged.
     var damagedUpTo = Slot.none
-    /// Whether the disk has free space. Without it, compacted rows are deleted immediately, and free pages go back to the file system as
-    /// soon as no write waits.
+    /// Whether the disk has free space. On a full disk, compacted rows are deleted immediately, and free pages are vacuumed as soon as the
+    /// ledger is idle.
     var hasFreeSpace = true
     /// The last slot that the table holds durably. The log must keep the rows after it.
     private(set) var durableUpTo = Slot.none
     private var requestedUpTo = Slot.none
     private let bytesMax: Int
-    /// The bytes by which the log may exceed its limit, so that it can keep entries for a peer that catches up.
+    /// The bytes by which the log may exceed `logBytesMax`, so that it can keep the entries that a lagging peer still needs.
     var extraLogBytes = 0
     private var pageCount = 0
     private var freePageCount = 0
 
-    /// The row ids of the segment that is being overwritten, and the size of its longest old row. It is nil unless the old rows are so long
-    /// that few share a page. `deleteLongRow` uses it.
+    /// The row ids that new entries are currently overwriting, and the size of the longest old row among them. It is set only if the old
+    /// rows average at least a quarter of a page. `deleteOldRowIfMuchLonger` then deletes them one by one.
     var longRowSegment: (places: Range<Int64>, rowBytesMax: Int)?
 
-    /// Whether free pages were released since the last checkpoint. The file gets shorter only at the next one.
+    /// Whether an incremental vacuum has run since the last checkpoint. The file shrinks only at the next checkpoint.
     var hasReleasedPages = false
 
-    /// A file keeps this many free pages, even if it is otherwise empty.
+    /// The ledger is not vacuumed while it has at most this many free pages, however small it is.
     private static let freePagesKept = 1024
-    /// At most this many free pages go back to the file system in one transaction.
+    /// The most free pages that one incremental vacuum returns to the file system.
     static let pagesPerReleaseMax = 128
-    /// The time after which a transaction stops releasing pages. SQLite searches its whole free list for each page that it releases, and
-    /// commits wait meanwhile.
+    /// The time limit of one incremental vacuum. SQLite searches its whole free list for each page that it releases, and commits wait
+    /// meanwhile.
     static let releaseTimeMax = TimeSpan.milliseconds(1)
     static let smallStepBytes = 1 << 20
-    /// The payload sizes of the rows that `deleteLongRows` may delete. Shorter rows waste little space, and deleting longer ones would
-    /// delay the commit.
+    /// The payload sizes of the old rows that `deleteLongRowsBeforeReuse` deletes. Shorter rows waste little space, and deleting longer
+    /// ones would delay the commit.
     static let longRowBytes: ClosedRange<Int64> = 256...(16 << 10)
 
     init(_ connection: borrowing Connection, _ limits: StorageLimits) throws(StorageError) {
@@ -54,30 +54,31 @@ struct LogCompaction {
         freePageCount = Int(try connection.integer("PRAGMA freelist_count") ?? 0)
     }
 
-    /// Whether the log exceeds its limit. The file's used pages stand for the log's size, since nothing else in it grows. They include
-    /// compacted rows that wait to be overwritten.
+    /// Whether the log exceeds its size limit. Its size is measured as the ledger's used pages, since nothing else in that file grows. This
+    /// includes compacted rows that have not been overwritten yet.
     var isTooLarge: Bool { (pageCount - freePageCount) * DatabaseKind.pageBytes - extraLogBytes > bytesMax }
 
-    /// Whether the log is too large or the disk is full. Compacted rows are then deleted, and otherwise stay until new rows overwrite them.
+    /// Whether the log is too large or the disk is full. If so, compacted rows are deleted. If not, they stay until new rows overwrite
+    /// them.
     var isLowOnSpace: Bool { isTooLarge || !hasFreeSpace }
 
     var hasFreePages: Bool { freePageCount > 0 }
 
-    /// Whether so many pages are free that some go back to the file system. Otherwise new rows use them again.
+    /// Whether the ledger has so many free pages that a vacuum should return some to the file system. Fewer are left for new rows to reuse.
     var hasManyFreePages: Bool { freePageCount > max(Self.freePagesKept, pageCount / 4) }
 
-    /// Returns the slot up to which the log may be compacted. Normally that is the requested slot. If the log is too large even without
-    /// compacted rows, it is the last slot that is chosen and durable in the table.
+    /// Returns the slot up to which the log may be compacted, normally the one that the replica has requested. If the log is too large and
+    /// has no compacted rows left to delete (`hasDead`), it is the last chosen slot that the table holds durably.
     func targetSlot(chosenUpTo: Slot, hasDead: Bool) -> Slot {
         let durable = min(durableUpTo, chosenUpTo)
         return isTooLarge && !hasDead ? durable : min(max(requestedUpTo, damagedUpTo), durable)
     }
 }
 
-/// The rows that one transaction compacts.
+/// One step of log compaction: the slots that a single transaction removes from the beginning of the log.
 struct CompactionStep {
     let through: Slot
-    /// The stamp of the entry at `through`.
+    /// The leader's timestamp in the entry at `lastSlot`.
     let stamp: Stamp
 }
 
@@ -89,27 +90,28 @@ extension Acceptor {
     }
 }
 
-/// Compaction of the log (ADR 12). Commits that happen anyway also compact rows, and new rows are later written over those. Compacted rows are
-/// deleted, in small steps, only if disk space is low, or if far too many of them remain.
+/// Compaction of the log (ADR 12). Compacting only advances `compactedUpTo`, as part of a commit that happens anyway. The old rows stay
+/// until new rows overwrite them. They are deleted, a few at a time, only if disk space is low or far too many of them remain.
 extension LedgerFile {
-    /// Returns the next step of compaction, or nil if fewer than `atLeast` slots are due. When space is low, one slot is enough.
+    /// Returns the next step of log compaction, or nil if fewer than `atLeast` slots can be compacted. When space is low, one slot is
+    /// enough.
     borrowing func dueCompactionStep(atLeast: Int, alongside entries: [SlottedEntry] = []) throws(StorageError) -> CompactionStep? {
         let end = compaction.targetSlot(
             chosenUpTo: acceptor.chosenUpTo, hasDead: segmentMap.hasCompactedRows(compactedUpTo: acceptor.compactedUpTo))
         guard end > acceptor.compactedUpTo,
             acceptor.compactedUpTo.distance(to: end) >= (compaction.isLowOnSpace ? 1 : atLeast)
         else { return nil }
-        // A log that is too large is compacted beyond what was asked for. Such a step is small, so that it goes no further than it has to.
+        // An oversized log loses even entries that peers may still need. Keep such a step small, so that it drops no more than necessary.
         return try makeCompactionStep(through: compaction.isTooLarge ? min(end, lastSlotOfSmallStep(alongside: entries)) : end)
     }
 
     borrowing func makeCompactionStep(through slot: Slot) throws(StorageError) -> CompactionStep {
-        // A damaged row has no usable stamp, so also read the row before it, which is not much older.
+        // The row at `slot` may be damaged, so also read the timestamp of the row before it, which is a close substitute.
         let stamps = [try storedStamp(of: slot), try storedStamp(of: Slot(slot.rawValue - 1))].compactMap { $0 }
         return CompactionStep(through: slot, stamp: stamps.max() ?? .zero)
     }
 
-    /// Returns the stamp in the slot's row, or nil if the slot has no intact row.
+    /// Returns the leader's timestamp in the slot's row, or nil if the slot has no intact row.
     private borrowing func storedStamp(of slot: Slot) throws(StorageError) -> Stamp? {
         guard slot > acceptor.compactedUpTo, let place = segmentMap.rowID(of: slot) else { return nil }
         defer { readRowsStatement.reset() }
@@ -118,8 +120,8 @@ extension LedgerFile {
         return row.entry.stamp
     }
 
-    /// Returns the last slot of a compaction step that is small enough not to delay a commit. The more `entries` the commit writes, the
-    /// more it may compact.
+    /// Returns the last slot of a compaction step that is small enough not to delay the commit that it is part of. The limit grows with the
+    /// `entries` that this commit writes.
     private borrowing func lastSlotOfSmallStep(alongside entries: [SlottedEntry]) throws(StorageError) -> Slot {
         let first = acceptor.compactedUpTo.next
         guard let segment = segmentMap.segments(from: first).first else { return first }
@@ -129,8 +131,8 @@ extension LedgerFile {
         return start.advanced(by: Int(last - segmentMap.rowID(of: start, in: segment)))
     }
 
-    /// Returns the row id at which a step from the start of `range` reaches its limit of rows or bytes, or the last id of `range` if it
-    /// never does.
+    /// Returns the last row id in `range` that one compaction step can cover, counting rows and bytes from the start of `range`. The limits
+    /// grow with the `entries` that the same commit writes.
     private borrowing func lastRowIDOfSmallStep(_ range: Range<Int64>, alongside entries: [SlottedEntry]) throws(StorageError) -> Int64 {
         let countMax = max(compaction.stepSlots.upperBound, 2 * entries.count)
         let bytesMax = LogCompaction.smallStepBytes + 2 * entries.reduce(0) { $0 + $1.entry.byteCount }
@@ -147,8 +149,8 @@ extension LedgerFile {
         return range.upperBound - 1
     }
 
-    /// Deletes one small step's worth of compacted rows. The caller's transaction must end by writing `next` and `segmentMap`, which record
-    /// that these rows are compacted.
+    /// Deletes some compacted rows, few enough not to delay a commit. Before it commits, the caller must write `next` and `segmentMap`,
+    /// which record that these rows are compacted.
     borrowing func deleteCompactedRows(
         _ segmentMap: inout SegmentMap, _ next: Acceptor, alongside entries: [SlottedEntry] = []
     ) throws(StorageError) {
@@ -159,11 +161,11 @@ extension LedgerFile {
         if last + 1 == dead.upperBound { segmentMap.recordDeletion(dead, compactedUpTo: next.compactedUpTo) }
     }
 
-    /// Before a segment's row ids are reused, deletes those of its old rows that are much longer than the others, such as removals of
-    /// expired keys among ordinary writes.
+    /// Before new entries overwrite the row ids in `places`, deletes the old rows there that are much longer than average. An example is an
+    /// entry that removes many expired keys, among ordinary writes.
     ///
-    /// A long row splits its page. SQLite merges pages after a delete, but not when a short row replaces a long one. Long rows come at
-    /// other row ids each time, so the file would grow with each reuse.
+    /// This keeps the file from growing. A long row makes SQLite split a page, and SQLite merges pages again after a delete, but not when a
+    /// short row replaces the long one. Each reuse would add more such splits at other row ids.
     mutating func deleteLongRows(at places: Range<Int64>) throws(StorageError) {
         let rows: String = "FROM log_rows WHERE place >= \(places.lowerBound) AND place < \(places.upperBound)"
         let sizes = try connection.rows("SELECT avg(length(payload)), max(length(payload)) \(rows)") { ($0.integer(0), $0.integer(1)) }
@@ -174,8 +176,9 @@ extension LedgerFile {
         try connection.execute("DELETE \(rows) AND length(payload) BETWEEN \(least) AND \(LogCompaction.longRowBytes.upperBound)")
     }
 
-    /// Deletes the old row at a row id if `entry`, which is about to replace it, is much shorter and would keep a page to itself. This is
-    /// for segments in which most old rows are long, as after pipelines, where deleting them all together would delay a commit.
+    /// Deletes the old row at `place` if `entry`, which is about to replace it, is at most half as long. Otherwise the short row would
+    /// occupy a nearly empty page. This handles segments in which most old rows are long, as after pipelined writes: deleting all of those
+    /// together would delay a commit.
     borrowing func deleteLongRow(at place: Int64, before entry: Entry) throws(StorageError) {
         guard let sparse = compaction.longRowSegment, sparse.places.contains(place), 2 * entry.byteCount <= sparse.rowBytesMax else {
             return
@@ -183,12 +186,12 @@ extension LedgerFile {
         try deleteLongRowStatement.run(with: place, Int64(2 * entry.byteCount))
     }
 
-    /// Does one small step of maintenance in a transaction of its own: it compacts, deletes compacted rows, or releases free pages.
-    /// `isIdle` means that no commit has come lately, which allows more work, and `isLongIdle` that none has come for seconds. Returns
-    /// whether there may be more to do.
+    /// Does one small step of maintenance in a transaction of its own: it compacts the log, deletes compacted rows, or vacuums free pages.
+    /// Returns whether there may be more to do. `isIdle` means that nothing was committed since the last step, and `isLongIdle` that
+    /// nothing was for seconds. An idle ledger deletes and vacuums more.
     mutating func runMaintenanceStep(isIdle: Bool, isLongIdle: Bool, on executor: any StorageExecutor) throws(StorageError) -> Bool {
         try compaction.refreshPageCounts(connection)
-        // Compact even a single slot here. Commits skip steps of few slots, but those slots may hold many commands.
+        // Compact even a single slot here. Commits compact only many slots at a time, but a few slots can hold a lot of data.
         let step = isIdle || !compaction.isLowOnSpace ? try dueCompactionStep(atLeast: 1) : nil
         let isWanted = compaction.isLowOnSpace ? isIdle : segmentMap.hasTooManyStalePositions(isLongIdle: isLongIdle)
         let deletes = isWanted && segmentMap.hasCompactedRows(compactedUpTo: acceptor.compactedUpTo)

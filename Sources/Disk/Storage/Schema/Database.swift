@@ -4,13 +4,13 @@ import DecreeSQLite
 enum Database {
     /// How long one SQLite call of a running replica waits for another program's lock before it reports `busy`.
     static let busyTimeoutMilliseconds = 250
-    /// How long a read waits for a lock. This is ample, since no program holds a lock that blocks readers for longer than a moment.
+    /// How long a read waits for a file lock. The time is generous, since in WAL mode a lock blocks readers only for a moment.
     static let readBusyTimeoutMilliseconds = 5000
-    /// How long opening waits for a lock.
+    /// How long opening a database waits for another program's file lock.
     static let openBusyTimeoutMilliseconds = 10_000
 
-    /// Returns a read-write connection with the long `openBusyTimeoutMilliseconds`. A caller that goes on to serve requests lowers that to
-    /// `busyTimeoutMilliseconds`.
+    /// Opens, checks and upgrades the database, and returns a read-write connection. Its busy timeout is the long
+    /// `openBusyTimeoutMilliseconds`, which a caller that goes on to serve requests lowers to `busyTimeoutMilliseconds`.
     static func open(_ path: String, _ kind: DatabaseKind, vfs: String?, checksums: PageChecksums? = nil) throws(StorageError) -> Connection
     {
         let connection = try connect(path, .readWrite, busyTimeout: Int32(openBusyTimeoutMilliseconds), vfs: vfs, checksums: checksums)
@@ -23,7 +23,8 @@ enum Database {
         try connection.keepWALFiles()
         guard mode == "wal" else { throw StorageError(.inputOutput, "\(path): this file system can't hold a write-ahead log") }
         try Schema.upgrade(connection, kind)
-        // Open the file again, since this connection has cached the dropped statistics.
+        // Drop any indexes and `ANALYZE` statistics that a person has added. If there were any, open the file again, since this connection
+        // has cached the statistics.
         if try ManualSchemaAdditions.drop(connection) { return try open(path, kind, vfs: vfs, checksums: checksums) }
         return connection
     }

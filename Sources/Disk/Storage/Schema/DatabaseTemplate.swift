@@ -1,24 +1,26 @@
 import DecreeSQLite
 
 /// The bytes of an empty ledger or table with all migrations applied. A process builds them once, in memory, and creates each new file as a
-/// copy. Through SQLite, a new file would take eight syncs, and its schema most of a new replica's CPU time.
+/// copy. Creating a file through SQLite would take eight syncs, and its schema would take most of the CPU time of creating a replica.
 struct DatabaseTemplate: Sendable {
     private let bytes: [UInt8]
-    /// The offsets of the `migrations.applied_at` values in `bytes`, where each copy gets the current time.
+    /// Where the `migrations.applied_at` values lie in `bytes`. Each new file gets the current time written at these offsets.
     private let appliedAtOffsets: [Int]
     private let definitions: [String: [UInt8]]
 
-    /// Stands for `applied_at` in the template. It is as long as a timestamp and occurs nowhere in the schema, so it can be found and
-    /// overwritten.
+    /// The template's value for `migrations.applied_at`. It is as long as a timestamp and occurs nowhere else, so it can be found and
+    /// overwritten with the real time.
     private static let timePlaceholder: String = "@@@@-@@-@@ @@:@@:@@"
-    /// The two version numbers in SQLite's header, which are 2 for a file with a write-ahead log (<https://www.sqlite.org/fileformat2.html>).
+    /// The offsets of the write and read version in SQLite's file header. Both bytes are 2 for a file in WAL mode
+    /// (<https://www.sqlite.org/fileformat2.html>).
     private static let formatVersionOffsets: [Int] = [18, 19]
 
     private static let ledgerTemplate = Result<DatabaseTemplate, StorageError> { () throws(StorageError) in try DatabaseTemplate(.ledger) }
     private static let tableTemplate = Result<DatabaseTemplate, StorageError> { () throws(StorageError) in try DatabaseTemplate(.table) }
 
-    /// Creates the file at `path` from the template, unless it exists. Returns the bytes written, or none if it has created nothing. A
-    /// crash leaves the whole file or none. The name becomes durable with the file's first commit, for which SQLite syncs the directory.
+    /// Creates the database at `path` from the template, unless it exists. Returns the bytes written, or an empty array if it created
+    /// nothing. A crash leaves the whole file or no file. The directory is not synced here, since SQLite does that at the file's first
+    /// commit.
     @discardableResult
     static func createIfMissing(_ kind: DatabaseKind, at path: String, _ files: any StorageFileSystem, vfs: String?) throws(StorageError)
         -> [UInt8]
@@ -26,8 +28,8 @@ struct DatabaseTemplate: Sendable {
         guard try files.byteCount(of: path) == nil else { return [] }
         let part: String = path + ".part"
         try files.delete(part)
-        // If a lost file has left its log here, SQLite would apply that log to our copy. So let SQLite create the file, since it then
-        // discards the log.
+        // If a deleted database has left its `-wal` or `-journal` here, SQLite would apply that to the new copy. In that case leave the
+        // creation to SQLite, which then discards the leftover.
         for log in ["-wal", "-journal"] where try files.byteCount(of: path + log) != nil { return [] }
         var bytes: [UInt8] = try bytes(kind, vfs: vfs)
         for offset in formatVersionOffsets { bytes[offset] = 2 }
@@ -42,7 +44,7 @@ struct DatabaseTemplate: Sendable {
         }
     }
 
-    /// Returns the bytes of a new file that is not in WAL mode.
+    /// Returns the bytes of a new, empty database of this kind. Its header does not enable WAL mode.
     static func bytes(_ kind: DatabaseKind, vfs: String?) throws(StorageError) -> [UInt8] {
         try template(kind).bytesWithCurrentTime(vfs: vfs)
     }
@@ -74,7 +76,7 @@ struct DatabaseTemplate: Sendable {
     }
 
     /// Returns one SQL script with the same result as all migrations. Running the migrations themselves would leave free pages in the
-    /// template, with the time of day in them.
+    /// template. These would contain the real time, and so differ from run to run.
     private static func creationScript(_ kind: DatabaseKind) throws(StorageError) -> String {
         let model = try Connection(path: ":memory:", access: .readWrite, busyTimeout: 0)
         try Schema.migrate(model, kind, from: 0)
@@ -90,8 +92,8 @@ struct DatabaseTemplate: Sendable {
         return statements.joined(separator: ";\n")
     }
 
-    /// Returns the template's bytes with the current time in each `applied_at`. The time comes from the VFS, so that a simulation repeats
-    /// byte for byte.
+    /// Returns the template's bytes with the current time in each `migrations.applied_at`. The time comes from the VFS, whose clock the
+    /// simulator controls, so that a simulation produces the same bytes each time.
     private func bytesWithCurrentTime(vfs: String?) throws(StorageError) -> [UInt8] {
         let clock = try Connection(path: ":memory:", access: .readWrite, busyTimeout: 0, vfs: vfs)
         let time: String = try clock.text("SELECT \(Schema.currentTimeSQL)") ?? ""

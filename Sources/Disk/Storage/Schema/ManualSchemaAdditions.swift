@@ -3,7 +3,7 @@ import DecreeSQLite
 /// Finds and drops the indexes and statistics that a person has added to a file with `CREATE INDEX` or `ANALYZE`. An index would slow each
 /// write down, and a unique one would refuse some. Statistics get outdated, and then make SQLite scan a table.
 enum ManualSchemaAdditions {
-    /// A subquery for the names of Decree's own tables. It recognizes them by their triggers.
+    /// A subquery for the names of Decree's own tables. They are the ones with triggers, which Decree adds to block other programs' writes.
     private static let ownTablesSQL = "(SELECT tbl_name FROM sqlite_schema WHERE type = 'trigger')"
     /// The names of Decree's own indexes. A migration that adds an index must list it here, or each node drops it as a person's addition.
     private static let ownIndexesSQL = "('key_values_by_expiry', 'transaction_locks_by_id')"
@@ -13,8 +13,8 @@ enum ManualSchemaAdditions {
             OR type = 'index' AND sql IS NOT NULL AND name NOT IN \(ownIndexesSQL) AND tbl_name IN \(ownTablesSQL)
         """
 
-    /// Returns the SQL that defines Decree's own tables and indexes. An added index or `ANALYZE` leaves it unchanged, so a difference
-    /// reveals a `DROP` or `ALTER`.
+    /// Returns the SQL that defines Decree's own tables and indexes. Comparing two results detects a manual `DROP` or `ALTER`, and ignores
+    /// added indexes and `ANALYZE`.
     static func ownDefinitions(_ connection: borrowing Connection) throws(StorageError) -> [String] {
         try connection.rows("SELECT sql FROM sqlite_schema WHERE name IN \(ownTablesSQL) OR name IN \(ownIndexesSQL) ORDER BY name") {
             $0.text(0)

@@ -17,7 +17,7 @@ package struct ReplicaOwner: Hashable, Sendable {
         self.shard = shard
     }
 
-    /// Throws unless `self`, which owns `path`, is the same as `other`, which wants to use it.
+    /// Throws unless `self`, the owner that is recorded in the file at `path`, equals `other`, the replica that wants to open it.
     package func checkMatches(_ other: ReplicaOwner, path: String) throws(StorageError) {
         guard self != other else { return }
         let found = "node \(nodeName) (\(node)), shard \(shardName), of cluster \(cluster)"

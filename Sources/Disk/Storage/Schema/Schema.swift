@@ -7,11 +7,12 @@ import DecreeSQLite
 /// Brings a database file's schema up to date, and refuses files of other programs or newer releases. A migration is a numbered SQL script
 /// in `migrations/`. A file's schema version is the number of migrations that it has applied, and it records each with a checksum.
 enum Schema {
-    /// The first schema version in which a table has page checksums and the column `machine_hash`.
+    /// The first schema version in which a table file has page checksums and the column `state.machine_hash`.
     static let pageChecksumsVersion = 21
     static let firstReleasedVersion = 3
 
-    /// Refuses a file that is not ours, or that this version must not touch. Returns the file's schema version, or 0 if it has none yet.
+    /// Throws if the file is not a Decree database of this kind, or if its schema is newer than this program's or differs from it. Returns
+    /// the file's schema version, or 0 if it has none yet.
     @discardableResult
     static func check(_ connection: borrowing Connection, _ kind: DatabaseKind) throws(StorageError) -> Int {
         let (application, version) = (
@@ -20,7 +21,7 @@ enum Schema {
         // Check the version before reading the schema, since a newer schema may have syntax that this system's SQLite calls malformed.
         let newest: Int = kind.migrations.count
         if application == kind.applicationID, version > newest {
-            // Each migration records in `release` the oldest release that knows it, so the message can name the release to start.
+            // Tell the operator which release can open the file. The row of each migration names the oldest release that has it.
             let needed: String? = try? connection.text("SELECT release FROM migrations ORDER BY number DESC LIMIT 1")
             throw StorageError(
                 .newerVersion,
@@ -41,7 +42,7 @@ enum Schema {
     static func upgrade(_ connection: borrowing Connection, _ kind: DatabaseKind) throws(StorageError) {
         guard try connection.integer("PRAGMA user_version") ?? 0 < Int64(kind.migrations.count) else { return }
         let transaction = try connection.begin()
-        // Read the version again: another process may have been faster.
+        // Read the version again inside the transaction, since another process may have upgraded the file meanwhile.
         let version = try connection.integer("PRAGMA user_version") ?? 0
         try migrate(connection, kind, from: Int(version))
         try connection.execute("PRAGMA application_id = \(kind.applicationID)")
@@ -58,8 +59,8 @@ enum Schema {
         if kind == .ledger { try insertOperationNames(connection) }
     }
 
-    /// Adds the write commands that no migration lists to the table `operations`, with which the ledger's SQL views decode the log. So a
-    /// new command needs no migration of its own.
+    /// Adds any missing write commands to the SQL table `operations`, from which the ledger's views get the names of logged commands. This
+    /// saves writing a migration for each new command.
     private static func insertOperationNames(_ connection: borrowing Connection) throws(StorageError) {
         for operation in Catalog.variants where operation is any WriteOperation {
             let insert = try connection.prepare("INSERT OR IGNORE INTO operations (number, name, steps) VALUES (?1, ?2, ?3)")
@@ -70,8 +71,8 @@ enum Schema {
 
     static let currentTimeSQL = "strftime('%Y-%m-%d %H:%M:%S', 'now')"
 
-    /// Adds the row for an applied migration to `migrations`. The column `release` exists only from the fourth migration on, in ledgers and
-    /// in tables.
+    /// Records an applied migration in the SQL table `migrations`. The column `release` is left out for the first three, since the fourth
+    /// migration adds it, in both kinds of file.
     private static func recordMigration(_ migration: Migration, _ connection: borrowing Connection) throws(StorageError) {
         let hasRelease = migration.number >= 4
         let record = try connection.prepare(
@@ -122,8 +123,8 @@ extension Migration {
     /// The checksum of the migration's SQL, in hexadecimal, as the table `migrations` records it.
     var checksum: String { hexadecimal(Checksum.of(sql)) }
 
-    /// Whether `checksums` has this migration's checksum, allowing one wrong digit. A different script would change nearly all digits, so a
-    /// single wrong one is damage to the record, which is harmless.
+    /// Whether `checksums` contains this migration's checksum, allowing one wrong digit. A different script would change nearly all digits.
+    /// A single wrong one only means that the stored checksum is corrupted, which is harmless.
     fileprivate func isRecorded(in checksums: [String]) -> Bool {
         let own = checksum
         return checksums.contains(own) || checksums.contains { $0.count == own.count && zip(own, $0).count(where: !=) == 1 }

@@ -12,18 +12,18 @@ package final class SerialThread: StorageExecutor {
         var readyWork: [@Sendable () -> Void] = []
         var delayedWork = Heap<DelayedWork>()
         var lastSequenceNumber: UInt64 = 0
-        /// Whether the thread waits on `wakeSemaphore`. The caller that clears this flag signals the semaphore, so each sleep gets one
-        /// signal.
+        /// Whether the thread waits on `wakeSemaphore`. Only the caller that clears this flag signals the semaphore, so that each sleep
+        /// gets exactly one signal.
         var isAsleep = false
         var isStopping = false
         /// The thread that `stop` has yet to join.
         var unjoinedThread: pthread_t?
-        /// The thread's id, for `isOwnedByCaller`. `unjoinedThread` can't serve for that: the first work may begin before `init` has set
-        /// it, and the last may run after `stop` has cleared it.
+        /// The thread's id, for `isCallerOnExecutor`. `threadToJoin` can't serve for that: the thread may already run before `init` sets
+        /// it, and may still run after `stop` has cleared it.
         var runningThread: pthread_t?
     }
 
-    /// Work that waits for a deadline. It is kept in a heap, since one thread holds the timers of thousands of files.
+    /// A closure that waits for its deadline. These are kept in a heap, since one thread holds the timers of thousands of files.
     private struct DelayedWork: Comparable {
         let deadline: DispatchTime
         /// Breaks ties between equal deadlines, so that such work runs in submission order.
@@ -67,8 +67,8 @@ package final class SerialThread: StorageExecutor {
     }
 
     package func enqueue(after delay: TimeSpan, _ work: @escaping @Sendable () -> Void) {
-        // Round the deadline up to a multiple of an eighth of the delay (500 ms at most), so that one wake-up serves many files' timers.
-        // Coarser rounding would make all files work at the same time.
+        // Round the deadline up to a multiple of an eighth of the delay (500 ms at most), so that one wake-up serves many timers. Coarser
+        // rounding would fire the timers of all replicas together, and cause spikes of load.
         let grid = UInt64(min(max(1, delay.nanoseconds / 8), 500_000_000))
         let earliest = (DispatchTime.now() + .nanoseconds(Int(delay.nanoseconds))).uptimeNanoseconds
         let deadline = DispatchTime(uptimeNanoseconds: (earliest / grid + 1) * grid)
@@ -84,8 +84,8 @@ package final class SerialThread: StorageExecutor {
         if wakes { wakeSemaphore.signal() }
     }
 
-    /// Returns once all work enqueued so far is done and the thread has ended. Delayed work that is not due yet is dropped. Don't call it on the
-    /// thread itself, and enqueue nothing afterwards.
+    /// Returns once all work enqueued so far is done and the thread has ended. Delayed work that is not due yet is dropped. Don't call it
+    /// on the thread itself, and enqueue nothing afterwards.
     package func stop() {
         updateAndWake { $0.isStopping = true }
         let thread = state.withLock { $0.unjoinedThread.take() }
@@ -122,8 +122,8 @@ package final class SerialThread: StorageExecutor {
         }
     }
 
-    /// Decides whether the thread runs work, sleeps or stops. It hands out all ready work together, so that the lock is taken only once for
-    /// it.
+    /// Decides whether the thread runs closures, sleeps or stops. It returns all ready closures together, so that the mutex is taken only
+    /// once for them.
     private func nextAction() -> NextAction {
         state.withLock { state in
             let now = DispatchTime.now()

@@ -2,7 +2,7 @@ import DecreeInvariants
 package import DecreePaxos
 import Dispatch
 
-/// Runs a store's work items one at a time, in the order in which they were enqueued.
+/// Runs closures that access a replica's files, one at a time and in the order in which they were enqueued.
 ///
 /// SQLite's calls block, so they must stay off the event loops. A store is the object that owns a replica's ledger, table or snapshots, and
 /// it does its file work on an executor. A node uses `SerialQueue`, and the simulator an executor on virtual time.
@@ -12,14 +12,15 @@ package protocol StorageExecutor: Sendable {
     func enqueue(after delay: TimeSpan, _ work: @escaping @Sendable () -> Void)
     /// Runs `work` on the caller's thread if no other work runs or waits, and returns its result. Otherwise returns false.
     func runIfIdle(_ work: () -> Bool) -> Bool
-    /// Like `runIfIdle`, for read-only work that takes its own locks. It does not block the executor, so work that is enqueued meanwhile
-    /// may run concurrently.
+    /// Like `runIfIdle`, for a read-only closure that takes its own locks. It does not occupy the executor, so closures that are enqueued
+    /// meanwhile can run at the same time.
     func readIfIdle(_ work: () -> Bool) -> Bool
-    /// Like `readIfIdle`, but may run `work` even while the executor is busy. It is for reads that need not come after the enqueued work.
+    /// Like `runReadOnlyIfIdle`, but can run `work` even while the executor is busy. It is for reads that need not see the effects of the
+    /// closures that are already enqueued.
     func readConcurrently(_ work: () -> Bool) -> Bool
     /// Runs `work` and returns how long it took.
     func measure(_ work: () -> Void) -> TimeSpan
-    /// Whether the caller is work that was enqueued here, or that `runIfIdle` runs.
+    /// Whether the calling code runs on this executor: inside a closure that was passed to `enqueue` or `runIfIdle`.
     var isOwnedByCaller: Bool { get }
 }
 

@@ -6,8 +6,8 @@ import Dispatch
 import Glibc
 import Synchronization
 
-/// A pool of threads for one kind of work on many files. SQLite's calls block, so the number of threads bounds how many calls run at the
-/// same time. A new thread is started when all others are busy, up to `threadsMax`.
+/// A pool of threads that runs one kind of file operation for many replicas. SQLite's calls block, so the number of threads bounds how many
+/// run at the same time. A new thread is started when all others are busy, up to `threadsMax`.
 package final class ThreadPool: Sendable {
     private struct State {
         var threads: [SerialThread] = []
@@ -22,7 +22,7 @@ package final class ThreadPool: Sendable {
     fileprivate let timer: SerialThread
     private let state = Mutex(State())
 
-    /// - Parameter timer: a thread that dispatches delayed work. It can serve several pools.
+    /// Creates a pool with one thread. `timerThread` only enqueues delayed closures once they are due, so several pools can share it.
     package init(name: String, threadsMax: Int, timer: SerialThread) throws(StorageError) {
         self.name = name
         self.threadsMax = threadsMax
@@ -71,22 +71,22 @@ package final class ThreadPool: Sendable {
     }
 }
 
-/// The queue of work on one file. The threads of a pool run its items in order, one at a time.
+/// The queue of operations on one database file. The threads of a pool run them in order, one at a time.
 ///
-/// The queue has no limit of its own, because its callers bound it: a ledger has one write in flight, and a table only the entries that its
+/// The queue has no length limit, because its callers bound it: a ledger has one write in flight, and a table only the entries that its
 /// Paxos group has in flight.
 package final class SerialQueue: StorageExecutor {
     private struct State {
         var pendingWork: [@Sendable () -> Void] = []
-        /// A thread is working on this queue, or soon will be.
+        /// Whether a thread is running this queue's closures, or the queue has asked the pool for one.
         var hasThread = false
         var hasStopped = false
     }
 
     private let pool: ThreadPool
     private let state = Mutex(State())
-    /// Whether all enqueued work is done and the queue has not stopped. `readIfIdle` reads it without a lock, but it changes only under the
-    /// lock of `state`.
+    /// Whether all enqueued closures have run and the queue has not stopped. `runReadOnlyIfIdle` reads it without a lock, but it changes
+    /// only under the lock of `state`.
     private let isIdle = Atomic<Bool>(true)
     /// The thread that runs this queue's work right now, or 0. It is a thread of the pool, or the caller of `runIfIdle`.
     private let ownerThread = Atomic<pthread_t>(0)
@@ -116,8 +116,8 @@ package final class SerialQueue: StorageExecutor {
     package func readIfIdle(_ work: () -> Bool) -> Bool { isIdle.load(ordering: .acquiring) && work() }
     package func readConcurrently(_ work: () -> Bool) -> Bool { work() }
 
-    /// Stops the queue, and returns once all work enqueued so far is done. Later work is dropped, and so is delayed work that is not due
-    /// yet. It blocks until a thread of the pool has run that work, so it must not be called on one.
+    /// Stops the queue, and returns once all closures enqueued so far have run. Later ones are dropped, and so are delayed ones that are
+    /// not due yet. It must not be called on a thread of the pool, since it blocks until such a thread has emptied the queue.
     package func stop() {
         invariant(!isOwnedByCaller, "a queue's work does not wait for the queue to stop")
         let done = DispatchSemaphore(value: 0)
@@ -154,7 +154,8 @@ package final class SerialQueue: StorageExecutor {
         return work()
     }
 
-    /// Ends a thread's turn on this queue. Returns true if more work has arrived, so that the queue still needs a thread.
+    /// Lets the current thread leave this queue. Returns true if more closures were enqueued meanwhile, so that the queue still needs a
+    /// thread.
     private func finishTurn() -> Bool {
         state.withLock { state in
             state.hasThread = !state.pendingWork.isEmpty

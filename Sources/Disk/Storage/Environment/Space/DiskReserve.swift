@@ -1,12 +1,12 @@
-/// The file `DIR/RESERVE`, which holds disk space back for the moment when the disk is full (ADR 10). Each threshold of free space is a
-/// multiple of its size. From the lowest threshold to the highest:
+/// The placeholder file `DIR/RESERVE`, which is deleted to free space when the disk is full (ADR 10), and the thresholds of free disk
+/// space. Each threshold is a multiple of the file's size:
 ///
-///     1/8   a start deletes the file, to open the databases
-///     1     writes are refused
-///     1.1   writes are accepted again
-///     1.5   snapshots are deleted or abandoned
-///     2     batches get smaller, and a reader may no longer make a write-ahead log grow
-///     2.1   the file is made again
+///     below 1/8   a starting node deletes the file, so that it can open its databases
+///     below 1     clients' writes are refused
+///     from 1.1    clients' writes are accepted again
+///     below 1.5   stored snapshots are deleted, and unfinished ones are abandoned
+///     below 2     tables write smaller batches, and writes wait if a reader has made a write-ahead log too long
+///     from 2.1    the deleted file is created again
 struct DiskReserve: Sendable {
     let byteCount: UInt64
 
@@ -15,22 +15,23 @@ struct DiskReserve: Sendable {
 
     var freeBytesToOpen: UInt64 { byteCount / 8 }
     var freeBytesToWrite: UInt64 { byteCount }
-    /// The free space at which refused writes are accepted again. It is a tenth above `freeBytesToWrite`, so that a disk at the limit does
-    /// not flap between the two states.
+    /// The free disk space at which refused writes are accepted again. It is a tenth above `freeBytesToAcceptWrites`, so that a disk at the
+    /// limit does not flap between the two states.
     var freeBytesToResumeWrites: UInt64 { byteCount + byteCount / 10 }
-    /// With less free space, snapshots are deleted or abandoned. It is half a reserve above `freeBytesToWrite`, which leaves space for one
-    /// batch of a table before writes are refused.
+    /// With less free disk space, stored snapshots are deleted and unfinished ones are abandoned. It is 1.5 times
+    /// `freeBytesToAcceptWrites`, so that a table can still write one batch before clients' writes are refused.
     var freeBytesToKeepSnapshots: UInt64 { byteCount + byteCount / 2 }
-    /// With less free space than this, batches get smaller, and a reader may no longer make a write-ahead log grow.
+    /// With less free disk space, tables write smaller batches. Writes also wait if a long-running reader has made a write-ahead log too
+    /// long.
     var ampleFreeBytes: UInt64 { 2 * byteCount }
-    /// The free space at which the reserve file is created again: its size, plus enough for writes to resume afterwards.
+    /// The free disk space at which a deleted reserve file is created again: the file's size, plus enough to accept writes afterwards.
     var freeBytesToRecreate: UInt64 { byteCount + freeBytesToResumeWrites }
 
-    /// The extra free space that a snapshot needs to begin, beyond what it needs to continue. Without it, a disk at the limit would begin
-    /// and abandon one copy after the other.
+    /// The extra free disk space that a snapshot needs to begin, beyond what it needs to continue. Without this margin, a nearly full disk
+    /// would begin and abandon one snapshot after the other.
     var snapshotMarginBytes: UInt64 { byteCount / 2 }
-    /// The most bytes that the batches of all tables may take together on a full disk.
+    /// On a full disk, the most disk space that the batches of writes of all the node's tables may take together.
     var batchBytesOnFullDisk: UInt64 { byteCount / 4 }
-    /// The size up to which a reader may make a write-ahead log grow, however little space is free.
+    /// The size up to which a write-ahead log may grow even on a full disk, while a reader keeps SQLite from restarting it.
     var walBytesAlwaysAllowed: UInt64 { byteCount / 8 }
 }

@@ -1,7 +1,9 @@
-/// Watches the free space on the disk that holds a replica's files, and keeps a reserve there in the file `DIR/RESERVE`. When SQLite finds the disk
-/// full, the file is deleted: deletes and compaction free space, but need a little first (ADR 10).
+/// Watches the free space on the disk that holds a replica's files, and holds some space back in the placeholder file `DIR/RESERVE`. That
+/// file is deleted when SQLite finds the disk full, since deleting keys and compacting the log need a little space before they free any
+/// (ADR 10).
 ///
-/// All replicas of a node share the file. `DiskReserve` has the thresholds. A full disk stops being full only once the file exists again.
+/// All replicas of a node share the file. After a full disk, writes are accepted again only once the file has been recreated. `DiskReserve`
+/// has the thresholds.
 struct DiskSpace {
     private let directory: String
     private let reservePath: String
@@ -10,7 +12,7 @@ struct DiskSpace {
     let snapshotSpace: SnapshotSpace
     private(set) var hasFreeSpace = true
 
-    /// `directory` is the node's directory, which holds the reserve file.
+    /// Creates a monitor for the disk that holds the node's data directory.
     init(directory: String, _ environment: StorageEnvironment) {
         self.directory = directory
         reservePath = DiskReserve.path(in: directory)
@@ -21,14 +23,14 @@ struct DiskSpace {
 
     var isBelowReserve: Bool { fileSystem.freeBytes(in: directory).map { $0 < reserve.freeBytesToWrite } ?? false }
 
-    /// Deletes the reserve file if the disk is too full to open the databases, which takes a little space.
+    /// Deletes the reserve file if the disk is nearly full, since even opening the databases needs a little space.
     func releaseReserveIfTooFullToOpen() {
         guard let free = fileSystem.freeBytes(in: directory), free < reserve.freeBytesToOpen else { return }
         _ = fileSystem.releaseSpace(reservePath)
     }
 
-    /// Returns the free bytes to pass to `update`, or nil if they are unknown. If writes would be refused, it first deletes snapshots to
-    /// free space, which may take a while.
+    /// Returns the free disk space in bytes, or nil if it is unknown. If there is too little to accept writes, it first deletes snapshots,
+    /// which can be slow.
     func measureFreeBytes() -> UInt64? {
         guard let free = fileSystem.freeBytes(in: directory) else { return nil }
         return hasFreeSpace && free >= reserve.freeBytesToWrite ? free : snapshotSpace.freeSpaceForWrites() ?? free
@@ -49,8 +51,8 @@ struct DiskSpace {
         return nil
     }
 
-    /// Records that SQLite has found the disk full, and deletes the reserve file. Returns the new value of `hasFreeSpace`, which is false,
-    /// or nil if it was false already.
+    /// Records that SQLite has found the disk full, and frees space by deleting the reserve file. Returns false if `hasFreeSpace` has just
+    /// changed to false, and nil if it was false already.
     mutating func recordDiskFull() -> Bool? {
         _ = fileSystem.releaseSpace(reservePath)
         return hasFreeSpace ? setHasFreeSpace(false) : nil

@@ -5,20 +5,20 @@ import Synchronization
 /// the node share it.
 package final class SnapshotRegistry: Sendable {
     fileprivate struct State {
-        /// The bytes that each unfinished snapshot has written and has yet to write, by the path of its file.
+        /// For each snapshot file that is being written, by path: the bytes written so far, and the bytes still to come.
         var copiesInFlight: [String: (written: UInt64, remaining: UInt64)] = [:]
         /// The snapshots that may be deleted, by the path of their folder. Each list has the oldest first.
         var deletableSnapshots: [String: [SnapshotSpace.DeletableSnapshot]] = [:]
     }
 
-    /// Files are deleted under this lock, so that no thread finds the disk full while another one frees it.
+    /// Snapshot files are deleted under this lock, so that no thread concludes that the disk is full while another is freeing space.
     fileprivate let state = Mutex<State>(State())
 
     package init() {}
 }
 
-/// Divides a disk's free space by priority: clients' writes come first, then snapshots in transfer, then stored snapshots
-/// (docs/internals/snapshot-files.md, "Disk space").
+/// Decides which snapshots get disk space. Clients' writes have the highest priority, then snapshots that are being transferred, then
+/// snapshots that are only stored (docs/internals/snapshot-files.md, "Disk space").
 struct SnapshotSpace: Sendable {
     /// A snapshot that can be deleted without a loss, since the replica's table has all of its writes. Any thread may delete its file.
     struct DeletableSnapshot: Sendable {
@@ -29,7 +29,7 @@ struct SnapshotSpace: Sendable {
         let onNotice: @Sendable (String) -> Void
     }
 
-    /// The free inodes that a new snapshot needs. It takes up to four itself, and the others stay for the write-ahead logs and the node's
+    /// The free inodes required to begin a snapshot. The snapshot uses up to four, and the rest is left for write-ahead logs and the node's
     /// small files.
     private static let freeInodesMin: UInt64 = 16
 
@@ -38,7 +38,7 @@ struct SnapshotSpace: Sendable {
     private let fileSystem: any StorageFileSystem
     private let registry: SnapshotRegistry
 
-    /// `directory` is the node's directory, which holds the reserve file.
+    /// Creates an allocator for the disk that holds the node's data directory.
     init(directory: String, _ environment: StorageEnvironment) {
         self.directory = directory
         reserve = environment.limits.reserve
@@ -46,15 +46,15 @@ struct SnapshotSpace: Sendable {
         registry = environment.snapshotRegistry
     }
 
-    /// The free space below which snapshots are deleted or abandoned. If the reserve file is missing, it includes the space to recreate
-    /// that.
+    /// The free disk space below which snapshots are deleted or abandoned. If the reserve file has been deleted, the space to recreate it
+    /// is added.
     private var freeBytesMin: UInt64 {
         reserve.freeBytesToKeepSnapshots + (fileSystem.fileIdentity(of: DiskReserve.path(in: directory)) == nil ? reserve.byteCount : 0)
     }
 
-    /// Claims space for the file at `path` to grow to `byteCount`, or renews the claim. It deletes idle snapshots if that frees enough.
-    /// Returns nil on success. Otherwise it returns the space that a new attempt would lack, and the caller has to delete the file and call
-    /// `releaseClaim`.
+    /// Claims disk space for the snapshot file at `path` to grow to `byteCount`, or renews the claim. It deletes snapshots that are not
+    /// being transferred, if that frees enough. Returns nil on success, and otherwise how much space is lacking to begin the snapshot
+    /// again. The caller must then delete the file and call `releaseClaimedSpace`.
     func claimSpace(_ path: String, byteCount: UInt64, written: UInt64) -> DiskShortage? {
         registry.state.withLock { state in
             let folder: String = FileSystem.parentDirectory(of: path)
@@ -83,8 +83,8 @@ struct SnapshotSpace: Sendable {
         registry.state.withLock { $0.deletableSnapshots[folder] = snapshots.isEmpty ? nil : snapshots }
     }
 
-    /// Deletes stored snapshots while too little space is free for clients' writes. Returns the bytes that those writes can count on, or
-    /// nil if there are no snapshots. The bytes of unfinished copies count as free, since these are abandoned at their next step.
+    /// Deletes stored snapshots until there is enough disk space for clients' writes. Returns the free bytes, or nil if there are no
+    /// snapshots. Unfinished snapshots count as free space, since they are abandoned before they write their next chunk.
     @discardableResult
     func freeSpaceForWrites() -> UInt64? {
         registry.state.withLock { state in
@@ -99,8 +99,8 @@ struct SnapshotSpace: Sendable {
         }
     }
 
-    /// Deletes all snapshots that are not in transfer, after a write has failed for lack of space. It ignores the free bytes, since they
-    /// may not reflect a quota.
+    /// Deletes all deletable snapshots that are not being transferred, after a write has failed for lack of space. It does not consult the
+    /// file system's free space, which can look ample although a quota is used up.
     func deleteIdleSnapshots() {
         registry.state.withLock { _ = delete(deletionCandidates($0).filter { !$0.isInTransfer }, free: 0, until: .max) }
     }

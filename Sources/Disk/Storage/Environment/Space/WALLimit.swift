@@ -1,10 +1,10 @@
 import DecreeSQLite
 
-/// Keeps a reader that stays in a transaction from filling the disk. SQLite can't restart a write-ahead log while a connection reads from
-/// it, and appends instead. Once the log is long and space is short, nothing more is written until SQLite can restart it.
+/// Keeps a long-running read transaction from filling the disk. SQLite can't restart a write-ahead log (WAL) while a connection reads from
+/// it, and appends instead. Once the WAL is long and disk space is low, writes wait until SQLite can restart it.
 struct WALLimit {
     private let framesMax: Int
-    /// A log with fewer frames never blocks a write, since even a short-lived reader can make it that long.
+    /// A write-ahead log with fewer frames never blocks a write, since even a short read transaction can make it that long.
     private let framesAlwaysAllowed: Int
     private let freeBytesMin: UInt64
     private let fileSystem: any StorageFileSystem
@@ -16,17 +16,17 @@ struct WALLimit {
         fileSystem = environment.fileSystem
     }
 
-    /// Returns whether a write transaction may begin. If the log is too long, it tries to truncate the log, and waits for the reader up to
-    /// the connection's busy timeout.
+    /// Returns whether a write transaction may begin. If a reader has made the write-ahead log too long, this tries to truncate it, and
+    /// waits for that reader up to the connection's busy timeout.
     func admitWrite(_ connection: borrowing Connection) throws(StorageError) -> Bool {
         guard isTooLong(connection) else { return true }
-        // Truncate the log, so that the next write starts it from the beginning.
+        // Truncate the write-ahead log, so that the next write starts it from the beginning.
         return try connection.checkpoint(.truncate).isComplete
     }
 
     func isSpaceShort(_ connection: borrowing Connection) -> Bool { freeBytes(connection) ?? 0 < freeBytesMin }
 
-    /// Whether the disk has space for twice `count` frames, so that the log can grow by `count` and leave as much free.
+    /// Whether the disk has space for twice `count` frames, so that the write-ahead log can grow by `count` and leave as much free.
     func hasFreeSpace(forFrames count: Int64, _ connection: borrowing Connection) -> Bool {
         freeBytes(connection) ?? .max >= 2 * UInt64(count) * UInt64(DatabaseKind.pageBytes)
     }
@@ -36,8 +36,8 @@ struct WALLimit {
         guard frames >= framesAlwaysAllowed else { return false }
         let free = freeBytes(connection)
         if frames >= framesMax, free ?? 0 < freeBytesMin { return true }
-        // The log is also too long once it is as large as the remaining free space. It has then taken half of what was left, and the other
-        // replicas need the rest for their deletes.
+        // The write-ahead log is also too long once it is as large as the remaining free space. The other replicas on this disk need that
+        // space to delete keys.
         return free ?? .max <= UInt64(frames) * UInt64(DatabaseKind.pageBytes)
     }
 

@@ -1,19 +1,20 @@
 import DecreePaxos
 import DecreeSQLite
 
-/// The ledger's single `acceptor` row: what a replica has to remember besides its log.
+/// The ledger's single `acceptor` row: the Paxos state that a replica has to remember besides its log entries, such as its promise.
 struct Acceptor: Hashable {
     var promise = Ballot.zero
     var chosenUpTo = Slot.none
     /// The last slot that was compacted. Log rows up to it may still exist until they are deleted or overwritten, but nothing may rely on
     /// them.
     var compactedUpTo = Slot.none
-    /// The stamp of the entry at `compactedUpTo`.
+    /// The leader's timestamp in the entry at `compactedUpTo`.
     var compactedStamp = Stamp.zero
     var stage = Stage.bootstrapping
-    /// The number in the name of the current table's file.
+    /// Which table file is the current one: the number in its name, such as 1 for `table-000001.sqlite`.
     var tableGeneration: UInt64 = 1
-    /// The checksum over all rows of `genesis`, `configurations` and `replicated_settings`.
+    /// The checksum over the group's stored members and settings: all rows of the SQL tables `genesis`, `configurations` and
+    /// `replicated_settings`.
     var membersChecksum: UInt64 = 0
 
     static let selectSQL = """
@@ -21,7 +22,7 @@ struct Acceptor: Hashable {
         FROM acceptor
         """
 
-    /// The SQL that `write(with:)` runs.
+    /// The SQL that inserts or replaces the row. `upsert(with:)` binds its parameters.
     static let write = """
         INSERT OR REPLACE INTO acceptor
             (id, promise_round, promise_node, chosen_up_to, compacted_up_to, compacted_stamp, stage, table_generation, members_checksum, checksum)

@@ -1,14 +1,15 @@
 import DecreePaxos
 import DecreeSQLite
 
-/// The configurations and settings that a group has chosen up to some slot. A ledger and a snapshot store them in the same tables.
+/// The membership configurations and replicated settings that a Paxos group has chosen up to some slot. Ledgers and snapshots store them in
+/// SQL tables of the same form.
 struct GroupRecord: Hashable, Sendable {
     /// The chosen memberships of the group, ascending by configuration number.
     var configurations: [ChosenConfiguration] = []
-    /// The chosen settings of the group, ascending by slot.
+    /// The replicated settings, such as the feature level, that the group has chosen, ascending by slot.
     var settings: [ChosenSettings] = []
 
-    /// Whether the group has a single member, which no peer can repair.
+    /// Whether the group currently has only one member. Damaged files then can't be repaired from a peer.
     var hasSingleMember: Bool { configurations.last?.configuration.members.count == 1 }
 
     static func read(_ connection: borrowing Connection) throws(StorageError) -> GroupRecord {
@@ -39,9 +40,10 @@ struct GroupRecord: Hashable, Sendable {
     }
 }
 
-/// Reads and writes the table `replicated_settings`: the feature level and α that the group has chosen.
+/// Reads and writes the SQL table `replicated_settings`. It holds what the group has chosen for its feature level (the features that all
+/// replicas support) and for Paxos's α (the slots until a new configuration takes effect).
 enum StoredSettings {
-    /// A row with its feature level as a plain number, since an error has to name a level that this program does not support.
+    /// One stored row. Its feature level is a plain number, so that an error message can name a level that is newer than this program.
     struct Row {
         let slot: Slot
         let level: UInt16
@@ -56,8 +58,8 @@ enum StoredSettings {
         try statement.run(with: chosen.slot.rawValue, Int64(level.rawValue), Int64(chosen.settings.alpha), level.release)
     }
 
-    /// Returns the chosen settings, ascending by slot. Throws if a row is damaged, or if the group uses a feature level that this program
-    /// does not support. A start checks this before it writes anything.
+    /// Returns the chosen settings, ascending by slot. Throws if a row is damaged, or if the group uses a feature level that is newer than
+    /// this program. A starting node calls this before it writes anything.
     static func read(_ connection: borrowing Connection) throws(StorageError) -> [ChosenSettings] {
         guard let rows = try rows(connection) else { throw Members.damageError(connection.path) }
         if let newer = rows.last(where: { FeatureLevel(rawValue: $0.level) > .newest }) {
@@ -73,8 +75,8 @@ enum StoredSettings {
         }
     }
 
-    /// Returns the rows, ascending by slot, or nil if one holds an invalid value. A file of release 0.1.0 that is read without an upgrade
-    /// lacks the table, and yields no rows.
+    /// Returns the rows, ascending by slot, or nil if one holds an invalid value. Returns no rows for a file of release 0.1.0 that was not
+    /// upgraded, since it lacks this SQL table.
     static func rows(_ connection: borrowing Connection) throws(StorageError) -> [Row]? {
         guard try connection.hasTable("replicated_settings") else { return [] }
         return try connection.checkedRows("SELECT slot, feature_level, alpha, release FROM replicated_settings ORDER BY slot") { row in

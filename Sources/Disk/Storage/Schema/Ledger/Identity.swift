@@ -2,14 +2,14 @@ import DecreeInvariants
 import DecreePaxos
 import DecreeSQLite
 
-/// The ledger's `identity` row, which says whose ledger this is. It is written once, and afterwards each start only increments its boot
-/// count.
+/// The ledger's `identity` row, which says which replica the ledger belongs to. It is written once. Afterwards only its boot count changes,
+/// at each startup.
 struct Identity: Hashable {
     let owner: ReplicaOwner
-    /// The replica's node, incarnation and boot. When it is read from the row, the boot has only its count: its random number is in the
-    /// table `starts`.
+    /// The replica's node, the random id of its directory (incarnation), and its current boot. The row stores only the boot's count. The
+    /// boot's random number is in the SQL table `starts`.
     let replica: ReplicaIdentity
-    /// The backup that the replica was restored from, if any. The log begins after it.
+    /// The slot and hash of the backup that the replica was restored from, if any. The log begins after that slot.
     let origin: Origin
 
     /// Returns the identity, or nil if the ledger has none yet. Throws if the row is damaged.
@@ -35,7 +35,7 @@ struct Identity: Hashable {
         return (identity, row.unsigned(9))
     }
 
-    /// Writes the identity of a new ledger, and records its first start in `starts`.
+    /// Writes the identity row of a new ledger, and records the replica's first boot in the SQL table `starts`.
     func insert(_ connection: borrowing Connection) throws(StorageError) {
         invariant(connection.isInTransaction, "the identity and its first start are written together")
         let statement = try connection.prepare(
@@ -50,8 +50,8 @@ struct Identity: Hashable {
         try StoredStarts.add(replica.boot, connection)
     }
 
-    /// Increments the stored boot count, records this start in `starts`, and returns the updated identity. `number` is random, drawn for
-    /// this start.
+    /// Increments the stored boot count, records this boot in the SQL table `starts`, and returns the updated identity. `number` is a
+    /// random number that identifies this boot.
     func recordNextBoot(number: UInt32, _ connection: borrowing Connection) throws(StorageError) -> Identity {
         invariant(connection.isInTransaction, "the boot count and its start are written together")
         let boot = Boot(count: replica.boot.count + 1, number: number)
@@ -70,7 +70,7 @@ extension ReplicaOwner {
         self.init(cluster: row.text(0), nodeName: row.text(1), node: node, shardName: row.text(3), shard: ShardID(rawValue: shard))
     }
 
-    /// Binds the owner to the parameters 1 to 5.
+    /// Binds the cluster, the node's name and id, and the shard's name and id to the statement's parameters 1 to 5.
     func bind(to statement: borrowing Statement) throws(StorageError) {
         try statement.bind(cluster, at: 1)
         try statement.bind(nodeName, at: 2)

@@ -29,7 +29,7 @@ enum LedgerChecksum {
     /// The checksum over the group's members and settings. It depends on the order, so the arguments must be sorted: `genesis` by node,
     /// `configurations` by number, `settings` by slot.
     static func of(genesis: [Configuration.Member], configurations: [ChosenConfiguration], settings: [StoredSettings.Row]) -> UInt64 {
-        // Without any members the checksum is 0, so that a new ledger's row needs no special case.
+        // Start from 0, so that the checksum of no members equals the default `membersChecksum` of a new ledger.
         var state: UInt64 = 0
         for member in genesis { state = add(member, to: state) }
         for chosen in configurations {
@@ -49,7 +49,8 @@ enum LedgerChecksum {
         return Checksum.combine(state, member.incarnation.rawValue)
     }
 
-    /// Adds checksums to a ledger that was made before there were any. A row that can't be read gets none, and is refused when the ledger is opened.
+    /// Adds checksums to a ledger from a schema version that had none. An invalid row gets no checksum, so that opening the ledger reports
+    /// it as damaged.
     static func backfill(_ connection: borrowing Connection) throws(StorageError) {
         if let identity = try Identity.readUnchecked(connection)?.identity {
             try connection.prepare("UPDATE identity SET checksum = ?1").run(with: of(identity))

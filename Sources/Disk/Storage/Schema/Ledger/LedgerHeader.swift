@@ -1,7 +1,7 @@
 import DecreeSQLite
 
-/// Everything that a ledger holds besides its log, verified against its checksums. A node's start and every tool read a ledger through this
-/// type, so that all make the same checks.
+/// Everything that a ledger holds besides its log entries, verified against its checksums. Nodes and tools all read a ledger through this
+/// type, so that they make the same checks.
 struct LedgerHeader: Sendable {
     let identity: Identity
     let acceptor: Acceptor
@@ -21,8 +21,8 @@ struct LedgerHeader: Sendable {
         let members = try Members.checksum(connection)
         guard acceptor.membersChecksum == members else { throw Members.damageError(connection.path) }
         segmentMap = try SegmentMap.read(connection)
-        // Verify the recorded starts too, if there are any. A file of release 0.1.0, which a tool reads without an upgrade, lacks these
-        // tables.
+        // Verify the records of this replica's and its peers' boots too. A file of release 0.1.0, which a tool reads without upgrading it,
+        // lacks these SQL tables.
         guard try connection.hasTable("starts") else { return }
         _ = try StoredStarts.read(connection)
         _ = try StoredPeers.read(connection)

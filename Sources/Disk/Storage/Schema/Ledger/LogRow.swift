@@ -4,15 +4,15 @@ import DecreeSQLite
 
 /// Writes, reads and verifies the rows of the ledger's `log_rows`. Each row holds one log entry and its checksum.
 enum LogRow {
-    /// The columns that hold an entry. The view `log` has the same ones.
+    /// The columns that hold a log entry. The SQL view `log` has the same ones.
     static let columns = "slot, ballot_round, ballot_node, stamp, kind, payload, checksum"
 
-    /// The SQL that writes an entry. The column `place` is the row id, so this replaces any row that is there. A new row of the same size
-    /// stays in the same page.
+    /// The SQL that writes a log entry. The column `place` is the row id, so this overwrites any row with that id. Overwriting with a row
+    /// of the same size is cheap, since SQLite allocates no page for it.
     static let write = "INSERT OR REPLACE INTO log_rows (\(columns), place) VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8)"
 
-    /// The SQL that reads the rows from a row id on. It has no upper bound on purpose: rows that are out of order show that the file is
-    /// damaged, and a bound could hide them.
+    /// The SQL that reads all rows from a given row id on. It has no upper bound on purpose: a row that is out of order shows that the file
+    /// is damaged, and a bound could filter that row out.
     static let selectSQL = "SELECT \(columns), place FROM log_rows WHERE place >= ?1 ORDER BY place"
 
     static let deleteIfLongSQL = "DELETE FROM log_rows WHERE place = ?1 AND length(payload) >= ?2"

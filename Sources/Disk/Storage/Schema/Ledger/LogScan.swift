@@ -1,23 +1,24 @@
 import DecreePaxos
 import DecreeSQLite
 
-/// What a scan finds at a slot's row id.
+/// What a scan of the log finds at the row id where a slot's entry belongs.
 enum ScannedLogRow {
     case row(SlottedEntry)
-    /// The row of an older slot, which was compacted and not written over yet. The slot itself has no row.
+    /// The row id still holds the entry of an older, compacted slot. The wanted slot has not been written yet.
     case compactedLeftover
-    /// The row is neither the slot's entry nor a compacted leftover. If it is intact but lies at the wrong row id, `misplaced` is its slot.
+    /// The row holds neither the slot's entry nor an old, compacted one. If it is an intact entry at the wrong row id, `misplaced` is that
+    /// entry's slot.
     case damaged(misplaced: Slot?)
 }
 
-/// Reads the rows of a segment.
+/// Reads the log's rows one segment at a time, and detects damaged ones.
 extension SegmentMap {
     /// Scans a segment's rows in ascending order, starting at the row id of `slot`. For each row it calls `found` with the slot that
     /// belongs at that row id, until `found` returns false.
     ///
-    /// Damage must never make an accepted entry seem absent. A disk may have changed a row's slot, so a row counts as a leftover only if
-    /// its checksum holds and its slot has been compacted. A disk may also have changed a row id, which can make SQLite's search miss the
-    /// rows that follow, so the scan checks that the row ids ascend.
+    /// Damage must never make an accepted entry seem absent, so the scan checks two things. A row with an unexpected slot counts as an old,
+    /// compacted one only if its checksum matches and that slot is compacted. And the row ids must ascend, since a corrupted id can make
+    /// SQLite's search miss the rows that follow.
     func scan(
         _ segment: Segment, from slot: Slot, compactedUpTo: Slot, with rows: borrowing Statement,
         _ found: (Slot, ScannedLogRow) throws(StorageError) -> Bool
@@ -67,8 +68,8 @@ extension SegmentMap {
         return fits && slotted.slot <= compactedUpTo ? .compactedLeftover : .damaged(misplaced: slotted.slot)
     }
 
-    /// Checks the first row beyond a segment, which may be a row of the segment whose id was damaged. Returns the damage, or nil if the row
-    /// lies where its slot belongs and the next row has a higher id.
+    /// Checks the first row after a segment's row ids, since it may really be a row of the segment with a corrupted id. Returns the damage,
+    /// or nil if the row is at its slot's row id and the next row has a higher id.
     private func damageAfterSegment(_ place: Int64, _ compactedUpTo: Slot, _ row: borrowing Statement) throws(StorageError)
         -> ScannedLogRow?
     {

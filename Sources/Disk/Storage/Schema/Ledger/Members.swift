@@ -1,7 +1,8 @@
 import DecreePaxos
 import DecreeSQLite
 
-/// The members of the group, in the ledger's tables `genesis` and `configurations`.
+/// Reads and writes the members of the Paxos group. The SQL table `genesis` holds the founding members, and `configurations` each chosen
+/// membership.
 enum Members {
     static func write(genesis: [Configuration.Member], _ connection: borrowing Connection) throws(StorageError) {
         try connection.execute("DELETE FROM genesis")

@@ -4,11 +4,11 @@ import DecreePaxos
 import DecreeSQLite
 
 /// Maps the log's slots to row ids, so that new entries overwrite compacted ones and SQLite neither allocates nor frees pages. It is stored
-/// in the ledger's `log_places` and `log_segments`. The schema calls a row id a `place`.
+/// in the ledger's `log_places` and `log_segments`.
 ///
-/// A segment is a fixed number of consecutive slots. A position is a block of as many consecutive row ids, which holds one segment. Once a
-/// whole segment has been compacted, its position is free for the next new segment. A free position is stale while it still has the old
-/// rows.
+/// A segment is a fixed number of consecutive slots. It occupies a block of as many consecutive row ids. Once a whole segment has been
+/// compacted, its block is free for the next new segment, but keeps the old rows until they are overwritten or deleted. The schema calls a
+/// row id a `place`, and a block's number a `position`.
 struct SegmentMap: Hashable, Sendable {
     struct Segment: Hashable, Sendable {
         let number: Int64
@@ -17,18 +17,19 @@ struct SegmentMap: Hashable, Sendable {
 
     /// The number of slots in a segment. It stays the same for as long as the file exists.
     let slotsPerSegment: Int64
-    /// The segments that have a position, ascending by number.
+    /// The segments that currently occupy a block of row ids, ascending by number.
     private(set) var segments: [Segment] = []
-    /// Free positions that still have obsolete rows.
+    /// The blocks of row ids that no segment occupies, but that still contain the rows of compacted entries.
     private(set) var stalePositions: Set<Int64> = []
-    /// The last slot whose row has been deleted from the first segment. That segment may be partly compacted, and then keeps its position.
+    /// The slot up to which the compacted rows of the oldest segment have been deleted. That segment keeps its row ids until all of its
+    /// slots are compacted.
     private(set) var deletedUpTo = Slot.none
 
     static let slotsPerSegmentMax: Int64 = 1 << 20
-    /// This many stale positions may always keep their rows. A busy log may keep twice as many as it has segments: each time the table has
-    /// made a batch durable, the log compacts about as many segments as it keeps, and needs their positions again before the next batch.
+    /// How many free blocks of row ids keep their old rows, for new entries to overwrite, instead of being emptied. A busy log keeps more,
+    /// up to twice the number of its segments, since it frees and refills about that many between two syncs of the table.
     static let stalePositionsKept = 8
-    /// The limit of a segment's number and position, which no log ever reaches.
+    /// A sanity limit for segment and block numbers. No real log reaches it, so a higher stored number means damage.
     private static let segmentNumberMax: Int64 = 1 << 40
 
     init(slots: Int) {
@@ -36,7 +37,7 @@ struct SegmentMap: Hashable, Sendable {
         self.slotsPerSegment = Int64(slots)
     }
 
-    /// Builds the map from stored values. Returns nil if they are out of range, or if two segments share a position.
+    /// Builds the map from stored values. Returns nil if they are out of range, or if two segments occupy the same block of row ids.
     private init?(slotsPerSegment: Int64, segments: [Segment]) {
         guard slotsPerSegment > 0, slotsPerSegment <= Self.slotsPerSegmentMax else { return nil }
         let bounds = 0..<Self.segmentNumberMax
@@ -47,7 +48,7 @@ struct SegmentMap: Hashable, Sendable {
         self.segments = segments
     }
 
-    // MARK: Slots and row ids
+    // MARK: Converting between slots and row ids
 
     func segmentNumber(of slot: Slot) -> Int64 { Int64(clamping: slot.rawValue) / slotsPerSegment }
 
@@ -63,14 +64,14 @@ struct SegmentMap: Hashable, Sendable {
         segment.position * slotsPerSegment + Int64(clamping: slot.rawValue) % slotsPerSegment
     }
 
-    /// Returns the slot's row id, or nil if its segment has no position: none of its rows was ever written, or all of them are compacted.
+    /// Returns the slot's row id, or nil if its segment has no row ids: none of its slots was ever written, or all of them are compacted.
     func rowID(of slot: Slot) -> Int64? {
         let index = insertionIndex(of: segmentNumber(of: slot))
         guard index < segments.endIndex, segments[index].number == segmentNumber(of: slot) else { return nil }
         return rowID(of: slot, in: segments[index])
     }
 
-    /// The segments from the one that contains `slot` on.
+    /// Returns the segment that contains `slot`, and all later ones.
     func segments(from slot: Slot) -> ArraySlice<Segment> { segments[insertionIndex(of: segmentNumber(of: slot))...] }
 
     /// The index of the first segment with this number or a higher one.
@@ -87,10 +88,10 @@ struct SegmentMap: Hashable, Sendable {
         return low
     }
 
-    // MARK: Changes
+    // MARK: Allocating and freeing row ids
 
-    /// Returns the row id at which to write a slot. If the slot's segment has no position yet, it gets the lowest free one. If that
-    /// position still has compacted rows, `reuse` is first called with its row ids.
+    /// Returns the row id at which to write a slot. If the slot's segment has no row ids yet, it gets the lowest free block of them. If
+    /// that block still contains compacted rows, `reuse` is first called with its row ids.
     mutating func allocateRowID(_ slot: Slot, reuse: (Range<Int64>) throws(StorageError) -> Void) throws(StorageError) -> Int64 {
         let number = segmentNumber(of: slot)
         let index = insertionIndex(of: number)
@@ -102,7 +103,7 @@ struct SegmentMap: Hashable, Sendable {
         return rowID(of: slot, in: segments[index])
     }
 
-    /// Frees the positions of all segments that have no slot above `slot`. Their rows stay in the file.
+    /// Frees the row ids of all segments that end at or before `slot`. Their rows stay in the file.
     mutating func compact(through slot: Slot) {
         while let first = segments.first, lastSlot(of: first) <= slot {
             segments.removeFirst()
@@ -110,17 +111,17 @@ struct SegmentMap: Hashable, Sendable {
         }
     }
 
-    /// Whether compacted rows remain in the file: in a free position, or in the compacted part of the first segment.
+    /// Whether rows of compacted entries remain in the file: in a free block of row ids, or at the beginning of the oldest segment.
     func hasCompactedRows(compactedUpTo: Slot) -> Bool { !stalePositions.isEmpty || compactedRowIDsInFirstSegment(compactedUpTo) != nil }
 
-    /// Whether there are more stale positions than new entries would soon overwrite, so that some should be deleted. A log that has long
-    /// been idle keeps fewer.
+    /// Whether more free blocks of row ids contain old rows than new entries would soon overwrite, so that some rows should be deleted. The
+    /// limit is lower for a log that has long been idle.
     func hasTooManyStalePositions(isLongIdle: Bool) -> Bool {
         stalePositions.count > (isLongIdle ? Self.stalePositionsKept : max(Self.stalePositionsKept, 2 * segments.count))
     }
 
-    /// Returns the next range of row ids with compacted rows, or nil if there is none. The highest stale position comes first, since new
-    /// segments reuse the lowest ones.
+    /// Returns the next range of row ids whose compacted rows can be deleted, or nil if there is none. The highest free block comes first,
+    /// since new segments will overwrite the lowest ones anyway.
     func nextRowIDsToDelete(compactedUpTo: Slot) -> Range<Int64>? {
         stalePositions.max().map(rowIDs) ?? compactedRowIDsInFirstSegment(compactedUpTo)
     }
@@ -135,10 +136,10 @@ struct SegmentMap: Hashable, Sendable {
         if stalePositions.remove(places.lowerBound / slotsPerSegment) == nil { deletedUpTo = compactedUpTo }
     }
 
-    // MARK: The file
+    // MARK: Reading and writing the map in the ledger
 
-    /// Reads the map, and throws if it is damaged. With a wrong map, an accepted entry would be looked for at the wrong row id, and seem
-    /// absent.
+    /// Reads the segment map from the ledger, and throws if it is damaged. With a wrong map, an accepted entry would be looked for at the
+    /// wrong row id, and seem absent.
     static func read(_ connection: borrowing Connection) throws(StorageError) -> SegmentMap {
         guard let found = try readIfIntact(connection) else { throw .ledgerDamaged(connection.path, damageMessage) }
         return found
@@ -163,15 +164,15 @@ struct SegmentMap: Hashable, Sendable {
         return (SegmentMap(slotsPerSegment: row.integer(0), segments: segments), row.unsigned(1))
     }
 
-    /// The checksum that `log_places` stores for the map. It is part of the disk format and must never change.
+    /// The map's checksum, which is stored in the SQL table `log_places`. It is part of the disk format and must never change.
     private var checksum: UInt64 {
         segments.reduce(Checksum.combine(UInt64(slotsPerSegment), UInt64(segments.count))) { state, segment in
             Checksum.combine(Checksum.combine(state, UInt64(segment.number)), UInt64(segment.position))
         }
     }
 
-    /// Writes the differences from `old`, the map that the file holds, and the new checksum. The caller's transaction makes the segments
-    /// and their checksum change together.
+    /// Stores this map by writing its differences from `old`, the map that the file holds now, and its checksum. The caller must have a
+    /// transaction open, so that both change together.
     func write(over old: SegmentMap, _ connection: borrowing Connection) throws(StorageError) {
         let kept = Set(old.segments).intersection(segments)
         for segment in old.segments where !kept.contains(segment) {
@@ -186,14 +187,15 @@ struct SegmentMap: Hashable, Sendable {
         try row.run()
     }
 
-    /// Stores the map's checksum after the migration that introduced the map. An invalid map gets no checksum, and so is refused when the
-    /// ledger is opened.
+    /// Computes and stores the map's first checksum, after the schema migration that introduced the map. An invalid map gets none, so that
+    /// opening the ledger reports it as damaged.
     static func backfillChecksum(_ connection: borrowing Connection) throws(StorageError) {
         guard let segmentMap = try readUnchecked(connection)?.map else { return }
         try segmentMap.write(over: segmentMap, connection)
     }
 
-    /// Finds the free positions that still have rows.
+    /// Scans the ledger for blocks of row ids that no segment occupies but that still contain rows, and adds them to
+    /// `freeBlocksWithOldRows`.
     mutating func findStalePositions(_ connection: borrowing Connection) throws(StorageError) {
         let used = Set(segments.map(\.position))
         let next = try connection.prepare("SELECT min(place) FROM log_rows WHERE place >= ?1")

@@ -2,14 +2,14 @@ import DecreeHashing
 import DecreePaxos
 import DecreeSQLite
 
-/// Reads and writes the ledger's `starts`: one row for each start of this replica. If a peer remembers a start that is not among them, this
-/// directory is an older copy (docs/internals/rollback.md).
+/// Reads and writes the ledger's SQL table `starts`, which has one row for each boot of this replica. If a peer remembers a boot that is
+/// not listed, this directory was rolled back to an older copy (docs/internals/rollback.md).
 enum StoredStarts {
-    /// How many starts the ledger keeps. If a peer remembers an older start, the replica can't check it. It then assumes that its directory
-    /// was rolled back, and stops voting.
+    /// How many boots the ledger remembers. If a peer reports an even older boot of this replica, that can't be verified. The replica then
+    /// assumes that its directory was rolled back to an older copy, and stops voting.
     static let startsKeptMax: UInt64 = 10_000
 
-    /// Records a start, and deletes those beyond `startsKeptMax`. It is part of the transaction that increments the boot count in
+    /// Records a boot, and deletes all but the newest `bootsKeptMax`. This must run in the transaction that increments the boot count in
     /// `identity`, so that the two always agree.
     static func add(_ boot: Boot, _ connection: borrowing Connection) throws(StorageError) {
         let insert = try connection.prepare("INSERT OR REPLACE INTO starts (boot, number, checksum) VALUES (?1, ?2, ?3)")
@@ -18,7 +18,7 @@ enum StoredStarts {
         try connection.execute("DELETE FROM starts WHERE boot <= \(boot.count - startsKeptMax)")
     }
 
-    /// Returns the recorded starts, oldest first. Throws if a row is damaged.
+    /// Returns the recorded boots of this replica, oldest first. Throws if a row is damaged.
     static func read(_ connection: borrowing Connection) throws(StorageError) -> [Boot] {
         let starts: [Boot]? = try connection.checkedRows("SELECT boot, number, checksum FROM starts ORDER BY boot") { row in
             guard let count = row.count(0), let number = UInt32(exactly: row.integer(1)) else { return nil }
@@ -29,7 +29,8 @@ enum StoredStarts {
         return starts
     }
 
-    /// Completes the row that the migration to `starts` has made for the last boot. Older releases drew no random number, so it gets 0.
+    /// Adds the checksum to the one row that the schema migration has put into the new SQL table `starts`. That row is for the last boot
+    /// under an older release, which gave boots no random number, so it gets 0.
     static func backfill(_ connection: borrowing Connection) throws(StorageError) {
         guard let boot = try connection.integer("SELECT boot FROM starts") else { return }
         try add(Boot(count: UInt64(boot), number: 0), connection)
@@ -38,7 +39,8 @@ enum StoredStarts {
     private static func checksum(_ boot: Boot) -> UInt64 { Checksum.combine(boot.count, UInt64(boot.number)) }
 }
 
-/// Reads and writes the ledger's `peer_starts`: the last known start of each peer, and the highest ballot that was promised to it.
+/// Reads and writes the ledger's SQL table `peer_starts`: the last known boot of each peer, and the highest ballot that this replica has
+/// promised to it.
 enum StoredPeers {
     static func write(_ memory: PeerMemory, _ connection: borrowing Connection) throws(StorageError) {
         let statement = try connection.prepare(
@@ -52,7 +54,7 @@ enum StoredPeers {
             memory.promised.round, checksum(memory))
     }
 
-    /// Returns what is remembered of each peer, ascending by node. Throws if a row is damaged.
+    /// Returns each peer's last known boot and the ballot promised to it, ascending by node. Throws if a row is damaged.
     static func read(_ connection: borrowing Connection) throws(StorageError) -> [PeerMemory] {
         let damage = "what it remembers of its peers is not what this program wrote"
         let peers = try connection.checkedRows(
@@ -78,8 +80,8 @@ enum StoredPeers {
     }
 }
 
-/// Reads and writes the ledger's `older_copy`. Its row names the peer that has shown this directory to be rolled back, by remembering a
-/// later state of this replica.
+/// Reads and writes the ledger's SQL table `older_copy`. It has a row only if this replica's directory was found to be rolled back to an
+/// older copy. The row names the peer that proved this by remembering a later state.
 enum StoredRollbackReporter {
     static func write(_ reporter: NodeID, _ connection: borrowing Connection) throws(StorageError) {
         try connection.execute(

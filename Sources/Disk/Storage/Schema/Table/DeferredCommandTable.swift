@@ -1,7 +1,8 @@
 import DecreeSQLite
 import DecreeShardState
 
-/// The SQL table `deferred`: the long commands that are applied in steps, and the commands that wait for them.
+/// The SQL table `deferred`: logged commands that have not taken effect yet. These are commands so large that they are applied in several
+/// steps, and the commands that wait for them.
 enum DeferredCommandTable: StateMachineTable {
     static let damageMessage: String = "the row of a deferred command does not match its checksum"
 

@@ -2,19 +2,19 @@ package import DecreePaxos
 import DecreeSQLite
 package import DecreeShardState
 
-/// The SQL table `refusals`: the recent log entries whose commands had no effect. The log records no outcomes, so `decree sql` needs this
-/// table to tell which logged commands took effect.
+/// The SQL table `refusals`: the recent log entries whose commands had no effect, because they failed or their condition did not hold. The
+/// log records no outcomes, so `decree sql` needs this table to tell which logged commands took effect.
 package struct RefusalTable {
     typealias Row = (slot: Slot, refusal: RefusedCommands)
 
-    /// For how many of the newest slots the refusals are kept: twice as many as a log keeps by default.
+    /// How many of the newest slots keep their record of refused commands. It is twice the number of slots that the log keeps by default.
     private static let slotsKept = 131_072
 
-    /// The last slot for which the table may be incomplete: an entry up to here may have been refused without having a row.
+    /// The records are complete only above this slot. Up to it, a command may have been refused even if no row says so.
     package let unknownUpTo: Slot
     private var refusals: [Slot: RefusedCommands]
 
-    /// Creates an empty table for a replay of the log, which adds each refusal as it applies the entry.
+    /// Creates an empty record in memory, for a tool that replays the log and calls `add` for each entry with refused commands.
     package init() {
         unknownUpTo = .none
         refusals = [:]

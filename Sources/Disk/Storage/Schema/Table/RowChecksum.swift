@@ -3,8 +3,9 @@ import DecreeRows
 import DecreeSQLite
 package import DecreeShardState
 
-/// The checksums of the table's rows. Their sum, modulo 2^64, is the table's hash. A write only has to subtract the row's old checksum and add the
-/// new one. The order of the rows does not matter, and a scan of all rows finds the same sum. Part of the disk format: it must never change.
+/// Computes the checksums of the table's rows. Their sum, modulo 2^64, is the table's hash. A sum does not depend on the order of the rows,
+/// so a write only has to subtract the row's old checksum and add the new one, and a scan can verify it. The checksums are part of the disk
+/// format and must never change.
 package enum RowChecksum {
     package static func of(
         id: UInt64, key: [UInt8], value: [UInt8], kind: Int64, createdSlot: UInt64, modifiedSlot: UInt64, expiresAt: UInt64?
@@ -27,7 +28,7 @@ package enum RowChecksum {
         var state = Checksum.combine(id, UInt64(bitPattern: kind))
         state = Checksum.combine(state, createdSlot)
         state = Checksum.combine(state, modifiedSlot)
-        // Rows that do not expire keep the checksum that the first release gave them.
+        // Include the expiry time only if there is one, so that other rows keep the checksums that they had before keys could expire.
         if let expiresAt { state = Checksum.combine(state, expiresAt) }
         return Checksum.of(key, seed: state)
     }
@@ -49,11 +50,12 @@ package enum RowChecksum {
 
     static func of(part bytes: [UInt8]) -> UInt64 { Checksum.of(bytes, seed: 2) }
 
-    /// The checksum of the `transaction_floor` row. The floor 0 stands for no row, and so adds 0 to the table's hash.
+    /// The checksum of the `transaction_floor` row, which holds the number up to which cross-shard transactions are refused as too old. For
+    /// 0 the row does not exist, so its checksum is 0.
     static func of(floor: UInt64) -> UInt64 { floor == 0 ? 0 : Checksum.combine(3, floor) }
 
-    /// Returns the hash of the whole table: `rowsHash`, the sum over the keys' rows, plus the checksums of all other data of the state
-    /// machine.
+    /// Returns the hash of the whole table: `rowsHash`, the summed checksums of the keys' rows, plus the checksums of all other replicated
+    /// state, such as sessions and function libraries.
     package static func of(_ machine: StateMachine, over rowsHash: UInt64) -> UInt64 {
         let absentKeys = machine.absentKeys.versions.reduce(rowsHash) { $0 &+ of(absentKey: $1.key, version: $1.value) }
         let deferred = machine.deferred.checksums.reduce(absentKeys) { $0 &+ Checksum.combine($1.value, $1.key) }
@@ -64,7 +66,7 @@ package enum RowChecksum {
         return machine.transfers.all.reduce(libraries) { $0 &+ of($1) }
     }
 
-    /// Computes the checksums of a table that was made before there were any.
+    /// Computes and stores the row checksums of a table from a schema version that had none.
     static func backfill(_ connection: borrowing Connection) throws(StorageError) {
         var hash: UInt64 = 0
         let rows = try connection.prepare("SELECT id, key, value, kind, created_slot, modified_slot FROM key_values")

@@ -2,7 +2,7 @@ import DecreeRows
 import DecreeSQLite
 import DecreeShardState
 
-/// An SQL table that stores some of the state machine's data other than keys. It is small, and is read whole when the file is opened.
+/// A small SQL table with replicated state other than keys, such as function libraries. It is read whole when the file is opened.
 protocol StateMachineTable {
     associatedtype Contents
 
@@ -22,18 +22,19 @@ extension StateMachineTable {
     }
 }
 
-/// Remembers what the small tables will contain once the batch in flight is written, so that the next batch writes only the differences.
+/// Tracks the small SQL tables with replicated state other than keys, such as sessions and function libraries. It remembers their contents
+/// as of the last batch of writes, so that the next batch writes only the differences.
 struct StateMachineTables: Sendable {
     struct Changes: Sendable {
         let sessions: SessionChanges
         fileprivate let absentKeys: [(checksum: UInt64, version: UInt64?)]
         fileprivate let deferredCommands: [DeferredCommands.Record]
         fileprivate let transactionParts: TransactionParts.Changes
-        /// All libraries, or nil if none has changed. Libraries and transfers are rewritten whole at each change.
+        /// All function libraries, or nil if none has changed. Any change rewrites the whole list, and the same holds for `transfers`.
         fileprivate let libraries: [FunctionLibrary]?
         fileprivate let transfers: [KeyTransfer]?
 
-        /// Writes all changes except those of the sessions. `SessionTable` writes these, with statements that stay prepared.
+        /// Writes all changes except those of the sessions, which `SessionTable` writes with its cached prepared statements.
         func write(_ connection: borrowing Connection) throws(StorageError) {
             try AbsentKeyTable.write(absentKeys, connection)
             try DeferredCommandTable.write(deferredCommands, connection)
@@ -67,14 +68,14 @@ struct StateMachineTables: Sendable {
             transfers: exchange(&transfers, with: machine.transfers) == machine.transfers ? nil : machine.transfers.all)
     }
 
-    /// The SQL expression for `state.machine_hash`, the sum of the row checksums of all small tables. It adds only the upper 40 bits of
-    /// each, since SQLite refuses a sum that overflows. This is part of the disk format.
+    /// The SQL expression for `state.machine_hash`: the sum of the row checksums in the SQL tables listed below. It adds only the upper 40
+    /// bits of each, since SQLite refuses a sum that overflows. This is part of the disk format.
     static let hashSQL: String = [
         "sessions", "absent_keys", "deferred", "transaction_parts", "transaction_floor", "function_libraries", "key_transfers",
     ].map { "(SELECT ifnull(sum(checksum >> 24), 0) FROM \($0))" }.joined(separator: " + ")
 
-    /// Recomputes `state.machine_hash`, if the file has that column. A batch does so itself, but any other change of the small tables must
-    /// end with this call.
+    /// Recomputes `state.machine_hash`, the combined checksum of the replicated state other than keys, if the file has that column. A
+    /// regular batch of writes updates it already. Any other code that changes this state must call this afterwards.
     static func writeHash(_ connection: borrowing Connection) throws(StorageError) {
         if try hasHashColumn(connection) { try connection.execute("UPDATE state SET machine_hash = \(hashSQL)") }
     }

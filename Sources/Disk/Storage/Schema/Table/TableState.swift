@@ -3,7 +3,7 @@ import DecreePaxos
 import DecreeRows
 import DecreeSQLite
 
-/// The table's `state` row: the table's owner, and which slot it has reached.
+/// The single `state` row of a table file: which replica the file belongs to, the last log slot that was applied to it, and its totals.
 struct TableState: Hashable {
     let owner: ReplicaOwner
     let incarnation: Incarnation
@@ -11,20 +11,21 @@ struct TableState: Hashable {
     var appliedUpTo = Slot.none
     var keyCount: UInt64 = 0
     var otherDatabaseKeyCounts = OtherDatabases()
-    /// The counts of the keys' TTLs. They are nil for a file of an older release that is read without an upgrade.
+    /// How many keys in each Redis database have a TTL. Nil for a file of an older release that is read without an upgrade.
     var ttlCounts: TTLCounts? = TTLCounts()
     var largestRowID: UInt64 = 0
     /// The sum of the checksums of the keys' rows.
     var rowsHash: UInt64 = 0
-    /// The stamp of the entry at `appliedUpTo`.
+    /// The leader's timestamp in the entry at `appliedUpTo`.
     var stamp = Stamp.zero
-    /// Whether the table was copied from a peer, and no comparison of hashes has shown since that a quorum has the same contents.
+    /// Whether the table was copied from a peer, and its hash has not yet been confirmed by a quorum of replicas.
     var isUnverifiedCopy = false
-    /// The log's time at `appliedUpTo`, in milliseconds since 1970.
+    /// The replicated clock by which keys expire, as of `appliedUpTo`, in milliseconds since 1970. Keys that expire by then no longer
+    /// exist.
     var logTimeMilliseconds: UInt64 = 0
 
-    /// The checksum of the row. It leaves out the owner and `rowsHash`, which are verified against the ledger and the keys' rows. This is
-    /// part of the disk format, and must never change.
+    /// The checksum of this row. It leaves out the owner, which is verified against the ledger, and `keyRowsChecksum`, which is verified
+    /// against the keys' rows. This is part of the disk format, and must never change.
     private var checksum: UInt64 {
         let numbers = [appliedUpTo.rawValue, keyCount, largestRowID, stamp.rawValue, logTimeMilliseconds].reduce(0, Checksum.combine)
         return Checksum.of(Array("\(otherDatabaseKeyCounts)/\(ttlCounts?.description ?? "")".utf8), seed: numbers)
@@ -64,7 +65,7 @@ struct TableState: Hashable {
             rowsHash: row.unsigned(10), stamp: Stamp(rawValue: row.unsigned(11)), isUnverifiedCopy: row.integer(12) == 1,
             logTimeMilliseconds: row.unsigned(13))
         let checksum = row.optional(16) ?? state.checksum
-        // Each key has an id of its own, so there are at least as many ids as keys.
+        // Also check `keyCount <= largestID`, which must hold because each key has a row id of its own.
         return (state, others != nil && ttlCounts != nil && keyCount <= largestID && checksum == state.checksum)
     }
 
@@ -92,10 +93,11 @@ struct TableState: Hashable {
         try update.run()
     }
 
-    /// Throws unless the owner, incarnation and generation equal those of `expected`, which come from the ledger.
+    /// Throws unless this table file belongs to the replica's ledger: its owner, the random id of its directory (incarnation) and its file
+    /// number (generation) must equal those in `expected`.
     func checkMatches(_ expected: TableState, path: String) throws(StorageError) {
-        // Report the file as another replica's only if its incarnation differs too. Incarnations are unique, so a different owner with the
-        // same incarnation is damage.
+        // Say that the file belongs to another replica only if its incarnation, the random id of a replica's directory, differs too. If
+        // only the owner differs, the row is damaged.
         if incarnation != expected.incarnation { try owner.checkMatches(expected.owner, path: path) }
         guard owner == expected.owner, incarnation == expected.incarnation, generation == expected.generation else {
             throw StorageError(
@@ -115,7 +117,8 @@ struct TableState: Hashable {
         try update(with: try connection.prepare(Self.update))
     }
 
-    /// Replaces the owner in the row. The table of another replica or of another incarnation becomes this one's.
+    /// Overwrites the columns that say which replica the file belongs to. This turns a snapshot, even a peer's, into this replica's own
+    /// table.
     func writeOwner(_ connection: borrowing Connection) throws(StorageError) {
         let statement = try connection.prepare(
             """
@@ -126,7 +129,7 @@ struct TableState: Hashable {
         try statement.run(with: incarnation.description, generation, Int64(isUnverifiedCopy ? 1 : 0), from: 6)
     }
 
-    /// The SQL that `update(with:)` runs.
+    /// The SQL that updates the `state` row. `updateRow(with:)` binds its parameters.
     static let update = """
         UPDATE state SET applied_up_to = ?1, key_count = ?2, largest_id = ?3, rows_hash = ?4, stamp = ?5, is_copy = ?6, time = ?7,
             other_databases = ?8, ttl_counts = ?9, state_checksum = ?10, machine_hash = \(StateMachineTables.hashSQL)

@@ -7,8 +7,8 @@ import DecreeShardState
 enum TransactionPartTable: StateMachineTable {
     static let damageMessage: String = "the row of a transaction across shards does not match its checksum"
 
-    /// The most locks of one transaction that `transaction_locks` lists. That table is only for people who query the file, so it need not
-    /// be complete.
+    /// The most rows that one transaction gets in the SQL table `transaction_locks`. That table is only for people who query the file, so
+    /// it need not list every lock.
     private static let listedLocksMax: Int = 10_000
 
     static func write(_ changes: TransactionParts.Changes, _ connection: borrowing Connection) throws(StorageError) {
