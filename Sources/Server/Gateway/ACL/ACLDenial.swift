@@ -7,7 +7,7 @@ package enum ACLDenial: Hashable, Sendable {
     case channel([UInt8])
     case database(Int64)
 
-    /// The answer of `ACL DRYRUN`, in Redis's words.
+    /// Returns the text with which `ACL DRYRUN` describes this denial. It is the same as Redis's.
     func explanation(for user: String) -> String {
         switch self {
         case .command(let name): "User \(user) has no permissions to run the '\(name)' command"

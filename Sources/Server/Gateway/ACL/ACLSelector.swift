@@ -14,13 +14,16 @@ struct ACLSelector: Hashable, Sendable {
         var rule: String { (access == .readWrite ? "~" : access == .read ? "%R~" : "%W~") + text }
     }
 
-    /// The allowed commands, each identified by its `CommandSpecification` object. `commandRules` has the rules that led to them, in order.
+    /// The commands that this selector allows, each identified by its `CommandSpecification` object. `commandRules` keeps the rules that
+    /// produced this set, such as `+get`, for printing.
     private(set) var allowedCommands: Set<ObjectIdentifier> = []
     private var commandRules = ["-@all"]
-    /// For each command that is not allowed as a whole, the first arguments that allow it, as in `+select|0`. They are in lower case.
+    /// The first arguments with which an otherwise forbidden command is allowed, in lower case. For example, `+select|0` allows only
+    /// `SELECT 0`.
     private var allowedFirstArguments: [ObjectIdentifier: Set<Bytes>] = [:]
     private var keyPatterns: [KeyPattern] = []
-    /// Whether the key check can be skipped. Only `~*` and `allkeys` set this. `%R~*` together with `%W~*` does not.
+    /// Whether the rule `~*` or `allkeys` was given, so that a request's keys need no check. It stays false for the pair `%R~*` and `%W~*`,
+    /// although that also allows all keys.
     private(set) var allowsAllKeys = false
     private var channelPatterns: [String] = []
     /// The numbers of the allowed databases. Nil if all are allowed.
@@ -29,7 +32,7 @@ struct ACLSelector: Hashable, Sendable {
     static let unrestricted = ACLSelector(
         allowedCommands: allCommands, commandRules: ["+@all"], keyPatterns: [.all], allowsAllKeys: true, channelPatterns: ["*"])
 
-    /// The command rules as `ACL GETUSER` prints them. `keyText` and `channelText` do the same for keys and channels.
+    /// The command rules as `ACL GETUSER` prints them. `keyRulesText` and `channelRulesText` do the same for keys and channels.
     var commandText: String { commandRules.joined(separator: " ") }
     var keyText: String { keyPatterns.map(\.rule).joined(separator: " ") }
     var channelText: String { channelPatterns.map { "&" + $0 }.joined(separator: " ") }
@@ -44,8 +47,8 @@ struct ACLSelector: Hashable, Sendable {
         return parts.filter { !$0.isEmpty }.joined(separator: " ")
     }
 
-    /// The first command rule that releases below feature level 4 can't parse, or nil if there is none. Such a rule names a first argument,
-    /// or a subcommand that those releases do not know.
+    /// The first command rule that an older node can't parse, or nil if there is none. Older means below feature level 4, the cluster's
+    /// compatibility version. Such a rule has a first argument, as in `+select|0`, or names a newer subcommand.
     var ruleNeedingFeatureLevel4: String? {
         commandRules.first { rule in
             let subject = String(rule.dropFirst())
@@ -58,7 +61,7 @@ struct ACLSelector: Hashable, Sendable {
     private var allowsAllChannels: Bool { channelPatterns == ["*"] }
     var isUnrestricted: Bool { commandRules == ["+@all"] && allowsAllKeys && allowsAllChannels && databases == nil }
 
-    // MARK: - Rules
+    // MARK: - Applying ACL rules
 
     /// Applies one rule of `ACL SETUSER`, such as `+get` or `~cache:*`, to this selector.
     mutating func apply(_ rule: String) throws(RuleProblem) {
@@ -126,8 +129,8 @@ struct ACLSelector: Hashable, Sendable {
         commandRules.append((isAllowed ? "+" : "-") + subject)
     }
 
-    /// Splits a subject such as `select|0` into the command and its first argument. Returns nil if there is no `|`, or if the command has
-    /// subcommands, since the text after the `|` then names a subcommand.
+    /// Splits the text of a rule such as `select|0` into the command and its first argument. Returns nil if there is no `|`, or if the text
+    /// after it names a subcommand, as in `client|list`.
     private static func commandAndArgument(in subject: String) -> (name: String, argument: Bytes)? {
         guard let bar = subject.firstIndex(of: "|"), !subject.hasPrefix("@"), !UnsupportedRedisCommands.contains(subject) else {
             return nil
@@ -149,7 +152,8 @@ struct ACLSelector: Hashable, Sendable {
         } else if allowsAllKeys {
             throw RuleProblem("all keys are allowed already: begin with resetkeys")
         } else if let same = keyPatterns.firstIndex(where: { $0.text.utf8.elementsEqual(pattern.utf8) }) {
-            // As in Redis, rules for the same pattern add up, and those for patterns that only overlap do not.
+            // Merge the access of rules with an identical pattern, as Redis does: `%R~a*` and `%W~a*` give `~a*`. Patterns that only
+            // overlap stay separate.
             keyPatterns[same].access.formUnion(use)
         } else {
             keyPatterns.append(KeyPattern(text: pattern, glob: Glob(Array(pattern.utf8)), access: use))
@@ -158,9 +162,9 @@ struct ACLSelector: Hashable, Sendable {
 
     private static let allCommands = Set(CommandTable.allWithSubcommands.map(ObjectIdentifier.init))
 
-    // MARK: - Checks
+    // MARK: - Checking a request's permissions
 
-    /// Returns the first thing in the request that this selector does not allow, or nil if it allows the request.
+    /// Returns the first command, database, key or channel of the request that this selector forbids, or nil if it allows the request.
     func denial(of command: CommandSpecification, _ arguments: Arguments, in database: Database) -> ACLDenial? {
         // Commands flagged `noAuth`, such as `AUTH`, `HELLO` and `QUIT`, are always allowed, so that any client can log in and leave.
         guard

@@ -10,7 +10,7 @@ import Synchronization
 extension Gateway {
     /// Replaces the ACL users on all event loops. Connected clients continue under the new rules. A client is disconnected if its user is
     /// deleted or disabled, or if the new rules forbid its subscriptions, monitoring or tracking. If `endsWait` is true, the commands that
-    /// `awaitUsers` holds back resume.
+    /// have been waiting for the users to load (`holdCommandsUntilUsersLoad`) resume.
     package func setUsers(_ users: Users, endsWait: Bool = true) {
         let log = NIOLoopBound<(ACLDenial, String) -> Void>(
             { [weak self] in self?.recordDenial($0.logFields.reason, $0.logFields.object, nil, user: $1, in: .script) },
@@ -23,8 +23,8 @@ extension Gateway {
 
     package var awaitsUsers: Bool { options.awaitsUsers }
 
-    /// Holds back commands on keys until `setUsers` ends the wait, because the node does not know the cluster's users yet. Each command
-    /// waits for `request-timeout` at most, and is checked again against the new users.
+    /// Makes commands on keys wait until `setUsers` supplies the cluster's ACL users, which a starting node may not know yet. A waiting
+    /// command is then checked against those users. It fails if they do not arrive within `request-timeout`.
     package func awaitUsers() {
         shared.options.withLock { $0.awaitsUsers = true }
         sharedStateChanged()
@@ -75,11 +75,13 @@ extension Gateway {
         let isOther = client.user !== user
         client.user = user
         if isOther { trackedUserChanged(client) }
-        // While no users are defined, any password is accepted. Such a login must not remain valid once users are defined.
+        // While no users are defined, any password is accepted. Do not count that as authentication, so that the client has to log in again
+        // once users are defined.
         client.hasAuthenticated = !users.isUnconfigured
     }
 
-    /// Whether the client's present ACL rules still allow its subscriptions, and `MONITOR` and `CLIENT TRACKING` if it uses them.
+    /// Whether the client's current ACL rules still allow everything that pushes messages to it: its subscriptions, `MONITOR` and
+    /// `CLIENT TRACKING`.
     private func mayKeepReceivingMessages(_ client: ClientState) -> Bool {
         var requests: [[[UInt8]]] = []
         for (kind, names) in client.subscriptions { requests += names.map { [Array(kind.commandNames.subscribed.utf8), $0] } }
@@ -126,8 +128,8 @@ extension Gateway {
         return nil
     }
 
-    /// Counts a denial and adds it to `ACL LOG`. `client` is nil for a denial inside a script, whose client is not known where the script
-    /// runs.
+    /// Counts an ACL denial for `INFO`, and adds it to `ACL LOG`. `client` is nil for a command inside a script, because the script engine
+    /// does not know the calling client.
     func recordDenial(_ reason: ACLLog.Reason, _ object: String, _ client: ClientState?, user: String? = nil, in context: ACLLog.Context) {
         switch reason {
         case .authentication: counters.refusedAuthentications += 1

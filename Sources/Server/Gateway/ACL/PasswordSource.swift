@@ -1,15 +1,17 @@
-/// Where a user's password is read from: an environment variable or a file. Such a rule is allowed only in the files that define users,
-/// because a client must not make a node read its variables or files.
+/// The environment variable or file from which an ACL rule takes a user's password. Only the configuration files may have such a rule.
+/// `ACL SETUSER` may not, because a client could then make the node read its variables or files.
 package enum PasswordSource: Hashable, Sendable {
-    /// The rule `password-env=NAME`.
+    /// The password is in this environment variable, as given by the ACL rule `password-env=NAME`.
     case variable(String)
-    /// The rule `password-file=PATH`.
+    /// The password is in the file at this path, as given by the ACL rule `password-file=PATH`.
     case file(String)
 
-    /// A function that reads the password from its source. The description of any error that it throws is written to the log.
+    /// A function that reads the password from its source. If it throws, the error's description is logged, so that must not contain the
+    /// password.
     package typealias Reader = (PasswordSource) throws -> String
 
-    /// A `Reader` that always throws. It is used for rules that do not come from a file, and so must not name a password source.
+    /// A `Reader` that always throws. It is the default for ACL rules that do not come from a configuration file, since those must not read
+    /// variables or files.
     package static func refusingReader(_ source: PasswordSource) throws -> String {
         throw RuleProblem("only the users' files may have this rule")
     }

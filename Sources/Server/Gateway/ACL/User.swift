@@ -7,7 +7,7 @@ package final class User: Sendable {
     let name: String
     /// Whether the user is enabled, by the ACL rule `on`. A disabled user can't log in.
     let isEnabled: Bool
-    /// Whether any password is accepted, by the ACL rule `nopass`.
+    /// Whether the user has the ACL rule `nopass`, with which every password is accepted.
     let hasNoPassword: Bool
     /// The SHA-256 hashes of the user's passwords, in hexadecimal, in the order of the rules.
     let passwordHashes: [String]
@@ -73,8 +73,8 @@ struct UserDefinition {
     var rootSelector = ACLSelector()
     var additionalSelectors: [ACLSelector] = []
 
-    /// Applies a rule that a client has sent with `ACL SETUSER`. Removing a password that the user does not have is an error here. In a
-    /// file it is not, because files that loaded under earlier releases must still load.
+    /// Applies a rule that a client has sent with `ACL SETUSER`. Throws if the rule removes a password that the user does not have. The
+    /// same rule is tolerated in an ACL file, because earlier releases accepted such files.
     mutating func apply(requested rule: String) throws(RuleProblem) {
         let count: Int = passwordHashes.count
         try apply(rule)
@@ -135,11 +135,12 @@ struct UserDefinition {
 }
 
 extension UserDefinition {
-    /// Rules that mark a line as generated: a server writes at least one of them into each line of its ACL file.
+    /// Rules that show that Redis or Valkey wrote an ACL line, and not a person: `ACL SAVE` and `ACL LIST` put at least one of them into
+    /// every line.
     private static let serverGeneratedRules: Set<String> = ["sanitize-payload", "skip-sanitize-payload", "resetchannels", "alldbs", "&*"]
 
-    /// The user's name for error messages, cut off after the first `>`, `<`, `#` or `!`. If the line lacks a name or a space, a password
-    /// follows that character, and it must not be shown.
+    /// The user's name for error messages, cut off after the first `>`, `<`, `#` or `!`. These characters begin a password, which a typing
+    /// error such as `user bob>secret` makes part of the name.
     var redactedName: String { name.firstIndex { "><#!".contains($0) }.map { "\(name[...$0])…" } ?? name }
 
     /// Parses a line of the form `user NAME RULE …`.
@@ -156,7 +157,8 @@ extension UserDefinition {
                 throw RuleProblem("user \(redactedName): \(isShown ? "'\(words[index])'" : "rule \(index - 1)"): \(error.text)")
             }
         }
-        // An enabled user without a password can't log in. Reject that as a mistake, unless a server has generated the line.
+        // An enabled user without a password can't log in, so reject the line as a mistake. But accept it if Redis or Valkey generated it,
+        // so that their ACL files load unchanged.
         if isEnabled, !hasNoPassword, passwordHashes.isEmpty, Self.serverGeneratedRules.isDisjoint(with: words) {
             throw RuleProblem("user \(redactedName) is on and has no password: write one as #HASH, or nopass, or off")
         }

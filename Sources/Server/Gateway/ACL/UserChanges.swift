@@ -1,35 +1,36 @@
 package import DecreeRESP
 package import DecreeRouting
 
-/// The changes that `ACL SETUSER` and `ACL DELUSER` have made, on top of the users that the files define. They are stored in the cluster's
-/// map, so that all nodes have them.
+/// The changes that `ACL SETUSER` and `ACL DELUSER` have made to the users of the configuration files. They are stored with the cluster's
+/// replicated configuration (the *map*), so that all nodes have them.
 package struct UserChanges: Codable, Hashable, Sendable {
     /// A counter that is incremented by each change.
     package private(set) var version: Int = 0
-    /// Each changed user as `ACL LIST` shows it, by its name. The line of a deleted user is empty.
+    /// The `ACL LIST` line of each changed user, by user name. A deleted user has an empty line.
     private var lines: [String: String] = [:]
 
-    /// The limit on the total size of the changed users. It is small because every node reads all of them each second.
+    /// The limit on the total size of the changed users' ACL lines. It is small because every node polls all of them once a second.
     private static let bytesMax: Int = 512 << 10
 
     package init() {}
 
     package var changedUserNames: [String] { lines.keys.sorted() }
 
-    /// Returns a rule of the named changed user, such as `+select|0`, that releases below feature level 4 can't parse. Nil if there is
-    /// none.
+    /// Returns a rule of this user that an older node can't parse, such as `+select|0`, or nil if there is none. Older means below feature
+    /// level 4, the cluster's compatibility version.
     package func ruleNeedingFeatureLevel4(for name: String) -> String? {
         guard let line = lines[name], let definition = try? UserDefinition(line: line) else { return nil }
         return User(definition).selectors.compactMap(\.ruleNeedingFeatureLevel4).first
     }
 
-    /// Returns the users of the files with these changes applied. A changed user whose line this release can't parse is removed, and so can
-    /// do nothing.
+    /// Returns the users in effect: `files`, the users of the configuration files, with these changes applied. A changed user whose ACL
+    /// line this release can't parse is removed, so that it gets no access.
     package func applied(to files: Users) -> Users {
         lines.isEmpty ? files : files.replacing(lines.mapValues { (try? UserDefinition(line: $0)).map(User.init) })
     }
 
-    /// Applies `ACL SETUSER`, `ACL DELUSER` or `ACL LOAD` to the changes, and returns the reply for the client.
+    /// Records the effect of `ACL SETUSER`, `ACL DELUSER` or `ACL LOAD`, and returns the reply for the client. `files` are the users of the
+    /// configuration files.
     package mutating func apply(_ request: UsersRequest, files: Users) throws(RequestError) -> Reply {
         let users: Users = applied(to: files)
         var reply: Reply = .ok

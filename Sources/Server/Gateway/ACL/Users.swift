@@ -18,8 +18,8 @@ package struct Users: Sendable {
         self.isUnconfigured = isUnconfigured
     }
 
-    /// Reads lines of the form `user NAME RULE …`, as in Redis's files. Empty lines, and those that begin with `#`, are skipped. Without a
-    /// line for `default`, every client has to authenticate.
+    /// Parses the text of an ACL file, whose lines have Redis's form `user NAME RULE …`. Empty lines, and those that begin with `#`, are
+    /// skipped. Without a line for `default`, every client has to authenticate.
     package init(
         text: String, read: PasswordSource.Reader = PasswordSource.refusingReader
     ) throws(UsersProblem) {
@@ -38,7 +38,8 @@ package struct Users: Sendable {
         self.init(users, isUnconfigured: false)
     }
 
-    /// Validates the text of a users' file, and returns the variables and files that it names for passwords, without reading them.
+    /// Validates the text of an ACL file, and returns the environment variables and files from which it takes passwords. It does not read
+    /// them.
     package static func passwordSources(in text: String) throws(UsersProblem) -> [PasswordSource] {
         var sources: [PasswordSource] = []
         _ = try Users(text: text) { source in
@@ -48,8 +49,8 @@ package struct Users: Sendable {
         return sources
     }
 
-    /// Returns the words of each user's line, with each plain password replaced by its hash. If `text` is valid, the result defines the
-    /// same users.
+    /// Splits the text of an ACL file into lines of words, and replaces each plaintext password by its hash. The result defines the same
+    /// users without revealing their passwords.
     package static func hashedLines(of text: String) -> [[String]] {
         text.split(whereSeparator: \.isNewline).filter { line in (line.first { !$0.isWhitespace } ?? "#") != "#" }.map { line in
             line.split { $0 == " " || $0 == "\t" }.enumerated().map { index, word -> String in
@@ -91,7 +92,7 @@ package struct Users: Sendable {
     var anonymousUser: User? { byName["default"].flatMap { $0.isEnabled && $0.hasNoPassword ? $0 : nil } }
 }
 
-/// An error in the text that defines the users. `line` is its line number, counted from 1.
+/// An error in the text of an ACL file. `lineNumber` counts from 1.
 package struct UsersProblem: Error, Hashable {
     package let line: Int
     package let text: String

@@ -4,16 +4,18 @@ import NIOCore
 /// The requests of one connection that have been parsed but are waiting. Their arguments are kept, so that they can be checked again when
 /// the ACL rules change.
 struct WaitingRequests {
-    /// The parsed request that can't start yet, because it waits for earlier commands of another kind or for the end of a pause.
+    /// The parsed request that can't start yet. It waits for earlier commands of its pipeline, for the end of `CLIENT PAUSE`, or for the
+    /// node to load its ACL users.
     var nextAction: Action?
-    /// The arguments of the most recently parsed request. Nil if they were not copied, because it can only wait for commands in flight.
+    /// The arguments of the most recently parsed request, kept for a new check if the ACL rules change. Nil for a request that will end
+    /// soon, which is not checked again.
     private(set) var nextArguments: CopiedArguments?
     /// The blocking command, such as `BLPOP`, in which the client is waiting.
     private(set) var blockedCommand: BlockedCommand?
     private(set) var blockedArguments: CopiedArguments?
 
-    /// Copies the arguments of a request that may last long, for a later ACL check. Most requests are not copied, because they end within
-    /// the request timeout and leave no subscription behind.
+    /// Copies the arguments of a request that can block, subscribe, relay or be paused, so that it can be checked again if the ACL rules
+    /// change. Other requests are not copied, because they end within the request timeout.
     mutating func keepArguments(_ arguments: Arguments, of action: Action, _ gateway: Gateway) {
         let mayLast: Bool =
             switch action {
@@ -36,7 +38,7 @@ struct WaitingRequests {
 }
 
 extension ClientHandler {
-    /// Fails the request that waits for the node to load its users, if the request was read at or before `time`.
+    /// Fails this connection's request that waits for the node to load its ACL users. Does nothing if the request arrived after `time`.
     func giveUpWaitingForUsers(takenBy time: NIODeadline) {
         guard waitingRequests.nextAction?.concernsKeys == true, let client, client.lastRequestAt <= time else { return }
         waitingRequests.nextAction = .error(
@@ -69,7 +71,8 @@ extension ClientHandler {
         }
     }
 
-    /// Closes the connection immediately, as when its access is revoked. Requests that the client has already sent are dropped.
+    /// Closes the connection immediately, and drops the requests that the client has already sent. This is used, for example, when its ACL
+    /// user is deleted.
     func closeAndDropRequests() {
         stop()
         waitingRequests.blockedCommand?.clientDisconnected()

@@ -6,15 +6,15 @@ import Synchronization
 
 /// Makes the node look like a member of a Redis Cluster to one connection, under `cluster-mode: emulated`.
 ///
-/// The client is shown one shard with all hash slots (`SlotMap`). Its *primary* is the node that the Sentinel logic has assigned to the
-/// client's host, and the other nodes appear as replicas. When that node can't serve, `MOVED` and `CLUSTERDOWN` errors send the client to
-/// another one.
+/// The client is shown one shard with all hash slots (`SlotMap`). Each client machine is assigned one node as its primary, the same one
+/// that `SENTINEL` would name, and the other nodes appear as replicas. When that primary can't serve requests, `MOVED` and `CLUSTERDOWN`
+/// errors send the client to another node.
 struct ClusterEmulation {
     private let gateway: Gateway
     private let client: ClientState
 
     private static let peersUnknownError: Reply = .error("CLUSTERDOWN this node does not know its peers yet")
-    /// How long the nodes take to replace a primary whose connections have closed.
+    /// The estimated time from a primary's connections closing until the other nodes have assigned its clients a new primary.
     private static let failoverTime: TimeAmount = .milliseconds(400)
 
     /// Returns nil unless the cluster runs with `cluster-mode: emulated`.
@@ -24,18 +24,18 @@ struct ClusterEmulation {
         self.client = client
     }
 
-    /// Whether this node is the primary assigned to the client's host. `READONLY` is ignored there, because some libraries send it on every
-    /// connection and still expect the newest data from their primary.
+    /// Whether this node is the one that the client is told is its primary. If so, the `READONLY` command is ignored, because some
+    /// libraries send it on every connection and still expect the newest data from their primary.
     var isAtPrimary: Bool {
         slotMap.map { $0.topology.hasAssignedPrimary && $0.topology.primary.node == $0.topology.ownMember.node } ?? false
     }
 
-    /// Builds a reply from the slot map as it is, without assigning a primary to the client's host. This serves the commands that
-    /// monitoring agents send, which need no primary.
+    /// Builds a reply from the current slot map, without assigning a primary to the client's machine. It is for commands such as
+    /// `CLUSTER INFO`, whose senders are monitoring agents and need no primary.
     func replyFromKnownSlotMap(_ reply: (SlotMap) -> Reply) -> Reply { slotMap.map(reply) ?? Self.peersUnknownError }
 
-    /// Assigns a primary to the client's host if it has none, and builds the reply once all nodes have had time to learn of that
-    /// assignment.
+    /// Assigns a primary node to the client's machine if it has none. The reply is delayed until the other nodes have had time to learn of
+    /// that, so that all of them name the same primary.
     func replyAfterAssigningPrimary(_ reply: @escaping (SlotMap) -> Reply) -> Action {
         .gathering { completion in
             gateway.sentinelClients.whenStarted {
@@ -48,8 +48,8 @@ struct ClusterEmulation {
         }
     }
 
-    /// Returns the `MOVED` or `CLUSTERDOWN` error with which a node that can't serve sends a client away. Most libraries ask for a new slot
-    /// map only after one of these two errors, or when they can't connect.
+    /// Returns the `MOVED` or `CLUSTERDOWN` error that sends a client to another node, for when this node can't reach a majority or all
+    /// shards. Most libraries refresh their slot map only after one of these two errors, or when they can't connect.
     func redirection(of command: CommandSpecification, _ arguments: Arguments) -> Action {
         guard let map = slotMap, map.topology.primary.node != map.topology.ownMember.node,
             let key = command.usedKeys(arguments).uses.first?.key
@@ -59,17 +59,17 @@ struct ClusterEmulation {
         return .lastReply(map.movedError(key))
     }
 
-    /// Returns a `MOVED` error for a write on a `READONLY` connection, or nil if the write may run here. A cluster client sends such a
-    /// write only if its slot map is outdated. ioredis then uses any node, and would go on reading stale data until a `MOVED` makes it ask
-    /// again.
+    /// Returns a `MOVED` error for a write on a `READONLY` connection, or nil if the write may run here. Such a write shows that the
+    /// client's slot map is outdated. Without a `MOVED`, the ioredis library would never refresh that map, and would keep reading stale
+    /// data from arbitrary nodes.
     func redirection(ofWriteAfterReadonly command: CommandSpecification, _ arguments: Arguments) -> Action? {
         guard let map = slotMap, map.topology.hasAssignedPrimary, let key = command.usedKeys(arguments).uses.first?.key else { return nil }
         if isAtPrimary { client.readsLocally = false }
         return .reply(map.movedError(key))
     }
 
-    /// Runs `body` once the primary of the client's host is settled. If that primary is unreachable, waits for the failover first, because
-    /// a library that is given a dead primary may take seconds to ask again.
+    /// Runs `body` once all nodes have had time to agree on this client's primary. If that primary is unreachable, it first waits for the
+    /// failover, because a library that is given a dead primary may take seconds to ask again.
     private func whenPrimaryIsSettled(_ body: @escaping () -> Void) {
         guard let view = gateway.options.sentinel, view.isServing, let primary = slotMap?.topology.primary.node, primary != view.ownNode,
             !view.reachedPeers.contains(primary.id)

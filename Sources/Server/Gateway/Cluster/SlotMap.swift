@@ -2,10 +2,11 @@ import DecreeHashing
 import DecreeRESP
 import DecreeSharding
 
-/// Formats a client's view of the cluster in the terms of Redis Cluster: one shard with all hash slots.
+/// Formats the replies to `CLUSTER SLOTS` and its relatives for one client. They show one shard with all hash slots, at the client's
+/// primary.
 ///
-/// Libraries replace their seed addresses with those in this map. So the other nodes are listed as replicas, which gives a client somewhere
-/// to ask when its primary dies.
+/// The other nodes are listed as replicas. Libraries replace their seed addresses with the listed ones, and would otherwise have no node to
+/// ask when the primary dies.
 struct SlotMap {
     private typealias Member = ClientTopology.Member
 
@@ -62,7 +63,7 @@ struct SlotMap {
         return "cluster_state:\(serves ? "ok" : "fail")\r\n" + numbers.map { "cluster_\($0):\($1)\r\n" }.joined()
     }
 
-    /// The error that sends a command for this key to the primary.
+    /// Returns the `MOVED` error that redirects a command on this key to the client's primary.
     func movedError(_ key: [UInt8]) -> Reply { .error("MOVED \(HashSlot.of(key)) \(endpoint(of: topology.primary))") }
 
     private var members: [Member] { [topology.primary] + topology.replicas }
@@ -70,8 +71,8 @@ struct SlotMap {
 
     private func isPrimary(_ member: Member) -> Bool { member.node == topology.primary.node }
 
-    /// Whether to report the member as online. The primary always is: a node that is cut off can only guess at a primary, and the client
-    /// has to try that guess.
+    /// Whether to report the node as online. The client's primary is always reported so: without a majority, this node can only guess which
+    /// node works, and the client would not try one that is marked as failed.
     private func isOnline(_ member: Member) -> Bool { member.isServing || isPrimary(member) }
 
     /// Returns `host:port`. An IPv6 host gets no brackets, because Redis writes none.

@@ -15,7 +15,7 @@ enum ACLCommands {
     ]
 
     private static let subcommands: [CommandSpecification] = [
-        // `ACL CAT [category]`
+        // Syntax: `ACL CAT [category]`.
         CommandSpecification(
             "acl|cat", arity: -2, .anytime, .server, since: "6.0.0", "Lists the categories of commands, or the commands of one."
         ) { arguments, _, _ in
@@ -29,7 +29,7 @@ enum ACLCommands {
         userChangeCommand("acl|deluser", arity: -3, "Deletes users on all nodes, and closes their connections.") { arguments in
             .delete(names: (2..<arguments.count).map(arguments.text))
         },
-        // `ACL DRYRUN user command argument …`
+        // Syntax: `ACL DRYRUN user command argument …`.
         CommandSpecification(
             "acl|dryrun", arity: -4, .administrative, .server, since: "7.0.0", "Says whether a user may do something, without doing it."
         ) { arguments, client, gateway in
@@ -40,7 +40,7 @@ enum ACLCommands {
             }
             return .reply(user.denial(of: command, request, in: client.database).map { .text($0.explanation(for: user.name)) } ?? .ok)
         },
-        // `ACL GENPASS [bits]`
+        // Syntax: `ACL GENPASS [bits]`.
         CommandSpecification(
             "acl|genpass", arity: -2, .anytime, .server, since: "6.0.0", "Makes a random password."
         ) { arguments, _, _ in
@@ -99,15 +99,15 @@ enum ACLCommands {
         return text
     }
 
-    /// Returns the ACL rule at `index`, with a plain password replaced by its hash. So a password may contain any bytes, and is never
-    /// passed on or stored.
+    /// Returns the ACL rule at `index`, with a plaintext password replaced by its hash. Hashing it this early keeps it from being sent to
+    /// other nodes or stored, and allows passwords that are not valid UTF-8.
     private static func ruleWithHashedPassword(_ arguments: Arguments, _ index: Int) throws -> String {
         guard let first = arguments[index].first, "><".utf8.contains(first) else { return try utf8Argument(arguments, index) }
         return (first == UInt8(ascii: ">") ? "#" : "!") + User.passwordHash(UnsafeRawBufferPointer(rebasing: arguments[index].dropFirst()))
     }
 
-    /// Handles `AUTH [user] password`. If no users are defined, `AUTH default password` succeeds with any password, as in Redis.
-    /// `AUTH password` then gets Redis's exact error text, which libraries look for.
+    /// Handles `AUTH [user] password`. If `default` has no password, this behaves as Redis does: `AUTH default password` always succeeds,
+    /// and the form without a user fails with Redis's exact error text, which libraries look for.
     private static func authenticate(_ arguments: Arguments, _ client: ClientState, _ gateway: Gateway) throws(RequestError) -> Action {
         guard arguments.count <= 3 else { throw .syntax }
         guard arguments.count == 3 || gateway.users["default"]?.hasNoPassword != true else {

@@ -33,7 +33,7 @@ enum ClientCommands {
             handler: acceptOnOrOff),
         CommandSpecification(
             "client|no-touch", arity: 3, .anytime, .connection, since: "7.2.0", "Accepted; reads touch nothing.", handler: acceptOnOrOff),
-        // `CLIENT PAUSE milliseconds [WRITE | ALL]`
+        // Syntax: `CLIENT PAUSE milliseconds [WRITE | ALL]`.
         CommandSpecification(
             "client|pause", arity: -3, .administrative, .connection, since: "2.9.50",
             "Lets the commands of this node's clients wait: all, or only those that may WRITE."
@@ -50,7 +50,7 @@ enum ClientCommands {
             gateway.pause(for: .milliseconds(min(span, .max / 4_000_000)), onlyWrites: arguments.count == 4 && arguments.isWord(3, "WRITE"))
             return .reply(.ok)
         },
-        // `CLIENT REPLY <ON | OFF | SKIP>`
+        // Syntax: `CLIENT REPLY <ON | OFF | SKIP>`.
         CommandSpecification(
             "client|reply", arity: 3, .anytime, .connection, since: "3.2.0", "Says whether the connection wants replies."
         ) { arguments, client, _ in
@@ -68,7 +68,7 @@ enum ClientCommands {
         },
         TrackingCommands.trackingCommand,
         TrackingCommands.trackingInfoCommand,
-        // `CLIENT UNBLOCK id [TIMEOUT | ERROR]`
+        // Syntax: `CLIENT UNBLOCK id [TIMEOUT | ERROR]`.
         CommandSpecification(
             "client|unblock", arity: -3, .administrative, .connection, since: "5.0.0", complexity: "O(log(N))",
             "Ends the waiting of a client's command."
@@ -92,7 +92,7 @@ enum ClientCommands {
             gateway.endPause()
             return .reply(.ok)
         },
-        // `CLIENT SETINFO <LIB-NAME name | LIB-VER version>`
+        // Syntax: `CLIENT SETINFO <LIB-NAME name | LIB-VER version>`.
         CommandSpecification(
             "client|setinfo", arity: 4, .anytime, .connection, since: "7.2.0", "Sets the name or version of the client's library."
         ) { arguments, client, _ in
@@ -118,8 +118,8 @@ enum ClientCommands {
         return .reply(.ok)
     }
 
-    /// Returns the argument as a name for a client or its library. `CLIENT LIST` prints these names, so one that is too long, or has
-    /// characters that would break its lines, is rejected.
+    /// Validates and returns a client name, or a library's name or version. It must be short, and free of spaces and control characters,
+    /// because `CLIENT LIST` prints it within a line.
     static func validatedName(_ arguments: Arguments, _ index: Int, _ noun: String = "Client names") throws(RequestError) -> String {
         guard arguments[index].allSatisfy({ (UInt8(ascii: "!")...UInt8(ascii: "~")).contains($0) }) else {
             throw RequestError("ERR \(noun) cannot contain spaces, newlines or special characters.")
@@ -196,8 +196,8 @@ enum ClientCommands {
             client, gateway, where: { [isWanted] other in isWanted.allSatisfy { $0(other) } }, reply: { .integer(Int64($0)) })
     }
 
-    /// Closes the matching connections on all event loops. `reply` builds the reply from their number. A client that kills itself still
-    /// gets the reply before its connection closes.
+    /// Closes the matching connections on all event loops. `reply` builds the reply from the number of closed connections. A client that
+    /// kills itself still gets the reply before its connection closes.
     private static func killMatchingClients(
         _ client: ClientState, _ gateway: Gateway, where isWanted: @escaping ClientFilter, reply: @escaping (Int) -> Reply
     ) -> Action {

@@ -7,7 +7,8 @@ import DecreeRows
 import DecreeSharding
 import Synchronization
 
-/// `CONFIG`. The settings of the cluster file must be the same on all nodes, so they can only be read here.
+/// The `CONFIG` command. `CONFIG SET` changes only settings of this node. It can't change those from the cluster's configuration file,
+/// because they must be the same on all nodes.
 enum ConfigCommands {
     static let container = CommandSpecification(
         container: "config", .server, since: "2.0.0", "A container for settings commands.", subcommands)
@@ -49,8 +50,8 @@ enum ConfigCommands {
         },
     ]
 
-    /// Returns the names and values for `CONFIG GET`, sorted by name. `appendonly`, `databases`, `maxmemory`, `save` and `timeout` are
-    /// constants that describe Decree's behaviour in Redis's terms.
+    /// Returns the names and values for `CONFIG GET`, sorted by name. `appendonly`, `databases`, `maxmemory`, `save` and `timeout` are not
+    /// real settings: they have the fixed values with which a Redis would behave like Decree.
     private static func parameters(of gateway: Gateway) -> [(String, String)] {
         let settings = gateway.settings
         let socket: UnixSocket? = gateway.options.sentinel?.ownNode.socket

@@ -46,7 +46,7 @@ enum ConnectionCommands {
             gateway.unsubscribeFromAll(client)
             gateway.stopMonitoring(client)
             if client.tracking != nil { gateway.setTracking(client, nil) }
-            // Flush pending Pub/Sub messages now, because none may arrive after the reply to `RESET`.
+            // Send the pending Pub/Sub messages now, because the client must not get any after the reply to `RESET`.
             gateway.sendPushes()
             client.reset()
             client.user = gateway.users.anonymousUser
@@ -58,7 +58,8 @@ enum ConnectionCommands {
             client.database = try Database(selectedBy: arguments)
             return .reply(.ok)
         },
-        // `WAIT replicas timeout`. It has no replicas to wait for, because a write is answered only once a majority holds it.
+        // Syntax: `WAIT replicas timeout`. The arguments are validated but not used, because a write is already on a majority of replicas
+        // when it is acknowledged.
         CommandSpecification(
             "wait", arity: 3, [], .generic, categories: [.connection], tips: [.askAllShards, .minimum], since: "3.0.0",
             "Returns on how many other nodes each write is durable at least when it is answered.", scriptRole: .node
@@ -93,8 +94,8 @@ enum ConnectionCommands {
         return .reply(.ok)
     }
 
-    /// Returns the reply to `WAIT` or `WAITAOF` inside a script, whose counts are always 0. A script can't wait, and its writes reach no
-    /// disk before it ends.
+    /// Returns the reply to `WAIT` or `WAITAOF` inside a script. It always reports 0 replicas, because a script can't block, and its writes
+    /// are not replicated until it ends.
     static func waitReplyInScript(_ arguments: Arguments) -> Reply {
         do { try validateWaitArguments(arguments) } catch { return .error(error.text) }
         return arguments.isWord(0, "WAIT") ? .integer(0) : .array([.integer(0), .integer(0)])

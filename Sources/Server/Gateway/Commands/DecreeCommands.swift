@@ -5,13 +5,13 @@ import DecreeReplica
 import DecreeRouting
 import DecreeShardState
 
-/// `DECREE`: the administration of shards and of the cluster's map.
+/// The `DECREE` command, whose subcommands administer the shards and the cluster's configuration.
 enum DecreeCommands {
     static let container = CommandSpecification(
         container: "decree", .server, since: "7.2.0", "A container for Decree's own commands.", subcommands)
 
     private static let subcommands: [CommandSpecification] = [
-        // `DECREE CONFIG [text]`
+        // Syntax: `DECREE CONFIG [text]`, where `text` is the content of a new cluster configuration file.
         CommandSpecification(
             "decree|config", arity: -2, .administrative, .server, since: "7.2.0",
             "Returns the cluster file with which the node runs; with a text, takes that file."
@@ -20,7 +20,7 @@ enum DecreeCommands {
             guard arguments.count == 3 else { throw RequestError.syntax }
             return .administration(.node(.adoptClusterFile(text: arguments.text(2))))
         },
-        // `DECREE DECIDE shard transaction COMMIT|ABORT`
+        // Syntax: `DECREE DECIDE shard transaction <COMMIT | ABORT>`.
         CommandSpecification(
             "decree|decide", arity: 5, .administrative, .server, since: "7.2.0",
             "COMMITs or ABORTs a shard's part of a transaction whose other participant is lost for good."
@@ -31,7 +31,7 @@ enum DecreeCommands {
             return .administration(.decideTransaction(shard: arguments.text(2), id, commits: arguments.isWord(4, "COMMIT")))
         },
         .help("decree", .server),
-        // `DECREE LOG END shard`, or `DECREE LOG READ shard slot`
+        // Syntax: `DECREE LOG END shard`, or `DECREE LOG READ shard slot`.
         CommandSpecification(
             "decree|log", arity: -4, .administrative, .server, since: "7.2.0", complexity: "O(N)",
             "Returns the END of a shard's log, asked of its leader; or READs chosen entries of this node's replica from a slot on."
@@ -46,7 +46,7 @@ enum DecreeCommands {
             "decree|libraries", arity: 3, .administrative, .server, since: "7.2.0",
             "Gives a shard that was added the function libraries of the others; asked again until OK."
         ) { arguments, _, _ in .administration(.copyLibraries(shard: arguments.text(2))) },
-        // `DECREE RECOVER NOW|REPORT`
+        // Syntax: `DECREE RECOVER <NOW | REPORT>`.
         CommandSpecification(
             "decree|recover", arity: 3, .administrative, .server, since: "7.2.0",
             "Makes a cluster of this node alone, NOW, and REPORTs what may be missing; use decree recover."
@@ -77,7 +77,7 @@ enum DecreeCommands {
             }
             return .relay(to: address)
         },
-        // `DECREE REPLICA ADD|WITNESS|REMOVE shard`
+        // Syntax: `DECREE REPLICA <ADD | WITNESS | REMOVE> shard`.
         CommandSpecification(
             "decree|replica", arity: 4, .administrative, .server, since: "7.2.0",
             "ADDs an empty replica of a shard to this node, or a WITNESS, or REMOVEs one that its group does without."
@@ -95,8 +95,8 @@ enum DecreeCommands {
             "decree|resetclock", arity: 2, .administrative, .server, since: "7.2.0", complexity: "O(N)",
             "Sets the time of each shard back that is ahead of the nodes' clocks. Keys keep their remaining TTLs."
         ) { _, _, _ in .administration(.resetClocks) },
-        // `DECREE SNAPSHOT shard`, `DECREE SNAPSHOT READ shard slot offset`, `DECREE SNAPSHOT CHECK shard slot`, or
-        // `DECREE SNAPSHOT SAVED milliseconds-ago`
+        // Syntax: `DECREE SNAPSHOT shard`, `DECREE SNAPSHOT READ shard slot offset`, `DECREE SNAPSHOT CHECK shard slot`, or
+        // `DECREE SNAPSHOT SAVED milliseconds-ago`.
         CommandSpecification(
             "decree|snapshot", arity: -3, .administrative, .server, since: "7.2.0", complexity: "O(N)",
             "Makes a snapshot of a replica here: slot, bytes, hash; READs a piece of one; CHECKs one; or notes that a backup is SAVED."

@@ -28,7 +28,7 @@ enum DiagnosisCommands {
             return .verbatim(bars.joined())
         },
         .help("latency", .server, since: "2.8.13"),
-        // `LATENCY HISTOGRAM [command …]`
+        // Syntax: `LATENCY HISTOGRAM [command …]`.
         CommandSpecification(
             "latency|histogram", arity: -2, .administrative, .server, tips: perNodeTips, since: "7.0.0", complexity: "O(N)",
             "Returns for each command how many calls took at most 1, 2, 4 … microseconds."

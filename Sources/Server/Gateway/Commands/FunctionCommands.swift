@@ -43,7 +43,7 @@ enum FunctionCommands {
         CommandSpecification(
             "function|list", arity: -2, [.noscript], .scripting, tips: [.anyOrder], since: "7.0.0", complexity: "O(N)",
             "Returns information about all libraries.", handler: listLibraries),
-        // `FUNCTION LOAD [REPLACE] source`
+        // Syntax: `FUNCTION LOAD [REPLACE] source`.
         CommandSpecification(
             "function|load", arity: -3, [.noscript, .write, .denyoom], .scripting, tips: allShardsTips, since: "7.0.0",
             "Creates a library."
@@ -74,7 +74,7 @@ enum FunctionCommands {
         }
     }
 
-    /// Returns the keys of an `FCALL` request in their stored form, which includes the client's database.
+    /// Returns the keys of an `FCALL` request as they are stored: each name combined with the client's database number.
     static func storedKeys(_ arguments: Arguments, _ client: ClientState, _ gateway: Gateway) throws(RequestError) -> [[UInt8]] {
         let count = try Script.Call(function: arguments).keyCount
         return try gateway.storedKeys(arguments, 3..<3 + count, in: client.requestDatabase)
@@ -88,8 +88,8 @@ enum FunctionCommands {
         .query(.command(.query(.libraries)), .values { reply($0.compactMap { $0.flatMap { try? FunctionLibrary(bytes: $0) } }) })
     }
 
-    /// Returns the error for a refused load, which names the library or function that already exists. Returns nil if the stored libraries
-    /// no longer conflict with the loaded ones.
+    /// Returns the error for a `FUNCTION LOAD` or `FUNCTION RESTORE` that failed on a name conflict. It names the library or function that
+    /// already exists. Returns nil if that has been deleted since the failure.
     static func conflictError(of loaded: [FunctionLibrary], with stored: [Bytes?], _ policy: LibraryChange.Policy, isRestore: Bool)
         -> String?
     {

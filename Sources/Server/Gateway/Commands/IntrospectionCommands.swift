@@ -2,9 +2,10 @@ import DecreeCommands
 import DecreeRESP
 import DecreeRows
 
-/// `COMMAND`: describes the command table.
+/// The `COMMAND` command and its subcommands, which describe the commands that Decree supports.
 enum IntrospectionCommands {
-    /// The most command names in one request. It bounds the reply: a name takes a few bytes, but its description takes thousands.
+    /// The most command names that `COMMAND INFO` or `COMMAND DOCS` accepts. The limit bounds the reply, in which each name yields
+    /// thousands of bytes.
     private static let namesMax = 256
     private static var tooManyNamesError: Action { .error("ERR more than \(namesMax) arguments; without a name all commands are returned") }
 
@@ -18,7 +19,7 @@ enum IntrospectionCommands {
             "command|count", arity: 2, [.loading, .stale], .server, categories: [.connection], since: "2.8.13",
             "Returns a count of commands."
         ) { _, _, _ in .reply(.integer(Int64(CommandTable.all.count))) },
-        // `COMMAND DOCS [name …]`. Unknown names are left out of the reply.
+        // Syntax: `COMMAND DOCS [name …]`. Unknown names are left out of the reply.
         CommandSpecification(
             "command|docs", arity: -2, [.loading, .stale], .server, categories: [.connection], tips: [.anyOrder], since: "7.0.0",
             complexity: "O(N)", "Returns documentary information about one, multiple or all commands."
@@ -28,7 +29,7 @@ enum IntrospectionCommands {
                 arguments.count > 2 ? (2..<arguments.count).compactMap { CommandTable.named(arguments.text($0)) } : CommandTable.all
             return .reply(.map(commands.flatMap { [.text($0.name), $0.docsReply] }))
         },
-        // `COMMAND GETKEYS command [argument …]`
+        // Syntax: `COMMAND GETKEYS command [argument …]`.
         CommandSpecification(
             "command|getkeys", arity: -3, [.loading, .stale], .server, categories: [.connection], since: "2.8.13", complexity: "O(N)",
             "Returns the keys that a whole command names."
@@ -120,7 +121,7 @@ extension CommandSpecification {
 }
 
 extension KeyPositions.Run {
-    /// These key positions as a Redis 7 key specification. `lastkey` counts from the first key or, if negative, from the end.
+    /// The key specification that `COMMAND INFO` shows for this range of key arguments, in the format of Redis 7.
     fileprivate var keySpecificationReply: Reply {
         .map([
             .text("flags"), .set(access.map { .simple($0.rawValue) }),

@@ -5,7 +5,8 @@ import DecreeRouting
 import DecreeRows
 import NIOCore
 
-/// Carries out `KEYS`: reads page after page of `SCAN`, up to a limit. Between pages, the event loop serves other clients.
+/// Runs `KEYS` as a series of `SCAN` pages, and fails if the reply grows beyond its size limit. Between pages, the event loop serves other
+/// clients.
 final class KeysCommandScan {
     private let gateway: Gateway
     private let pattern: [UInt8]
@@ -17,7 +18,7 @@ final class KeysCommandScan {
     private var byteCount = 0
     private var seenKeys: Set<[UInt8]> = []
 
-    /// `completion` is called exactly once, even if the scan ends early because `isWanted` returns false.
+    /// `completion` is called exactly once, even if the scan ends early because `isReplyStillWanted` returns false.
     init(
         gateway: Gateway, pattern: [UInt8], in database: Database, readsLocally: Bool, isStillWanted: @escaping () -> Bool,
         completion: @escaping (Reply) -> Void
@@ -42,7 +43,8 @@ final class KeysCommandScan {
         case .failed(let failure): completion(.error(failure.errorText))
         case .outcome(.failed(let failure)): completion(.error(failure.errorText))
         case .outcome(.page(let next, let found)):
-            // Remove duplicates if there are several shards: a key that moves to a later shard during the scan is returned twice.
+            // Remove duplicates if there are several shards. They are scanned one after another, so a key that moves between them during
+            // the scan can be found twice.
             keys += (gateway.service.shardCount == 1 ? found : found.filter { seenKeys.insert($0).inserted }).map { .bulk($0) }
             byteCount += found.reduce(0) { $0 + $1.count + 16 }
             if keys.count > gateway.limits.keysReplyMax || byteCount > gateway.limits.keysReplyBytesMax {

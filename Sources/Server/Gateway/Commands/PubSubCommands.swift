@@ -77,8 +77,8 @@ enum PubSubCommands {
             scriptRole: .node
         ) {
             arguments, client, gateway in
-            // In cluster mode, a node that the client uses as a replica reports 0 subscribers. Socket.IO adds up the counts of the primary
-            // and the replicas, and the primary's count already includes all subscribers.
+            // In cluster mode, report 0 subscribers on a connection that uses this node as a replica. Socket.IO adds up the counts of all
+            // nodes, and the primary's count already covers the whole cluster.
             guard name.hasSuffix("numsub"), client.readsLocally, ClusterEmulation(gateway, client)?.isAtPrimary == false else {
                 return .reply(reply(to: arguments, gateway.shared))
             }
@@ -102,8 +102,8 @@ enum PubSubCommands {
         return .array((arguments.count == 3 ? names.filter(Glob(arguments.copy(2)).matches) : names).map { .bulk($0) })
     }
 
-    /// Returns the channels or patterns that a request names, after checking the limits. A name has the same length limit as a key, because
-    /// each subscription keeps its name in memory. Names get no database prefix, since all databases share the same channels.
+    /// Returns the channels or patterns that a request names. Throws if the client would have too many subscriptions, or if a name exceeds
+    /// the length limit for keys, since each name stays in memory. Unlike keys, channels are shared by all databases.
     private static func validatedTopicNames(_ arguments: Arguments, _ client: ClientState, _ gateway: Gateway) throws(RequestError)
         -> [[UInt8]]
     {

@@ -70,8 +70,8 @@ enum ScriptCommands {
         ) { arguments, client, gateway in .procedure(try procedureRequest(arguments, reference, client, gateway)) }
     }
 
-    /// Handles `SCRIPT LOAD` inside `MULTI`. The nodes cache the script only after the commit, so until then the transaction keeps it for
-    /// its own `EVALSHA`.
+    /// Handles `SCRIPT LOAD` inside `MULTI`. The script enters the nodes' script caches only after the commit, so the transaction keeps a
+    /// copy, which an `EVALSHA` later in the same transaction can use.
     private static func queueScriptLoad(_ arguments: Arguments, _ client: ClientState, _: Gateway) -> QueuedTransaction.Step? {
         client.transaction?.load(script: arguments.copy(2))
         return nil
@@ -96,8 +96,8 @@ enum ScriptCommands {
         return .reply(.ok)
     }
 
-    /// Builds the request that the shard's leader gets for a script. The call is rewritten as `EVALSHA` with the script's hash, and its
-    /// keys are converted to their stored form.
+    /// Builds the request that asks the shard's leader to run a script. The call is rewritten as `EVALSHA` with the script's hash, and each
+    /// key is combined with the client's database number, as it is in storage.
     static func procedureRequest(_ arguments: Arguments, _ reference: Script.Reference, _ client: ClientState, _ gateway: Gateway)
         throws(RequestError) -> ProcedureRequest
     {

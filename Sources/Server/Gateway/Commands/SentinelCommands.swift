@@ -5,11 +5,13 @@ import DecreeShardState
 import DecreeSharding
 import NIOCore
 
-/// The `SENTINEL` command, by which clients find a node that serves. The master name that clients ask for is the name of the cluster.
+/// The `SENTINEL` command, by which clients find a working node. Every node answers it as a Redis Sentinel would, and the master name is
+/// the cluster's name.
 enum SentinelCommands {
     private typealias Fields = [(String, String)]
 
-    /// What a subcommand reveals about the client's topology, and so what all Sentinels have to agree on before it is answered.
+    /// Which nodes the reply to a subcommand names. A reply that names the primary or the replicas is delayed until the other nodes have
+    /// had time to learn this client's primary.
     private enum AgreementSubject { case nothing, primary, replicas }
 
     static let container = CommandSpecification(
@@ -17,8 +19,8 @@ enum SentinelCommands {
 
     private static let noSuchPrimaryError: Reply = .error("ERR No such master with that name")
     private static let peersUnknownError: Reply = .error("TRYAGAIN this node does not know its peers yet")
-    /// The `s-down-time` field, by which some libraries recognize a dead node instead of by its flags. Its value is a placeholder, since
-    /// nodes do not track that time.
+    /// The `s-down-time` field for a node that is down. Some libraries check for this field and ignore the `s_down` flag. Its value is a
+    /// placeholder, since nodes do not track that time.
     private static let downTimeFields: Fields = [("s-down-time", "1")]
 
     private static let subcommands: [CommandSpecification] = [
@@ -62,8 +64,8 @@ enum SentinelCommands {
         },
     ]
 
-    /// Defines a `SENTINEL` subcommand that describes the client's topology. It is not flagged as administrative, so that an application's
-    /// ACL user may send it.
+    /// Defines a `SENTINEL` subcommand that tells a client about its primary, its replicas or the Sentinels. It is not flagged as
+    /// administrative, so that an application's ACL user may send it.
     private static func topologySubcommand(
         _ name: String, takesName: Bool = true, about subject: AgreementSubject, otherwise: Reply = noSuchPrimaryError, _ summary: String,
         reply: @escaping @Sendable (ClientTopology, ListenerKind) -> Reply
@@ -125,8 +127,8 @@ enum SentinelCommands {
             })
     }
 
-    /// Returns the reply to `SENTINEL SENTINELS`. On the Sentinel port, nodes without such a port are left out, because a library that
-    /// needs that port would take their client port for a data server.
+    /// Returns the reply to `SENTINEL SENTINELS`. A client that asks on the dedicated Sentinel port is told only of nodes that have such a
+    /// port. The others would be listed with their data port, which its library would not accept as a Sentinel.
     private static func sentinelsReply(_ topology: ClientTopology, at entrance: ListenerKind) -> Reply {
         let others: [ClientTopology.Member] = topology.members(except: topology.ownMember.node).filter {
             entrance != .sentinel || $0.node.sentinel != nil

@@ -3,7 +3,7 @@ import DecreeRESP
 import DecreeScripting
 import Synchronization
 
-/// Commands about the node, as clients of Redis expect them.
+/// Redis's commands about the server itself, such as `INFO`, `ROLE`, `TIME` and `SLOWLOG`.
 enum ServerCommands {
     static let all: [CommandSpecification] = [
         CommandSpecification(
@@ -53,7 +53,7 @@ enum ServerCommands {
     ]
 
     private static let slowLogSubcommands: [CommandSpecification] = [
-        // `SLOWLOG GET [count]`. A count of -1 returns all entries.
+        // Syntax: `SLOWLOG GET [count]`. A count of -1 returns all entries.
         CommandSpecification(
             "slowlog|get", arity: -2, [.admin, .loading, .stale], .server, tips: [.askAllNodes, .anyOutput], since: "2.2.12",
             complexity: "O(N)", "Returns the latest commands that took long, the newest first."

@@ -126,7 +126,7 @@ enum TrackingCommands {
     private static func mergedPrefixes(_ earlier: [[UInt8]], _ prefixes: [[UInt8]]) throws(RequestError) -> [[UInt8]] {
         let known = Set<[UInt8]>(earlier)
         let all: [[UInt8]] = prefixes.isEmpty && earlier.isEmpty ? [[]] : earlier + prefixes.filter { !known.contains($0) }
-        // Sort and compare only neighbours: if any two prefixes overlap, two adjacent ones do. Comparing all pairs would stall the event
+        // Find overlapping prefixes by sorting: if any two overlap, then two adjacent ones do. Comparing all pairs would stall the event
         // loop.
         let order: [Int] = all.indices.sorted { all[$0].lexicographicallyPrecedes(all[$1]) }
         for (shorter, longer) in zip(order, order.dropFirst()) where all[longer].starts(with: all[shorter]) {

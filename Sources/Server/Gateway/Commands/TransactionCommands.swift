@@ -48,7 +48,8 @@ enum TransactionCommands {
         ) { arguments, client, gateway in
             guard client.transaction == nil else { throw RequestError("ERR WATCH inside MULTI is not allowed") }
             let keys = try gateway.storedKeys(arguments, 1..<arguments.count, in: client.database)
-            // Limit the watched keys to what a log entry can hold. Each key takes 8 more bytes there, for its log slot.
+            // Limit the total size of the watched keys, because `EXEC` puts them all into one Paxos log entry. There each key also carries
+            // an 8-byte version.
             let byteCount = keys.reduce(client.watchedByteCount) { $0 + $1.count + 8 }
             let bound = 2 * gateway.limits.commandBytesMax
             guard byteCount <= bound else {

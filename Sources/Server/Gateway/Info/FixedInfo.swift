@@ -1,7 +1,7 @@
 import DecreeSharding
 
-/// The fields of `INFO` that never change, and exist because monitoring agents read them. Each has the value of a Redis that never evicts,
-/// forks or rewrites.
+/// The fields of `INFO` that are constant in Decree, and exist only because monitoring agents read them. They have the values of a Redis
+/// that never evicts keys, forks, or rewrites its AOF.
 enum FixedInfo {
     static let memoryFields: ServerInfo.Fields = [
         ("maxmemory", "0"), ("maxmemory_human", "0B"), ("maxmemory_policy", "noeviction"), ("active_defrag_running", "0"),

@@ -1,6 +1,7 @@
 import DecreeCommands
 
-/// Totals of the gateway since it started.
+/// The counters of one event loop's connections, commands and errors, for `INFO` and `/metrics`. They run from the node's start or the last
+/// `CONFIG RESETSTAT`.
 package struct GatewayCounters: Hashable, Sendable {
     package internal(set) var connections: UInt64 = 0
     package internal(set) var rejectedConnections: UInt64 = 0
@@ -19,8 +20,8 @@ package struct GatewayCounters: Hashable, Sendable {
     package internal(set) var refusedPlaintextConnections: UInt64 = 0
     /// The number of logins that failed because of a wrong user name or password.
     package internal(set) var refusedAuthentications: UInt64 = 0
-    /// The number of requests that ACLs denied because of the command. The next two count denials because of a key or database, and a
-    /// channel.
+    /// The number of requests that ACLs denied because of the command. `aclKeyDenials` counts those denied because of a key or database,
+    /// and `aclChannelDenials` because of a channel.
     package internal(set) var refusedCommands: UInt64 = 0
     package internal(set) var refusedKeys: UInt64 = 0
     package internal(set) var refusedChannels: UInt64 = 0

@@ -9,8 +9,8 @@ import DecreeSharding
 import NIOCore
 import Synchronization
 
-/// Builds the reply to `INFO`. It collects the statistics of all event loops, the key counts of the replicas and the sections of the
-/// command service, and formats them as Redis does.
+/// Builds the reply to `INFO` in Redis's format. It combines the statistics of all event loops, the shards' key counts, and the sections
+/// that the layer which executes commands (`gateway.service`) supplies.
 final class ServerInfo {
     typealias Fields = [(String, String)]
     private typealias Sections = [(section: String, fields: Fields)]
@@ -27,7 +27,7 @@ final class ServerInfo {
 
     private let version: String
     private let startedAt: NIODeadline
-    /// How many requests for key counts the replicas have not answered yet.
+    /// How many of this object's requests for the shards' key counts are still unanswered.
     private var keyCountRequestsInFlight: Int = 0
 
     private static let keyCountRequestsMax: Int = 8
@@ -63,8 +63,8 @@ final class ServerInfo {
         }
     }
 
-    /// Asks this datacenter's replicas how many keys they have. `INFO` has to work even while they can't answer, so after a short timeout
-    /// `completion` gets the previous counts.
+    /// Asks the replicas in this node's datacenter how many keys they have. If they do not answer within `keyCountTimeout`, `completion`
+    /// gets the last known counts, because `INFO` has to work while shards are down.
     func countKeys(_ gateway: Gateway, completion: @escaping (KeyCounts) -> Void) {
         var waiting: ((KeyCounts) -> Void)? = completion
         var deadline: Scheduled<Void>?
@@ -108,7 +108,7 @@ final class ServerInfo {
             ("Server", serverFields(loops, gateway)),
             ("Clients", clientFields(loops, gateway)),
             ("Memory", [("number_of_cached_scripts", String(gateway.scripts.cache.count))] + FixedInfo.memoryFields),
-            // Every acknowledged write is durable, so the last save is now.
+            // Report the current time as that of the last save, because every acknowledged write is already durable.
             ("Persistence", FixedInfo.persistenceFields + [("rdb_last_save_time", seconds)]),
             ("Cluster", [("cluster_enabled", gateway.settings.clusterMode == .emulated ? "1" : "0")]),
             ("Keyspace", keyspaceFields(gateway.shared)),
@@ -143,8 +143,9 @@ final class ServerInfo {
         return numbers.map { ($0, String($1)) }
     }
 
-    /// Returns the `Keyspace` section. The order of the numbers matters, because some monitoring agents parse them by position. Agents from
-    /// before Redis 7.4 skip a line with a fourth number, so that one appears only once hash fields with TTLs have been seen.
+    /// Returns the `Keyspace` section of `INFO`. The order within a line matters, because some monitoring agents parse it by position.
+    /// Agents older than Redis 7.4 skip a line with a fourth value, so `keys_with_volatile_items` is added only once some hash field has
+    /// had a TTL.
     private func keyspaceFields(_ shared: SharedGateway) -> Fields {
         let counts: KeyCounts = shared.keyCounts.withLock { $0 }
         if counts.entries.contains(where: { $0.hashesWithExpiringFields > 0 }) { shared.hasSeenFieldTTLs.store(true, ordering: .relaxed) }

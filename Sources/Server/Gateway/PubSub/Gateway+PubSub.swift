@@ -22,7 +22,8 @@ extension Gateway {
         case .subscribe(let names):
             withClientDirectory { clients in
                 if !client.isSubscriber { clients.subscriptions.subscriberSince[client.id] = eventLoop.now }
-                // Do not register subscribers at the Sentinel port: they get only `SentinelEvents`, and no published messages.
+                // Do not register a client of the dedicated Sentinel port as a subscriber. It gets only Sentinel events such as
+                // `+switch-master`, which are pushed to it separately, and no published messages.
                 for name in names where client.listenerKind != .sentinel { clients.subscriptions.subscribe(client.id, to: name, kind) }
             }
             return names.map { name in
@@ -61,7 +62,8 @@ extension Gateway {
 
     /// Sends a message to its subscribers on all nodes, and returns how many subscribers there are.
     func publish(_ publication: Publication) -> Int {
-        // Drop forged Sentinel events. They can get here because a leader of an older release lets its scripts publish on any channel.
+        // Drop a message on a Sentinel channel such as `+switch-master`, since it would fake a failover. It can come from a script, if the
+        // shard's leader runs an older release that does not forbid those channels.
         guard !publication.isSentinelEvent else { return 0 }
         if NodeNotice(publication) == nil {
             on(PubSubExchange.loopIndex, byteCount: publication.channel.count + publication.payload.count) { gateway in
@@ -76,10 +78,12 @@ extension Gateway {
         case .published(let publication) where NodeNotice(publication) == .sentinelHosts:
             sentinelClients.handlePeerMessage(publication.payload)
         case .published(let publication) where NodeNotice(publication) == .users: service.administer(.node(.users(nil))) { _ in }
-        // Drop a forged Sentinel event. Nodes never broadcast real ones, so this one is from a client of a node with an older release.
+        // Drop a message on a Sentinel channel such as `+switch-master`, since it would fake a failover. Nodes never broadcast real ones,
+        // so a client must have published it at a node whose older release allows that.
         case .published(let publication) where publication.isSentinelEvent: break
         case .published(let publication):
-            // Drop the message if the loops are overloaded, because its sender runs an older release that can't be slowed down.
+            // Drop the message if the event loops are overloaded. Only nodes on an older release send this form, and they have no flow
+            // control that could slow them down.
             if hasCapacityForPeerMessages { _ = deliverToLocalSubscribers(publication) }
         case .pubSub(let packet): pubSub?.handlePacket(packet)
         case .script(let source): scripts.cache.insert(source)

@@ -4,9 +4,9 @@ package import DecreeShardState
 /// An internal notification from one node to the others. It is sent as a Pub/Sub message on a shard channel whose name is not valid UTF-8,
 /// so that a node of an earlier release ignores it.
 package enum NodeNotice: String {
-    /// The payload is a `SentinelMessage`.
+    /// Shares Sentinel state, such as the primary of each client host. The payload is a `SentinelMessage`.
     case sentinelHosts = "sentinel-hosts"
-    /// `ACL SETUSER` or one of its relatives has changed the users.
+    /// Tells the other nodes to reload the ACL users, because a command such as `ACL SETUSER` has changed them.
     case users
 
     private static let channelPrefix: Bytes = [0xFF] + "decree:".utf8

@@ -10,8 +10,8 @@ struct PatternIndex {
     mutating func insert(_ pattern: Bytes) { withIndexForPattern(pattern) { $0.insert(pattern, $1, at: $2) } }
     mutating func remove(_ pattern: Bytes) { withIndexForPattern(pattern) { index, _, start in index.remove(pattern, at: start) } }
 
-    /// Calls `body` with the index that the pattern belongs in, and its key there. The longer of its literal prefix and suffix is used,
-    /// since that leaves fewer candidates for a channel.
+    /// Calls `body` with the prefix index or the suffix index, the compiled pattern, and the pattern's key in that index. The key is the
+    /// pattern's literal prefix or suffix, whichever is longer, since a longer key matches fewer channels.
     private mutating func withIndexForPattern(_ pattern: Bytes, _ body: (inout PatternsByPrefix, Glob, Bytes) -> Void) {
         let glob = Glob(pattern)
         let prefix: Bytes = glob.literalPrefix
@@ -25,7 +25,8 @@ struct PatternIndex {
     }
 }
 
-/// Patterns grouped by their literal prefix. The index of suffixes uses the same type, with the bytes reversed.
+/// Glob patterns grouped by their literal prefix, which is the text before the first wildcard. `PatternIndex` also uses this type for
+/// suffixes, by reversing their bytes.
 private struct PatternsByPrefix {
     /// Prefixes are truncated to this length, because matching a channel costs one look-up for each prefix length in use.
     static let prefixBytesMax: Int = 64

@@ -22,14 +22,15 @@ enum SubscriptionKind: UInt8, Hashable, Sendable {
 /// The Pub/Sub subscriptions that this node knows of. A *topic* is a channel, a shard channel or a pattern. For each topic this holds the
 /// ids of the local subscribers and the number of subscribers on other nodes, so `PUBLISH` finds both in one look-up.
 struct Subscriptions {
-    /// The subscribers of each topic, by kind and name. A topic is removed when it has no subscribers left.
+    /// The subscribers of each channel or pattern, by kind and name. An entry is removed when it has no subscribers left.
     private var topics: [SubscriptionKind: [Bytes: Subscribers]] = [:]
     private var patterns = PatternIndex()
     private var localTopicCounts: [SubscriptionKind: Int] = [:]
-    /// The topics whose local subscriber counts have changed and are not yet sent to the other nodes. Nil until `startRecordingChanges`.
+    /// The channels and patterns whose number of subscribers on this node has changed, and has yet to be sent to the other nodes. Nil until
+    /// `startRecordingCountChanges` is called.
     private var changedTopics: Set<Topic>?
-    /// When each client became a subscriber, by client id. A message that arrives late skips the clients that subscribed after it was
-    /// published.
+    /// When each client became a subscriber, by client id. A delayed message from another node is not delivered to clients that subscribed
+    /// after it was published.
     var subscriberSince: [UInt64: NIODeadline] = [:]
 
     struct Subscribers {
@@ -39,17 +40,18 @@ struct Subscriptions {
         var count: Int { clients.count + remoteCount }
     }
 
-    // MARK: The whole cluster
+    // MARK: Subscribers on all nodes
 
     func topicCount(of kind: SubscriptionKind) -> Int { topics[kind]?.count ?? 0 }
 
-    /// Returns the names of this kind that have subscribers on any node. A channel that only a pattern matches is not included.
+    /// Returns the channels or patterns of this kind that have subscribers on any node. A channel that is only matched by a pattern
+    /// subscription does not count.
     func names(of kind: SubscriptionKind) -> [Bytes] { Array(topics[kind, default: [:]].keys) }
 
     func subscriberCount(of name: Bytes, _ kind: SubscriptionKind) -> Int { topics[kind]?[name]?.count ?? 0 }
 
-    /// Returns the channel's own subscribers, with a nil pattern, and those of each pattern that matches it. A client that is in several of
-    /// these groups gets the message several times, as in Redis.
+    /// Returns the subscribers that get a message on `channel`, in groups: its direct subscribers, with a nil `pattern`, and those of each
+    /// matching pattern. A client that is in several groups gets the message several times, as in Redis.
     func receivers(of channel: Topic) -> [(pattern: Bytes?, subscribers: Subscribers)] {
         var found: [(pattern: Bytes?, subscribers: Subscribers)] = []
         if let subscribers = topics[channel.kind]?[channel.name] { found.append((nil, subscribers)) }
@@ -60,7 +62,7 @@ struct Subscriptions {
 
     mutating func addRemoteSubscribers(_ count: Int, to topic: Topic) { update(topic) { $0.remoteCount += count } }
 
-    // MARK: This node
+    // MARK: Subscribers on this node
 
     func localTopicCount(of kind: SubscriptionKind) -> Int { localTopicCounts[kind] ?? 0 }
 
@@ -90,7 +92,7 @@ struct Subscriptions {
 
     mutating func startRecordingChanges() { changedTopics = [] }
 
-    /// Returns the local subscriber counts of the topics that have changed since the last call, and clears the record of changes.
+    /// Returns this node's number of subscribers for each channel or pattern where it has changed since the last call.
     mutating func takeChangedCounts() -> [TopicCount] {
         guard let taken = changedTopics, !taken.isEmpty else { return [] }
         changedTopics = []

@@ -2,7 +2,7 @@ import DecreeRows
 import DecreeScripting
 import DecreeShardState
 
-/// A channel, a shard channel or a pattern.
+/// Something that a client can subscribe to: a channel, a shard channel or a pattern.
 struct Topic: Hashable, Sendable {
     let kind: SubscriptionKind
     let name: Bytes
@@ -16,7 +16,7 @@ struct Topic: Hashable, Sendable {
     }
 }
 
-/// A topic with its number of subscribers, or with the amount by which that number has changed.
+/// A channel or pattern with its number of subscribers, or with the amount by which that number has changed.
 typealias TopicCount = (topic: Topic, count: Int)
 
 extension Publication {

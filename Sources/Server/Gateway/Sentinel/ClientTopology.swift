@@ -2,12 +2,13 @@ import DecreeHashing
 import DecreePaxos
 import DecreeSharding
 
-/// The cluster as it is presented to one client: one node as its primary, and the other nodes as replicas.
+/// The cluster as the Sentinel and Redis Cluster emulations present it to one client: one node as its primary, and the other nodes as
+/// replicas.
 struct ClientTopology {
     struct Member {
         let node: NodeDescription
         let isServing: Bool
-        /// Whether this node or one of its peers can reach the member.
+        /// Whether the node seems to be running: this node reaches it, or a peer reports that it serves clients.
         let isAlive: Bool
         fileprivate let clusterName: String
         /// The host to report in place of a wildcard such as 0.0.0.0, which would send the client to its own machine.
@@ -35,11 +36,11 @@ struct ClientTopology {
 
     var clusterName: String { view.clusterName }
     var epoch: UInt32 { assignment?.epoch ?? 0 }
-    /// Whether a primary has been assigned to the client's host, which happens when the host first asks for one.
+    /// Whether a primary has been assigned to the client's machine. That happens when a client on that machine first asks for one.
     var hasAssignedPrimary: Bool { assignment != nil }
     var ownMember: Member { member(view.ownNode) }
     var primary: Member { member(view.primary(for: assignment)) }
-    /// All nodes except the primary, including those that do not serve. Those in the primary's datacenter come first.
+    /// All nodes except the client's primary, including those that are down. Those in the primary's datacenter come first.
     var replicas: [Member] { members(except: primary.node) }
 
     func members(except node: NodeDescription) -> [Member] { view.nodes.ordered(near: node).filter { $0.id != node.id }.map(member) }
@@ -66,7 +67,7 @@ extension Address {
     fileprivate var isWildcard: Bool { host.allSatisfy { "0.:".contains($0) } }
     fileprivate var isLocal: Bool { isWildcard || host.hasPrefix("127.") || host == "::1" || host == "localhost" }
 
-    /// Returns the host of an address in the form `host:port`. A Unix socket counts as loopback.
+    /// Returns the host part of `text`, which has the form `host:port`. For the path of a Unix socket, returns `127.0.0.1`.
     fileprivate static func host(of text: String) -> String {
         (try? Address(text: text)).map { String($0.host.trimmingPrefix("::ffff:")) } ?? "127.0.0.1"
     }

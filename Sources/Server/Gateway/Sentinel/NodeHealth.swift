@@ -2,56 +2,60 @@ import DecreePaxos
 import DecreeSharding
 import NIOCore
 
-/// Decides which nodes can serve clients, from this node's observations and the reports of its peers. A node serves if it reaches a
-/// majority, and has not reached fewer shards than a serving peer for long.
+/// Decides which nodes are fit to serve clients, from what this node can reach and what its peers report. A node is fit if it reaches a
+/// majority of the nodes. It stops being fit if, for several seconds, a fit peer reaches more shards than it does.
 struct NodeHealth {
     /// What one node tells its peers about its own health and theirs.
     struct Report: Hashable {
         let node: NodeID
         let unreachableShardCount: Int
-        /// The serving nodes among the sender and the peers that it reaches directly. Nodes that it only knows from other reports are left
-        /// out, because reports that repeat each other would keep a dead node alive.
+        /// The nodes that are fit to serve clients, among the reporting node and the peers that it reaches directly. Nodes that it knows
+        /// only from other reports are left out, because reports that repeat each other would make a dead node look alive forever.
         let servingNodes: Set<NodeID>
 
         var isServing: Bool { servingNodes.contains(node) }
     }
 
     private static let startTimeMax: TimeAmount = .seconds(3)
-    /// A reachable peer that has sent no report within this time is assumed to run an earlier release.
+    /// A reachable peer that sends no health report within this time is assumed to run an older release, which has no such reports.
     private static let reportTimeMax: TimeAmount = .seconds(1)
-    /// How long this node may reach fewer shards than a peer before it stops serving. The delay is needed because nodes notice at different
-    /// times that a shard is down or back.
+    /// How long this node keeps serving clients while a peer reaches more shards than it does. The delay avoids needless failovers, since
+    /// nodes notice at different times that a shard is down or back.
     private static let shardDeficitTimeMax: TimeAmount = .seconds(4)
-    /// Peers last reached within this time before the majority was lost are assumed to be alive, behind the same network partition.
+    /// A peer that was still reachable this shortly before this node lost the majority is assumed to be alive, on the other side of a
+    /// network partition.
     private static let partitionWindow: TimeAmount = .seconds(2)
     private static let guessRotationInterval: TimeAmount = .seconds(2)
 
     private(set) var ownReport: Report?
     private var reports: [NodeID: Report] = [:]
-    /// For each peer that this node currently reaches, since when it has done so.
+    /// The time since which each currently reachable peer has been reachable without interruption.
     private var reachedSince: [NodeID: NIODeadline] = [:]
     private var lastReachedAt: [NodeID: NIODeadline] = [:]
     private var lastServingPeers: Set<NodeID> = []
     private var peersOnOlderRelease: Set<NodeID> = []
-    /// How many observations in a row have found no majority. Nil until the node first has a majority and its reports.
+    /// The number of consecutive reachability samples in which this node has reached no majority. Nil during startup, until it first
+    /// reaches a majority and has those peers' health reports.
     private var observationsWithoutMajority: Int?
     private var startedAt: NIODeadline?
     private var majorityLostAt: NIODeadline?
-    /// Since when some serving peer has reached more shards than this node. Nil if none does.
+    /// The time since which some healthy peer has reached more shards than this node does. Nil if no peer does.
     private var fewerShardsSince: NIODeadline?
 
-    /// Whether some link between nodes seems to be cut: some peer's report lacks a serving node that this node's report has.
+    /// Whether the link between two nodes seems to be broken: this node reaches a healthy node that is missing from some peer's health
+    /// report.
     var hasCutLink: Bool { reports.values.contains { !$0.servingNodes.isSuperset(of: ownReport?.servingNodes ?? []) } }
 
     var hasPeerWithUnreachableShards: Bool { reports.values.contains { $0.unreachableShardCount > 0 } }
 
     private var isWithMajority: Bool { observationsWithoutMajority ?? .max < 2 }
 
-    /// Stores a peer's report, and returns whether it differs from that peer's previous one.
+    /// Stores a peer's health report, and returns whether it differs from that peer's previous one.
     mutating func recordReport(_ report: Report) -> Bool { reports.updateValue(report, forKey: report.node) != report }
 
-    /// Updates the state with a new observation, and returns the resulting view. The majority or a peer counts as lost only after two
-    /// observations without it, because a process that was paused has heard nothing yet at its first one.
+    /// Takes a new sample of what this node can reach, and returns which nodes are now fit to serve clients. A peer, or the majority,
+    /// counts as lost only if it is missing from two samples in a row, because the first sample after a pause of this process finds every
+    /// peer silent.
     mutating func updateView(after seen: SentinelObservation, now: NIODeadline) -> SentinelView {
         recordReachedPeers(reached: seen.reachedPeers, now: now)
         let current: [Report] = seen.reachedPeers.compactMap { reports[$0] }
@@ -61,7 +65,8 @@ struct NodeHealth {
         observationsWithoutMajority = seen.hasMajority && (isInformed || isWithMajority) ? 0 : observationsWithoutMajority.map { $0 + 1 }
         majorityLostAt = isWithMajority ? nil : majorityLostAt ?? now
         startedAt = startedAt ?? now
-        // Compare with the peers instead of with zero: a shard that is down for all nodes is no reason to move clients.
+        // Count unreachable shards against this node only if a healthy peer reaches more of them. If a shard is down for all nodes, moving
+        // clients would not help.
         fewerShardsSince =
             current.contains { $0.isServing && $0.unreachableShardCount < seen.unreachableShardCount } ? fewerShardsSince ?? now : nil
 
@@ -92,8 +97,8 @@ struct NodeHealth {
         }
     }
 
-    /// Guesses which nodes clients should try while this node is cut off, best guess first. The majority must be among the unreachable
-    /// peers. If there are more of those than a majority needs, some may be dead, so the guess rotates among them.
+    /// Guesses which nodes clients should try while this node reaches no majority, best guess first. A working majority can only be among
+    /// the unreachable peers. If there are more of those than a majority needs, some may be dead, so the guess changes every few seconds.
     private func guessMajorityNodes(_ seen: SentinelObservation, now: NIODeadline) -> [NodeDescription] {
         guard let lostAt = majorityLostAt else { return [] }
         let majority: Int = seen.cluster.nodes.count / 2 + 1
@@ -103,8 +108,8 @@ struct NodeHealth {
         let candidates: [NodeDescription] = recent.count >= majority ? recent : recent + silent.filter { !recent.contains($0) }
         let round = Int((now - lostAt).nanoseconds / Self.guessRotationInterval.nanoseconds)
         guard candidates.count > majority, round > 0 else { return candidates }
-        // From the second round on, name only one candidate. A host's assigned primary had its turn in the first round, and may be dead
-        // too.
+        // After the first rotation interval, return a single candidate, a different one in each interval. That also moves clients away from
+        // their assigned primary, which they have tried by now and which may be dead.
         return [candidates[round % (candidates.count - majority + 1)]]
     }
 }

@@ -5,19 +5,20 @@ import DecreeRows
 import NIOCore
 import Synchronization
 
-/// Connects the node's `SentinelState` to its peers and clients.
+/// Makes the node act as a Redis Sentinel: it connects the shared `SentinelState` to the node's peers and clients.
 ///
-/// A client that finds its node through a Sentinel may ask again only when its data connection ends, so a node that can't serve has to
-/// close that connection. But it looks like any other connection, so such clients are recognized by their hosts.
+/// Some libraries ask a Sentinel for a new primary only when their data connection ends, so a node that can't serve requests has to close
+/// those connections. They look like any others, so the node closes the connections from every machine that has asked a Sentinel.
 package struct SentinelClients {
     let gateway: Gateway
 
     package var isServing: Bool { gateway.shared.sentinel.withLock { $0.view?.isServing ?? false } }
-    /// Whether some peer reports a shard that does not answer it.
+    /// Whether some peer has reported that it can't reach one of the shards.
     package var hasPeerWithUnreachableShards: Bool { gateway.shared.sentinel.withLock { $0.health.hasPeerWithUnreachableShards } }
 
-    /// Feeds an observation to the Sentinel state, and renews the leases of open connections when that is due. It is called once per
-    /// `SentinelObservation.interval` on one gateway, and acts for the clients of all event loops.
+    /// Updates the Sentinel state with a new sample of the peers and shards that this node can reach. Every few seconds, it also renews the
+    /// leases by which open Sentinel connections keep their machine's primary and reported roles. One event loop calls it periodically, on
+    /// behalf of all loops.
     package func observe(_ seen: SentinelObservation) {
         guard updateState({ $0.observe(seen) }) else { return }
         gateway.onEveryLoop { gateway in
@@ -27,8 +28,8 @@ package struct SentinelClients {
         }
     }
 
-    /// Makes the next observation send all hosts and their primaries to the peers. A peer needs that after each new connection, since it
-    /// may have restarted or missed messages.
+    /// Schedules sending all client hosts and their assigned primaries to the peers, at the next periodic update. A peer needs them after
+    /// each reconnection, since it may have restarted or missed messages.
     package func scheduleFullStateBroadcast() { gateway.shared.sentinel.withLock { $0.needsFullStateBroadcast = true } }
 
     func handlePeerMessage(_ bytes: Bytes) {
@@ -36,8 +37,8 @@ package struct SentinelClients {
         updateState { $0.handlePeerMessage(message) }
     }
 
-    /// Handles a client's request for its primary: assigns one to its host if needed, and returns the topology. Returns nil before the
-    /// node's first observation of its peers.
+    /// Assigns a primary to the client's machine if it has none, and returns the primary and replicas to show to the client. Returns nil
+    /// just after the start, before this node has checked which peers it reaches.
     func requestPrimary(for client: ClientState, mayReturn: Bool = false) -> ClientTopology? {
         updateState { state in
             if let host = state.view?.host(of: client) { state.handlePrimaryRequest(from: host, mayReturn: mayReturn) }
@@ -45,7 +46,8 @@ package struct SentinelClients {
         return knownTopology(for: client)
     }
 
-    /// Returns the topology for the client without side effects: its host is neither recorded as a Sentinel user nor assigned a primary.
+    /// Returns the primary and replicas to show to the client, without side effects: its machine is neither recorded as using Sentinel nor
+    /// assigned a primary.
     func knownTopology(for client: ClientState) -> ClientTopology? {
         gateway.shared.sentinel.withLock { state -> ClientTopology? in
             guard let view = state.view else { return nil }
@@ -53,15 +55,15 @@ package struct SentinelClients {
         }
     }
 
-    /// Runs `body` once this node has finished starting. Until then it may not know which primaries the other nodes have assigned.
-    /// `NodeHealth` bounds that time.
+    /// Runs `body` once this node has finished starting, which `NodeHealth` limits to a few seconds. Before that, it may not know which
+    /// primaries the other nodes have assigned to clients.
     func whenStarted(_ body: @escaping () -> Void) {
         guard gateway.options.sentinel?.isStarting == true else { return body() }
         gateway.eventLoop.assumeIsolated().scheduleTask(in: SentinelState.settlingTime) { whenStarted(body) }
     }
 
-    /// Runs `body` once the other nodes have had time to learn what this node has decided for the client's host. A client may ask all
-    /// Sentinels at the same time, and should get the same answer from each.
+    /// Runs `body` once the other nodes have had time to learn the primary and roles that this node has chosen for the client's machine. A
+    /// client may ask all Sentinels together, and should get the same answer from each.
     func whenSettled(for client: ClientState, _ body: @escaping () -> Void) {
         let host: String = gateway.options.sentinel?.host(of: client) ?? ""
         let time: NIODeadline? = gateway.shared.sentinel.withLock { $0.hosts.entries[host]?.settlesAt }
@@ -69,7 +71,7 @@ package struct SentinelClients {
         gateway.eventLoop.assumeIsolated().scheduleTask(deadline: time, body)
     }
 
-    /// Runs `body` on the shared Sentinel state under its lock. Then broadcasts the resulting message to the peers, and notifies the
+    /// Runs `body` on the shared Sentinel state under its lock. Then sends any resulting changes to the peers, and notifies the affected
     /// clients.
     func updateState<Value: Sendable>(_ body: (inout SentinelState) -> Value) -> Value {
         let (value, before, after, effects) = gateway.shared.sentinel.withLock {
@@ -93,8 +95,8 @@ package struct SentinelClients {
         return value
     }
 
-    /// Returns a `READONLY` error if the command needs the cluster and the client should move to another node, or nil if it may run here.
-    /// Libraries know this error from demoted Redis primaries.
+    /// Returns a `READONLY` error if this node can't serve requests, the client uses Sentinel, and its command needs other nodes. Otherwise
+    /// returns nil. Libraries react to this error by asking a Sentinel again, since a demoted Redis primary sends it too.
     func refusal(of action: Action, from client: ClientState) -> Action? {
         var needsCluster: Bool = action.concernsKeys
         if case .subscription(.subscribe(let names), _) = action { needsCluster = !names.allSatisfy(Self.isSentinelChannel) }
@@ -128,7 +130,8 @@ package struct SentinelClients {
 
     private func mustCloseConnection(_ client: ClientState, after events: SentinelEvents) -> Bool {
         if client.listenerKind == .sentinel { return events.after.isCutOff }
-        // A stopping node does not close data connections here, because it answers the requests in flight first.
+        // While the node shuts down, leave data connections open here: the shutdown closes them after it has answered their requests in
+        // flight.
         return !events.after.isStopping && mustMoveToAnotherNode(client) && !events.before.sendsClientsAway
             && !Self.isSentinelConnection(client)
     }

@@ -3,17 +3,18 @@ import DecreeRESP
 import DecreeRows
 import DecreeSharding
 
-/// Turns one change of the Sentinel state into Pub/Sub events such as `+switch-master`. The events differ between client hosts, so they are
-/// built for each client instead of being published through the node's subscriptions.
+/// Turns one change of the Sentinel state into Pub/Sub events such as `+switch-master`. Each client machine has its own primary, so the
+/// events are built for each client instead of being published to all subscribers.
 struct SentinelEvents: Sendable {
     private typealias Event = (channel: String, text: String)
 
     let before: SentinelView
     let after: SentinelView
-    /// The previous primary of each host whose assignment has changed.
+    /// The previous primary of each client host that has just been assigned a new one.
     let formerPrimaries: [String: NodeDescription]
 
-    /// Returns the event messages to push to a subscribed client. `assignment` is the current one of the client's host.
+    /// Returns the event messages to push to a subscribed client. `assignment` names the current primary of the client's machine, if it has
+    /// one.
     func messages(for client: ClientState, _ assignment: PrimaryAssignment?) -> [Reply] {
         guard !before.isStarting else { return [] }
         let topology = ClientTopology(after, assignment, for: client)
@@ -28,22 +29,24 @@ struct SentinelEvents: Sendable {
         return events.flatMap { messages(of: $0, for: client) }
     }
 
-    /// Returns the nodes that the client may be using and has to leave for its current primary. Each causes a `+switch-master`.
+    /// Returns the nodes that the client may still take for its primary, and should leave. Each is announced as the old address in a
+    /// `+switch-master` event.
     private func nodesToLeave(for client: ClientState, _ assignment: PrimaryAssignment?) -> [NodeDescription] {
-        // A node that is cut off only guesses, so it must not draw a client away from a primary on the other side of the partition. If that
-        // primary fails, the majority announces it.
+        // Announce nothing if this node has lost the majority and can't reach the client's primary. That primary may be working on the
+        // other side of a partition. If it does fail, the nodes of the majority announce that.
         if after.isCutOff, let node = assignment?.node, node != after.ownNode.id, !after.reachedPeers.contains(node) { return [] }
         let former: NodeDescription = formerPrimaries[after.host(of: client)] ?? before.primary(for: assignment)
         guard former.client == after.primary(for: assignment).client else { return [former] }
         guard before.isServing, after.isServing else { return [] }
         let failed: [NodeDescription] = before.nodes.filter { before.servingNodes.contains($0.id) && !after.servingNodes.contains($0.id) }
-        // Announce a newly failed node if the host may be using it: any node if the host has no assignment, and otherwise a node of an
-        // earlier release, which names itself to every host.
+        // Announce a node that has just failed if the client may be using it as its primary. That can be any node if the client's machine
+        // was never assigned one. Otherwise it can only be a node on an older release, since those tell every client that they are the
+        // primary.
         return failed.filter { assignment == nil || before.peersOnOlderRelease.contains($0.id) }
     }
 
-    /// Returns the `+sdown` or `-sdown` events for a member that has stopped or started serving. They make the Lettuce library look for
-    /// replicas and Sentinels again.
+    /// Returns the `+sdown` event for a node that has stopped serving clients, or `-sdown` for one that has resumed, once as a replica and
+    /// once as a Sentinel. These events make the Lettuce library refresh its lists of both.
     private func sdownEvents(of member: ClientTopology.Member, _ topology: ClientTopology) -> [Event] {
         guard member.isServing != before.servingNodes.contains(member.node.id) else { return [] }
         let channel: String = member.isServing ? "-sdown" : "+sdown"

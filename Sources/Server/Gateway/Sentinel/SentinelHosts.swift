@@ -2,32 +2,34 @@ import DecreeInvariants
 import DecreePaxos
 import NIOCore
 
-/// The node that all Sentinels name as the primary to one client host. No consensus is needed: every node serves all keys, so a short
-/// disagreement costs only a reconnection.
+/// The node that all Sentinels name as the primary to the clients on one machine (a client *host*). Nodes agree on it by broadcast, without
+/// consensus: every node serves all keys, so a short disagreement costs only a reconnection.
 struct PrimaryAssignment: Hashable, Sendable {
     let node: NodeID
-    /// The node that the host asked first, which is assumed to be the nearest to it.
+    /// The node that the client host first asked for a primary. It is assumed to be the nearest one, and is the preferred primary.
     let homeNode: NodeID
-    /// Counts the host's changes of primary.
+    /// How many times the client host's primary has changed.
     let epoch: UInt32
     /// When the assignment was made, in microseconds since 1970.
     let unixMicroseconds: UInt64
 
-    /// Whether this assignment wins over `other`. The higher epoch wins. Within an epoch the earlier one wins, since a client may already
-    /// use it.
+    /// Whether this assignment wins over a conflicting one for the same client host. The higher `epoch` wins. With equal epochs the older
+    /// assignment wins, since a client may already be using it.
     func supersedes(_ other: PrimaryAssignment) -> Bool {
         (other.epoch, unixMicroseconds, node, homeNode) < (epoch, other.unixMicroseconds, other.node, other.homeNode)
     }
 }
 
-/// The hosts whose clients have asked some node for a primary.
+/// The client machines that have asked any node for their primary, each with the primary that it was assigned.
 struct SentinelHosts {
     struct Entry {
-        /// The host's primary. Nil if the host has only asked nodes that could not assign one.
+        /// The primary assigned to this client host. Nil if it has only asked nodes that could not assign one, such as nodes without a
+        /// majority.
         var assignment: PrimaryAssignment?
         var assignedAt: NIODeadline = .distantPast
         var lastAskedAt: NIODeadline = .distantPast
-        /// Replies to the host are delayed until this time, so that the other nodes first learn what this node has decided for it.
+        /// Sentinel replies to this client host are delayed until this time, so that the other nodes learn its new primary or roles first,
+        /// and answer alike.
         var settlesAt: NIODeadline = .distantPast
     }
 
@@ -37,8 +39,8 @@ struct SentinelHosts {
 
     subscript(host: String) -> PrimaryAssignment? { entries[host]?.assignment }
 
-    /// Updates the host's entry, and creates it if it is new. If the table is full, the eighth of the hosts that asked least recently is
-    /// evicted first.
+    /// Updates the entry of a client host, and creates it if needed. If the table is full, it first evicts an eighth of the entries: those
+    /// whose hosts have gone longest without asking for a primary.
     mutating func updateEntry(_ host: String, _ body: (inout Entry) -> Void) {
         if entries.count >= Self.countMax, entries[host] == nil {
             let ordered: [(key: String, value: Entry)] = entries.sorted {

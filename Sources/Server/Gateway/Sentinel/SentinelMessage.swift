@@ -1,12 +1,12 @@
 import DecreePaxos
 
-/// The message by which nodes share their Sentinel state. It is a list of words, separated by spaces, in the forms below. A node of an
-/// earlier release reads every word as a host.
+/// The message by which nodes share their Sentinel state. It is a list of items, separated by spaces, in the forms below. A node on an
+/// older release knows only the first form, and takes every item for the address of a client machine.
 ///
-///     HOST                                  this host has asked for a primary
-///     primary,HOST,NODE,HOME,EPOCH,TIME     a `PrimaryAssignment`
-///     roles,AUDIENCE                        renews one of `SentinelState.leases`
-///     report,NODE,GAPS,SERVING,…            a `NodeHealth.Report`; GAPS is the number of unreachable shards
+///     HOST                                  a client on this machine has asked for its primary
+///     primary,HOST,NODE,HOME,EPOCH,TIME     that machine's primary and its preferred node (`PrimaryAssignment`)
+///     roles,KEY                             renews a lease in `SentinelState.clientHostLeaseExpiries`
+///     report,NODE,GAPS,SERVING,…            a node's number of unreachable shards, and the healthy nodes (`NodeHealth.Report`)
 struct SentinelMessage {
     var hosts: [(host: String, assignment: PrimaryAssignment?)] = []
     var renewedLeases: [String] = []
@@ -16,7 +16,7 @@ struct SentinelMessage {
 
     init() {}
 
-    /// Parses a message, and skips the words that are malformed or of an unknown form.
+    /// Parses a message from a peer. Any space-separated item that is malformed or of an unknown kind is skipped.
     init(_ bytes: [UInt8]) {
         for word in bytes.split(separator: UInt8(ascii: " ")) {
             parseWord(word.split(separator: UInt8(ascii: ",")).map { String(decoding: $0.prefix(Self.fieldBytesMax), as: UTF8.self) })

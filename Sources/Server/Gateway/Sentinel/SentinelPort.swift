@@ -10,14 +10,14 @@ enum SentinelPort {
         "unsubscribe",
     ]
 
-    /// Returns the error or disconnection for a command that the Sentinel port does not answer, or nil if the command may run.
+    /// Returns nil if the command may run on the Sentinel port. Otherwise returns what to do instead: send an error, or disconnect.
     static func refusal(of command: CommandSpecification, _ gateway: Gateway) -> Action? {
         let name: Substring = command.name.prefix { $0 != "|" }
         guard allowedCommands.contains(name) else {
             return .error("ERR unknown command '\(name)' at a Sentinel: send it to the client port, \(gateway.address.port)")
         }
-        // A node that is cut off could only guess, so it hangs up. After an error or an empty reply, some libraries would not try their
-        // next Sentinel.
+        // Close the connection if this node has lost the majority, since it could only guess the primary. An error or an empty reply would
+        // not do, because some libraries would then not try their next Sentinel.
         return gateway.options.sentinel?.isCutOff == true && name != "auth" && command.name != "sentinel|ckquorum" ? .hangUp : nil
     }
 

@@ -2,17 +2,21 @@ import DecreeRESP
 import DecreeSharding
 import Synchronization
 
-/// Decides whether `ROLE` and `INFO` tell one connection that this node is a primary or a replica.
+/// Decides whether `ROLE` and `INFO` tell a client that this node is a primary or a replica.
 ///
-/// Every node accepts writes. But StackExchange.Redis writes to any node that calls itself a primary, and other libraries drop a replica
-/// that does. So while a host asks a Sentinel port for replicas, all nodes but its primary tell it that they are replicas. This is tracked
-/// by a lease for each *audience*, which is normally a client host. StackExchange.Redis sends a replica no writes, so its connections are a
-/// separate audience: another library on its host must not change what it sees.
+/// Every node accepts writes, and normally calls itself a primary. But StackExchange.Redis writes to any node that says so, and other
+/// libraries refuse to use such a node as a replica. So once a client machine asks a Sentinel port for replicas, all nodes but its assigned
+/// primary tell it that they are replicas. This lasts as long as a *replica-role lease*, which the open Sentinel connection renews.
+///
+/// The lease's key (its *audience*) is the machine's address. StackExchange.Redis gets a separate key, because it never writes to a
+/// replica, and so must not be affected by another library on the same machine.
 struct SentinelRoles {
     struct ConnectionState {
-        /// The audiences whose leases are renewed for as long as this connection to the Sentinel port is open.
+        /// The keys of the leases that this Sentinel connection renews while it is open. Such a lease makes all nodes but the client's
+        /// primary tell the client that they are replicas.
         fileprivate var audiences: Set<String> = []
-        /// Whether StackExchange.Redis, which caches the role, was last told that this node is a replica. Nil if no role was recorded.
+        /// Whether this connection was last told that this node is a replica. It is recorded only for the StackExchange.Redis library,
+        /// which caches the role, and is nil otherwise.
         fileprivate var wasReportedAsReplica: Bool?
     }
 
@@ -24,8 +28,8 @@ struct SentinelRoles {
         self.client = client
     }
 
-    /// Whether the role that this connection was told has changed since. The connection then has to be closed, as Redis's Sentinel also
-    /// does, because the library asks for the role again only on a new connection.
+    /// Whether this connection was told a role, primary or replica, that is no longer right. It then has to be closed, as Redis's Sentinel
+    /// would do, because StackExchange.Redis asks for the role only on a new connection.
     var isReportedRoleOutdated: Bool { client.sentinelState.wasReportedAsReplica.map { $0 != (primaryIfReplica != nil) } ?? false }
 
     func recordRequestForReplicas(isStackExchange: Bool = false) {
@@ -51,8 +55,8 @@ struct SentinelRoles {
     /// Answers `INFO` with the role that this client should see. The names in `sections` must be in lower case.
     func answerInfo(_ sections: Set<String>) -> Action {
         guard client.listenerKind != .sentinel else {
-            // Recognize StackExchange.Redis by this request: it does not send a Sentinel its name, but asks for `replication`, a section
-            // that no Sentinel has.
+            // Recognize StackExchange.Redis by its request for `INFO replication`, a section that real Sentinels do not have. It sends no
+            // library name to a Sentinel.
             if sections == ["replication"] { recordRequestForReplicas(isStackExchange: true) }
             return .reply(.verbatim(SentinelPort.infoText(sections, client, gateway)))
         }
@@ -67,7 +71,8 @@ struct SentinelRoles {
 
     private func audience(isStackExchange: Bool) -> String { isStackExchange ? host + "/SE.Redis" : host }
 
-    /// The address of the primary whose replica this node claims to be. Nil if this node presents itself to the client as a primary.
+    /// The address of the client's primary, if this node is to tell the client that it is a replica of that one. Nil if it calls itself the
+    /// primary.
     private var primaryIfReplica: Address? {
         let audience: String = audience(isStackExchange: client.isStackExchange)
         guard client.listenerKind == .client, gateway.shared.sentinel.withLock({ $0.leases[audience] != nil }),

@@ -5,19 +5,20 @@ import DecreeSharding
 struct SentinelView: Hashable, Sendable {
     let clusterName: String
     let ownNode: NodeDescription
-    /// All nodes of the cluster, including this one, in the order of the cluster file.
+    /// All nodes of the cluster, including this one, in the order of the cluster's configuration file.
     let nodes: [NodeDescription]
     let reachedPeers: Set<NodeID>
-    /// The peers that ran an earlier release when they were last reached. Such a peer names itself as the primary to every host.
+    /// The peers that ran an older release when they were last reached. Such a peer tells every client that it is the primary.
     let peersOnOlderRelease: Set<NodeID>
-    /// The nodes that can serve clients, including those that this node knows of only from a peer's report.
+    /// The nodes that are fit to serve clients. This includes nodes that this one can't reach itself, if a peer reports them as fit.
     let servingNodes: Set<NodeID>
-    /// Whether this node has the reports of a majority, which it needs to give a host another primary.
+    /// Whether this node may give a client host a new primary. That requires current health reports from a majority of the nodes.
     let canReassignPrimaries: Bool
-    /// Whether this process has just started, and so may not know yet which primaries the hosts have.
+    /// Whether this process has just started, and so may not know yet which primaries the client hosts were assigned.
     let isStarting: Bool
     let isStopping: Bool
-    /// The nodes that may belong to the majority, best guess first. Empty unless this node knows of no node that serves.
+    /// The nodes to send clients to when this node knows of no healthy one: those most likely to be in a majority beyond a network
+    /// partition, best guess first. Empty at all other times.
     let guessedMajorityNodes: [NodeDescription]
 
     var isServing: Bool { servingNodes.contains(ownNode.id) }
@@ -26,7 +27,8 @@ struct SentinelView: Hashable, Sendable {
 
     func node(_ id: NodeID) -> NodeDescription? { nodes.first { $0.id == id } }
 
-    /// Returns the node to name as the primary to a host with this assignment. A host without an assignment gets this node, if it serves.
+    /// Returns the node to name as the primary to a client host with this assignment. A host without one gets this node, if it is fit to
+    /// serve.
     func primary(for assignment: PrimaryAssignment?) -> NodeDescription {
         if let assignment, let node = node(assignment.node) {
             if servingNodes.isEmpty ? guessedMajorityNodes.contains(node) : canReassignPrimaries || servingNodes.contains(node.id) {
@@ -36,12 +38,13 @@ struct SentinelView: Hashable, Sendable {
         return servingNode(near: assignment?.homeNode ?? ownNode.id) ?? guessedMajorityNodes.first ?? ownNode
     }
 
-    /// Returns the serving node nearest to `home`. The order is fixed, so all nodes that agree on `servingNodes` make the same choice.
+    /// Returns the healthy node nearest to `home`: that node itself, else one in its datacenter, else any. The choice is deterministic, so
+    /// all nodes that agree on `servingNodes` pick the same one.
     func servingNode(near home: NodeID) -> NodeDescription? { nodes.ordered(near: node(home)).first { servingNodes.contains($0.id) } }
 }
 
 extension [NodeDescription] {
-    /// Returns the nodes ordered by nearness: `home`, then the rest of its datacenter, then all others.
+    /// Returns the nodes ordered by distance from the node `home`: that node, then the rest of its datacenter, then all others.
     func ordered(near home: NodeDescription?) -> [NodeDescription] {
         let near: [NodeDescription] = filter { $0.datacenter == home?.datacenter }
         let far: [NodeDescription] = filter { $0.datacenter != home?.datacenter }

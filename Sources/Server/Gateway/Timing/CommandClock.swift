@@ -3,32 +3,35 @@ import DecreeReplica
 import NIOCore
 import Synchronization
 
-/// What is remembered about a command until its reply is ready, in order to measure it.
+/// What is kept about a command until its reply is ready, in order to record its latency.
 struct CommandInFlight {
     let startedAt: NIODeadline
     let kind: CommandKind
-    /// The command's position in the command table (`CommandSpecification.ordinal`).
+    /// The number that identifies the command, such as `GET`, in the per-command statistics (`CommandSpecification.ordinal`).
     let commandOrdinal: Int
-    /// The ordinal of the command's shard. Nil if the command concerns several shards or none.
+    /// The index of the command's shard among the cluster's shards. Nil if the command concerns several shards or none.
     var shard: Int?
-    /// The command's estimated cost, which `Admission` counts while the command is in flight.
+    /// The command's estimated processing cost, which counts towards the overload limit (`Admission`) until the reply. It is 0 for blocking
+    /// commands.
     let work: Int
     /// The copy of the command's arguments for the slow log. Nil while the slow log is off.
     let request: RequestCopies.Handle?
 }
 
-/// Measures how long the commands of one event loop take. Each command is timed once, and that duration feeds `/metrics` (`CommandTimes`),
-/// `INFO` (`CommandTotals`), `SLOWLOG` and `LATENCY`.
+/// Measures how long the commands of one event loop take. Each command is timed once, and that duration feeds `/metrics`
+/// (`CommandLatencyMetrics`), `INFO` (`PerCommandStatistics`), `SLOWLOG` and `LATENCY`.
 final class CommandClock {
     private let eventLoop: any EventLoop
     private let shared: SharedGateway
     private let wallClockMicroseconds: @Sendable () -> UInt64
-    /// The number of shards. A change resets the histograms, because adding or removing shards shifts the ordinals that index them.
+    /// The cluster's number of shards. A change resets the latency histograms, because they are kept by shard index, and adding or removing
+    /// a shard shifts those indexes.
     var shardCount: Int { didSet { if shardCount != oldValue { times = CommandTimes(shardCount: shardCount) } } }
     private(set) var times: CommandTimes
     private(set) var totals = CommandTotals()
     var slowLogSettings = SlowLog.Settings()
-    /// The cached time for the current batch of replies, so that the clock is read only once for all of them.
+    /// The last reading of the monotonic clock. Replies that are flushed together reuse it, so that the clock is read only once for all of
+    /// them.
     private var cachedReplyTime: NIODeadline?
 
     init(eventLoop: any EventLoop, shared: SharedGateway, shardCount: Int, wallClockMicroseconds: @escaping @Sendable () -> UInt64) {
@@ -44,18 +47,19 @@ final class CommandClock {
         totals = CommandTotals()
     }
 
-    /// Discards the cached time. The scheduler is about to flush a batch of replies, so later replies need a new reading of the clock.
+    /// Discards the cached clock reading. It is called just before a batch of replies is flushed, so that later replies are timed with a
+    /// new reading.
     func discardCachedTime() { cachedReplyTime = nil }
 
-    /// Records the duration of a command whose reply is ready. `isBatchScheduled` says that `discardCachedTime` will run before the event
-    /// loop waits again, so the time may be cached until then.
+    /// Records the latency of a command whose reply is ready. `isBatchScheduled` says that a flush of replies will run before the event
+    /// loop sleeps. One clock reading is then reused for all replies until that flush.
     func recordReply(_ command: CommandInFlight, _ client: ClientState?, isBatchScheduled: Bool) {
         let now = isBatchScheduled ? cachedReplyTime ?? eventLoop.now : eventLoop.now
         if isBatchScheduled { cachedReplyTime = now }
         let nanoseconds = (now - command.startedAt).nanoseconds
         times.add(nanoseconds: nanoseconds, command.kind, shard: command.shard)
         totals.add(nanoseconds: nanoseconds, command: command.commandOrdinal)
-        // Leave blocking commands, whose `work` is 0, out of `LATENCY`: their clients have asked for the wait.
+        // Leave blocking commands such as `BLPOP`, whose cost is 0, out of `LATENCY`, because their clients have asked to wait.
         if command.work > 0 { recordLatencySample(nanoseconds) }
         if slowLogSettings.isSlow(nanoseconds: nanoseconds), let client, let request = command.request {
             addToSlowLog(request.arguments, nanoseconds, client)
@@ -73,7 +77,8 @@ final class CommandClock {
 
     func recordFailure(_ failure: ServiceFailure) { times.addFailure(failure) }
 
-    /// Records the duration of a request that the gateway has answered inline. Returns the current time, which the caller reuses.
+    /// Records the latency of a request that was answered as soon as it was parsed, without waiting for anything. Returns the current time,
+    /// so that the caller need not read the clock again for the next request.
     func recordInlineReply(_ arguments: Arguments, since start: NIODeadline, _ client: ClientState, readOf shard: Int? = nil) -> NIODeadline
     {
         let now = eventLoop.now

@@ -4,17 +4,18 @@ import DecreeReplica
 /// The classes of commands for which separate latency histograms are kept.
 package enum CommandKind: Int, Hashable, Sendable, CaseIterable {
     case read, write, script
-    /// A command that the gateway answers by itself, or an administrative one.
+    /// A command that needs no shard, such as `PING`, or an administrative one.
     case other
 }
 
 /// Latency histograms of this node's client commands, from the start of their processing to their reply, and counts of their failures.
 package struct CommandTimes: Hashable, Sendable {
-    /// The most shards for which per-shard histograms are kept. A larger cluster has none, since each shard adds some fifty lines to
-    /// `/metrics`.
+    /// The most shards for which per-shard histograms are kept. A cluster with more shards keeps only combined ones, since each shard adds
+    /// some fifty lines to `/metrics`.
     package static let shardsMax = 64
 
-    /// A flattened table with one column for each `CommandKind`. Row 0 is for commands without a single shard, and row n + 1 for shard n.
+    /// The histograms as a two-dimensional array in row-major order, with one column for each `CommandLatencyClass`. Row n + 1 is for shard
+    /// n, and row 0 for commands that concern several shards or none.
     private var histograms: [DurationHistogram]
     private let hasPerShardHistograms: Bool
     package private(set) var failureCounts = [UInt64](repeating: 0, count: FailureReason.allCases.count)
@@ -25,7 +26,7 @@ package struct CommandTimes: Hashable, Sendable {
     }
 
     mutating func add(nanoseconds: Int64, _ kind: CommandKind, shard: Int?) {
-        // The shard may have been removed since the command began. The command then counts as one without a shard.
+        // If the shard has been removed since the command began, its histogram is gone. Count the command with those that have no shard.
         let own: Int = index(of: kind, shard)
         histograms[own < histograms.count ? own : index(of: kind, nil)].add(nanoseconds: nanoseconds)
     }
@@ -37,8 +38,8 @@ package struct CommandTimes: Hashable, Sendable {
 
     mutating func addFailure(_ failure: ServiceFailure) { failureCounts[FailureReason(failure).rawValue] += 1 }
 
-    /// Returns the histogram for one kind of command at the shard with this ordinal. A nil `shard` selects the commands that concern no
-    /// single shard. The result is empty for a shard that was added after these times were collected.
+    /// Returns the latency histogram for one kind of command at the shard with this index. A nil `shard` selects the commands that concern
+    /// several shards or none. The result is empty for a shard that was added after these statistics were collected.
     package func histogram(_ kind: CommandKind, shard: Int?) -> DurationHistogram {
         index(of: kind, shard) < histograms.count ? histograms[index(of: kind, shard)] : DurationHistogram()
     }

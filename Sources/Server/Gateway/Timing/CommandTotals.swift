@@ -6,16 +6,16 @@ import DecreeRESP
 struct CommandTotals {
     private struct Total {
         var calls: UInt64 = 0
-        /// The calls that ACLs or a missing login rejected. `failedCalls` counts all other errors.
+        /// The calls that were rejected by ACLs or for lack of a login. `failedCalls` counts the calls with any other error.
         var rejectedCalls: UInt64 = 0
         var failedCalls: UInt64 = 0
         var nanoseconds: Int64 = 0
     }
 
-    /// The totals of each command, indexed by its ordinal.
+    /// The counters of each command, indexed by the command's number (`CommandSpecification.ordinal`).
     private var totals: [Total] = []
-    /// A latency histogram of `bucketCount` buckets for each command. Bucket n counts the calls that took between 2^(n-1) and 2^n
-    /// microseconds.
+    /// The latency histograms of all commands, one after another, with `bucketsPerCommand` buckets each. Bucket n counts the calls that
+    /// took between 2^(n-1) and 2^n microseconds.
     private var latencyBuckets: [UInt64] = []
     /// The number of error replies for each error code, which is the reply's first word.
     private var errorCountsByCode: [String: UInt64] = [:]

@@ -1,14 +1,15 @@
 import DecreeLoops
 package import DecreeRouting
 
-/// A snapshot of the statistics of a node's gateways, summed over all event loops. `INFO` shows the same numbers.
+/// A snapshot of a node's statistics about its clients and their commands, summed over all event loops. `INFO` shows the same numbers.
 package struct GatewayReport: Sendable {
     package let counters: GatewayCounters
     package let times: CommandTimes
     package let transactions: TransactionCounts
     package let clientCount: Int
     package let clientsMax: Int
-    /// The bytes buffered for incomplete requests of all clients. Like the next two totals, it leaves out small amounts.
+    /// The bytes buffered for requests that have only partly arrived, over all clients. Clients that buffer very little are not counted,
+    /// here or in the two totals below.
     package let unfinishedRequestBytes: Int
     package let waitingRequestBytes: Int
     package let waitingReplyBytes: Int

@@ -1,13 +1,14 @@
 import DecreeInvariants
 
-/// The samples that `LATENCY` reports: for each second in which a command reached `latency-monitor-threshold`, the longest duration.
+/// The samples that the `LATENCY` command reports. There is one for each second in which some command took at least
+/// `latency-monitor-threshold`, and it has the longest duration in that second.
 struct LatencyEvents {
     struct Sample {
         let unixSecond: Int64
         var milliseconds: Int64
     }
 
-    /// The name of the only latency event that Decree reports.
+    /// The name of the only event type that Decree's `LATENCY` command reports. Redis has others, such as `fork`.
     static let eventName: String = "command"
     private static let samplesMax: Int = 160
 

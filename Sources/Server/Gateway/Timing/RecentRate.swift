@@ -19,8 +19,8 @@ struct RecentRate {
         windowCount += 1
     }
 
-    /// Returns the estimated number of commands in the second before `now`. A window that lies only partly in that second counts in
-    /// proportion.
+    /// Returns the estimated number of commands in the second before `now`. The count of a one-second window is weighted by how much of
+    /// that window overlaps this second.
     func commandsPerSecond(at now: NIODeadline) -> Int {
         let age = Double((now - windowStart).nanoseconds) / Double(Self.window.nanoseconds)
         return age < 1 ? windowCount + Int(Double(previousWindowCount) * (1 - age)) : Int(Double(windowCount) * max(2 - age, 0))

@@ -9,7 +9,7 @@ final class RequestCopies {
     /// Beyond this size the buffer counts as full, and the connection starts a new one for its next requests.
     private static let bytesMax = 8192
 
-    /// The copied arguments. Each is stored as its full length in four bytes, followed by its first `argumentBytesMax` bytes at most.
+    /// The copied arguments. Each is stored as its original length in four bytes, followed by up to `keptBytesPerArgumentMax` of its bytes.
     private var bytes: [UInt8] = []
     /// How many bytes at the start of `bytes` are in use.
     private var usedBytes: Int = 0

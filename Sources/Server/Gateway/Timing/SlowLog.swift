@@ -20,7 +20,7 @@ struct SlowLog {
         }
     }
 
-    /// The highest allowed `slowlog-max-len`. It bounds the log's memory, since an entry may take some 4 KiB.
+    /// The highest value that `slowlog-max-len` may be set to. It bounds the log's memory, since one entry can take about 4 KiB.
     static let lengthMax = 10_000
 
     struct Settings {

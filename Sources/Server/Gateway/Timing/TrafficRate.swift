@@ -1,7 +1,7 @@
 import NIOCore
 
-/// The clients' network traffic in KiB per second. It is computed as the average between two calls of `INFO`, so that ordinary requests do
-/// no work for it.
+/// The clients' network traffic in KiB per second, averaged between two calls of `INFO`. Computing it only then costs ordinary requests
+/// nothing.
 struct TrafficRate {
     private static let intervalMin: TimeAmount = .seconds(1)
 

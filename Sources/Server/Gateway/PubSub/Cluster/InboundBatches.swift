@@ -1,15 +1,16 @@
-/// The receiving side of the Pub/Sub exchange with one peer: which of its batches have arrived, and the subscriber counts that they
-/// reported. The methods that return `[TopicCount]` return differences, which the caller adds to the node's totals.
+/// The state of receiving batches of Pub/Sub messages from one peer: which have arrived, and the subscriber counts that they reported.
+/// Methods that return `[TopicSubscriberCount]` return changes of those counts, which the caller adds to its cluster-wide totals.
 struct InboundBatches {
-    /// The random id of the peer's process that sent the last packet. Nil before the first packet.
+    /// The random id that the peer chose when its process started, as seen in its last packet. A different id reveals a restart. Nil before
+    /// the first packet.
     private(set) var processID: UInt64?
-    /// The number of the last batch that was accepted, or skipped by a gap.
+    /// The number of the last batch that was accepted, or that was skipped because the peer reported it as dropped.
     private(set) var lastBatchNumber: UInt64 = 0
-    /// Whether the peer has to send all its subscriber counts again, because updates were missed or the counts were discarded.
+    /// Whether the peer has to send all its subscriber counts again, because this node has missed an update or has discarded them.
     private(set) var needsAllCounts: Bool = false
     private var subscriberCounts: [Topic: Int] = [:]
-    /// The peer's earlier processes, each with its last batch number. A late packet from an ended process looks like a restart, so the
-    /// position of the running process is saved here, to resume from it at its next packet.
+    /// The last batch number received from each recently seen process of the peer, other than the current one. A delayed packet from before
+    /// a restart looks like another restart. This list lets the live process resume where it was, once its next packet arrives.
     private var otherProcesses: [(process: UInt64, position: UInt64)] = []
 
     private static let otherProcessesMax: Int = 8
@@ -20,8 +21,8 @@ struct InboundBatches {
 
     func isNext(_ number: UInt64) -> Bool { number > lastBatchNumber && number - lastBatchNumber == 1 }
 
-    /// Switches to the batches of another process of the peer, and discards the counts of the previous one. Returns the changes of the
-    /// counts.
+    /// Handles an apparent restart of the peer, whose packets now carry the process id `next`. Discards the subscriber counts of the
+    /// previous process, and returns them as negative changes.
     mutating func switchToProcess(_ next: UInt64) -> [TopicCount] {
         let changes: [TopicCount] = forgetCounts()
         if let process = processID { otherProcesses.append((process, lastBatchNumber)) }
@@ -32,7 +33,8 @@ struct InboundBatches {
         return changes
     }
 
-    /// Accepts a batch whose number has passed `isNext`, and returns how it changes the peer's subscriber counts.
+    /// Accepts the next batch in sequence, and returns how it changes the peer's subscriber counts. The caller has checked its number with
+    /// `isNextBatch`.
     mutating func accept(_ batch: PubSubBatch) -> [TopicCount] {
         lastBatchNumber += 1
         var changes: [TopicCount] = []
@@ -47,8 +49,8 @@ struct InboundBatches {
         return changes
     }
 
-    /// Advances past the batches that the peer has dropped, and returns the losses among those that never arrived here. The other dropped
-    /// batches did arrive, and only their receipts were lost.
+    /// Skips the batches that the peer has dropped, and returns the channels that lost messages as a result. Dropped batches that had
+    /// already arrived here lost nothing: only their acknowledgement did not reach the peer.
     mutating func skip(_ gap: PubSubPacket.Gap) -> [PubSubPacket.Loss] {
         let before: UInt64 = lastBatchNumber
         lastBatchNumber = max(before, gap.lastBatch)

@@ -1,9 +1,10 @@
 import NIOCore
 
-/// The channels whose messages were dropped before a peer had confirmed them.
+/// The Pub/Sub channels whose messages this node dropped from its send backlog before a peer had acknowledged them. The peer is told, so
+/// that it can disconnect the affected subscribers.
 struct LostChannels {
-    /// For each channel, the number and time of the last dropped batch with a message for it. The key nil stands for all channels, and
-    /// replaces the names once they take too many bytes.
+    /// For each channel, the number and creation time of the last dropped batch with a message for it. If the channel names exceed their
+    /// memory limit, they are replaced by the single key nil, which means all channels.
     private var lastDroppedBatches: [Topic?: (number: UInt64, time: NIODeadline)] = [:]
     private var byteCount: Int = 0
     private var lastDroppedNumber: UInt64 = 0
@@ -30,7 +31,7 @@ struct LostChannels {
 }
 
 extension NIODeadline {
-    /// Returns the milliseconds from this instant to `now`, understated by 1 %. The receiver's clock may run slower, and too high an age
-    /// would date a message before a subscription that in fact preceded it.
+    /// Returns the milliseconds from this instant to `now`, less 1 % for clock drift between nodes. A peer withholds a message from clients
+    /// that subscribed after it was published, so too high an age would make a subscriber miss it.
     func ageMilliseconds(at now: NIODeadline) -> UInt32 { UInt32(clamping: (now - self).nanoseconds / 1_010_000) }
 }

@@ -3,25 +3,29 @@ import DecreeRows
 import DequeModule
 import NIOCore
 
-/// The sending side of the Pub/Sub exchange with one peer. It numbers the batches, and keeps each one for resending until the peer confirms
-/// it or a limit drops it.
+/// The state of sending batches of Pub/Sub messages to one peer. It numbers the batches, and keeps each one for resending until the peer
+/// acknowledges it, or the backlog's size or age limit drops it.
 struct OutboundBatches {
     private let limits: PubSubLimits
-    /// The unconfirmed batches, oldest first. The first one has the number `lastRemoved + 1`.
+    /// The batches that the peer has not acknowledged, oldest first. The first one has the number `lastRemovedBatchNumber + 1`.
     private var backlog: Deque<Entry> = []
     private var backlogBytes: Int = 0
     private var lastRemoved: UInt64 = 0
     private var lastRemovedWithCounts: UInt64 = 0
     private var lostChannels = LostChannels()
-    /// The number of the batch that ends the most recent full list of subscriber counts.
+    /// The number of the last batch of the most recent complete list of this node's subscriber counts. Such a list can span several
+    /// batches.
     private var lastBatchOfFullCounts: UInt64 = 0
     private var lastSent: UInt64 = 0
-    /// Identifies the current round of probes. A new round begins at a resend, or when the link or the peer's process may have changed.
-    /// Answers from an earlier round are stale: they prove neither a loss nor that the peer has everything.
+    /// A counter that is sent in each probe (a request for an acknowledgement) and echoed in its answer, so that stale answers can be
+    /// ignored. It is incremented when a resend begins, or when the route may have changed or the peer restarted. An older answer then
+    /// proves neither a loss nor a delivery.
     private var probeRound: UInt64 = 0
-    /// The number of the last batch that the peer has, according to an answer in the current round. Nil until such an answer arrives.
+    /// The number of the last batch that the peer has acknowledged. It is reset to nil when earlier acknowledgements become stale, as after
+    /// a resend or a possible restart of the peer.
     private var lastConfirmed: UInt64? = 0
-    /// The total bytes ever sent. `probedBytes` is this total at the last probe, and `answeredBytes` at the last probe that was answered.
+    /// The total bytes ever sent to the peer. The two values below record this total at the last probe (a request for an acknowledgement),
+    /// and at the last probe that was answered. Bytes sent since the latter are in flight.
     private var sentBytes: UInt64 = 0
     private var probedBytes: UInt64 = 0
     private var answeredBytes: UInt64 = 0
@@ -30,7 +34,7 @@ struct OutboundBatches {
         let bytes: Bytes
         let time: NIODeadline
         let hasCounts: Bool
-        /// How many bytes the entry counts towards `backlogBytesMax`.
+        /// How many bytes this batch counts towards the backlog's size limit, `backlogBytesMax`.
         fileprivate(set) var accountedBytes: Int
 
         init(_ batch: PubSubBatch, at time: NIODeadline) {
@@ -48,11 +52,11 @@ struct OutboundBatches {
 
     var lastBatchNumber: UInt64 { lastRemoved + UInt64(backlog.count) }
     var isFullyConfirmed: Bool { lastConfirmed == lastBatchNumber }
-    /// Whether an eighth of the send window has been used since the last probe. Only answers to probes free the window, so a busy sender
-    /// probes now instead of waiting for the next tick.
+    /// Whether to ask the peer for an acknowledgement now, without waiting for the timer. True once an eighth of the send window has been
+    /// sent since the last such request, because only the answers free the window.
     var isProbeDue: Bool { sentBytes - probedBytes > UInt64(limits.windowBytes / 8) }
 
-    // MARK: The backlog
+    // MARK: Adding and removing unacknowledged batches
 
     mutating func append(_ entry: Entry) {
         backlog.append(entry)
@@ -60,8 +64,8 @@ struct OutboundBatches {
         while backlogBytes > limits.backlogBytesMax, backlog.count > 1 { dropFirst() }
     }
 
-    /// Whether to send the peer a full list of subscriber counts. False until the peer has received the previous list, so the backlog holds
-    /// one list at most.
+    /// Whether to send the peer all of this node's subscriber counts. True if the peer asks for them and has received the last such list,
+    /// so that the backlog never holds two lists.
     func shouldSendAllCounts(after receipt: PubSubPacket.Receipt) -> Bool {
         receipt.needsCounts && receipt.position >= lastBatchOfFullCounts
     }
@@ -69,7 +73,8 @@ struct OutboundBatches {
     mutating func append(allCounts: [TopicCount], at now: NIODeadline) {
         for batch in PubSubBatch.split(counts: allCounts, replacesCounts: true) {
             var entry = Entry(batch, at: now)
-            // Exempt the list from the backlog's limit. A longer list would otherwise push out its own start, and be resent forever.
+            // Exempt the subscriber counts from the backlog's size limit. A list larger than the limit would otherwise evict its own first
+            // batch, and the peer would ask for it again forever.
             entry.accountedBytes = 0
             backlog.append(entry)
         }
@@ -103,10 +108,10 @@ struct OutboundBatches {
         return entry
     }
 
-    // MARK: Sending
+    // MARK: Sending batches, and resending lost ones
 
-    /// Returns the next batch to send, or a gap if unsent batches were dropped, and marks it as sent. Returns nil if everything is sent or
-    /// the send window is full.
+    /// Returns the next batch for the peer, and marks it as sent. If that batch was dropped from the backlog, returns a notice of the
+    /// dropped batches instead. Returns nil if everything is sent or the send window is full.
     mutating func takeNextToSend(at now: NIODeadline) -> PubSubPacket.Body? {
         guard lastSent < lastBatchNumber, sentBytes - answeredBytes < UInt64(limits.windowBytes) else { return nil }
         if lastSent < lastRemoved {
@@ -127,8 +132,8 @@ struct OutboundBatches {
         return PubSubPacket.Probe(round: probeRound, lastSent: lastSent, sentBytes: sentBytes)
     }
 
-    /// Handles the peer's answer to a probe, and rewinds to resend what the peer lacks. A route keeps the order of packets, so a batch that
-    /// has not arrived before the probe is lost, however slow the route is.
+    /// Handles the peer's answer to a probe, in which `position` is the last batch that it has received. Any later batch that was sent
+    /// before the probe is scheduled for resending. It must be lost and not merely slow, because a route keeps packets in order.
     mutating func handleProbeAnswer(_ probe: PubSubPacket.Probe, position: UInt64) {
         answeredBytes = max(answeredBytes, min(probe.sentBytes, sentBytes))
         guard probe.round == probeRound, position <= lastBatchNumber else { return }

@@ -1,22 +1,23 @@
 import DecreeRows
 import DecreeShardState
 
-/// The unit that nodes exchange for Pub/Sub: the messages published, and the subscriber counts changed, in one iteration of the event loop.
-/// A large iteration is split into several batches.
+/// The unit in which a node sends Pub/Sub data to its peers: the messages published, and the subscriber counts changed, during one
+/// iteration of the event loop. Data beyond `targetBatchBytes` is split into several batches.
 struct PubSubBatch {
-    /// Whether this batch begins a full list of subscriber counts, so that the receiver has to discard the earlier ones.
+    /// Whether this batch begins a complete list of the sender's subscriber counts. The receiver then discards the counts that it had from
+    /// that sender.
     private(set) var replacesCounts: Bool = false
-    /// How many subscribers these topics now have at the sender.
+    /// The sending node's current number of subscribers for each listed channel or pattern.
     private(set) var subscriberCounts: [TopicCount] = []
     private(set) var publications: [Publication] = []
     private(set) var byteCount: Int = 8
 
-    /// The size at which a new batch is started. It is small because a receiver delivers a batch under one lock, during which its other
-    /// event loops can't publish.
+    /// The size at which a batch is closed and the next one begins. It is small because the receiving node holds a lock while it delivers a
+    /// batch, and its other event loops can't publish meanwhile.
     private static let targetBytes: Int = 64 << 10
 
-    /// Packs counts and messages into one or more batches. Counts come first, for clients that subscribe to a response channel and then
-    /// publish a request: the receiving node has then counted that subscriber before the response is published there.
+    /// Packs subscriber counts and messages into one or more batches. The counts come first, because a client may subscribe to a response
+    /// channel and then publish a request. The peer must know of that subscriber by the time the response is published there.
     static func split(counts: [TopicCount], replacesCounts: Bool = false, publications: [Publication] = []) -> [PubSubBatch] {
         var full: [PubSubBatch] = []
         var batch = PubSubBatch(replacesCounts: replacesCounts)

@@ -4,11 +4,11 @@ package import DecreeShardState
 import NIOCore
 import Synchronization
 
-/// Sends this node's published messages and subscriber counts to the other nodes, and receives theirs (docs/internals/pubsub.md).
+/// Sends this node's Pub/Sub messages and subscriber counts to the other nodes, and receives theirs (docs/internals/pubsub.md).
 ///
-/// Both travel in numbered *batches*, which a peer accepts only in order. The sender sends *probes*, and each answer has a *receipt* with
-/// the last batch that arrived, so lost batches are resent. Batches that a limit has dropped are announced as a *gap*. The exchange is
-/// confined to the first event loop.
+/// Both travel in numbered *batches*, which a peer accepts only in order. The sender periodically sends a *probe*, which asks the peer to
+/// acknowledge the last batch that arrived, and resends what is missing. If its backlog exceeds a limit, the sender drops old batches and
+/// tells the peer so. This object is used only on the node's first event loop.
 package final class PubSubExchange {
     private unowned let gateway: Gateway
     private let node: NodeID
@@ -17,9 +17,9 @@ package final class PubSubExchange {
     private let runsOlderRelease: (NodeID) -> Bool
     private let transmit: (Broadcast, NodeID) -> Void
     private var peers: [Peer] = []
-    /// The nodes to which the transport has direct streams. They can relay packets to the others.
+    /// The nodes to which this node has direct stream connections. They can relay packets to the peers that it can't reach directly.
     private var neighbours: [NodeID] = []
-    /// The messages published in this iteration of the event loop, which the next flush sends.
+    /// The messages published during this iteration of the event loop, which `sendPendingUpdates` has yet to send to the peers.
     private var pendingPublications: [Publication] = []
     private var isFlushScheduled: Bool = false
     private var isTickScheduled: Bool = false
@@ -38,14 +38,14 @@ package final class PubSubExchange {
         }
 
         var isInUse: Bool { outbound.lastBatchNumber > 0 || inbound.processID != nil }
-        /// Whether the peer has to be probed at the next tick. An up-to-date peer with direct streams needs no probes, because the
-        /// transport reports when it ends or restarts.
+        /// Whether to ask the peer for an acknowledgement at the next timer tick. That is unnecessary if it is directly connected and
+        /// neither side lacks anything, because the transport would report a disconnection or restart.
         var needsProbes: Bool { isInUse && (!outbound.isFullyConfirmed || inbound.needsAllCounts || !route.hasStreams) }
     }
 
     /// - Parameters:
-    ///   - process: a nonzero id of this process, which differs from those of the node's earlier processes.
-    ///   - isOlder: whether a peer is known to run a release without a Pub/Sub exchange.
+    ///   - ownProcessID: a nonzero id that differs at each start of this node, so that peers can detect a restart.
+    ///   - peerRunsOlderRelease: whether a peer is known to run a release that does not understand Pub/Sub batches.
     ///   - send: sends a message to a peer. Delivery is not guaranteed.
     package init(
         _ gateway: Gateway, node: NodeID, processID: UInt64, limits: PubSubLimits = PubSubLimits(),
@@ -64,7 +64,7 @@ package final class PubSubExchange {
     private var now: NIODeadline { gateway.eventLoop.now }
     private var localSubscriberCounts: [TopicCount] { gateway.shared.clients.withLock { $0.subscriptions.localSubscriberCounts } }
 
-    // MARK: Peers
+    // MARK: Tracking the peers and their connections
 
     package func setPeers(nodes: [NodeID]) {
         for peer in peers where !nodes.contains(peer.id) { applyRemoteCountChanges(peer.inbound.forgetCounts()) }
@@ -87,7 +87,7 @@ package final class PubSubExchange {
         }
     }
 
-    /// Probes the peers again after one of them has answered on a new connection, since it may have restarted.
+    /// Asks all peers again which batches they have. It is called when some peer has reconnected, since that one may have restarted.
     package func peerConnected() { for peer in peers { restartProbing(peer) } }
 
     private func restartProbing(_ peer: Peer) {
@@ -116,7 +116,7 @@ package final class PubSubExchange {
         }
     }
 
-    // MARK: Sending
+    // MARK: Sending messages and subscriber counts to the peers
 
     func publish(_ publication: Publication) {
         gateway.eventLoop.assertInEventLoop()
@@ -125,8 +125,8 @@ package final class PubSubExchange {
         scheduleFlush()
     }
 
-    /// Schedules sending the pending messages and changed subscriber counts to the peers. The gateway calls it after each change of this
-    /// node's subscriptions, which would otherwise stay unsent.
+    /// Schedules one task on the event loop that sends the pending messages and changed subscriber counts to the peers. The gateway also
+    /// calls it after each subscribe and unsubscribe, since the new counts would otherwise stay unsent.
     func scheduleFlush() {
         guard !isFlushScheduled else { return }
         isFlushScheduled = true
@@ -143,7 +143,8 @@ package final class PubSubExchange {
                 peer.outbound.append(entry)
                 if runsOlderRelease(peer.id) {
                     for publication in batch.publications { transmit(.published(publication), peer.id) }
-                    // An older peer never confirms batches, so discard them. After its upgrade it gets a gap, and asks for the counts.
+                    // A peer on an older release never acknowledges batches, so discard them. Once upgraded, it is told that they were
+                    // dropped, and asks for all subscriber counts.
                     peer.outbound.remove(through: peer.outbound.lastBatchNumber)
                 }
                 sendBatches(to: peer)
@@ -170,10 +171,10 @@ package final class PubSubExchange {
         transmit(.pubSub(packet.bytes), relay ?? peer.id)
     }
 
-    // MARK: Receiving
+    // MARK: Receiving packets from the peers
 
-    /// Handles a packet from another node, or relays it to its destination. Drops a packet that is malformed, or that names a node which is
-    /// not in the cluster's map.
+    /// Handles a Pub/Sub packet from another node, or relays it to its destination. Drops a packet that is malformed, or that names a node
+    /// which is not a member of the cluster.
     func handlePacket(_ bytes: Bytes) {
         gateway.eventLoop.assertInEventLoop()
         guard let packet = try? PubSubPacket(bytes: bytes), let peer = peers.first(where: { $0.id == packet.origin }) else { return }
@@ -189,7 +190,8 @@ package final class PubSubExchange {
         }
         switch packet.body {
         case .batch(let number, let ageMilliseconds, let bytes):
-            // Ignore a batch that is out of order or can't be delivered now. It stays unconfirmed, so the peer will resend it.
+            // Ignore a batch that is out of order, or that arrives while the event loops are overloaded. It stays unacknowledged, so the
+            // peer will resend it.
             guard peer.inbound.isNext(number), gateway.hasCapacityForPeerMessages, let batch = try? PubSubBatch(bytes: bytes) else { break }
             applyRemoteCountChanges(peer.inbound.accept(batch))
             let publishedAt: NIODeadline? = ageMilliseconds == 0 ? nil : time(before: ageMilliseconds)

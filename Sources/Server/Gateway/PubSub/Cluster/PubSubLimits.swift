@@ -1,16 +1,17 @@
 package import NIOCore
 
-/// The limits of Pub/Sub between a node and one peer.
+/// The limits on the Pub/Sub data that a node buffers for one peer, and has in flight to it.
 package struct PubSubLimits: Sendable {
-    /// The limit on unconfirmed bytes for one peer. Beyond it, the oldest batches are dropped. The backlogs of all peers share the batches'
-    /// memory.
+    /// The limit on the bytes of Pub/Sub batches that one peer has not acknowledged. Beyond it, the oldest are dropped. A batch that waits
+    /// for several peers is stored only once.
     package var backlogBytesMax: Int = 64 << 20
-    /// While no route to the peer works, batches older than this are dropped.
+    /// While a peer is unreachable, the batches of messages that have waited for it longer than this are dropped.
     package var backlogTimeMax: TimeAmount = .seconds(30)
-    /// The send window: further batches wait while this many bytes are in flight. It is bounded because Paxos messages share the stream,
-    /// and queue behind them.
+    /// The most Pub/Sub bytes in flight to one peer. The limit is needed because Paxos messages use the same connection, and would be
+    /// delayed behind them.
     package var windowBytes: Int = 8 << 20
-    /// The limit on the remembered names of channels whose messages were dropped. Beyond it, every channel counts as having lost messages.
+    /// The limit on the memory for the names of channels whose messages to a peer were dropped. Beyond it, the peer is told that any
+    /// channel may have lost messages.
     package var lostChannelBytesMax: Int = 256 << 10
 
     package init() {}

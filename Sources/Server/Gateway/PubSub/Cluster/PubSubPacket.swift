@@ -1,49 +1,55 @@
 import DecreePaxos
 import DecreeRows
 
-/// A message between the Pub/Sub exchanges of two nodes. Its encoding is in docs/internals/wire-messages.md, "Pub/Sub packets".
+/// What one node sends to another for Pub/Sub: a batch of messages, or a control packet about their delivery. Its encoding is in
+/// docs/internals/wire-messages.md, "Pub/Sub packets".
 struct PubSubPacket {
     let origin: NodeID
     let destination: NodeID
     /// The third node that passes the packet on. Nil on the direct link.
     let relay: NodeID?
-    /// The random id of the sending process, by which the receiver detects a restart. Each process numbers its batches from 1.
+    /// A random id that the sending process chose at its start. The receiver detects a restart by it, after which batch numbers begin at 1
+    /// again.
     let processID: UInt64
     let body: Body
 
     enum Body {
-        /// A numbered batch. `bytes` is an encoded `PubSubBatch`.
+        /// Published messages and subscriber counts, with their sequence number. `bytes` is an encoded `PubSubBatch`.
         case batch(number: UInt64, ageMilliseconds: UInt32, bytes: Bytes)
         case gap(Gap)
         case probe(Probe, Receipt)
         case answer(Probe, Receipt)
     }
 
-    /// Tells the receiver to skip all batches up to the number `lastBatch`, because the sender no longer has them.
+    /// Tells the receiver to skip all batches up to `lastBatchNumber`, because the sender has dropped them from its backlog. The docs call
+    /// this a *gap*.
     struct Gap {
         let lastBatch: UInt64
-        /// The number of the last skipped batch that had subscriber counts.
+        /// The number of the last dropped batch that carried subscriber counts. A receiver that never got it has to ask for all counts
+        /// again.
         let lastBatchWithCounts: UInt64
         let losses: [Loss]
     }
 
-    /// A channel whose messages were dropped unconfirmed, with the number and age of the last dropped batch that had one.
+    /// A channel that may have lost messages, because the sender dropped them before they were acknowledged. The number and age are those
+    /// of the last dropped batch with a message for this channel.
     struct Loss {
-        /// The channel that lost messages. Nil if any channel may have.
+        /// The channel whose messages were dropped. Nil means all channels: there were too many to list.
         let channel: Topic?
         let batchNumber: UInt64
         let ageMilliseconds: UInt32
     }
 
-    /// Asks the peer for a receipt, and states how much had been sent before it. The answer echoes the probe, so the sender can compare the
-    /// two.
+    /// Asks the peer to acknowledge the batches that it has received, and states how much has been sent so far. The answer echoes these
+    /// values, so the sender can tell whether a batch was lost.
     struct Probe {
         let round: UInt64
         let lastSent: UInt64
         let sentBytes: UInt64
     }
 
-    /// Acknowledges all batches that came from the process with the id `process`, up to the number `position`.
+    /// Acknowledges all batches up to `lastReceivedBatchNumber`. It applies only to the process `senderProcessID`, since a restarted sender
+    /// numbers its batches anew.
     struct Receipt {
         let process: UInt64
         let position: UInt64
