@@ -11,13 +11,16 @@ package import DecreeSharding
 package import NIOCore
 import Synchronization
 
-/// Serves Redis clients on one event loop: it holds the state that this loop's connections share, and passes their commands to `service`,
-/// which routes them to the shards. A node has one gateway for each event loop. Each is confined to its loop, like its service.
+/// Serves Redis clients on one event loop. It holds the state that this loop's connections share, and passes their commands to `service`,
+/// which routes them to the shards. A node has one gateway for each event loop, and each is used only on its own loop.
 ///
-/// The target's folders: `Connection` reads a client's requests and writes its replies in order. `Requests` turns a request into an
-/// `Action`. `Commands` implements the commands that the gateway defines itself. `Blocking`, `Transactions`, `Scripts` and `PubSub` serve
-/// those features of Redis, and `Changes` serves keyspace notifications and client-side caching. `Shared` has the state of all loops, `ACL`
-/// the users, `Cluster` and `Sentinel` emulate Redis Cluster and Sentinel, and `Info` and `Timing` collect statistics.
+/// This module's folders:
+/// - `Connection` reads a client's requests, and writes its replies in order.
+/// - `Requests` turns a request into an `Action`, and `Commands` has the commands that the gateway implements itself.
+/// - `Blocking`, `Transactions`, `Scripts`, `PubSub` and `ACL` implement those features of Redis.
+/// - `Changes` implements keyspace notifications and client-side caching.
+/// - `Cluster` and `Sentinel` emulate Redis Cluster and Redis Sentinel.
+/// - `Shared` has the state that all event loops share, and `Info` and `Timing` collect statistics.
 package final class Gateway: LoopMember {
     /// The version of Redis whose commands the gateway offers. Clients adapt their behaviour to it.
     static let redisVersion = "7.2.0"
@@ -31,9 +34,10 @@ package final class Gateway: LoopMember {
     /// This loop's copy of the node-wide options, so that commands read them without a lock.
     private(set) var options: SharedGateway.Options
     package private(set) var hasMonitors = false
-    /// Whether this node can't serve, so that its Sentinel emulation sends clients to another node.
+    /// Whether this node currently can't serve commands, and so its emulation of Redis Sentinel directs clients to another node.
     private(set) var sendsClientsToOtherNode: Bool = false
-    /// Whether commands may be paused or refused at present. This is cached, since deriving it for each read would copy `options`.
+    /// Whether commands might have to wait or be refused, for example during `CLIENT PAUSE`. This is cached, since computing it for every
+    /// command would copy `options`.
     private(set) var mayHoldBackCommands: Bool = false
     var commandRate = RecentRate()
     /// The address of the client port. If port 0 was configured, this has the assigned port once the server is bound.
@@ -42,32 +46,35 @@ package final class Gateway: LoopMember {
     let clock: CommandClock
     let scheduler: ConnectionScheduler
     let info: ServerInfo
-    /// The estimated size of a reply on this loop. A new connection starts with it, until it has had replies of its own.
+    /// The estimated size of a reply, over all connections of this event loop. It is the initial estimate for a new connection.
     var replyEstimate: ReplyEstimate
     let admission: Admission
     package internal(set) var users = Users.unrestricted
-    /// The text of the cluster file with which the node runs, for nodes that join.
+    /// The text of the cluster's configuration file, as this node runs it. Nodes that join the cluster fetch it from here.
     package var clusterFile = ""
-    /// The cluster's `reads`, for `CONFIG GET`. Unlike `settings`, it follows `decree apply`.
+    /// The current value of the cluster's `reads` setting, for `CONFIG GET`. It is kept here because `decree apply` can change it, while
+    /// `settings` is fixed at startup.
     package var readMode: String
     /// An empty array whose storage `withClientDirectory` reuses, so that sending a push allocates no array.
     var sparePushes: [Push] = []
-    /// How many more times shards have reported missed changes since all clients' caches were last invalidated for that reason. Nil if that
-    /// invalidation was more than 50 ms ago.
+    /// Limits how often all tracking clients' caches are flushed. For 50 ms after such a flush, it counts the further requests for one,
+    /// which are then combined into one flush. Nil at other times.
     var missedChangesCount: Int?
     package let scripts: ScriptRegistry
     /// Sends a message to the gateways of all other nodes.
     let broadcast: (Broadcast) -> Void
-    /// Exchanges published messages with other nodes. Only the first loop's gateway has it. A node without it broadcasts its messages, as
-    /// older releases do.
+    /// Exchanges Pub/Sub messages with other nodes. Only the gateway of the first event loop has one. If the node has none at all, it
+    /// broadcasts every message to all nodes, as older releases do.
     package var pubSub: PubSubExchange?
-    /// Completes `stop` if no connection is left, and so is called each time one closes. Nil until `stop` has been called.
+    /// Calls the completion of `stop` if no connection is left. It runs each time a connection closes, and is nil until `stop` has been
+    /// called.
     private var finishStopIfNoConnections: (() -> Void)?
     let parser: CommandParser
     let wallClockMicroseconds: @Sendable () -> UInt64
     private(set) var handlers: [UInt64: ClientHandler] = [:]
 
-    /// `version` is Decree's own; `wallClockMicroseconds` counts since 1970, for `TIME`.
+    /// `version` is the version of Decree, not of Redis. `wallClockMicroseconds` returns the Unix time in microseconds, as `TIME` reports
+    /// it.
     package init(
         loop: Loop, shared: SharedGateway, service: any CommandService,
         address: Address, version: String, wallClockMicroseconds: @escaping @Sendable () -> UInt64,
@@ -100,19 +107,20 @@ package final class Gateway: LoopMember {
 
     package var members: PerLoop<Gateway> { shared.gateways }
 
-    /// Adopts the service's new shards, and forgets what is known about scripts, which may now need other shards. This has to follow the
-    /// change of the service immediately, before another command runs.
+    /// Updates the gateway after the shards' key ranges have changed. It also forgets how scripts have behaved, since their keys may now
+    /// lie in other shards. It must be called right after `service` has the new shards, before another command runs.
     package func shardsChanged() {
         clock.shardCount = service.shardCount
         scripts.history.removeAll()
         scripts.engine?.shardCount.store(service.shardCount, ordering: .relaxed)
     }
 
-    /// Counts the clients of all event loops.
+    /// The number of clients that are connected to this node, on all event loops.
     package var connectedClients: Int { shared.clientCount.load(ordering: .relaxed) }
 
-    /// Makes every loop reload its copy of the options, and of whether there are tracking clients or monitors. A change of these takes
-    /// effect only through this. Each loop reads the newest state, so all loops agree in whichever order they learn of two changes.
+    /// Makes every event loop refresh what it caches of the node-wide state: the options, and whether any client uses `CLIENT TRACKING` or
+    /// `MONITOR`. It must be called after each change to these. Every loop reads the latest state, so the order of concurrent calls does
+    /// not matter.
     func sharedStateChanged() { onEveryLoop { $0.reloadSharedState() } }
 
     private func reloadSharedState() {
@@ -122,12 +130,12 @@ package final class Gateway: LoopMember {
         mayHoldBackCommands = sendsClientsToOtherNode || options.mayHoldBackCommands
         let (isMonitored, isTracked) = shared.clients.withLock { (!$0.monitors.isEmpty, !$0.tracking.modes.isEmpty) }
         hasMonitors = isMonitored
-        // Tables report the keys that commands change only while keyspace notifications or a tracking client need them.
+        // Ask the shards to report changed keys only while keyspace notifications are on, or a client uses `CLIENT TRACKING`.
         service.reportChanges(!options.keyspaceEvents.isOff || isTracked)
         scheduler.resumePaused()
     }
 
-    // MARK: - Connections
+    // MARK: - Client connections
 
     /// Registers a new connection, and returns its client's state. Returns nil if the node has reached its limit on clients.
     func admit(_ handler: ClientHandler, _ channel: any Channel) -> ClientState? {
@@ -136,7 +144,7 @@ package final class Gateway: LoopMember {
             counters.rejectedConnections += 1
             return nil
         }
-        // The client's end of a Unix socket has no name, so Redis shows the server's for both.
+        // The client's end of a Unix socket has no address. Like Redis, show the server's socket path as the remote address too.
         let remote: SocketAddress? = handler.listenerKind == .socket ? channel.localAddress : channel.remoteAddress
         let client = ClientState(
             id: id, listenerKind: handler.listenerKind, remoteAddress: Self.addressText(remote),
@@ -144,7 +152,8 @@ package final class Gateway: LoopMember {
             connectedAt: eventLoop.now, user: users.anonymousUser)
         shared.clientCount.add(1, ordering: .relaxed)
         handlers[client.id] = handler
-        // Another loop may have accepted this connection just before the gateway began to stop, so `stop` has not seen it.
+        // If the gateway is shutting down, stop this connection too. It was accepted just before the shutdown began, and so `stop` has
+        // missed it.
         if finishStopIfNoConnections != nil { handler.stop() }
         return client
     }
@@ -160,7 +169,7 @@ package final class Gateway: LoopMember {
         finishStopIfNoConnections?()
     }
 
-    /// Takes no more requests, sends the outstanding replies (for at most `limits.stopTimeout`), and closes this loop's connections.
+    /// Stops accepting requests, sends the outstanding replies (for at most `limits.shutdownTimeout`), and closes this loop's connections.
     func stop(completion: @escaping (()) -> Void) {
         eventLoop.assertInEventLoop()
         let deadline = eventLoop.assumeIsolated().scheduleTask(in: limits.stopTimeout) { [self] in
@@ -182,8 +191,8 @@ package final class Gateway: LoopMember {
     /// This loop's connections, in the order in which they connected.
     var connections: [ClientHandler] { handlers.sorted { $0.key < $1.key }.map(\.value) }
 
-    /// Returns the time, in microseconds, under which a blocking client is queued at the leader. It is `time`, raised if necessary to be
-    /// unique on this node, since leaders tell the clients apart by it.
+    /// Returns the timestamp, in microseconds, by which the leader orders and identifies a client that blocks, as in `BLPOP`. It is `time`,
+    /// increased if necessary so that no two blocking commands of this node get the same one.
     func takeUniqueArrivalTime(at time: Int64) -> Int64 {
         shared.lastBlockedArrivalTime.withLock { last in
             last = max(time, last + 1)
@@ -191,7 +200,7 @@ package final class Gateway: LoopMember {
         }
     }
 
-    // MARK: - Pauses
+    // MARK: - `CLIENT PAUSE`
 
     func pause(for span: TimeAmount, onlyWrites: Bool) {
         eventLoop.assertInEventLoop()
@@ -229,9 +238,9 @@ extension Gateway {
         try indexes.map { (index) throws(RequestError) in database.stored(try parser.name(arguments, index)) }
     }
 
-    /// Returns the request's keys if the shard's leader has to run it as a procedure, and otherwise nil. That is so if the operation can't
-    /// go into the log as it is. It is also so within a transaction, which could have so many of these costly operations that it would
-    /// stall every replica.
+    /// Returns the request's keys if the shard's leader has to run it like a script (as a procedure), and nil otherwise. This applies only
+    /// to certain costly commands. They need it if they are too large or too new for the shard's log. They also need it within a
+    /// transaction, where many of them could stall every replica.
     func keysForProcedure(_ parsed: ParsedCommand, isInTransaction: Bool) -> [Key]? {
         guard parsed.hasProcedureFallback, let operation = parsed.operation else { return nil }
         let isKnownToGroup = service.featureLevel(of: operation.firstKey) >= operation.code.level

@@ -16,12 +16,13 @@ package final class GatewayServer {
     private let encryption: Encryption?
     private let log: (String) -> Void
     private var channels: [ListenerKind: [any Channel]] = [:]
-    /// The configured address of each open port. It keeps port 0 as configured, so that it can be compared with a new configuration.
+    /// The address with which each open TCP listener was configured. A configured port 0 is not replaced by the actual port here, so that
+    /// an unchanged configuration compares as equal.
     private var addresses: [ListenerKind: Address] = [:]
     private var socket: (settings: UnixSocket, file: SocketFile)?
     private var stopPromise: EventLoopPromise<Void>?
 
-    /// `group` has the loops of all gateways, if there are several.
+    /// `group` holds the event loops among which accepted connections are distributed. By default, all go to the loop of `gateway`.
     package init(
         _ gateway: Gateway, group: (any EventLoopGroup)? = nil, encryption: Encryption? = nil, log: @escaping (String) -> Void = { _ in }
     ) {
@@ -34,7 +35,7 @@ package final class GatewayServer {
     }
 
     /// Opens, moves and closes listeners until they match the node's entry in the cluster file. Existing connections stay open. Port 0
-    /// takes any free port, which `gateway.address` then names. Fails with `GatewayError` if a listener can't be opened.
+    /// means any free port, which `gateway.clientPortAddress` then holds. Fails with `GatewayListenError` if a listener can't be opened.
     package func listen(as node: NodeDescription) -> EventLoopFuture<Void> {
         eventLoop.preconditionInEventLoop()
         let client: Address = node.listening(for: node.client)
@@ -43,7 +44,7 @@ package final class GatewayServer {
         if addresses[.client] != client { outdated.append(.client) }
         if addresses[.sentinel] != sentinel { outdated.append(.sentinel) }
         if socket?.settings != node.socket { outdated.append(.socket) }
-        // The Unix socket is opened last, so that a start that fails at a port leaves no socket file behind.
+        // Open the Unix socket last, so that no socket file is left behind if opening a TCP port fails.
         return close(outdated).assumeIsolated()
             .flatMap { self.open(.client, at: client) }
             .flatMap { self.open(.sentinel, at: sentinel) }
@@ -53,10 +54,12 @@ package final class GatewayServer {
 
     private func open(_ listener: ListenerKind, at address: Address?) -> EventLoopFuture<Void> {
         guard let address, addresses[listener] == nil else { return eventLoop.makeSucceededVoidFuture() }
-        // Accepted sockets inherit these options. To set them for each would be a fifth of what a new connection costs.
+        // Set these options on the listener, from which accepted sockets inherit them. Setting them on each socket would account for a
+        // fifth of the cost of a new connection.
         let bootstrap = makeBootstrap(listener, encryption: encryption)
             .serverChannelOption(.tcpOption(.tcp_nodelay), value: 1)
-            // If a client's machine or network has gone, the kernel probes it after a minute, and closes the connection within three.
+            // Detect clients whose machine or network is gone: the kernel starts probing after one idle minute, and closes the connection
+            // after three.
             .serverChannelOption(.socketOption(.so_keepalive), value: 1)
             .serverChannelOption(.tcpOption(.init(rawValue: TCP_KEEPIDLE)), value: 60)
             .serverChannelOption(.tcpOption(.init(rawValue: TCP_KEEPINTVL)), value: 20)
@@ -98,7 +101,7 @@ package final class GatewayServer {
         let gateways = gateway.members
         let log = NIOLoopBound(log, eventLoop: eventLoop)
         return ServerBootstrap(group: eventLoop, childGroup: group)
-            // The backlog is long because a client that finds it full retries only after a second. The kernel caps it at
+            // Use a long accept backlog, because a client that finds it full retries only after a second. The kernel caps it at
             // `net.core.somaxconn`.
             .serverChannelOption(.backlog, value: 16_384)
             // Accept many clients in one go: a busy loop polls the listener only every few milliseconds, and by default would accept four
@@ -139,7 +142,8 @@ package final class GatewayServer {
         }
     }
 
-    /// Accepts no more clients and requests, sends the outstanding replies (for at most `limits.stopTimeout`), and closes.
+    /// Stops accepting clients and requests, sends the outstanding replies (for at most `limits.shutdownTimeout`), and closes all
+    /// connections.
     package func stop() -> EventLoopFuture<Void> {
         eventLoop.preconditionInEventLoop()
         if let promise = stopPromise { return promise.futureResult }
@@ -154,7 +158,7 @@ package final class GatewayServer {
     }
 }
 
-/// A port or the socket for clients can't be opened.
+/// The error for a TCP port or Unix socket on which the gateway can't listen.
 package struct GatewayError: Error, CustomStringConvertible {
     package let description: String
 

@@ -7,40 +7,43 @@ import DecreeRows
 import DecreeShardState
 import NIOCore
 
-/// A command that blocks until there is something to take, such as `BLPOP`.
+/// A parsed request for a command that blocks until an element is available, such as `BLPOP`.
 struct BlockedRequest {
     /// The non-blocking form of the command, such as `LPOP` for `BLPOP`.
     let command: Command
     let form: ReplyForm
     let blocking: Blocking
 
-    /// After a timeout, every blocking command answers with a null array.
+    /// Formats the reply like `replyForm`, except that "no element" becomes a null array, which is Redis's reply after a timeout.
     var formAfterWaiting: ReplyForm { ReplyForm { [form] in $0 == BlockedCommand.emptyOutcome ? .nullArray : form.reply(to: $0) } }
 }
 
-/// Carries out a blocking command such as `BLPOP`. It first sends a wait (`AwaitElements`), which the shard's leader answers once there is
-/// an element for this client. It then sends "the command itself", which is the non-blocking form that takes the element. If another client
-/// was faster, it waits again, and keeps its position in the leader's queue.
+/// Carries out a blocking command such as `BLPOP` in two steps. First it sends a wait request (`AwaitElements`), which the shard's leader
+/// answers once an element is available for this client. Then it sends the non-blocking form of the command (`LPOP`) to take the element.
+/// If another client was faster, it waits again, and keeps its position in the leader's queue.
 ///
-/// The timeout alone never ends the command, because an element may be there while the leader's answer is still in flight. The client gets
-/// null only after a read, or the command itself, has found nothing.
+/// The timeout alone never ends the command, because the leader's answer that an element is available may still be in flight. The client
+/// gets null only after a last read, or the non-blocking command, has found nothing.
 final class BlockedCommand {
     private enum State {
-        /// `XREAD` has named `$`, and a read of the streams' last IDs is in flight.
+        /// `XREAD` was given the ID `$`, and a read of each stream's last ID is in flight to replace it.
         case resolvingIDs
         /// The client waits until the leader says that there is an element for it.
         case waiting
-        /// The read after the timeout has found only a key of another type. The leader's answer to the wait decides between an error and
-        /// null.
+        /// The timeout has passed with no element, but a key has the wrong type. The client gets an error if the type was wrong already
+        /// when it blocked, and null otherwise. The leader's pending answer to the wait request tells which.
         case awaitingTypeCheck
-        /// The command itself is in flight. It may take an element, so its reply counts even after the timeout.
+        /// The non-blocking command (`LPOP` for `BLPOP`) is in flight. It may pop an element, so the client gets its reply even after the
+        /// timeout.
         case performing
-        /// The client has disconnected while the command itself was in flight. An element that the command takes has to be put back.
+        /// The client has disconnected while the non-blocking command was in flight. If that command pops an element, the element has to be
+        /// put back.
         case performingAfterDisconnect
-        /// The client has been answered or has disconnected, and the command itself is not in flight.
+        /// The client has been answered or has disconnected, and no command that could pop an element is in flight.
         case ended
 
-        /// Whether the client still needs a reply, and the command itself is not in flight. Ending the wait then loses no element.
+        /// Whether the client still needs a reply, and no command that could pop an element is in flight. Ending the wait then loses no
+        /// element.
         var isWaiting: Bool {
             switch self {
             case .resolvingIDs, .waiting, .awaitingTypeCheck: true
@@ -53,8 +56,8 @@ final class BlockedCommand {
     }
 
     fileprivate static let emptyOutcome: Outcome = .items([])
-    /// How much longer a client waits if it finds an element at its timeout. The leader may have reserved that element for a client that
-    /// blocked earlier.
+    /// The extra time that a client waits for the leader to wake it, if an element is present at its timeout. It does not pop that element
+    /// immediately, because the leader may have reserved it for a client that blocked earlier.
     private static let graceTime: TimeAmount = .milliseconds(250)
     private static let putBackAttemptsMax: Int = 600
 
@@ -66,22 +69,22 @@ final class BlockedCommand {
     private var awaitRequest: AwaitElements
     private var timer: Scheduled<Void>?
     private var state: State = .waiting
-    /// Whether the leader has the client in its queue, or may have reserved an element for it. This is independent of `state`: after the
-    /// grace time, the command is sent while the client is still queued.
+    /// Whether the leader has this client in its queue of blocked clients, or may have reserved an element for it. `state` does not tell
+    /// this: after `graceAfterTimeout`, the non-blocking command is sent while the client is still queued.
     private var isQueued: Bool = false
-    /// Whether the client's timeout has passed. That can happen in any state that needs a reply, and does not end the command by itself.
+    /// Whether the client's timeout has passed. That alone does not end the command: a last attempt to find an element has to fail first.
     private var hasTimedOut: Bool = false
-    /// The error from `refuse`, for example after a change of the ACLs. If the command itself is in flight, the client gets this error only
-    /// if that finds nothing.
+    /// The error that `abortWait` was given, for example after a change of the ACLs. If the non-blocking command is already in flight, the
+    /// client gets this error only if that command finds no element.
     private var refusal: RequestError?
-    /// Sends the invalidation that `deferInvalidation` has held back until the reply.
+    /// Sends the `CLIENT TRACKING` invalidation that `deferInvalidation` has postponed until after this command's reply.
     private var heldInvalidation: (() -> Void)?
 
     var keys: [Key] { awaitRequest.keys }
     /// Whether the command is `XREADGROUP`. Its client is also woken when the key no longer exists, and then gets an error.
     var isConsumerGroupRead: Bool { if case .groupEntries = awaitRequest.awaited { true } else { false } }
 
-    /// `completion` is called once, unless the client leaves before.
+    /// `completion` is called once with the command's result. It is never called if the client disconnects first.
     init(_ request: BlockedRequest, gateway: Gateway, completion: @escaping (Result<ServiceReply, RequestError>) -> Void) {
         self.gateway = gateway
         self.completion = completion
@@ -93,7 +96,8 @@ final class BlockedCommand {
 
     func begin(for client: ClientState) {
         connection = client.connectionID
-        // A timeout of 0 means none. So does one that is too long for the event loop's timers.
+        // Start the timer, unless the timeout is 0, which means "wait for ever". A timeout too long for the event loop's timers is treated
+        // like 0.
         if timeoutMilliseconds > 0, timeoutMilliseconds < Int64.max / 4_000_000 {
             timer = gateway.eventLoop.assumeIsolated().scheduleTask(in: .milliseconds(timeoutMilliseconds)) { [self] in
                 hasTimedOut = true
@@ -101,8 +105,8 @@ final class BlockedCommand {
             }
         }
         if case .entries(let ids) = awaitRequest.awaited, ids.contains(.last) { return resolveLastIDs(ids) }
-        // `XREADGROUP` runs once before it waits, since only the command itself registers the consumer with its group. That is skipped if
-        // the client did so within the last second, so that a busy consumer does not pay for a second write each time.
+        // `XREADGROUP` is run once without blocking before it waits, because waiting alone does not register the consumer with its group.
+        // That run is skipped if the client made the same one within the last second, to save a busy consumer an extra write each time.
         let isKnown: Bool =
             client.lastConsumerRegistration.map { $0.command == command && client.lastRequestAt - $0.at < .seconds(1) } ?? false
         guard isConsumerGroupRead, !isKnown else { return waitAtLeader() }
@@ -110,8 +114,8 @@ final class BlockedCommand {
         sendCommand()
     }
 
-    /// Replaces each `$` with its stream's last ID, and then waits. `$` means the last ID when the client blocks, and not the last ID when
-    /// there is something to read.
+    /// Replaces each `$` in `XREAD` with its stream's current last ID, and then starts to wait. This has to be done now, since `$` means
+    /// the last ID at the time when the client blocks.
     private func resolveLastIDs(_ ids: [StreamID]) {
         let read = StreamLastIDs(keys: awaitRequest.keys)
         state = .resolvingIDs
@@ -141,7 +145,8 @@ final class BlockedCommand {
             case .outcome(.integer(0)):
                 awaitRequest.hasWaited = true
                 waitAtLeader()
-            // -1 means that the leader has not checked the keys, so the client waits again without setting `hasWaited`.
+            // The answer -1 means that the leader has not looked at the keys. Wait again, but leave `hasWaited` unset, so that a key of the
+            // wrong type is still reported.
             case .outcome(.integer(-1)) where state != .awaitingTypeCheck: waitAtLeader()
             case .outcome(.integer): sendCommand()
             default: end(with: reply)
@@ -149,8 +154,8 @@ final class BlockedCommand {
         }
     }
 
-    /// Checks whether an element is there now that the timeout has passed. The waits are sent within a transaction, where the leader
-    /// answers them immediately with counts instead of queueing them.
+    /// Asks the leader one last time, after the timeout, whether an element is available. The wait request is wrapped in a transaction,
+    /// because there the leader answers it immediately with the number of elements at each key, instead of queueing it.
     private func checkAfterTimeout() {
         invariant(hasTimedOut, "only a timeout leads to the last check")
         guard state.needsReply else { return }
@@ -169,9 +174,9 @@ final class BlockedCommand {
         }
     }
 
-    /// Ends a wait that has timed out without an element. `keys` have another type, which is an error only if that was so when the client
-    /// blocked. The leader's answer to the wait tells which. That answer is either in flight, or the `StopAwaiting` sent here brings it
-    /// about.
+    /// Ends a wait that has timed out without an element. `keys` are the keys that now have the wrong type. That is an error only if the
+    /// type was wrong already when the client blocked, which the leader's answer to the pending wait request tells. `StopAwaiting` makes
+    /// the leader send that answer, if it has not done so yet.
     private func endAfterTypeCheck(of keys: [Key]) {
         guard !keys.isEmpty, !awaitRequest.hasWaited else { return end(with: .outcome(Self.emptyOutcome)) }
         state = .awaitingTypeCheck
@@ -189,8 +194,8 @@ final class BlockedCommand {
             }
             state = .waiting
             guard reply == .outcome(Self.emptyOutcome) || reply == .outcome(.value(nil)) else {
-                // The leader still reserves an element for this client if the command has failed, or has taken an element of another key.
-                // With `isQueued` set, `end` tells the leader to release it.
+                // If the command has failed, or may have popped from another of its keys, the element that the leader reserved for this
+                // client can still be reserved. Setting `isQueuedAtLeader` makes `end` tell the leader to release it.
                 let hasFailed = if case .outcome(.failed) = reply { true } else { false }
                 if awaitRequest.takesElement, awaitRequest.keys.count > 1 || hasFailed { isQueued = true }
                 return end(with: reply)
@@ -217,8 +222,8 @@ final class BlockedCommand {
         gateway.service.execute(.command(.query(.read(StopAwaiting(keys: awaitRequest.keys, arrival: awaitRequest.arrival))))) { _ in }
     }
 
-    /// Holds an invalidation back until the reply, if the command itself is in flight and may have caused it. Returns whether it did. A
-    /// command that only waits holds none back.
+    /// Postpones a `CLIENT TRACKING` invalidation until after this command's reply, if the non-blocking command is in flight and may have
+    /// caused it. Returns whether it was postponed. Nothing is postponed while the client only waits for an element.
     func deferInvalidation(of keys: [Key]?, send: @escaping () -> Void) -> Bool {
         guard state.isPerforming, heldInvalidation == nil, command.write != nil, let keys else { return false }
         guard Set(command.keys.all).isSuperset(of: keys) else { return false }
@@ -226,7 +231,7 @@ final class BlockedCommand {
         return true
     }
 
-    /// Ends the wait for `CLIENT UNBLOCK`. Returns false if the command has ended, or the command itself is in flight already.
+    /// Implements `CLIENT UNBLOCK`. Returns false if it is too late: the command has ended, or its non-blocking form is already in flight.
     func unblock(withError: Bool) -> Bool {
         guard state.isWaiting else { return false }
         end(
@@ -235,8 +240,8 @@ final class BlockedCommand {
         return true
     }
 
-    /// Ends the wait with an error. If the command itself is in flight, it was allowed when it was sent, so the client still gets an
-    /// element that it takes.
+    /// Ends the wait with an error. If the non-blocking command is already in flight and pops an element, the client gets that element
+    /// instead, since the command was permitted when it was sent.
     func refuse(_ error: RequestError) {
         refusal = error
         if state.isWaiting { end(with: .failure(error)) }
@@ -254,8 +259,8 @@ final class BlockedCommand {
         sendWithRetries(.mutation(.write(push)), attemptsLeft: Self.putBackAttemptsMax)
     }
 
-    /// Sends the push that puts an element back, and retries each second while it certainly had no effect. Its key may be locked for a
-    /// while, and no client is left to retry it.
+    /// Sends the list push that puts a popped element back. After a failure that certainly wrote nothing, such as a locked key, it retries
+    /// every second, because the client is gone and can't retry.
     private func sendWithRetries(_ push: Command, attemptsLeft: Int) {
         gateway.service.execute(.command(push), connection: connection) { [self] reply in
             switch reply {

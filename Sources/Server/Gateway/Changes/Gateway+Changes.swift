@@ -6,10 +6,11 @@ import DecreeShardState
 import NIOCore
 import Synchronization
 
-/// Keyspace notifications and invalidations. Every node learns of every change, and notifies its own clients.
+/// Sends keyspace notifications and `CLIENT TRACKING` invalidations. Every node learns of every changed key, and notifies its own clients.
 extension Gateway {
-    /// Sends keyspace notifications and invalidations for changed keys. `changes` is nil if a shard's table has been replaced or is stale,
-    /// so that any key may have changed. Only one gateway gets this call, and it serves the clients of all loops.
+    /// Sends keyspace notifications and invalidations for changed keys. `changes` is nil if any key may have changed, because this node's
+    /// copy of a shard has been replaced or is stale. Only one event loop's gateway gets this call, and it notifies the clients of all
+    /// loops.
     package func keysChanged(_ changes: KeyChanges?) {
         guard let changes else { return invalidateAllCaches() }
         if !options.keyspaceEvents.isOff {
@@ -27,8 +28,8 @@ extension Gateway {
         }
     }
 
-    /// Invalidates the whole cache of every tracking client, after changes may have been missed. When a node is cut off, each of its shards
-    /// asks for this, so further calls within 50 ms are combined into one more invalidation.
+    /// Invalidates the whole cache of every `CLIENT TRACKING` client, because this node may have missed key changes. When the node loses
+    /// contact with its peers, every shard triggers this. So further calls within 50 ms are combined into one later invalidation.
     private func invalidateAllCaches() {
         guard shared.clients.withLock({ !$0.tracking.modes.isEmpty }) else { return }
         missedChangesCount = missedChangesCount.map { $0 + 1 } ?? 0
@@ -39,7 +40,7 @@ extension Gateway {
         }
     }
 
-    /// Returns the id of the client with `NOLOOP` whose script has made the changes, if there is one.
+    /// If a script made these changes, and its client has `CLIENT TRACKING … NOLOOP` on, returns that client's id.
     private static func scriptClient(of changes: KeyChanges, _ tracking: Tracking) -> UInt64? {
         guard !tracking.clientsByScriptToken.isEmpty, case .transaction(let effects)? = changes.cause.command as? Mutation,
             let reply = effects.reply,
@@ -48,16 +49,16 @@ extension Gateway {
         return tracking.clientsByScriptToken[reads.tracker]
     }
 
-    /// Records a write that a client with `NOLOOP` is about to send, so that the client gets no invalidation for it. Returns the write's
-    /// key, or nil if it is not a plain write of one key, and so is not recorded.
+    /// Records a write that a `CLIENT TRACKING … NOLOOP` client is about to send, so that the client gets no invalidation for it. Only
+    /// plain writes of one key are recorded. Returns that key, or nil if nothing was recorded.
     func recordOwnWrite(_ mutation: Mutation, _ client: ClientState) -> Key? {
         guard case .write = mutation, case let keys = mutation.keys.all, keys.count == 1 else { return nil }
         shared.clients.withLock { $0.tracking.ownWrites.add(mutation, of: keys[0], by: client.id) }
         return keys[0]
     }
 
-    /// Invalidates the key for a client with `NOLOOP` if its recorded write has failed. An equal write of another client may have been
-    /// mistaken for it, and its invalidation suppressed.
+    /// If the write of a `CLIENT TRACKING … NOLOOP` client has failed, sends that client an invalidation for the key. An identical write by
+    /// another client may have been mistaken for the failed one, in which case the client was not told of that change.
     func ownWriteEnded(_ key: Key, _ reply: ServiceReply, _ client: ClientState) {
         guard case .failed = reply else { return }
         withClientDirectory { clients in
@@ -66,8 +67,8 @@ extension Gateway {
         }
     }
 
-    /// Empties the cache of a client with `NOLOOP` whose script has failed, and gives the client a new token. The script may have written,
-    /// or may still do so, and the client does not know of these writes, so they must not count as its own.
+    /// Empties the cache of a `CLIENT TRACKING … NOLOOP` client whose script has failed. The script may have written, or may still do so,
+    /// without the client's knowledge. The client also gets a new `noLoopScriptToken`, so that such late writes do not count as its own.
     func invalidateAfterFailedScript(_ client: ClientState) {
         guard var mode = client.tracking, mode.ignoresOwnWrites else { return }
         mode.scriptToken = parser.random()
@@ -76,16 +77,16 @@ extension Gateway {
     }
 
     func setTracking(_ client: ClientState, _ mode: Tracking.Mode?) {
-        // Do not start tracking for a closed connection. That can be asked for, since a transaction with `CLIENT TRACKING ON` may be
-        // answered after the close.
+        // Do not start tracking for a closed connection. This can happen because a `CLIENT TRACKING ON` within `MULTI` runs after the
+        // commit, and the client may have disconnected by then.
         guard mode == nil || handlers[client.id] != nil else { return }
         withClientDirectory { $0.tracking.set(mode, for: client.id, of: client.user) }
         client.tracking = mode
         sharedStateChanged()
     }
 
-    /// Applies a tracking client's changed ACL rules. If they restrict keys, its whole cache is invalidated, since it gets no more
-    /// invalidations for keys that it may not use.
+    /// Updates a `CLIENT TRACKING` client after its ACL rules have changed. If the new rules forbid some keys, the client's whole cache is
+    /// invalidated, because it will get no more invalidations for the forbidden keys.
     func trackedUserChanged(_ client: ClientState) {
         guard let mode = client.tracking else { return }
         withClientDirectory { clients in
@@ -94,8 +95,8 @@ extension Gateway {
         }
     }
 
-    /// Returns whether the client caches what this command reads, and uses up its `CLIENT CACHING` choice. `keys` is nil if they are not
-    /// known yet, as for a script.
+    /// Returns whether the client caches what the current command reads, and resets its `CLIENT CACHING YES|NO`, which applies to one
+    /// command only. `keys` is nil if the keys are not known yet, as for a script.
     private func takeCachingChoice(_ keys: [Key]?, _ client: ClientState) -> Bool {
         guard var mode = client.tracking else { return false }
         let isWanted: Bool =
@@ -103,7 +104,8 @@ extension Gateway {
             case .allReads: true
             case .optIn: mode.cachesNextCommand == true
             case .optOut: mode.cachesNextCommand != false
-            // In broadcast mode, a read is tracked only until its reply. That catches an invalidation which overtakes the reply.
+            // Even in broadcast mode, the keys of a read are tracked until its reply. If their invalidation overtakes the reply, it can
+            // then be sent again after the reply.
             case .broadcast(let prefixes): keys?.contains { key in prefixes.contains { key.starts(with: $0) } } ?? true
             }
         mode.cachesNextCommand = nil
@@ -111,13 +113,14 @@ extension Gateway {
         return isWanted
     }
 
-    /// Returns the current position in the recent changes, for ``trackScriptRead(_:since:_:)``, or nil if the client does not cache what it
-    /// reads. The position is taken before the script is sent, so that no change during its run is missed.
+    /// Returns the node's counter of key changes, or nil if the client does not cache what it reads. It is read before a script is sent, so
+    /// that `trackKeysReadByScript` can later tell which keys have changed while the script ran.
     func markChangesBeforeScript(_ client: ClientState) -> UInt64? {
         takeCachingChoice(nil, client) ? shared.clients.withLock { $0.tracking.recentChanges.takeMark() } : nil
     }
 
-    /// Tracks the keys that a script has read. Returns those that may have changed since `mark`, which the caller has to invalidate.
+    /// Starts `CLIENT TRACKING` for the keys that a script has read. Returns those that may have changed since the script was sent, which
+    /// the caller has to invalidate. `mark` is the result of `beginTrackingScriptRun`.
     func trackScriptRead(_ keys: [Key], since mark: UInt64, _ client: ClientState) -> [Key] {
         withClientDirectory { clients in
             let changed: [Key] = clients.tracking.trackScriptRead(client.id, keys, since: mark)

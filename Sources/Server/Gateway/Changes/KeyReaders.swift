@@ -1,11 +1,12 @@
 import DecreeRows
 
-/// Which clients track which keys. It is indexed both ways, so that a client's entries can be removed without a scan when it disconnects.
+/// Records which clients track which keys, for `CLIENT TRACKING`. It is indexed both ways, so that a client's entries can be removed
+/// without a scan when it disconnects.
 struct KeyReaders {
     private(set) var clientsByKey: [Key: Set<UInt64>] = [:]
     private var keysByClient: [UInt64: Set<Key>] = [:]
 
-    /// How many pairs of a client and a key there are.
+    /// The number of tracked keys, summed over all clients.
     var pairCount: Int { keysByClient.values.reduce(0) { $0 + $1.count } }
 
     mutating func add(_ client: UInt64, to key: Key) {

@@ -1,10 +1,10 @@
 import DecreeRows
 import DecreeShardState
 
-/// Which changes of keys are published, as `notify-keyspace-events` says it: `K` and `E` choose the channels, and the other letters the
-/// events.
+/// A value of Redis's `notify-keyspace-events` setting. The letters `K` and `E` choose the channels to publish on, and the other letters
+/// choose the kinds of events.
 struct KeyspaceEvents: Hashable {
-    /// The event letters that `A` stands for, in the order in which Redis prints them. `lettersOutsideA` follow them.
+    /// The event letters for which `A` is an alias, in the order in which Redis prints them.
     private static let letters = "g$lshzxetd"
     private static let lettersOutsideA = "KEmn"
 

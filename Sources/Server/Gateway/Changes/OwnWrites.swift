@@ -1,12 +1,12 @@
 import DecreeRows
 import DecreeShardState
 
-/// The writes that clients with `CLIENT TRACKING … NOLOOP` have sent, and whose changes the table has not reported yet. They are kept so
-/// that a client gets no invalidation for its own write.
+/// The writes that `CLIENT TRACKING … NOLOOP` clients have sent, kept until the shard reports the key changes that they cause. They
+/// identify the client that made a change, so that it gets no invalidation for its own write.
 ///
-/// A change is matched to a client by comparing the command that made it, so another client's equal command may be mistaken for the
-/// client's own. That is safe: the client's real write follows, and its change is then reported. If it changes nothing, the key is already
-/// as the client's command would have left it.
+/// A change is matched to a write by comparing the commands, so an identical command from another client can be mistaken for the client's
+/// own. That is safe, because the client's real write follows. If it changes the key, the client gets an invalidation then. If it does not,
+/// the key already has the value that the client expects.
 struct OwnWrites {
     private static let bytesMax: Int = 16 << 20
     private static let writesPerKeyMax: Int = 1024
@@ -15,8 +15,8 @@ struct OwnWrites {
     /// The size of all writes that were added since `writes` was last empty. Removing a write does not lower it.
     private var byteCount: Int = 0
 
-    /// Records a write before it is sent, so that its change can't arrive first. Beyond the limits, writes are dropped from here, and their
-    /// clients then get invalidations for their own changes too.
+    /// Records a write. This happens before the write is sent, so that the report of its key change can't arrive first. Writes beyond the
+    /// size limits are not kept, which only costs their clients a needless invalidation.
     mutating func add(_ mutation: Mutation, of key: Key, by client: UInt64) {
         if writes.isEmpty || byteCount >= Self.bytesMax {
             writes = [:]
@@ -28,8 +28,9 @@ struct OwnWrites {
 
     mutating func forget(_ key: Key) { writes[key] = nil }
 
-    /// Returns the client whose recorded write has made this change, and removes that write and the key's earlier ones. If none matches, it
-    /// forgets the writes of all changed keys: one that had no effect must not be matched with a later change.
+    /// Returns the id of the client whose recorded write has caused `changes`, and removes that write and the key's earlier ones. If no
+    /// write matches, all recorded writes of the changed keys are removed, so that a write which had no effect can't be matched with a
+    /// later change.
     mutating func takeWriter(of changes: KeyChanges) -> UInt64? {
         guard !writes.isEmpty else { return nil }
         if changes.changes.count == 1, let key = changes.changes.first?.key, let cause = changes.cause.command as? Mutation,

@@ -1,20 +1,21 @@
 import DecreeRows
 
-/// The keys that have changed lately, kept for tracking clients that run scripts. Which keys a script reads is known only with its reply,
-/// and this tells whether they have changed since the script was sent.
+/// The keys that have changed recently, kept for `CLIENT TRACKING` clients that run scripts. A script's keys can't be tracked in advance,
+/// because only its reply lists what it has read. This record tells which of those keys have changed since the script was sent.
 struct RecentChanges {
     private static let keysMax: Int = 10_000
 
-    /// A logical clock that advances with each batch of changes.
+    /// Increases with each batch of key changes. It serves as a logical clock, to tell which changes came after a script was sent.
     private var clock: UInt64 = 0
-    /// The changes up to this value of `clock` are no longer recorded, so any key may have changed before it.
+    /// The value of `changeCounter` when the record was last cleared. A script that was sent before that has to assume that every key has
+    /// changed.
     private var forgottenUpTo: UInt64 = 0
-    /// For each key, when it last changed and by which client, and when a different writer last changed it. Nil, and not maintained, until
-    /// a script needs it.
+    /// For each key: the `changeCounter` of its last change (`at`), the client that made it (`writer`), and the counter of the last change
+    /// by anyone else (`otherAt`). Nil while nothing is recorded, which is until a tracking client runs a script.
     private var changes: [Key: (at: UInt64, writer: UInt64?, otherAt: UInt64)]?
 
-    /// Starts recording if necessary, and returns the current time for `mayHaveChanged`. A script takes its mark before it is sent, so that
-    /// all changes during its run come after it.
+    /// Starts recording if necessary, and returns the current `changeCounter`, to be passed to `mayHaveChanged` later. It is called before
+    /// a script is sent, so that every change during the script's run has a higher counter.
     mutating func takeMark() -> UInt64 {
         if changes == nil { changes = [:] }
         return clock
@@ -30,7 +31,7 @@ struct RecentChanges {
         }
     }
 
-    /// Drops the recorded changes. For all earlier marks, every key then counts as changed.
+    /// Drops the recorded changes. For scripts that are already in flight, every key then counts as changed.
     mutating func forgetAll() {
         clock += 1
         forgottenUpTo = clock
@@ -42,7 +43,7 @@ struct RecentChanges {
         changes = nil
     }
 
-    /// Whether the key may have changed since `mark`. A change that was recorded with `client` as its writer does not count.
+    /// Whether the key may have changed since `changeCounter` had the value `mark`. Changes that `client` made itself do not count.
     func mayHaveChanged(_ key: Key, since mark: UInt64, for client: UInt64) -> Bool {
         forgottenUpTo > mark || changes?[key].map { ($0.writer == client ? $0.otherAt : $0.at) > mark } ?? false
     }

@@ -3,10 +3,11 @@ import DecreeRows
 import DecreeShardState
 import Synchronization
 
-/// A command of a client that tracks keys, while its reply is owed. It decides which invalidations follow the reply.
+/// The state of one unanswered command of a `CLIENT TRACKING` client. It decides which invalidations are sent right after the command's
+/// reply.
 final class TrackedCommand {
-    /// The keys that the script has read, as its reply lists them. Below feature level 3 the reply does not, so these remain the keys that
-    /// the script declares.
+    /// The keys that the script has read, as listed in the leader's answer. Older shards (below feature level 3) send no such list, and the
+    /// keys that the script declares are used instead.
     var scriptKeys: [Key] = []
 
     private var readKeys: [Key] = []
@@ -31,16 +32,16 @@ final class TrackedCommand {
         scriptMark = gateway.markChangesBeforeScript(client)
     }
 
-    /// Holds an invalidation back until the reply, if the command may have caused it, and returns whether it did. Other invalidations are
-    /// not delayed, since their keys must not stay in the cache for that long.
+    /// Postpones an invalidation until after the reply, if this command may have caused it, and returns whether it did. Invalidations of
+    /// other keys are not postponed, since the client would keep stale values for as long as the command takes.
     func deferInvalidation(of keys: [Key]?) -> Bool {
         guard heldInvalidations.count <= writtenKeys.count, keys?.allSatisfy(writtenKeys.contains) ?? isFlush else { return false }
         heldInvalidations.append(keys)
         return true
     }
 
-    /// Returns the invalidations to send after the reply: those that were held back, and one for the read keys that have changed meanwhile.
-    /// The reply may carry their old values, so they are invalidated after it, even if that happened before it too.
+    /// Returns the invalidations to send after the reply: the postponed ones, and one for the keys that changed while the command read
+    /// them. The client may cache old values of these keys from the reply, so an invalidation that it got before the reply is not enough.
     func invalidationsAfterReply(_ client: ClientState, _ gateway: Gateway) -> [[Key]?] {
         guard client.tracking != nil else { return [] }
         var changed: [Key] = readKeys.isEmpty ? [] : gateway.shared.clients.withLock { $0.tracking.finishRead(client.id, readKeys) }

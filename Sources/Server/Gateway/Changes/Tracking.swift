@@ -21,17 +21,19 @@ struct Tracking {
         var redirect: UInt64?
         /// Whether the next command's keys are cached, as chosen by `CLIENT CACHING`. Nil if the client has made no choice.
         var cachesNextCommand: Bool?
-        /// Whether the command to which `CLIENT CACHING` applies has begun, so that the choice ends with the command after it.
+        /// Whether the next command resets `cachesNextCommand`. It is set when a command begins, because `CLIENT CACHING` applies to one
+        /// command only.
         var isCachingChoiceUsed: Bool = false
         /// Whether the client wants no invalidations for its own writes (`NOLOOP`).
         var ignoresOwnWrites: Bool = false
-        /// A token that the client's scripts carry, so that their changes can be attributed to it. It is random and not the client's id,
-        /// since other nodes' clients have the same ids.
+        /// A random number that the client's scripts carry into the log, so that `NOLOOP` can recognize the changes that they make. The
+        /// client's id would not do, since clients of other nodes have the same ids.
         var scriptToken: UInt64 = 0
 
         var isBroadcast: Bool { if case .broadcast = kind { true } else { false } }
 
-        /// Expires the choice of `CLIENT CACHING` after one command or transaction, even if that read nothing.
+        /// Called when a command or transaction begins. Resets a `CLIENT CACHING YES|NO` that applied to the previous one, even if that one
+        /// read no key.
         mutating func beginCommand() {
             if isCachingChoiceUsed { cachesNextCommand = nil }
             isCachingChoiceUsed = true
@@ -42,12 +44,12 @@ struct Tracking {
     private var broadcastPrefixes: [UInt64: [[UInt8]]] = [:]
     /// Each tracking client's options, as they were when it turned tracking on.
     private(set) var modes: [UInt64: Mode] = [:]
-    /// The ACL user of each tracking client that may not use all keys, by the client's id.
+    /// The ACL user of each tracking client whose ACL rules forbid some keys, by the client's id.
     private var restrictedUsers: [UInt64: User] = [:]
 
     var ownWrites = OwnWrites()
     var recentChanges = RecentChanges()
-    /// The ids of the clients with `NOLOOP`, by their `scriptToken`.
+    /// The ids of the `NOLOOP` clients, by the random token that their scripts carry.
     private(set) var clientsByScriptToken: [UInt64: UInt64] = [:]
 
     var keyCount: Int { readers.clientsByKey.count }
@@ -73,7 +75,8 @@ struct Tracking {
         for key in keys { readers.add(client, to: key) }
     }
 
-    /// Tracks what a script has read. Returns the keys that may have changed since the mark, and so are not tracked.
+    /// Starts tracking the keys that a script has read. Keys that may have changed since the script was sent are returned instead, for the
+    /// caller to invalidate. `mark` is the counter of `recentChanges` from when the script was sent.
     mutating func trackScriptRead(_ client: UInt64, _ keys: [Key], since mark: UInt64) -> [Key] {
         var changed: [Key] = []
         for key in keys {
@@ -93,8 +96,8 @@ struct Tracking {
         keysMax > 0 && keyCount > keysMax ? Array(readers.clientsByKey.keys.prefix(keyCount - keysMax)) : []
     }
 
-    /// Ends a read, and returns those of its keys that have changed since it began: the reply may still have their old values. A client in
-    /// broadcast mode stops tracking the keys here.
+    /// Called when a read is answered. Returns those of its keys that have changed since it was sent, because the reply may have their old
+    /// values. In broadcast mode the keys were tracked only for this check, so they are removed here.
     mutating func finishRead(_ client: UInt64, _ keys: [[UInt8]]) -> [[UInt8]] {
         let changed = keys.filter { readers.clientsByKey[$0]?.contains(client) != true }
         guard broadcastPrefixes[client] != nil else { return changed }
@@ -102,8 +105,9 @@ struct Tracking {
         return changed
     }
 
-    /// Stops tracking these changed keys, and returns the invalidations to send. A client gets them only for keys that its user may use.
-    /// The `writer` gets none, and goes on tracking the keys, since it may have cached what it has written.
+    /// Stops tracking these changed keys, and returns the invalidations to send. A client gets none for keys that its ACL rules forbid.
+    /// `writer` is the `NOLOOP` client that made the change: it gets none either, and keeps tracking the keys, since it may have cached
+    /// what it wrote.
     mutating func takeInvalidations(_ keys: [[UInt8]], by writer: UInt64? = nil) -> [(client: UInt64, keys: [[UInt8]])] {
         var read: [UInt64: [[UInt8]]] = [:]
         for key in keys {
@@ -112,7 +116,7 @@ struct Tracking {
             }
         }
         var invalidations = read.map { (client: $0.key, keys: $0.value) }
-        // As in Redis, each prefix has a message of its own.
+        // Clients in broadcast mode get one invalidation message for each matching prefix, as in Redis.
         for (client, prefixes) in broadcastPrefixes where client != writer {
             for prefix in prefixes {
                 let named = keys.filter { $0.starts(with: prefix) }

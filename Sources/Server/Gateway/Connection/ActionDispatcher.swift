@@ -7,14 +7,15 @@ import DecreeScripting
 import DecreeShardState
 import NIOCore
 
-/// Starts the actions of one client: decides which earlier commands each has to wait for, reserves its reply, and sends it on.
+/// Starts the `Action` for each request of one client. It decides which earlier commands the action has to wait for, reserves a position
+/// for its reply, and sends its command to the shards.
 ///
-/// The completion closures here capture `handler` and not the dispatcher, so that they retain no more than they need.
+/// Completion closures in this type capture only `handler`, and not `self`, so that they retain as few objects as possible.
 struct ActionDispatcher {
-    /// What an action means for the connection's later requests.
+    /// The result of dispatching an action. It tells the connection whether, and when, to go on with its next request.
     enum DispatchResult {
         case started
-        /// The action has not begun, since commands of another kind have to be answered first.
+        /// The action has not begun, because it has to wait for the replies to earlier commands, as a write behind reads does.
         case mustWait
         /// The connection takes no further request, and closes after its replies.
         case lastRequest
@@ -52,7 +53,8 @@ struct ActionDispatcher {
             let wasHolding: Bool = replies.holdPushes()
             defer { if !wasHolding { replies.releasePushes() } }
             return answer(after: .query) { [.integer(Int64(gateway.publish(publication)))] }
-        // Subscribe only after all earlier commands are answered: a RESP2 client would take a message for the reply to one of them.
+        // Subscribe only after all earlier commands are answered. Otherwise a RESP2 client could mistake a published message for the reply
+        // to one of them.
         case .subscription(let change, let kind): return answer(after: .alone) { gateway.changeSubscriptions(change, kind, of: client) }
         case .watch(let keys): return TransactionExecutor(handler: handler).watch(keys, self)
         case .executeTransaction(let transaction): return TransactionExecutor(handler: handler).execute(transaction, self)
@@ -60,10 +62,10 @@ struct ActionDispatcher {
             let procedure: Procedure = makeProcedure(request)
             return begin(orderKind(of: procedure), as: .script) { run(PendingScript(procedure, $0)) }
         case .loadLibraries(let sources, let policy, let answersName):
-            // This runs alone, since a later write could overtake it while the libraries are being compiled.
+            // Later commands wait for this one, since a write could otherwise overtake it while the libraries are being compiled.
             return begin(.alone, as: .write) { loadLibraries(sources[...], after: [], policy, answersName: answersName, $0) }
         case .administration(let request):
-            // The request keeps its order with the writes around it, like a query.
+            // An administration request is ordered like a read: it waits for the client's earlier writes, and later writes wait for it.
             return begin(.query, as: .other) { [handler] sequence in
                 gateway.service.administer(request) { handler.completed(sequence, withOwnReply: Reply($0)) }
             }
@@ -71,7 +73,7 @@ struct ActionDispatcher {
             guard let sequence = reserveReply(.alone, as: .other, .value) else { return .mustWait }
             NodeRelay.open(to: address, for: handler, sequence)
             return .relaying
-        // `KEYS` runs alone, since it reads page after page, and a later read could overtake its remaining pages.
+        // Later commands wait for `KEYS`, because it scans in several round trips, and a later read could otherwise overtake it.
         case .keys(let pattern, let database): return begin(.alone, as: .read) { collectKeys(matching: pattern, in: database, $0) }
         }
         return .started
@@ -87,8 +89,8 @@ struct ActionDispatcher {
             handler.pipelineOrder.hold(query)
             return .started
         }
-        // A read with a procedure fallback can't go through the log. Behind writes it runs as a procedure, which keeps its order without
-        // waiting for them.
+        // Some costly reads, such as `LCS`, can't be sent through the log like other reads behind a write. They are sent as a procedure
+        // instead, which the leader runs like a script. That keeps their order without waiting for the writes.
         if let words, case .command = request, client.tracking == nil, handler.pipelineOrder.hasPlainWrites {
             let procedure = makeProcedure(ProcedureRequest(arguments: words, keys: request.keys))
             if orderKind(of: procedure) == .mutation { return begin(.mutation, as: .read) { run(PendingScript(procedure, $0)) } }
@@ -104,7 +106,7 @@ struct ActionDispatcher {
     }
 
     private func startMutation(_ mutation: Mutation, _ form: ReplyForm) -> DispatchResult {
-        // A change of all shards runs alone: it takes several steps, which no later command of this client may overtake.
+        // Later commands wait for a mutation that affects every shard, because it takes several steps and they could otherwise overtake it.
         begin(mutation.isClusterWide ? .alone : orderKind(ofWrite: mutation.keys, [.mutation(mutation)]), as: .write, form) { sequence in
             if client.tracking != nil { replies.ring.track(TrackedCommand(writing: mutation, client, gateway), of: sequence) }
             let ownKey: Key? = client.tracking?.ignoresOwnWrites == true ? gateway.recordOwnWrite(mutation, client) : nil
@@ -116,7 +118,7 @@ struct ActionDispatcher {
     }
 
     private func makeBlockedCommand(_ request: BlockedRequest) -> DispatchResult {
-        // A blocked command does not count as work for admission control, since it gives its shard nothing to do.
+        // A blocked command does not count against the admission control limit, since it puts no load on its shard while it waits.
         guard let sequence = reserveReply(.alone, as: .other, request.formAfterWaiting, isWork: false) else { return .mustWait }
         let command = BlockedCommand(request, gateway: gateway) { [handler] result in
             handler.waitingRequests.endBlocking()
@@ -136,9 +138,10 @@ struct ActionDispatcher {
         collection.begin()
     }
 
-    // MARK: - Replies of the gateway itself
+    // MARK: - Replies that the gateway makes without asking a shard
 
-    /// Computes and appends the replies now, unless a command of this kind would have to wait for the client's earlier commands.
+    /// Computes the replies and queues them for the client now. Returns `.mustWaitForEarlierCommands` instead if a command of the ordering
+    /// class `kind` has to wait for those in flight.
     private func answer(after kind: PipelineOrder.Kind, with makeReplies: () -> [Reply]) -> DispatchResult {
         guard handler.pipelineOrder.admits(kind) else { return .mustWait }
         for reply in makeReplies() { replies.append(reply, client.protocolVersion) }
@@ -154,7 +157,7 @@ struct ActionDispatcher {
 
     // MARK: - Scripts
 
-    /// Sends a procedure whose reply has been reserved.
+    /// Sends a script to its shard, and sets up `CLIENT TRACKING` for it. The position of its reply is already reserved.
     func run(_ script: PendingScript) {
         if let mode = client.tracking {
             script.procedure.tracker = mode.scriptToken
@@ -163,15 +166,15 @@ struct ActionDispatcher {
         sender.run(script)
     }
 
-    /// Builds the procedure for a request. The client's user is looked up only now, since its ACL rules may have changed while the request
-    /// waited.
+    /// Builds the `Procedure` that asks the shard's leader to run this request. The client's ACL user is looked up only now, since its
+    /// rules may have changed while the request waited.
     private func makeProcedure(_ request: ProcedureRequest) -> Procedure {
         Procedure(
             requests: [request.arguments], sources: request.source.map { [$0] } ?? [], database: client.database,
             replyVersion: UInt8(client.protocolVersion.rawValue), keys: request.keys, user: client.restrictedUserName)
     }
 
-    /// Compiles the libraries one after the other, and then stores them together.
+    /// Compiles the libraries of `FUNCTION LOAD` or `FUNCTION RESTORE` one after the other, and then stores them all with one command.
     private func loadLibraries(
         _ sources: ArraySlice<Bytes>, after loaded: [FunctionLibrary], _ policy: LibraryChange.Policy, answersName: Bool, _ sequence: Int
     ) {
@@ -205,9 +208,10 @@ struct ActionDispatcher {
         }
     }
 
-    // MARK: - Order in the pipeline
+    // MARK: - Ordering of commands within the client's pipeline
 
-    /// Reserves the command's reply and calls `start` with that reply's sequence number, unless the command has to wait for earlier ones.
+    /// Reserves the next position in the order of replies, and calls `start` with its sequence number. Does nothing, and returns
+    /// `.mustWaitForEarlierCommands`, if the command can't start yet.
     func begin(_ kind: PipelineOrder.Kind, as counted: CommandKind, _ form: ReplyForm = .value, start: (Int) -> Void) -> DispatchResult {
         guard let sequence = reserveReply(kind, as: counted, form) else { return .mustWait }
         if kind == .mutation { sender.sendHeldBeforeWrite() }
@@ -229,8 +233,8 @@ struct ActionDispatcher {
     private func orderKind(ofRead request: ServiceRequest) -> PipelineOrder.Kind {
         switch request {
         case .command, .localQuery, .needsOtherShard, .keyCounts: .query
-        // With several shards, these requests may wait at a leader for prepared transactions, and a later read of named keys could overtake
-        // them.
+        // With several shards, `SCAN` and `DBSIZE` can be delayed at a leader by cross-shard transactions that are not yet decided. They
+        // get an ordering class of their own, so that a later `GET` can't overtake them.
         case .scan, .count: gateway.service.shardCount > 1 ? .keyspace : .query
         case .randomKey: .keyspace
         }
@@ -239,7 +243,8 @@ struct ActionDispatcher {
     func orderKind(ofWrite keys: @autoclosure () -> CommandKeys, _ commands: @autoclosure () -> [Command]) -> PipelineOrder.Kind {
         guard gateway.service.shardCount > 1, case .several(let all) = keys() else { return .mutation }
         guard gateway.service.placement(of: all) == .severalShards else { return .mutation }
-        // A write that reads keys by pattern runs alone, since the coordinator orders writes only by the keys that they name.
+        // A write that reads keys by pattern (`SORT … BY`) can't overlap with other commands, because cross-shard writes are ordered only
+        // by the keys that they name explicitly.
         return commands().contains { $0.operation?.hasKeyPatterns == true } ? .alone : .crossShard
     }
 

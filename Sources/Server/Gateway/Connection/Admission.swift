@@ -4,56 +4,57 @@ import DecreeRESP
 /// Admission control: slows pipelines down before a shard's queues are full (docs/limits.md, "Load"). It counts the work that the
 /// connections of one event loop have in flight at each shard. One unit of work is about one short `SET`.
 ///
-/// A connection may always have one command in flight. So a connection that has to wait is processed again when one of its own commands is
-/// answered, and there is no queue of waiting connections.
+/// A connection is always allowed one command in flight. So any connection that has to wait has a reply coming, and that reply wakes it. No
+/// queue of waiting connections is needed.
 final class Admission {
     fileprivate struct Load {
         var work: Int = 0
         var commandCount: Int = 0
 
-        /// Adds one command with this much work, or removes one if `change` is negative.
+        /// Adds a command that costs `change` work units, or removes one if `change` is negative.
         mutating func add(_ change: Int) {
             work = work + change
             commandCount = commandCount + change.signum()
         }
     }
 
-    /// The work that one connection has in flight.
+    /// The load that one connection's unanswered commands put on the shards.
     struct ConnectionShare {
         fileprivate var work: Int = 0
-        /// The load of the commands that have not been routed yet, or that went to no single shard.
+        /// The load of the commands whose shard is not known yet, or that went to several shards or to none.
         fileprivate var unroutedLoad = Load()
-        /// The shard of the connection's last command. The next command is judged by this shard's load, since it will probably go there
-        /// too.
+        /// The shard of the connection's last command. Admission of the next command depends on this shard's load, since that command will
+        /// probably go there too.
         fileprivate var lastShard: Int?
     }
 
-    /// The extra work that a script counts for. A leader runs scripts one after the other, so each costs as much as several commands.
+    /// The extra cost of a script, in work units (a short `SET` is 1). A script costs as much as several commands, because a leader runs
+    /// scripts one at a time.
     static let scriptWork: Int = 8
     private static let bytesPerWorkUnit: Int = 2048
 
     private let workMax: Int
     private var loadByShard: [Load] = []
     private var totalLoad = Load()
-    /// How many connections have work in flight.
+    /// How many connections have commands in flight.
     private var busyConnectionCount: Int = 0
 
-    /// Divides the node's limit among its event loops, but gives each loop at least enough for one connection's full pipeline of short
-    /// commands.
+    /// Divides the node's limit on work in flight among its event loops. Each loop gets at least enough for one connection's full pipeline
+    /// of short commands.
     init(_ limits: GatewayLimits, loopCount: Int) {
         workMax = max(limits.workInFlightMax / loopCount, min(limits.workInFlightMax, limits.outstandingMax))
     }
 
-    /// Returns a request's work. A short `SET` counts 1, and about every two further arguments add 1, as does every 2 KiB.
+    /// Estimates a request's cost in work units. A short `SET` costs 1. Every two further arguments add about 1, and so does every 2 KiB.
     static func work(of arguments: Arguments, byteCount: Int) -> Int { max(1, arguments.count / 2) + byteCount / bytesPerWorkUnit }
 
-    /// Whether the connection may begin another command. Once the shard has half of the limit in flight, only connections with less than an
-    /// equal share of the limit may.
+    /// Whether the connection may begin another command. While the shard's load is below half of the limit, every connection may. Above
+    /// that, a connection may only if its own load is below the limit divided by the number of busy connections.
     func admits(_ share: ConnectionShare) -> Bool {
         guard share.work > 0 else { return true }
         let (shard, own) = share.lastShard.map { (loadByShard[$0], share.unroutedLoad) } ?? (totalLoad, Load())
-        // Equal shares alone do not bound the total, since earlier connections may still hold larger ones. So there is also a hard limit,
-        // on the number of commands, which is what the shard's queues count.
+        // A hard limit on the number of commands protects the shard's queues. The fair-share rule below does not bound the total by itself,
+        // since connections that started when there were fewer may still hold more than their share.
         guard shard.commandCount + own.commandCount < workMax / 2 * 3 else { return false }
         return shard.work + own.work < workMax / 2 || share.work * busyConnectionCount < workMax
     }

@@ -1,20 +1,20 @@
-/// The flow control of a client's connection: decides whether it takes its next request, reads from its socket, or closes. This is a plain
-/// value without I/O: `ClientHandler` reports the channel's events to it, and acts on its answers.
+/// Flow control for one client's connection: decides when it starts its next request, reads from its socket, or closes. It does no I/O
+/// itself: `ClientHandler` reports the channel's events to it, and acts on its decisions.
 package struct ClientFlow {
-    /// Why no further request is being taken.
+    /// Why the connection does not start its next request.
     package enum PauseReason {
-        /// The input holds no complete request. This is also the value while requests are being taken.
+        /// Nothing holds the connection back: it starts its next request as soon as the input has a complete one.
         case awaitingInput
-        /// The next command has to wait until earlier ones are answered, such as a write behind reads.
+        /// The next command has to wait until earlier ones are answered. For example, a write waits for the reads before it.
         case awaitingEarlierCommands
         /// The connection has as many unanswered commands as its limits allow.
         case tooManyOutstanding
-        /// The client is behind with reading its replies, and the memory limit allows no more.
+        /// The client reads its replies too slowly, and the node's memory limit allows no more replies to be buffered for it.
         case replyBacklog
-        /// The connection has taken a full batch of requests, or an event loop is overloaded. It continues a moment later, so that other
-        /// clients get a turn.
+        /// The connection has started many requests in a row, or one of the node's event loops is overloaded. The connection continues a
+        /// moment later, so that other clients get a turn.
         case yielding
-        /// The client's last request has been taken.
+        /// The connection accepts no more requests, as after `QUIT`, and closes once its replies are sent.
         case lastRequestTaken
     }
 
@@ -22,17 +22,18 @@ package struct ClientFlow {
     private let waitingInputBytesMax: Int
 
     package private(set) var pauseReason = PauseReason.awaitingInput
-    /// Whether the connection has taken its last request. Any further input is ignored.
+    /// Whether the connection accepts no more requests, as after `QUIT` or a protocol error. Any further input is ignored.
     package private(set) var hasTakenLastRequest = false
     /// Whether the client has shut down its sending side.
     package private(set) var isInputClosed = false
     package private(set) var isClosing = false
-    /// Whether reading is suspended for a moment, because all commands from the last socket read were refused.
+    /// Whether reading from the socket is suspended for a moment, because every command of the last socket read was answered `-BUSY`.
     private var isThrottled = false
-    /// How many commands were taken since the last socket read. `refusedCount` counts the `-BUSY` answers since then.
+    /// How many requests were started since the last socket read. If as many were answered `-BUSY`, the client is throttled.
     private var takenCount = 0
     private var refusedCount = 0
-    /// The value of `takenCount` when the current batch of requests began.
+    /// The value of `requestsSinceSocketRead` when the handler last began to work through the buffered input. It serves to limit how many
+    /// requests are started in a row before other clients get a turn.
     private var takenCountBeforeBatch = 0
 
     package init(outstandingMax: Int, waitingInputBytesMax: Int) {
@@ -40,15 +41,15 @@ package struct ClientFlow {
         self.waitingInputBytesMax = waitingInputBytesMax
     }
 
-    // MARK: What comes in
+    // MARK: Input from the client's socket
 
     package mutating func inputReceived() {
         takenCount = 0
         refusedCount = 0
     }
 
-    /// Returns true if the client has to be throttled now, because all commands from this socket read were refused. Reading is then
-    /// suspended until `endThrottling`.
+    /// Starts throttling, and returns true, if every command of this socket read was answered `-BUSY`. The socket is then not read until
+    /// `endThrottling`.
     package mutating func readCompleted() -> Bool {
         guard takenCount > 0, refusedCount == takenCount, !isThrottled else { return false }
         isThrottled = true
@@ -61,12 +62,12 @@ package struct ClientFlow {
 
     package mutating func stopTakingRequests() { hasTakenLastRequest = true }
 
-    // MARK: Taking requests
+    // MARK: Starting the buffered requests
 
     package mutating func beginBatch() { takenCountBeforeBatch = takenCount }
 
-    /// Returns why the next request can't be taken, or nil if this type knows no reason. The caller checks further limits, such as the
-    /// memory for replies.
+    /// Returns why the connection can't start its next request, or nil if the limits that are checked here allow it. The caller checks
+    /// further limits, such as the memory for replies.
     package func reasonToPause(awaitsOtherKind: Bool, owedReplies: Int) -> PauseReason? {
         if takenCount - takenCountBeforeBatch >= outstandingMax { return .yielding }
         if hasTakenLastRequest { return .lastRequestTaken }
@@ -74,7 +75,7 @@ package struct ClientFlow {
         return owedReplies >= outstandingMax ? .tooManyOutstanding : nil
     }
 
-    /// Records why no request is being taken. `.awaitingInput` means that nothing holds the next request back.
+    /// Records why the connection does not start its next request. `.awaitingInput` means that nothing holds it back.
     package mutating func setPauseReason(_ reason: PauseReason) { pauseReason = reason }
 
     package mutating func countTakenRequest() { takenCount += 1 }
@@ -85,7 +86,7 @@ package struct ClientFlow {
 
     package mutating func countRefusal() { refusedCount += 1 }
 
-    // MARK: Reading and closing
+    // MARK: Reading from the socket, and closing the connection
 
     /// Whether the gateway may read more input from the client's socket. `allowsMore` tells whether the node-wide limit on buffered
     /// requests allows more for this client.
@@ -96,8 +97,8 @@ package struct ClientFlow {
         case .awaitingEarlierCommands, .tooManyOutstanding, .yielding: waitingBytes < waitingInputBytesMax
         // Input of a client that is being closed is read without limit, since it is discarded.
         case .lastRequestTaken: true
-        // Keep reading if possible: many clients read no reply before they have written their last request, so both sides would wait for
-        // ever.
+        // Keep reading while memory allows. Many clients write their whole pipeline before they read any reply, so client and gateway would
+        // deadlock if the gateway stopped reading.
         case .replyBacklog: allowsMore()
         }
     }

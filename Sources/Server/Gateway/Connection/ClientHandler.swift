@@ -8,12 +8,12 @@ package import NIOCore
 /// One client's connection: handles the events of its channel, and applies backpressure to its requests and replies.
 ///
 ///     bytes → RequestReader → ActionDispatcher → CommandSender → CommandService
-///                   └→ ImmediateReads ─┐                             │ completions, in any order
-///     socket ← ReplyOutput ← ReplyWriter (in order)  ←───────────────┘
+///                   └→ InlineReadPath ─┐                             │ completions, in any order
+///     socket ← ClientOutputBuffer ← ReplyWriter (in order)  ←────────┘
 ///
-/// Requests are "taken" from the input one after the other. Consecutive mutations go to the service without waiting for each other, and so
-/// do consecutive queries. A read in a pipeline sees the pipeline's earlier writes and never its later ones: either `PipelineOrder` sends
-/// it through the log with the writes, or it waits until they are answered, and later writes wait for it.
+/// Requests are started in the order in which they arrive. Consecutive writes are sent to the shards without waiting for each other, and so
+/// are consecutive reads. A read sees the pipeline's earlier writes and never its later ones. To achieve that, `PipelineOrder` either sends
+/// the read through the log between those writes, or makes it wait for the earlier writes and the later writes wait for it.
 package final class ClientHandler: ChannelDuplexHandler {
     package typealias InboundIn = ByteBuffer
     package typealias OutboundIn = ByteBuffer
@@ -41,13 +41,14 @@ package final class ClientHandler: ChannelDuplexHandler {
     private var context: ChannelHandlerContext?
     private var schedule = ProcessingSchedule()
     private var memoryAccount: MemoryAccount
-    /// Whether backpressure has suppressed a `read` of the channel, which has to be made up for once reading is allowed again.
+    /// Whether a read from the socket was skipped because of backpressure. That read is issued once reading is allowed again.
     private var isReadHeldBack: Bool = false
     private let stallWatch = StallWatch()
     private let isOnlyHandler: Bool
     let listenerKind: ListenerKind
 
-    /// `isOnlyHandler`: the channel has no other handler, so replies may go directly to the socket.
+    /// `isOnlyChannelHandler` says that the channel has no other handler, such as one for TLS, so replies can be written directly to the
+    /// socket.
     package init(gateway: Gateway, listenerKind: ListenerKind = .client, isOnlyHandler: Bool = false) {
         self.listenerKind = listenerKind
         self.gateway = gateway
@@ -63,7 +64,7 @@ package final class ClientHandler: ChannelDuplexHandler {
     var sender: CommandSender { CommandSender(handler: self) }
     private var isBehindBarrier: Bool { replies.barrierSequence != nil || reader.isParsing || isRelaying }
 
-    // MARK: - Events of the channel
+    // MARK: - Events of the NIO channel
 
     package func handlerAdded(context: ChannelHandlerContext) {
         self.context = context
@@ -94,7 +95,8 @@ package final class ClientHandler: ChannelDuplexHandler {
 
     package func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
         if case ChannelEvent.inputClosed? = event as? ChannelEvent {
-            // Treat a blocked client's half-close as a disconnect.
+            // Treat a half-close as a disconnect if the client is blocked, as in `BLPOP`: it may be gone, and an element popped for it
+            // would be lost.
             guard waitingRequests.blockedCommand == nil else {
                 flush()
                 return context.close(promise: nil)
@@ -120,12 +122,12 @@ package final class ClientHandler: ChannelDuplexHandler {
     }
 
     package func channelReadComplete(context: ChannelHandlerContext) {
-        // If no bytes were read, the input may have ended. NIO asserts that no handler closes the channel at that point, and processing
-        // might, so it is only scheduled.
+        // If no bytes were read, this may be the end of the input, at which NIO forbids a handler to close the channel. Processing could
+        // close it, so only schedule that for later.
         guard exchange(&schedule.isReading, with: false) else { return scheduleProcessing() }
         if flow.readCompleted() { gateway.scheduler.throttle(self) }
-        // If other connections are active, replies wait for the loop's next batch, because a send that wakes a client costs more than
-        // answering a read.
+        // If other connections are active too, postpone sending the replies until the event loop has read from them all. That batches the
+        // sends, each of which wakes a client and costs more than answering a `GET`.
         let isAlone: Bool = gateway.scheduler.recordRead(by: self)
         if replies.output.isEmpty || isAlone { process() } else { scheduleProcessing() }
     }
@@ -144,9 +146,9 @@ package final class ClientHandler: ChannelDuplexHandler {
         }
     }
 
-    // MARK: - Processing
+    // MARK: - Processing the connection
 
-    /// Takes as many requests as the limits allow, and sends the replies that are ready.
+    /// Starts as many buffered requests as the limits allow, and sends the replies that are ready.
     func process() {
         schedule.beginProcessing()
         guard isOpen else { return }
@@ -196,10 +198,11 @@ package final class ClientHandler: ChannelDuplexHandler {
         }
     }
 
-    // MARK: - Requests
+    // MARK: - Starting the client's requests
 
     private func takeRequests() {
-        // Return early if there is no request to take. Most calls come from `process`, only to send a reply.
+        // Return early if there is no request to start. That is the usual case, since the connection is mostly processed only to send a
+        // reply.
         if reader.bufferedBytes == 0, waitingRequests.nextAction == nil, flow.pauseReason == .awaitingInput { return }
         guard !schedule.isTakingRequests, isOpen, let interpreter else { return }
         schedule.isTakingRequests = true
@@ -225,7 +228,8 @@ package final class ClientHandler: ChannelDuplexHandler {
                 observeReplySize(reads.lastReplyByteCount, isQuery: true)
             case .action(let action):
                 reads.forgetLease()
-                // A client that has half-closed must not block: it may be gone, and an element popped for it would be lost.
+                // After a half-close, run a blocking command such as `BLPOP` without blocking: the client may be gone, and an element
+                // popped for it later would be lost.
                 start(flow.isInputClosed ? action.nonBlocking : action, dispatcher)
                 isWaiting = waitingRequests.nextAction != nil
             }
@@ -259,8 +263,8 @@ package final class ClientHandler: ChannelDuplexHandler {
         opened.send(reader.takeInput())
     }
 
-    /// Why the next request has to wait for earlier commands or for other event loops, or nil if it need not. No request is taken behind a
-    /// blocked command, since an `AUTH` would change the user for whom that command waits.
+    /// Why the next request has to wait for this connection's earlier commands or for an overloaded event loop, or nil if it need not. It
+    /// always waits behind a blocked command such as `BLPOP`, because it could be an `AUTH` that changes that command's user.
     private var pauseForOtherWork: ClientFlow.PauseReason? {
         if isBehindBarrier || pipelineOrder.isAtProcedureLimit || waitingRequests.blockedCommand != nil || !replies.admitsCommand {
             return .tooManyOutstanding
@@ -270,7 +274,8 @@ package final class ClientHandler: ChannelDuplexHandler {
 
     private var pauseForMemory: ClientFlow.PauseReason? {
         guard isReplyBacklogTooLarge else { return nil }
-        // If the memory is only set aside for replies still to come, wait for those: their arrival processes the connection again.
+        // If the limit is reached only by the estimated size of replies that are still to come, the client is not slow. Just wait for those
+        // replies: their arrival resumes the connection.
         return replies.heldBytes > SharedBound.uncountedBytes ? .replyBacklog : .tooManyOutstanding
     }
 
@@ -281,7 +286,8 @@ package final class ClientHandler: ChannelDuplexHandler {
         return !memory.replyLimit.allowsMore(than: bytes, clients: gateway.connectedClients)
     }
 
-    /// Ends the connection if it holds a partly received request while such requests of all clients together exceed their limit.
+    /// Ends this connection with `-BUSY` if it has a partly received request, and all clients' partly received requests together exceed the
+    /// node's limit.
     private func enforceIncompleteRequestLimit() {
         guard memoryAccount.reportedBytes.unfinishedRequest > 0, memory.unfinishedRequestBytes > gateway.limits.incompleteRequestBytesMax,
             !flow.hasTakenLastRequest
@@ -293,7 +299,7 @@ package final class ClientHandler: ChannelDuplexHandler {
         updateMemoryAccount()
     }
 
-    // MARK: - Memory
+    // MARK: - Accounting for the client's memory
 
     private var memory: ClientMemory { gateway.shared.memory }
 
@@ -301,13 +307,13 @@ package final class ClientHandler: ChannelDuplexHandler {
         memory.hasCapacity(for: byteCount, besides: replies.heldBytes, clients: gateway.connectedClients)
     }
 
-    /// The estimated size of the replies to commands in flight. A blocked command does not count, so that clients which only wait for work
-    /// do not use up the capacity for other clients' replies.
+    /// The estimated size of the replies to commands in flight. A blocked command such as `BLPOP` does not count, so that idle blocked
+    /// clients do not use up the memory budget for other clients' replies.
     private var expectedReplyBytes: Int {
         waitingRequests.blockedCommand == nil ? pipelineOrder.inFlightCount * memoryAccount.replyEstimate.bytes : 0
     }
 
-    /// Reports the connection's buffered requests and replies to the node's totals.
+    /// Updates the node-wide memory totals with the current size of this connection's buffered requests and replies.
     private func updateMemoryAccount() {
         var held = HeldBytes()
         if isOpen {
@@ -333,9 +339,10 @@ package final class ClientHandler: ChannelDuplexHandler {
         watchForStall(context)
     }
 
-    // MARK: - Replies
+    // MARK: - Completing commands and sending their replies
 
-    /// Records the shard to which a command has gone. `shard` is nil for several shards, or none.
+    /// Records the shard to which a command was sent, for admission control and statistics. `shard` is nil if it went to several shards, or
+    /// none.
     func commandRouted(_ sequence: Int, to shard: Int?) {
         if isOpen { replies.commandRouted(sequence, to: shard) }
     }
@@ -345,15 +352,16 @@ package final class ClientHandler: ChannelDuplexHandler {
         completed(sequence, .service(reply), isQuery: isQuery)
     }
 
-    /// Completes a command with a reply that the gateway has made. The size of that reply says nothing about the next ones.
+    /// Completes a command with a reply that the gateway has made itself. Such a reply does not update the estimates of reply sizes, since
+    /// it says nothing about the size of a shard's answers.
     func completed(_ sequence: Int, withOwnReply reply: Reply) {
         pipelineOrder.commandCompleted()
         storeReply(sequence, .reply(reply), reply.byteCount, isQuery: true)
     }
 
     func completed(_ sequence: Int, _ answer: ReplyRing.Answer, isQuery: Bool) {
-        // The worker encodes a reply with many items. A reply above the output limit is left unencoded, since it will be refused: its items
-        // may share memory now, and encoding would copy each of them.
+        // Encode a reply with many items on the worker thread, to keep the event loop free. Skip that for a reply above the memory limit:
+        // it will be refused anyway, and encoding would copy items that so far share their memory.
         if answer.hasItems(atLeast: gateway.limits.longReplyItems), answer.byteCount <= gateway.limits.outputBytesMax,
             let work = WorkerOffload(gateway),
             let slot = replies.ring.waitingSlot(sequence)
@@ -374,8 +382,8 @@ package final class ClientHandler: ChannelDuplexHandler {
         if isQuery { pipelineOrder.readEnded(byteCount: byteCount) }
     }
 
-    /// Stores the reply if the memory limits allow it. Otherwise a query gets an error instead. The reply to a mutation can't be replaced
-    /// by an error, so its connection is marked to be closed.
+    /// Stores the reply for sending, if the memory limit on replies allows it. If not, a read is answered with an error instead. A write
+    /// has already taken effect and can't be reported as failed, so its connection is marked to be closed.
     private func storeReply(_ sequence: Int, _ answer: ReplyRing.Answer, _ byteCount: Int, isQuery: Bool) {
         guard replies.heldBytes + byteCount > SharedBound.uncountedBytes else { return storeReply(sequence, answer) }
         updateMemoryAccount()
@@ -385,7 +393,8 @@ package final class ClientHandler: ChannelDuplexHandler {
             memoryAccount.isOverLimit = true
             return storeReply(sequence, answer)
         }
-        // A reply above this limit fits only if the node has no other client. So the error says that it is too large, and not to retry.
+        // Answer "too large" and not `-BUSY`, which would invite a retry. A reply of this size could fit only if the node had no other
+        // client.
         guard byteCount <= memory.replyLimit.bytesMax else {
             let text: String = "a reply of \(byteCount) bytes is over the limit of \(memory.replyLimit.bytesMax): ask for less"
             return storeReply(sequence, .service(.failed(.tooLarge(text))))
@@ -416,7 +425,7 @@ package final class ClientHandler: ChannelDuplexHandler {
         gateway.counters.outputBytes += UInt64(byteCount)
     }
 
-    // MARK: - Messages from other clients
+    // MARK: - Pub/Sub messages and other pushes
 
     func push(_ message: Reply) {
         var bytes = ByteBuffer()
@@ -424,7 +433,8 @@ package final class ClientHandler: ChannelDuplexHandler {
         push(bytes)
     }
 
-    /// Sends a message that the client has subscribed to, between its replies.
+    /// Sends the client an encoded push, such as a Pub/Sub message, between two of its replies. A client with too large a backlog is
+    /// disconnected instead.
     func push(_ message: ByteBuffer) {
         guard isOpen, !flow.hasTakenLastRequest, relay == nil else { return }
         if replies.heldBytes + message.readableBytes > SharedBound.uncountedBytes {
@@ -449,10 +459,11 @@ package final class ClientHandler: ChannelDuplexHandler {
         scheduleProcessing()
     }
 
-    // MARK: - Closing
+    // MARK: - Closing the connection
 
     private func closeIfDone(_ context: ChannelHandlerContext) {
-        // A relay stays open after the client's half-close, since the other node still owes its replies.
+        // A connection that is relayed to another node (`DECREE RELAY`) stays open after the client's half-close, since that node still
+        // owes replies.
         guard relay == nil || flow.hasTakenLastRequest else { return }
         guard flow.beginClosingIfDone(hasReplies: !replies.ring.isEmpty || !replies.output.isEmpty) else { return }
         watchForStall(context)
@@ -466,8 +477,9 @@ package final class ClientHandler: ChannelDuplexHandler {
             guard let context = self.context, flow.isClosing || flow.pauseReason == .replyBacklog || !replies.output.isWritable else {
                 return
             }
-            // A suppressed read counts as sending, since the client had no chance to send. That excuse holds only if the gateway can go on
-            // with the client now, for example because closed connections have freed memory.
+            // Keep a client that reads no replies only if it is still sending. If the gateway itself stopped reading the socket, the client
+            // had no chance to send, so it counts as sending. Neither helps if memory is still too short for the gateway to go on with this
+            // client.
             let isHeldBack: Bool = flow.pauseReason == .replyBacklog && isReplyBacklogTooLarge && !mayRead
             let isSending: Bool = (stallWatch.hasClientSentInput || isReadHeldBack) && !isHeldBack
             guard isTaking || isSending else { return dropConnection(context) }

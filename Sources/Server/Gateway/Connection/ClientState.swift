@@ -21,11 +21,12 @@ final class ClientState {
     var name = ""
     var libraryName = ""
     var libraryVersion = ""
-    /// The size of the client's buffered requests and unread replies. Small amounts are not counted.
+    /// The size of the client's buffered requests and unsent replies. Amounts that are too small to count against the node's limits are
+    /// left at 0.
     var heldBytes = HeldBytes()
     /// The database that the client has chosen with `SELECT`.
     var database = Database.first
-    /// The database that the next request applies to. Within `MULTI`, that takes a queued `SELECT` into account.
+    /// The database that the next request applies to. Within `MULTI`, this is the one chosen by the last queued `SELECT`, if there is one.
     var requestDatabase: Database { transaction?.database ?? database }
     /// Whether the client has sent `READONLY`, which lets this datacenter's replica answer its reads.
     var readsLocally = false
@@ -37,13 +38,13 @@ final class ClientState {
     private(set) var isUnrestricted: Bool
     /// The name of the user whose ACL rules the client's scripts have to obey. Nil if the client may do everything.
     var restrictedUserName: [UInt8]? { isUnrestricted ? nil : Array((user?.name ?? "").utf8) }
-    /// Whether the client has logged in as a defined user.
+    /// Whether the client has authenticated as a configured ACL user. It stays false on a node that has no users configured.
     var hasAuthenticated = false
 
     /// Whether the client wants replies, as set by `CLIENT REPLY`.
     enum ReplyMode: Hashable {
         case on, off
-        /// The value is how many of the next commands get no reply.
+        /// After `CLIENT REPLY SKIP`: the given number of following commands get no reply.
         case skipping(Int)
     }
 
@@ -58,14 +59,14 @@ final class ClientState {
         }
     }
 
-    /// What the client has sent since `MULTI`; nil if it has sent none.
+    /// The commands that the client has queued since `MULTI`. Nil outside a transaction.
     var transaction: QueuedTransaction?
     /// The keys that the client watches, each with the version that it had at the `WATCH`.
     private(set) var watchedVersions: [WatchedKey] = []
     private var watchedKeys: Set<Key> = []
     /// The total size of the watched keys, including those of a `WATCH` that has no answer yet.
     var watchedByteCount: Int = 0
-    /// Increases each time the client stops watching. A `WATCH` that was sent under an earlier value is ignored when its answer comes.
+    /// Increases each time the client's watched keys are cleared. It lets a late answer to an earlier `WATCH` be recognized and ignored.
     private(set) var watchGeneration = 0
 
     /// The names of the channels and patterns that the client has subscribed to.
@@ -73,7 +74,8 @@ final class ClientState {
     /// The client's `CLIENT TRACKING` options. Nil while tracking is off.
     var tracking: Tracking.Mode?
 
-    /// The latest `XREADGROUP` that ran before it blocked, in order to register its consumer with the group, and when it did.
+    /// The last `XREADGROUP` that was run once without blocking to register its consumer with the group, and the time of that run. A
+    /// repetition of the command within a second skips the registration.
     var lastConsumerRegistration: (command: Command, at: NIODeadline)?
 
     var isSubscriber: Bool { !subscriptions.isEmpty && subscriptions.values.contains { !$0.isEmpty } }
@@ -85,8 +87,8 @@ final class ClientState {
         return (subscriptions[.channel]?.count ?? 0) + (subscriptions[.pattern]?.count ?? 0)
     }
 
-    /// Adds the keys of an answered `WATCH`, unless the client has stopped watching since it was sent in generation `number`. A key that is
-    /// watched already keeps its earlier version.
+    /// Adds the keys of a `WATCH` once the shards have reported their versions. Does nothing if the watched keys were cleared meanwhile, so
+    /// that `watchGeneration` has changed. A key that is watched already keeps its earlier version.
     func watch(_ keys: [WatchedKey], number: Int) {
         guard number == watchGeneration else { return }
         for key in keys where watchedKeys.insert(key.key).inserted { watchedVersions.append(key) }
@@ -110,7 +112,7 @@ final class ClientState {
         lastRequestAt = connectedAt
     }
 
-    /// `RESET`: back to the state after connecting. The library's name and version stay, as in Redis.
+    /// Implements `RESET`: returns to the state of a new connection. As in Redis, the client library's name and version are kept.
     func reset() {
         protocolVersion = .resp2
         name = ""
@@ -131,7 +133,7 @@ final class ClientState {
         if listenerKind == .socket { flags += "U" }
         let counts = [SubscriptionKind.channel, .pattern, .shardChannel].map { subscriptions[$0]?.count ?? 0 }
         let held = heldBytes.waitingRequests + heldBytes.unfinishedRequest
-        // Some clients read these fields by their positions in Redis 7.
+        // Keep the fields in the order of Redis 7, because some clients parse this line by position.
         return "id=\(id) addr=\(remoteAddress) laddr=\(localAddress) fd=\(id) name=\(name) age=\(age) idle=\(idle)"
             + " flags=\(flags.isEmpty ? "N" : flags) db=\(database.number) sub=\(counts[0]) psub=\(counts[1]) ssub=\(counts[2])"
             + " multi=\(transaction?.requests.count ?? -1) qbuf=\(held) qbuf-free=0 argv-mem=0"

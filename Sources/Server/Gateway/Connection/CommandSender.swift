@@ -8,7 +8,8 @@ import DecreeScripting
 import DecreeShardState
 import Synchronization
 
-/// Sends a connection's commands to the service when its `PipelineOrder` releases them, and passes the answers to its handler.
+/// Sends one connection's commands to the shards when `PipelineOrder` says that they are due, and passes the answers to the
+/// `ClientHandler`.
 struct CommandSender {
     let handler: ClientHandler
 
@@ -16,13 +17,13 @@ struct CommandSender {
     private var service: any CommandService { handler.gateway.service }
     private var connection: ConnectionID { handler.connection }
 
-    /// Whether a read of these keys is sent through the log, so that it keeps its order behind the connection's writes without waiting for
-    /// them. `query` is nil for a transaction.
+    /// Whether a read of these keys should be sent through the Paxos log, like a write. It then stays ordered behind the connection's
+    /// earlier writes without waiting for their replies. `query` is nil for a read-only transaction.
     func sendsReadThroughLog(_ query: Query? = nil, of keys: @autoclosure () -> [Key]) -> Bool {
         guard handler.pipelineOrder.allowsOthersAmongWrites, case let keys = keys(), let first = keys.first else { return false }
-        // A node without a table needs a higher feature level, since it gets the answer from the leader. Below level 5, a leader would
-        // limit that answer's size as it does a write's. Anything but `GET` needs level 6: every replica computes the answer, and those of
-        // release 0.5.0 would hold up the log for a long one.
+        // A node that stores no copy of the shard gets the answer from the leader, which requires a higher feature level of the shard.
+        // `GET` needs level 5: below it, the leader applies the size limit for a write's answer. Other reads need level 6: every replica
+        // computes the answer, and in release 0.5.0 a long read would stall the replica's log.
         let isGet = if case .get? = query { true } else { false }
         let needed: FeatureLevel = service.hasTable(for: first) ? .v3 : isGet ? .v5 : .v6
         let hasCredit = service.hasTable(for: first) || handler.pipelineOrder.hasReadCredit(for: handler.client?.lastCommand?.ordinal ?? 0)
@@ -30,12 +31,12 @@ struct CommandSender {
         return service.featureLevel(of: first) >= needed.rawValue && service.placement(of: keys) == .oneShard
     }
 
-    /// Whether the shard keeps this procedure in order with the connection's later commands. Below feature level 3 it does not: a procedure
-    /// that meets a conflict is sent again behind them.
+    /// Whether the shard runs this script before the connection's later commands in all cases. Older shards (below feature level 3) do not:
+    /// a script that conflicts with another write is retried after those commands.
     func shardKeepsOrder(of procedure: Procedure) -> Bool { service.featureLevel(of: procedure.keys.first) >= FeatureLevel.v3.rawValue }
 
-    /// Sends a read or a write whose reply is reserved. If it spans shards, or follows a command that does, it is held until the earlier
-    /// commands are answered.
+    /// Sends a read or a write, whose reply will have the position `sequence`. A command that spans shards, or follows one that does, is
+    /// held back until all earlier commands are answered.
     func execute(_ request: ServiceRequest, _ sequence: Int, completion: @escaping (ServiceReply) -> Void) {
         if case .command(let command) = request,
             handler.pipelineOrder.holdIfCrossShard((command, completion), isPlainRead: { service.isPlainRead($0) })
@@ -47,8 +48,8 @@ struct CommandSender {
 
     func sendHeldBeforeWrite() { while let step = handler.pipelineOrder.takeStepBeforeWrite() { perform(step) } }
 
-    /// Sends the held commands that no longer have to wait. Scripts and commands across shards are sent even after the connection has
-    /// closed, since a client need not wait for the replies to its writes.
+    /// Sends the held-back commands that no longer have to wait for earlier ones. Scripts and cross-shard commands are sent even if the
+    /// connection has closed, since a client may disconnect right after sending its writes and still expect them to run.
     func sendReleasedCommands() {
         guard handler.pipelineOrder.inFlightCount > 0 else { return }
         if let commands = handler.pipelineOrder.takeCrossShard(isPlainRead: { service.isPlainRead($0) }) {
@@ -85,8 +86,8 @@ struct CommandSender {
             let group = rest.prefix(PipelineOrder.readsPerEntryMax).prefix {
                 service.placement(of: [first] + $0.query.keys.all) == .oneShard
             }
-            // The group is empty if the map has changed since the first read was taken. That read is then sent alone, and gets its error
-            // from the service.
+            // `group` is empty if the shard boundaries have changed, so that the first read's keys are no longer in one shard. That read is
+            // then sent alone, and fails with the appropriate error.
             let reads = Array(group.isEmpty ? rest.prefix(1) : group)
             rest = rest.dropFirst(reads.count)
             let transaction = Transaction(conditions: [], commands: reads.map { .query($0.query) })
@@ -106,8 +107,8 @@ struct CommandSender {
 
     // MARK: Scripts
 
-    /// Starts a procedure whose reply is reserved: answers it inline if it only reads and nothing else is in flight, and otherwise sends it
-    /// or holds it for `PipelineOrder`.
+    /// Starts a script. One that is known to be read-only is answered inline if the connection has nothing else in flight. Any other is
+    /// sent now, or is held back until `PipelineOrder` knows what follows it in the pipeline.
     func run(_ script: PendingScript) {
         let record = gateway.scripts.history[script.procedure.name]
         let keepsOrder = shardKeepsOrder(of: script.procedure)
@@ -130,15 +131,16 @@ struct CommandSender {
         }
     }
 
-    /// Sends the procedure that a read has turned out to need. Later writes of the connection wait for its answer.
+    /// Resends a read that was too costly for the normal path, as a procedure that the leader runs like a script. The connection's later
+    /// writes wait for its answer.
     func run(fallback script: PendingScript) {
         handler.pipelineOrder.scriptBegan(script)
         perform(.run(script, at: nil))
     }
 
-    /// Returns the procedure in the form for feature levels below 3, in which each call carries its script's source. Returns nil if that
-    /// form is too large and this node knows the shard's level. The caller then uses the newer form, which waits for the level: a new shard
-    /// reaches it in a moment.
+    /// Converts the procedure for an older shard (below feature level 3), where each script call has to carry its source. Returns nil if
+    /// the result is too large and the shard's level is known. The caller then sends the current format, which is delayed until the shard
+    /// reaches level 3, as a new shard soon does.
     private func formBelowLevel3(of procedure: Procedure) -> Procedure? {
         let older = procedure.withSourcesInRequests
         let fits = Command.mutation(.procedure(older)).byteCount <= gateway.limits.commandBytesMax
@@ -151,7 +153,7 @@ struct CommandSender {
         if !script.isFirstRun { procedure.dropTexts() }
         let shard = service.execute(.command(.query(.script(ScriptRead(procedure)))), connection: connection) { reply in
             switch reply {
-            // An unavailable shard is final too: a second attempt through the log would wait for it just as long again.
+            // Do not retry through the log if the shard is unavailable: that attempt would only wait for the same timeout again.
             case .outcome(.value), .failed(.unavailable): handler.pipelineOrder.readEnded(script, with: reply)
             default: handler.pipelineOrder.readEnded(script, with: nil)
             }
@@ -188,7 +190,8 @@ struct CommandSender {
             if case .failed = reply, let client = handler.client { gateway.invalidateAfterFailedScript(client) }
             return handler.completed(script.sequence, reply, isQuery: false)
         }
-        // A run across shards is not recorded here, because the coordinator adds it to the history.
+        // Remember whether this run was read-only, to choose how the script is sent next time. For a run across shards, the transaction's
+        // coordinator records that instead.
         if !script.isAcrossShards { gateway.scripts.history.update(script.procedure.name) { $0.addRun(isRead: answer.couldBeRead) } }
         gateway.sendToMonitors(callsOf: answer)
         if let reads = answer.reads { handler.replies.ring.waitingSlot(script.sequence)?.trackedCommand?.scriptKeys = reads.keys }

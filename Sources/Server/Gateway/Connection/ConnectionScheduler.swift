@@ -1,6 +1,6 @@
 import NIOCore
 
-/// Decides when each connection of an event loop is processed next.
+/// Decides when each connection of an event loop next gets its turn to start requests and send replies.
 final class ConnectionScheduler {
     private let eventLoop: any EventLoop
     private let clock: CommandClock
@@ -11,7 +11,8 @@ final class ConnectionScheduler {
     private var lastReader: ObjectIdentifier?
     private var yieldedConnections: [ClientHandler] = []
     private var throttledConnections: [ClientHandler] = []
-    /// The connections that `CLIENT PAUSE` holds up, by their clients' ids. They resume in the order of their positions.
+    /// The connections that `CLIENT PAUSE` holds up, by their clients' ids. `position` is the order in which they were paused, and will
+    /// resume.
     private var pausedConnections: [UInt64: (position: Int, handler: ClientHandler)] = [:]
     private var lastPausePosition: Int = 0
     private var waitingForMemory: [UInt64: ClientHandler] = [:]
@@ -24,13 +25,14 @@ final class ConnectionScheduler {
 
     var isBatchScheduled: Bool { !readyConnections.isEmpty }
 
-    /// Records that this connection's socket was just read. Returns true if the loop's previous read was of the same connection, in which
-    /// case there are probably no other replies to batch with its own.
+    /// Records that this connection's socket was just read. Returns true if the event loop's previous read was from the same socket. The
+    /// connection is then probably the only active one, and gains nothing from delaying its replies to batch them.
     func recordRead(by handler: ClientHandler) -> Bool {
         exchange(&lastReader, with: ObjectIdentifier(handler)) == ObjectIdentifier(handler)
     }
 
-    /// Processes the connection after the event loop's current work, so that the replies of one iteration leave in one flush.
+    /// Queues the connection to be processed in the event loop's next task, so that all replies that become ready until then are sent in
+    /// one flush.
     func schedule(_ handler: ClientHandler) {
         readyConnections.append(handler)
         guard readyConnections.count == 1 else { return }
@@ -52,7 +54,8 @@ final class ConnectionScheduler {
         }
     }
 
-    /// Delays a connection whose commands were refused. Connections that are refused soon after each other continue together.
+    /// Resumes a connection after `throttleDuration`, because its commands were answered `-BUSY`. Connections that are throttled meanwhile
+    /// share the same timer, and resume with it.
     func throttle(_ handler: ClientHandler) {
         throttledConnections.append(handler)
         guard throttledConnections.count == 1 else { return }
@@ -67,7 +70,8 @@ final class ConnectionScheduler {
         pausedConnections[client.id] = (position: lastPausePosition, handler: handler)
     }
 
-    /// Schedules all paused connections, in the order in which they were paused. One that a pause still applies to calls `pause` again.
+    /// Schedules all paused connections, in the order in which they were paused. A connection that still has to wait will pause itself
+    /// again.
     func resumePaused() {
         let resumed = exchange(&pausedConnections, with: [:]).values.sorted { $0.position < $1.position }
         for entry in resumed { entry.handler.scheduleProcessing() }

@@ -1,10 +1,10 @@
 import DecreeRESP
 import NIOCore
 
-/// What admission control and the slow log need to know about the request that a connection has taken last.
+/// What admission control and the slow log need to know about the request that a connection is currently starting.
 struct CurrentRequest {
     var startedAt: NIODeadline = .uptimeNanoseconds(0)
-    /// The request's work in the units of `Admission`. For `EXEC`, the work of its whole transaction.
+    /// The request's estimated cost for admission control, where a short `SET` is 1. For `EXEC`, the cost of the whole transaction.
     private(set) var work: Int = 0
     private var slowLogCopies = RequestCopies()
     private var slowLogCopy: RequestCopies.Handle?

@@ -6,12 +6,12 @@ import DecreeRows
 import DecreeShardState
 import NIOCore
 
-/// Answers a connection's short reads inline from the table of a shard that this node leads, whichever event loop has the shard
-/// (docs/internals/reads.md). Such a read needs no `Action` and no reserved reply: its reply goes straight to the output.
+/// The fast path for short reads: answers them synchronously from the local SQLite file of a shard that this node leads, even if another
+/// event loop runs that shard (docs/internals/reads.md). The reply goes straight to the output buffer, bypassing the `ActionDispatcher`.
 ///
 /// A method that returns false has done nothing, and the read is then dispatched like any other command.
 final class ImmediateReads {
-    /// The longest key that is copied into `keyBuffer`. A longer key is not worth keeping a buffer for.
+    /// The longest key for the `GET` fast path, which copies it into `keyBuffer`. The limit keeps that per-connection buffer small.
     private static let keyBytesMax: Int = 256
 
     private let gateway: Gateway
@@ -19,8 +19,8 @@ final class ImmediateReads {
     private var lease: CheckedLease?
     /// Holds the key of the current `GET`. It is reused, so that a `GET` allocates nothing.
     private var keyBuffer: [UInt8] = []
-    /// Tells whether the node's memory limit allows a reply of this size. It is asked only once the output exceeds
-    /// `SharedBound.uncountedBytes`.
+    /// Returns whether the node's memory limit allows a reply of this size. It is not called while the client's buffered replies are too
+    /// small to count against that limit.
     private let hasCapacity: (_ byteCount: Int) -> Bool
     /// The approximate size of the last reply.
     private(set) var lastReplyByteCount: Int = 0
@@ -31,14 +31,14 @@ final class ImmediateReads {
         self.replies = replies
     }
 
-    /// The ordinal of the last read's shard.
+    /// The index of the shard that answered the last inline read.
     var shard: Int? { lease?.shard }
 
-    /// Makes the next read check the lease again. A check is valid only for reads that had arrived before it, so it is forgotten before
-    /// each batch of requests, and before each command that is dispatched.
+    /// Makes the next read check the leader's lease again. One check covers only the reads that had arrived before it. So it is discarded
+    /// before each batch of requests, and before each command that takes the normal path.
     func forgetLease() { lease = nil }
 
-    /// Answers `GET` by writing the value straight from the table to the output, without an intermediate copy.
+    /// Answers `GET` by writing the value straight from storage to the output buffer, without an intermediate copy.
     func answer(stringAt argument: UnsafeRawBufferPointer, _ client: ClientState) -> Bool {
         guard argument.count <= min(Self.keyBytesMax, gateway.parser.keyBytesMax), canAnswerInline(for: client),
             fitsInOutput(ReadPoint.lentBytesMax)
@@ -83,8 +83,8 @@ final class ImmediateReads {
         return true
     }
 
-    /// Whether the client's next read may be answered inline. No reply may be owed, since the read would overtake commands in flight. The
-    /// other conditions rule out features that only the `ActionDispatcher` handles.
+    /// Whether the client's next read may take the inline fast path. No earlier command may be unanswered, since the read would overtake
+    /// it. The other conditions rule out features that only the normal path implements, such as `CLIENT TRACKING`.
     private func canAnswerInline(for client: ClientState) -> Bool {
         replies.ring.isEmpty && client.replyMode == .on && client.tracking == nil && !client.readsLocally && !gateway.mayHoldBackCommands
     }

@@ -5,10 +5,11 @@ import NIOCore
 import NIOPosix
 import Synchronization
 
-/// `DECREE RELAY`: copies bytes between a client and another node's client port. It is the handler of the connection to that node.
+/// Implements `DECREE RELAY`, which turns this node into a proxy: it copies bytes between a client and another node's client port. This is
+/// the channel handler of the connection to that other node.
 ///
-/// The relay adds no credentials. The client does its own TLS handshake and login there, so it has only the rights that the other node
-/// gives it. Each side is read only while the other side takes its bytes.
+/// The relay adds no credentials. The client does its own TLS handshake and login with the other node, so it has only the rights that it
+/// gets there. For backpressure, each socket is read only while the opposite one is writable.
 final class NodeRelay: ChannelDuplexHandler {
     typealias InboundIn = ByteBuffer
     typealias OutboundIn = ByteBuffer
@@ -27,8 +28,8 @@ final class NodeRelay: ChannelDuplexHandler {
         self.node = node
     }
 
-    /// Connects to the other node, and answers the `DECREE RELAY` request whose reply has the number `sequence`. A failure ends the
-    /// client's connection, since its input may already hold requests for the other node.
+    /// Connects to the other node, and then answers the `DECREE RELAY` request. `sequence` is the position of that reply. A failure closes
+    /// the client's connection, since its input may already hold requests that are meant for the other node.
     static func open(to address: Address, for client: ClientHandler, _ sequence: Int) {
         let shared: SharedGateway = client.gateway.shared
         func fail(_ text: String) {
@@ -65,7 +66,7 @@ final class NodeRelay: ChannelDuplexHandler {
         }
     }
 
-    // MARK: - From the client
+    // MARK: - Forwarding from the client to the other node
 
     var canAcceptInput: Bool { node.isWritable }
 
@@ -81,7 +82,7 @@ final class NodeRelay: ChannelDuplexHandler {
         if exchange(&isReadHeldBack, with: false) { node.read() }
     }
 
-    // MARK: - From the other node
+    // MARK: - Forwarding from the other node to the client
 
     func read(context: ChannelHandlerContext) {
         if client.replies.output.isWritable, client.replies.output.isEmpty { context.read() } else { isReadHeldBack = true }

@@ -4,26 +4,26 @@ import DecreeRouting
 import DecreeShardState
 import DequeModule
 
-/// Keeps the order of one connection's pipeline without waiting between its commands (docs/internals/pipelines.md). Reads and procedures
-/// that stand among writes are sent in the same session as the writes, where each command names the one before it. Such a read goes through
-/// the log, and is called a logged read.
+/// Keeps one connection's pipelined commands in order, with as little waiting between them as possible (docs/internals/pipelines.md). A
+/// shard applies a connection's writes in order, because each names its predecessor. A read or script that stands between writes is sent
+/// through the Paxos log in the same way, so it need not wait for their replies.
 ///
-/// How a read or a procedure is sent depends on what follows it. So it is held until a write comes, or until the input has no more
-/// requests. This is a plain value: it is told of commands and answers, and returns the `Step`s that `CommandSender` carries out.
+/// How a read or a script is best sent depends on what follows it. So it is held back until a write follows, or until the input has no more
+/// requests. This type does no I/O: it is told of commands and answers, and returns instructions for `CommandSender`.
 package struct PipelineOrder {
-    /// How a command is ordered in a pipeline. Consecutive commands of one kind are in flight together. A command of another kind waits for
-    /// all of them.
+    /// Classifies commands by what they may overlap with. Consecutive commands of one class can be in flight together. A command of another
+    /// class waits until they are all answered.
     package enum Kind {
         case query
-        /// A write, or a command that goes through the log to keep its order with writes.
+        /// A write, or a read or script that is sent through the log to stay in order with the writes around it.
         case mutation
-        /// A script, or a transaction with scripts, in a pipeline that has nothing else.
+        /// A script, or a transaction that contains scripts, while the connection has only scripts in flight.
         case procedure
-        /// A write of several shards, without scripts. Consecutive ones are passed to the service together.
+        /// A write to several shards, without scripts. Consecutive ones are handed to the router as one batch.
         case crossShard
-        /// `SCAN`, `DBSIZE` or `RANDOMKEY`, where a read of named keys could overtake it.
+        /// A read of the whole keyspace (`SCAN`, `DBSIZE` or `RANDOMKEY`) that a later read of single keys could otherwise overtake.
         case keyspace
-        /// Waits for all earlier commands, and all later ones wait for it.
+        /// A command that waits for all earlier commands, and for which all later commands wait.
         case alone
     }
 
@@ -40,45 +40,49 @@ package struct PipelineOrder {
         case publish(Publication, sequence: Int)
     }
 
-    /// Up to this many consecutive reads share one log entry. If a pipeline ends with more, they wait for its writes instead, and then need
-    /// no entry.
+    /// The most consecutive reads that share one log entry. If a pipeline ends with more reads than this, they bypass the log instead, and
+    /// wait for the replies to the writes before them.
     static let readsPerEntryMax: Int = 8
-    /// Limits the estimated size of the answers to a connection's logged reads and procedures. Every replica computes the answers of log
-    /// entries, and holds them in memory until its batch ends.
+    /// Limits the estimated total size of the replies to the reads and scripts that one connection sends through the log. The limit is
+    /// needed because every replica computes those replies, and keeps them in memory while it applies a batch of entries.
     private static let loggedBytesMax: Int = 8 << 20
-    /// How many procedures one connection may have in flight. A leader runs them one after the other, so more would keep other clients'
-    /// scripts waiting for too long.
+    /// How many scripts one connection may have in flight. A leader runs scripts one at a time, so more would keep other clients' scripts
+    /// waiting for too long.
     private static let proceduresMax: Int = 96
-    /// A command that has not read on this connection lately may use the read credit only while that is at most this. Small replies to
-    /// `GET` say nothing about the size of those to `LRANGE`.
+    /// A read command that this connection has not used lately is sent through the log only while `creditsForReadsThroughLog` is at most
+    /// this. So it can't spend many credits that another command has earned: small replies to `GET` say nothing about those to `LRANGE`.
     private static let inheritedCreditMax = 12
 
     private(set) var currentKind: Kind = .query
-    /// How many commands have begun and are not answered, including those that are held here.
+    /// How many commands have begun and are not answered, including those that are still held back and unsent.
     package private(set) var inFlightCount: Int = 0
     private var procedureCount: Int = 0
-    /// How many of the procedures need a log entry. While there is one, the other procedures go through the log too, to keep their order.
+    /// How many unanswered scripts have to go through the log, because they may write. While there is one, read-only scripts go through the
+    /// log too, to stay in order with it.
     private var loggedProcedureCount = 0
     private var loggedReadCount: Int = 0
-    /// The reply sequence of the last command that has begun.
+    /// The sequence number of the last command that has begun, which is its position in the connection's order of replies.
     private var lastSequence: Int = 0
-    /// The estimated size of a reply to a read or a procedure. Its initial value lets a new connection have about 32 of them among its
-    /// writes (`loggedBytesMax`).
+    /// The estimated size of a reply to a read or a script. It starts at 256 KiB, so that `replyBytesThroughLogMax` lets a new connection
+    /// send about 32 reads or scripts between its writes.
     var replyEstimate = ReplyEstimate(valueBytesMax: 256 << 10)
-    /// How many more reads may go through the log if this node has no table of the shard. Their answers come from the leader on the stream
-    /// that carries the outcomes of all writes, so a pipeline has to earn this credit with small replies.
+    /// How many more reads the connection may send through the log, if this node stores no copy of the shard. The leader then sends their
+    /// replies over the link that also carries the results of all writes, where large replies would delay those. So small replies earn
+    /// credits, and a large one cancels them all.
     private var remoteReadCredit: Int = 1
-    /// The commands that have read since the last large reply, as one bit for each command ordinal modulo 64.
+    /// Which read commands (`GET`, `LRANGE`, …) the connection has used since its last large reply. Each has the bit
+    /// `statisticsIndex % 64`.
     private var recentReadCommandBits: UInt64 = 0
 
     private var heldReads: [Read] = []
     private var heldScripts: Deque<PendingScript> = []
-    /// The scripts that have been sent as reads, in the hope that they write nothing. In the pipeline they come before `heldScripts`.
+    /// The scripts that were sent as reads, bypassing the log, because they probably write nothing. In the pipeline they come before
+    /// `heldScripts`.
     private var scriptsSentAsReads: Deque<PendingScript> = []
     private var heldPublications: Deque<(publication: Publication, sequence: Int)> = []
-    /// A command across shards, and the commands that follow it. They are held until all earlier commands are answered.
+    /// A command that spans shards, and the commands that follow it. They are held back until all earlier commands are answered.
     private var heldCrossShardCommands: [PipelinedCommand] = []
-    /// Whether a command across shards is held or may be in flight.
+    /// Whether a command that spans shards is held back, or might still be in flight. Later commands are then held back behind it.
     private var hasCrossShard: Bool = false
     /// A script that has turned out to need keys of another shard. It runs again, across shards, once all earlier commands are answered.
     private var scriptNeedingOtherShard: PendingScript?
@@ -87,32 +91,33 @@ package struct PipelineOrder {
 
     var isAtProcedureLimit: Bool { procedureCount >= Self.proceduresMax }
 
-    /// Whether writes are in flight, or will be once the held procedures are sent.
+    /// Whether the connection has writes in flight, or has only unsent scripts, which can still be sent in order with writes.
     private var hasWrites: Bool {
         inFlightCount > 0 && (currentKind == .mutation || currentKind == .procedure && inFlightCount == heldScripts.count)
     }
 
-    /// Whether a read or a procedure may be sent along with the writes. Otherwise it waits for their answers, which slows its client down.
+    /// Whether one more read or script may be sent through the log between the writes in flight. If not, it waits for their replies, which
+    /// slows down a client with large replies.
     var allowsOthersAmongWrites: Bool {
         hasWrites && (heldReads.count + loggedReadCount + procedureCount) * replyEstimate.bytes < Self.loggedBytesMax
     }
 
-    /// Whether a real write is in flight, and not only logged reads and procedures. Behind logged reads alone, a read waits: on a busy
-    /// connection each would otherwise draw the next into the log, for ever.
+    /// Whether an actual write is in flight, and not only reads and scripts that were sent through the log. A new read goes through the log
+    /// only behind an actual write. Otherwise each read on a busy connection would follow the previous one into the log, for ever.
     var hasPlainWrites: Bool { currentKind == .mutation && inFlightCount > heldReads.count + loggedReadCount + procedureCount }
 
-    /// Whether a `PUBLISH` is held. A later script or transaction then has to wait: it publishes when it is answered, and so would overtake
-    /// the held messages.
+    /// Whether a `PUBLISH` is held back behind earlier writes. A later script or transaction then has to wait, because its own messages
+    /// could otherwise be published before that one.
     var holdsPublications: Bool { !heldPublications.isEmpty }
 
     func hasReadCredit(for ordinal: Int) -> Bool {
         remoteReadCredit > 0 && (remoteReadCredit <= Self.inheritedCreditMax || recentReadCommandBits & (1 &<< UInt64(ordinal)) != 0)
     }
 
-    /// Whether a command of this kind need not wait for those in flight.
+    /// Whether a command of this ordering class can start now, without waiting for the commands in flight.
     func admits(_ next: Kind) -> Bool { inFlightCount == 0 || next == currentKind && next != .alone || next == .mutation && hasWrites }
 
-    // MARK: Events
+    // MARK: Recording commands as they begin, are held back and end
 
     /// Counts a command as in flight. Returns false instead if it has to wait for earlier commands.
     package mutating func begin(_ next: Kind, sequence: Int) -> Bool {
@@ -140,14 +145,15 @@ package struct PipelineOrder {
         invariant(0 <= loggedProcedureCount && loggedProcedureCount <= procedureCount, "a script ends once")
     }
 
-    /// Records the result of a script that was sent as a read. `reply` is nil if the script has turned out to need a log entry.
+    /// Records the result of a script that was sent as a read, bypassing the log. `reply` is nil if that attempt has failed, for example
+    /// because the script writes. The script is then sent again through the log.
     mutating func readEnded(_ script: PendingScript, with reply: ServiceReply?) {
         guard script.state == .probablyReadOnly else { return }
         if let reply { script.state = .answeredAsRead(reply) } else { recallScriptsSentAsReads() }
     }
 
-    /// Takes back all scripts that were sent as reads, to send them through the log, where they keep their order with a script that writes.
-    /// A read has no effect, so their answers can be ignored.
+    /// Queues all scripts that were sent as reads to be sent again through the log, where they stay in order with a script that writes.
+    /// Running them twice is safe: the first attempt wrote nothing, and its answer is ignored.
     private mutating func recallScriptsSentAsReads() {
         while let script = scriptsSentAsReads.popLast() {
             script.state = .needsLogEntry
@@ -182,7 +188,8 @@ package struct PipelineOrder {
     /// Holds a `PUBLISH` until all earlier commands are answered. Later writes do not wait for it.
     mutating func hold(_ publication: Publication) { heldPublications.append((publication, lastSequence)) }
 
-    /// Holds a command that spans shards, or follows one that does. Returns false for any other command.
+    /// Holds back a command that spans shards, or follows one that does, until the earlier commands are answered. Returns false, and does
+    /// nothing, for any other command.
     mutating func holdIfCrossShard(_ command: PipelinedCommand, isPlainRead: (Command) -> Bool) -> Bool {
         guard currentKind == .crossShard || currentKind == .query, hasCrossShard || !isPlainRead(command.command) else { return false }
         hasCrossShard = true
@@ -190,8 +197,8 @@ package struct PipelineOrder {
         return true
     }
 
-    /// Holds a script that has turned out to need another shard, to run it again. Returns false if later commands have begun, since the
-    /// second run would then come after them.
+    /// Holds back a script that has turned out to need keys of another shard, so that it is run again across shards. Returns false if later
+    /// commands have already begun, since the second run would be out of order with them.
     mutating func hold(strayed script: PendingScript) -> Bool {
         guard script.sequence == lastSequence else { return false }
         scriptNeedingOtherShard = script
@@ -199,7 +206,7 @@ package struct PipelineOrder {
         return true
     }
 
-    // MARK: Steps
+    // MARK: Releasing held-back commands to `CommandSender`
 
     mutating func takeScriptStep() -> Step? {
         guard procedureCount > 0 else { return nil }
@@ -209,13 +216,15 @@ package struct PipelineOrder {
             let position: Procedure.Position = currentKind == .mutation ? .amongCommands : .amongProcedures
             return heldScripts.popFirst().map { .run($0, at: position) }
         }
-        // The held scripts are tried as reads. Like other reads, they wait until the scripts that went through the log are answered.
+        // No held-back script is known to write, so try the next one as a read. Like any read that bypasses the log, it first waits until
+        // the scripts that were sent through the log are answered.
         guard procedureCount == scriptsSentAsReads.count + heldScripts.count, let script = heldScripts.popFirst() else { return nil }
         scriptsSentAsReads.append(script)
         return .tryAsRead(script)
     }
 
-    /// Returns what has to be sent before the next write, one step with each call.
+    /// Returns the next instruction for the held-back scripts and reads that precede a new write, or nil if none is left. They all have to
+    /// be sent before that write.
     mutating func takeStepBeforeWrite() -> Step? {
         if let step = takeScriptStep() { return step }
         guard !heldReads.isEmpty else { return nil }
@@ -223,8 +232,8 @@ package struct PipelineOrder {
         return .sendReadsThroughLog(exchange(&heldReads, with: []))
     }
 
-    /// Returns the next step for the held commands when no further request can be taken, or nil if they have to wait. `firstOwed` is the
-    /// sequence number of the oldest reply that has not been written.
+    /// Returns the next instruction for the held-back commands, or nil if they still have to wait. It is called once the connection has
+    /// started all requests that it can. `oldestOwedReply` is the sequence number of the oldest reply that the client has not been sent.
     mutating func takeStep(firstOwed: Int) -> Step? {
         if scriptNeedingOtherShard?.sequence == firstOwed { return scriptNeedingOtherShard.take().map(Step.runAcrossShards) }
         if heldPublications.first?.sequence == firstOwed {
@@ -239,7 +248,7 @@ package struct PipelineOrder {
         return .sendPlainReads(exchange(&heldReads, with: []))
     }
 
-    /// Returns the held commands across shards, once all earlier ones are answered.
+    /// Removes and returns `heldCrossShardCommands` once all earlier commands are answered. Returns nil until then.
     mutating func takeCrossShard(isPlainRead: (Command) -> Bool) -> [PipelinedCommand]? {
         guard !heldCrossShardCommands.isEmpty, inFlightCount == heldCrossShardCommands.count else { return nil }
         hasCrossShard = heldCrossShardCommands.contains { !isPlainRead($0.command) }

@@ -1,9 +1,10 @@
-/// Decides whether a connection has to be queued with the `ConnectionScheduler`, or will be processed anyway. The three flags are not one
-/// enum because they overlap: a queued connection may be read from, and a read takes requests.
+/// Tells whether a connection with a reply to send has to be queued with the `ConnectionScheduler`, or is about to be processed anyway.
+/// These are three flags and not one enum, because several can be true at the same time.
 struct ProcessingSchedule {
-    /// Whether the channel is delivering input. The connection is processed when that read completes.
+    /// Whether the channel is in the middle of a socket read. The connection need not be queued then, since it is processed when the read
+    /// completes.
     var isReading: Bool = false
-    /// Whether the connection is taking requests from its input. It is processed after the last of them.
+    /// Whether the connection is starting its buffered requests. It need not be queued then, since it is processed after the last of them.
     var isTakingRequests: Bool = false
     private var isQueued: Bool = false
 

@@ -2,16 +2,17 @@ import DecreeCommands
 import DecreeRESP
 import NIOCore
 
-/// Buffers a connection's input, and turns its requests into actions.
+/// Buffers a connection's input, and turns each complete request into an `Action`.
 ///
-/// This is a class because a command may close its own connection, which discards the input, while its request is being interpreted.
+/// This is a class because it is reentrant: a command may close its own connection, which discards the input while that command is being
+/// interpreted.
 final class RequestReader {
     var currentRequest = CurrentRequest()
 
     private let gateway: Gateway
     private var input = ByteBuffer()
     private var scanner: RequestScanner
-    /// The long request at the start of the input, once the worker has parsed it.
+    /// The parsed form of the long request at the start of the input, once the worker thread has finished parsing it.
     private var parsedLongRequest: ParsedRequest?
     private(set) var isParsing: Bool = false
 
@@ -37,11 +38,11 @@ final class RequestReader {
     func takeInput() -> ByteBuffer { exchange(&input, with: ByteBuffer()) }
 
     enum NextRequest {
-        /// The input holds no complete request, or the worker has begun to parse it.
+        /// The input holds no complete request, or the request is long and is being parsed on the worker thread.
         case notReady
         /// The request was empty, and gets no reply.
         case empty
-        /// The request was a read that was answered inline. Its reply is in the output already.
+        /// The request was a short read that the fast path has already answered. Its reply is in the output buffer.
         case answeredInline
         case action(Action)
     }
@@ -71,8 +72,8 @@ final class RequestReader {
         return taken
     }
 
-    /// Hands a long request to the worker for parsing, and returns whether that worked. The request stays in the input, and is checked and
-    /// counted only when it is taken.
+    /// Hands a long request to the worker thread for parsing, and returns whether the worker accepted it. The request stays in the input.
+    /// Its ACL check and its statistics follow when it is started, after parsing.
     private func beginParsing(for client: ClientState, _ handler: ClientHandler) -> Bool {
         guard parsedLongRequest == nil, let work = WorkerOffload(gateway) else { return false }
         isParsing = work.parse(input, scanner, of: client) { [self] request in

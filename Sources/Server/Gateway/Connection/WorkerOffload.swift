@@ -5,8 +5,8 @@ import DecreeReplica
 import DecreeRows
 import NIOCore
 
-/// The result of parsing a long request on the `GatewayWorker`. It is a class, so that ordinary requests, which have no such result, pass
-/// only a nil reference.
+/// The result of parsing a long request on the `GatewayWorker`. It is a class so that the optional parameter that carries it costs only a
+/// nil pointer for ordinary requests.
 final class ParsedRequest: Sendable {
     let result: Result<ParsedCommand, RequestError>
 
@@ -18,15 +18,15 @@ struct WorkerOffload {
     private let worker: GatewayWorker
     private let gateway: Gateway
 
-    /// Returns nil if the node has no worker or the worker is full. The event loop then has to do the work itself.
+    /// Returns nil if the node has no worker thread, or its queue is full. The caller then has to parse or encode on the event loop.
     init?(_ gateway: Gateway) {
         guard let worker: GatewayWorker = gateway.shared.worker, worker.hasCapacity else { return nil }
         self.worker = worker
         self.gateway = gateway
     }
 
-    /// Parses the request that `scanner` has found in `input`, on the worker. Returns false, and does nothing, if it is no data command or
-    /// the client is within `MULTI`.
+    /// Parses the request that `scanner` has found in `input`, on the worker thread. Returns false, and does nothing, if it is not a
+    /// command on keys, or if the client is within `MULTI`.
     func parse(_ input: ByteBuffer, _ scanner: RequestScanner, of client: ClientState, completion: @escaping (ParsedRequest) -> Void)
         -> Bool
     {
@@ -74,7 +74,8 @@ extension ReplyRing.Answer {
 }
 
 extension Outcome {
-    /// Counts the outcome's items, including nested ones. It may stop counting once it has reached `limit`.
+    /// Counts the items in this command result, including nested ones. To save time, it stops counting nested items once it has reached
+    /// `limit`.
     fileprivate func itemCount(upTo limit: Int) -> Int {
         switch self {
         case .values(let values): return values.count

@@ -5,7 +5,8 @@ import DecreeRows
 import DecreeShardState
 import DecreeSharding
 
-/// A request that the shard's leader runs as a procedure: a script, a function, or a command that can't go into the log as it is.
+/// A request that the shard's leader runs first, so that only its effects go into the log. It is a script, a function, or a command that is
+/// too large or costly to be applied from the log by every replica.
 struct ProcedureRequest {
     let arguments: CopiedArguments
     /// The source of the script that the request names by its hash.
@@ -15,11 +16,12 @@ struct ProcedureRequest {
 
 /// What the gateway has to do for a request. Large cases are boxed, so that an action is cheap to copy.
 enum Action {
-    /// A read. If it may turn out to need a procedure, `orElse` has the request's arguments to build that from.
+    /// A read. Some costly reads can be refused by the shard, and are then run by the leader like a script. For those, `orElse` keeps the
+    /// request's arguments.
     indirect case query(ServiceRequest, ReplyForm, orElse: CopiedArguments? = nil)
     indirect case mutation(Mutation, ReplyForm)
     indirect case blocked(BlockedRequest)
-    /// `WATCH`: reads the slot at which each of these keys was last written, for `EXEC` to compare.
+    /// `WATCH`: fetches each key's version, which is the log position of its last write, for `EXEC` to compare.
     case watch([[UInt8]])
     indirect case executeTransaction(QueuedTransaction)
     indirect case subscription(Gateway.SubscriptionChange, SubscriptionKind)
@@ -33,7 +35,7 @@ enum Action {
     /// `DECREE RELAY`: forwards the connection's further bytes to another node's client port.
     indirect case relay(to: Address)
     case reply(Reply)
-    /// A reply that comes once other event loops have contributed to it. `isLast` closes the connection after it.
+    /// A reply that other event loops have to contribute to, as for `CLIENT LIST`. If `isLast` is set, the connection closes after it.
     case gatheredReply(GatheredReply, isLast: Bool)
     /// A reply that is given only once the client's earlier writes are answered, as for `WAIT`.
     case replyAfterWrites(Reply)
@@ -46,7 +48,8 @@ enum Action {
         if case .mutation(let mutation) = command { self = .mutation(mutation, form) } else { self = .query(.command(command), form) }
     }
 
-    /// With `isLocal`, a read is answered from this datacenter's own table.
+    /// Makes the action for a parsed command. With `isLocal` (after `READONLY`), a read is answered by this datacenter's replica, and not
+    /// by the leader.
     init(_ parsed: ParsedCommand, isLocal: Bool) {
         func query(_ query: Query) -> ServiceRequest { isLocal ? .localQuery(query) : .command(.query(query)) }
         switch parsed {

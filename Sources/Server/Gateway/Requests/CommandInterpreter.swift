@@ -19,8 +19,8 @@ final class CommandInterpreter {
 
     var transactionQueue: TransactionQueue { TransactionQueue(gateway: gateway, client: client) }
 
-    /// Returns the action for a request, or nil if `reads` has answered the request inline. `parsed` is given if the worker has parsed the
-    /// request already.
+    /// Returns the action for a request, or nil if the fast path `reads` has already answered it. `parsed` is the result of parsing a long
+    /// request on the worker thread, if that was done.
     func interpret(_ arguments: Arguments, parsed: ParsedRequest? = nil, reads: ImmediateReads? = nil) -> Action? {
         gateway.counters.commands += 1
         gateway.commandRate.add(at: client.lastRequestAt)
@@ -79,8 +79,8 @@ final class CommandInterpreter {
         do { return try handler(arguments, client, gateway) } catch { throw RequestError(thrown: error) }
     }
 
-    /// Carries out a queued command that does not concern keys, and returns its reply. If other event loops have to contribute to the
-    /// reply, it is passed to `later`, and null is returned as a placeholder.
+    /// Runs a keyless command of a transaction, such as `SELECT`, and returns its reply. If the reply needs input from other event loops,
+    /// `later` gets the pending reply, and the result is a null placeholder.
     func reply(to arguments: Arguments, later: (GatheredReply) -> Void) -> Reply {
         isRunningQueuedRequest = true
         defer { isRunningQueuedRequest = false }
@@ -91,7 +91,7 @@ final class CommandInterpreter {
             return .null
         // Subscribe only if the connection is still open, since nothing would remove the subscription of a closed one.
         case .subscription(let change, let kind)? where gateway.handlers[client.id] != nil:
-            // As in Redis, each channel has a reply, although the transaction counts only one.
+            // As in Redis, write one reply for each channel, although the array that `EXEC` returns counts the command as one element.
             return .written(gateway.changeSubscriptions(change, kind, of: client).flatMap { $0.bytes(as: client.protocolVersion) })
         default: return .error("ERR this command can't be part of a transaction")
         }
@@ -117,8 +117,8 @@ final class CommandInterpreter {
     }
 
     private func unknownCommand(_ arguments: Arguments) -> Action {
-        // These words begin lines of an HTTP request, as from a browser that was lured into sending one here. Hang up, since its body may
-        // hold commands.
+        // `POST` and `Host:` begin lines of an HTTP request, which an attacker can make a browser send to this port. Hang up, since the
+        // request's body may contain Redis commands.
         if arguments.isWord(0, "POST") || arguments.isWord(0, "HOST:") { return .hangUp }
         var list = ""
         for index in 1..<arguments.count where list.utf8.count < 128 {

@@ -1,13 +1,13 @@
 import DecreeRESP
 
-/// A command's name in upper case, packed into 64-bit integers, so that it is compared and hashed without its bytes.
+/// A command's name in upper case, packed into three 64-bit integers, so that it can be compared and hashed without a loop over its bytes.
 struct CommandName: Equatable, Sendable {
     private let high: UInt64
     private let middle: UInt64
     private let low: UInt64
 
-    /// Returns nil for more than 24 bytes, since no command's name is that long. Also returns nil if the first byte is zero, since the
-    /// packed form could not tell that name from the one without it.
+    /// Returns nil for more than 24 bytes, since no command's name is that long. Also returns nil if the first byte is zero, since leading
+    /// zeros vanish in the packed form, and "\0GET" would equal "GET".
     init?(_ bytes: UnsafeRawBufferPointer) {
         guard bytes.count <= 24, bytes.first != 0 else { return nil }
         var high = UInt64(0)

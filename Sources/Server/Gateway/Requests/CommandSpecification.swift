@@ -3,7 +3,7 @@ import DecreeRESP
 import DecreeScripting
 import Synchronization
 
-/// A command that the gateway answers: its description and its implementation. Dispatch, ACLs and the statistics all use it.
+/// A Redis command that the gateway supports: its metadata and its implementation. Dispatch, ACLs and the statistics all use it.
 @dynamicMemberLookup
 final class CommandSpecification: Sendable {
     /// Implements a command. It is called only with a number of arguments that the command's arity allows, and throws `RequestError`.
@@ -12,31 +12,31 @@ final class CommandSpecification: Sendable {
     struct Traits: OptionSet {
         let rawValue: UInt8
 
-        /// The command takes effect immediately, even after `MULTI`.
+        /// The command runs immediately even after `MULTI`, instead of being queued.
         static let isNeverQueued = Traits(rawValue: 1)
         /// The command is allowed for a RESP2 client that has subscribed. Most commands are not, since such a client can't tell their
         /// replies from messages.
         static let isAllowedToSubscribers = Traits(rawValue: 2)
-        /// ACLs check the command's first argument as a channel. With the next two traits, they check all arguments as channels or as
-        /// patterns.
+        /// The command's first argument is a Pub/Sub channel, which the client's ACL rules have to allow.
         static let namesOneChannel = Traits(rawValue: 4)
         static let namesChannels = Traits(rawValue: 8)
         static let namesPatterns = Traits(rawValue: 16)
-        /// The command is `GET`: its reply is the string stored at its only argument, so it can be answered without being parsed.
+        /// The command is `GET`, which has a fast path that skips the parsing of arguments.
         static let returnsString = Traits(rawValue: 32)
     }
 
     let description: CommandDescription
     /// The definition of a command that works on keys. Nil for a command that the gateway implements itself.
     let dataCommand: DataCommand?
-    /// The gateway's own implementation of the command. Nil for a data command, and for a container of subcommands.
+    /// The gateway's own implementation of the command. Nil for a command on keys (see `dataCommand`), and for one that only groups
+    /// subcommands.
     let handler: Handler<Action>?
-    /// Returns what the command contributes to a transaction. It runs when the command is queued, and again for `EXEC`. If it is missing or
-    /// returns nil, `handler` runs after the commit, and the client's later requests wait until then. Commands that applications pipeline
-    /// in transactions define this to avoid that wait.
+    /// Returns what `EXEC` does for this command within a transaction. It is called when the command is queued, and again at `EXEC`. If it
+    /// is nil or returns nil, `handler` runs after the commit instead, and the client's later requests have to wait for that. Commands that
+    /// applications often pipeline in transactions define it, to avoid that wait.
     let prepare: Handler<QueuedTransaction.Step?>?
     let traits: Traits
-    /// How a procedure, such as a script, carries the command out. Nil if it can't.
+    /// How the command is carried out when a script calls it. Nil if scripts can't call it.
     let scriptRole: ScriptRole?
     let subcommands: [CommandSpecification]
     /// The command's number among all commands and subcommands, by which the statistics are indexed.
@@ -68,8 +68,8 @@ final class CommandSpecification: Sendable {
         self.subcommands = subcommands
     }
 
-    /// Makes a container of subcommands, such as `OBJECT`. Besides `own`, it gets the subcommands that the catalog of data commands defines
-    /// for it.
+    /// Makes a command that only groups subcommands, such as `OBJECT`. Its subcommands are `own`, plus those in `Catalog` that work on
+    /// keys, such as `OBJECT ENCODING`.
     convenience init(
         container name: String, _ group: CommandDescription.Group, since: String, _ summary: String, _ own: [CommandSpecification]
     ) {
@@ -110,6 +110,6 @@ extension [CommandDescription.Flag] {
     static let anytime: Self = [.noscript, .loading, .stale]
     static let administrative: Self = [.admin] + anytime
     static let fastWhileLoadingOrStale: Self = [.loading, .stale, .fast]
-    /// A client may send such a command before it authenticates, and while the server is busy.
+    /// The flags of a command that a client may send before it has authenticated, and while the server is busy.
     static let handshake: Self = anytime + [.fast, .noAuth, .allowBusy]
 }

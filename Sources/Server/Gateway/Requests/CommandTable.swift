@@ -15,8 +15,8 @@ enum CommandTable {
 
     private static let bucketCount: Int = 1024
 
-    /// A hash table of the commands, with open addressing and linear probing. A `Dictionary`'s hash function would cost a tenth of a
-    /// pipelined read.
+    /// A hash table of the commands, with open addressing and linear probing. It is not a `Dictionary`, whose hashing would take a tenth of
+    /// the time of a pipelined `GET`.
     private static let byName: [(name: CommandName, command: CommandSpecification)?] = {
         precondition(all.count <= bucketCount / 2, "a look-up soon meets an empty place")
         var table: [(name: CommandName, command: CommandSpecification)?] = Array(repeating: nil, count: bucketCount)

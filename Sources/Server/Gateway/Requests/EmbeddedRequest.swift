@@ -9,8 +9,8 @@ import DecreeScripting
 import DecreeShardState
 import NIOCore
 
-/// A request of the program that embeds the node. It is interpreted like that of a client with all rights. It belongs to no connection's
-/// pipeline, so it is not ordered with other requests.
+/// A request from a program that embeds the node as a library, and so has no connection. It is interpreted as if from a client with all
+/// rights. It is not ordered with other requests, since it is part of no pipeline.
 package final class EmbeddedRequest {
     private let gateway: Gateway
     private let client: ClientState
@@ -18,7 +18,7 @@ package final class EmbeddedRequest {
     private var blockedCommand: BlockedCommand?
     private var mayWrite = false
 
-    /// `completion` gets a failure, or a value with the reply in RESP2.
+    /// Starts the request. `completion` gets either a failure, or a value that holds the reply encoded as RESP2.
     package init(_ words: [Bytes], _ gateway: Gateway, completion: @escaping (ServiceReply) -> Void) {
         self.gateway = gateway
         self.completion = completion
@@ -93,8 +93,8 @@ package final class EmbeddedRequest {
         for publication in answer.publications { _ = gateway.publish(publication) }
         guard answer.reply.first == UInt8(ascii: "-") else { return finish(.written(answer.reply)) }
         let error = String(decoding: answer.reply.dropFirst().dropLast(2), as: UTF8.self)
-        // Report a script's error as indeterminate: as in Redis, the script keeps what it wrote before the error. The error's text can't
-        // rule that out, since a script can choose it.
+        // Report a script's error as "outcome unknown", because a script keeps what it wrote before it failed, as in Redis. The error's
+        // text is no proof that nothing was written, since a script can return any text.
         finish(.failed(.indeterminate(error)))
     }
 

@@ -2,8 +2,8 @@ import DecreeHashing
 import DecreeRows
 import DecreeShardState
 
-/// Encodes and decodes the payload of `FUNCTION DUMP` and `FUNCTION RESTORE`. It consists of `DF1`, the number of libraries, each library
-/// with its length, and the SHA-1 of all that.
+/// Encodes and decodes the payload of `FUNCTION DUMP` and `FUNCTION RESTORE`. It consists of the magic bytes `DF1`, the number of
+/// libraries, each library with its length, and the SHA-1 of all that.
 enum LibraryDump {
     private static let magic = Array("DF1".utf8)
 

@@ -4,25 +4,28 @@ import DecreeRows
 import DecreeScripting
 import DecreeShardState
 
-/// A client's procedure, from the reservation of its reply until its answer.
+/// A client's script that has begun and is not answered yet. It can also be a transaction or costly command that the leader runs like a
+/// script.
 final class PendingScript {
     enum State: Equatable {
-        /// The script is tried as a read, since it has written nothing lately or is new.
+        /// The script is first sent as a read, bypassing the log, because its recent runs wrote nothing or it has never run.
         case probablyReadOnly
-        /// The script has been answered as a read. This reply is used only once the scripts before it have been answered too.
+        /// The script has run as a read and wrote nothing. Its reply is kept here until the scripts before it in the pipeline are answered
+        /// too.
         case answeredAsRead(ServiceReply)
-        /// The script goes through the log, because it may write or has to keep its order with one that does.
+        /// The script is sent through the log, because it may write, or has to stay in order with a script that does.
         case needsLogEntry
     }
 
     var state: State = .needsLogEntry
-    /// Whether this is a single script or function that has never run. It is then sent with its source, which a replica may lack.
+    /// Whether this is a single script or function that has never run. It is then sent with its source, since the replica that runs it may
+    /// not have that yet.
     var isFirstRun = false
     var isAcrossShards = false
     var procedure: Procedure
     let sequence: Int
-    /// For each request of a transaction, what the gateway does after the commit, or nil if only the leader runs that request. The array is
-    /// nil unless some request needs the gateway.
+    /// For a transaction: what the gateway has to do for each queued request after the commit, such as a `SELECT`. An element is nil if the
+    /// leader runs that request completely. The array is nil if that is true of all requests.
     let gatewaySteps: [QueuedTransaction.Step?]?
 
     init(_ procedure: Procedure, _ sequence: Int, gatewaySteps: [QueuedTransaction.Step?]? = nil) {
@@ -31,16 +34,17 @@ final class PendingScript {
         self.gatewaySteps = gatewaySteps
     }
 
-    /// Merges the leader's replies and messages with the requests that the gateway runs itself, into one step for each request of the
-    /// transaction. Returns nil if the gateway runs none, or the leader's reply does not have one item for each request.
+    /// Returns one step for each request of a transaction, from which the reply to `EXEC` is built. A step is either the leader's reply and
+    /// published messages, or a request that the gateway still has to run. Returns nil if the gateway has none to run, or if the leader's
+    /// reply does not have one item for each request.
     func transactionSteps(of answer: ProcedureReply) -> [QueuedTransaction.Step]? {
         guard let gatewaySteps, let items = WrittenReplies.items(of: answer.reply), items.count == gatewaySteps.count else { return nil }
         var messages: [Int: [Publication]] = [:]
         for (origin, publication) in zip(answer.origins, answer.publications) { messages[origin, default: []].append(publication) }
         return gatewaySteps.indices.map { index in
             guard let published = messages[index] else { return gatewaySteps[index] ?? .reply(.written(items[index])) }
-            // Drop the leader's reply to a `PUBLISH`, and count the receivers again: the leader counted before this transaction's
-            // subscriptions took effect.
+            // For a `PUBLISH`, discard the leader's reply, so that the gateway counts the receivers itself. The leader counted them before
+            // a `SUBSCRIBE` in this same transaction took effect.
             let isPublish = procedure.requests[index].with { $0.isWord(0, "PUBLISH") || $0.isWord(0, "SPUBLISH") }
             return isPublish ? .publication(published[0]) : .script(.written(items[index]), published)
         }

@@ -6,7 +6,7 @@ import DecreeShardState
 package import DecreeSharding
 import Synchronization
 
-/// Gives scripts the command table, and checks their calls against the ACLs.
+/// Lets the script engine look up the commands that scripts call, and checks those calls against the ACLs.
 final class ScriptCommandTable: CommandPort {
     private let users: Users
     private weak let shared: SharedGateway?
@@ -45,7 +45,7 @@ final class ScriptCommandTable: CommandPort {
 
     func denial(of arguments: Arguments, in database: Database, user name: String, logs: Bool) -> RequestError? {
         guard let command = try? CommandTable.command(of: arguments) else { return .syntax }
-        // Deny everything to a user that this node does not know, since its list of users may be out of date.
+        // Deny every command if this node does not know the script's user. That can happen when its list of users is out of date.
         guard let user = users[name] else { return ACLDenial.command(command.name).error(for: name) }
         guard let denial = user.denial(of: command, arguments, in: database) else { return nil }
         if logs { logDenial(denial, name) }

@@ -5,7 +5,8 @@ import DecreeShardState
 import NIOCore
 import Synchronization
 
-/// An event loop's access to the node's scripts. It keeps the script caches of the other nodes up to date.
+/// One event loop's interface to the node's script cache and script engine. It also sends new scripts to the other nodes, so that their
+/// caches have them too.
 package final class ScriptRegistry {
     /// The engine that runs scripts. Nil if this node runs none.
     let engine: ScriptEngine?
@@ -14,7 +15,7 @@ package final class ScriptRegistry {
     private let shared: SharedGateway
     private let eventLoop: any EventLoop
     private let broadcast: (Broadcast) -> Void
-    /// The other nodes to which this one has open streams.
+    /// The other nodes to which this one is currently connected.
     private var connectedNodes: Set<NodeID> = []
     /// The hashes of the scripts that have yet to be sent to the other nodes.
     private var unsentScriptHashes: ArraySlice<[UInt8]> = []
@@ -51,14 +52,14 @@ package final class ScriptRegistry {
         broadcast(.scriptsKilled)
     }
 
-    /// Sends the scripts to newly connected nodes.
+    /// Takes the list of currently connected nodes. If one of them is new, all cached scripts are sent out again.
     package func streamsChanged(with nodes: [NodeID]) {
         if !connectedNodes.isSuperset(of: nodes) { sendScriptsToPeers() }
         connectedNodes = Set(nodes)
     }
 
-    /// Begins to send all cached scripts to the other nodes. Each new connection to a node triggers this too: a node that restarts quickly
-    /// has lost its scripts, although its streams never counted as lost.
+    /// Begins to send all cached scripts to the other nodes. It is also called for every new connection to a node that is already listed
+    /// as connected, because that node may have restarted quickly and lost its scripts.
     package func sendScriptsToPeers() {
         let isSharing = !unsentScriptHashes.isEmpty
         unsentScriptHashes = cache.hashes[...]

@@ -6,7 +6,8 @@ import NIOCore
 
 /// A message to clients that is not the reply to a request.
 enum Push {
-    /// A message for a set of clients. Each loop that gets this push delivers it to those of them that it serves.
+    /// A message for a set of clients, by their ids. Each event loop that gets it delivers it to those clients that are connected to that
+    /// loop.
     case message(Reply, to: Set<UInt64>)
     /// Tells a tracking client to drop these keys from its cache, or all keys if they are nil.
     case invalidation([[UInt8]]?, to: UInt64, isRedirected: Bool)
@@ -16,8 +17,9 @@ enum Push {
     case messageLost(to: UInt64)
 }
 
-/// A node's clients: on which event loop each one is, what it subscribes to or tracks, and which pushes it has yet to be sent. One lock
-/// guards all of it, so all clients get messages in the same order, and a message reaches exactly the clients that `PUBLISH` has counted.
+/// All clients of a node: each one's event loop, its subscriptions and tracked keys, and the pushes that wait to be sent to it. One lock
+/// guards all of it. So all clients get messages in the same order, and a message reaches exactly the clients that the reply to `PUBLISH`
+/// has counted.
 struct ClientDirectory {
     var subscriptions = Subscriptions()
     var tracking = Tracking()
@@ -32,7 +34,7 @@ struct ClientDirectory {
 
     func contains(_ client: UInt64) -> Bool { loopByClient[client] != nil }
 
-    /// Returns the new client's id. Nil if there are `countMax` clients already.
+    /// Registers a client on this event loop, and returns its new id. Returns nil if the node already has `clientsMax` clients.
     mutating func add(on loop: Int, countMax: Int) -> UInt64? {
         guard loopByClient.count < countMax else { return nil }
         lastID += 1
@@ -42,8 +44,9 @@ struct ClientDirectory {
 
     mutating func remove(_ client: UInt64) { loopByClient[client] = nil }
 
-    /// Queues a message for this node's subscribers, and returns how many subscribers it has on all nodes. A message that arrives late has
-    /// a `time`, and skips the clients that subscribed after it: they may have had it at another node.
+    /// Queues a message for this node's subscribers, and returns the number of its subscribers on all nodes. For a message that arrives
+    /// late from another node, `time` is when it was published. Clients that subscribed after that are skipped, since they may already have
+    /// received it through another node.
     mutating func publish(_ publication: Publication, at time: NIODeadline? = nil) -> Int {
         var count = 0
         for (pattern, subscribers) in subscriptions.receivers(of: publication.topic) {
@@ -62,8 +65,8 @@ struct ClientDirectory {
         return count
     }
 
-    /// Disconnects the subscribers that have missed a lost message. Each loss gives the message's channel, or nil for any channel, and its
-    /// time.
+    /// Disconnects the subscribers that should have received a message which was lost between nodes. Each element of `losses` has the
+    /// message's channel (nil if it could be any channel) and the time at which it was published.
     mutating func report(losses: [(Topic?, NIODeadline)]) {
         var clients: Set<UInt64> = []
         for (channel, time) in losses {
@@ -73,8 +76,8 @@ struct ClientDirectory {
     }
 
     mutating func send(_ message: Reply, to clients: Set<UInt64>) {
-        // With many receivers, queue the message for every loop. Nearly every loop has one of them, and finding out would hold the lock for
-        // long.
+        // If there are at least as many receivers as event loops, simply queue the message for every loop. Nearly every loop has a receiver
+        // then, and checking each one would hold the lock for too long.
         for loop in 0..<pushQueues.count where clients.count >= pushQueues.count || clients.contains(where: { loopByClient[$0] == loop }) {
             enqueue(.message(message, to: clients), byteCount: message.byteCount, on: loop)
         }
@@ -104,7 +107,8 @@ struct ClientDirectory {
         enqueue(.invalidation(keys, to: target, isRedirected: mode.redirect != nil), byteCount: byteCount, on: loop)
     }
 
-    /// Moves the pushes for the loop `own` into `pushes`, and calls `tell` for each other loop that has new ones to fetch.
+    /// Moves the pushes that are queued for the calling event loop into `pushes`. Calls `tell` for each other loop that has new pushes
+    /// queued, so that it fetches them too.
     mutating func takePushes(of own: Int, into pushes: inout [Push], tell: (_ loop: Int, _ byteCount: Int) -> Void) {
         invariant(pushes.isEmpty, "the array that becomes the loop's queue is empty")
         swap(&pushQueues[own].pushes, &pushes)

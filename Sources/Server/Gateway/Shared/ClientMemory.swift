@@ -1,10 +1,11 @@
 import Synchronization
 
-/// Accounts for the memory that a node holds for all its clients, in bytes. Small amounts are not counted.
+/// The total memory that a node uses to buffer the requests and replies of all its clients, in bytes. A client's buffers count only above a
+/// small size.
 final class ClientMemory: Sendable {
     /// The limit on replies that clients have not read yet, together with the estimated replies to commands in flight.
     let replyLimit: SharedBound
-    /// The limit on buffered requests that can't be taken yet.
+    /// The limit on requests that have been received, but can't be started yet.
     let requestLimit: SharedBound
     private let outputBytesMax: Int
     private let incompleteRequestTotal = Atomic<Int>(0)
@@ -19,14 +20,15 @@ final class ClientMemory: Sendable {
     var unfinishedRequestBytes: Int { incompleteRequestTotal.load(ordering: .relaxed) }
     var waitingReplyBytes: Int { unreadReplyTotal.load(ordering: .relaxed) }
 
-    /// Whether a client may get another `byteCount` bytes of replies, while `own` bytes are held for it already. The last third of the
-    /// limit is for clients that hold little.
+    /// Whether another reply of `byteCount` bytes can be buffered for a client that already has `own` bytes buffered. Once two thirds of
+    /// the node's limit are used, that is allowed only within the client's equal share of the limit.
     func hasCapacity(for byteCount: Int, besides own: Int, clients: Int) -> Bool {
         let bytes = waitingReplyBytes + byteCount
         return bytes <= replyLimit.bytesMax || bytes <= outputBytesMax && own + byteCount <= outputBytesMax / max(clients, 1)
     }
 
-    /// Replaces a client's contribution to the totals. Returns true if some clients that had to wait may continue.
+    /// Updates the totals when a client's usage changes from `earlier` to `held`. Returns true if that has freed enough memory to wake the
+    /// clients that wait for it.
     func update(_ held: HeldBytes, insteadOf earlier: HeldBytes) -> Bool {
         incompleteRequestTotal.add(held.unfinishedRequest - earlier.unfinishedRequest, ordering: .relaxed)
         unreadReplyTotal.add(held.replies - earlier.replies, ordering: .relaxed)
@@ -35,14 +37,14 @@ final class ClientMemory: Sendable {
     }
 }
 
-/// What one client takes up of the shared limits, in bytes.
+/// How much memory one client's buffers use, in bytes. It counts against the node-wide limits.
 struct HeldBytes: Hashable {
-    /// Replies that the client has not read yet.
+    /// The size of the replies that the client has not read yet.
     var replies = 0
-    /// Replies to commands in flight, at their largest expected size.
+    /// The estimated size of the replies to the commands in flight.
     var expectedReplies = 0
-    /// Requests that wait behind other requests.
+    /// The size of the received requests that can't be started yet.
     var waitingRequests = 0
-    /// A request that has not arrived completely.
+    /// The size of a request that has arrived only in part.
     var unfinishedRequest = 0
 }

@@ -8,8 +8,8 @@ import Synchronization
 extension Gateway {
     private static let invalidationChannel = Array("__redis__:invalidate".utf8)
 
-    /// Runs `change` on the node's `ClientDirectory` under its lock. Then sends this loop's clients all pushes that were queued for them up
-    /// to that change, and notifies the other loops of theirs.
+    /// Runs `change` on the node's `ClientDirectory` under its lock. Then delivers all pushes that are queued for this event loop's
+    /// clients, and tells the other loops to deliver theirs.
     func withClientDirectory<Value: Sendable>(_ change: (inout ClientDirectory) -> Value) -> Value {
         var pushes: [Push] = []
         swap(&pushes, &sparePushes)

@@ -2,7 +2,8 @@ import Dispatch
 package import NIOCore
 import Synchronization
 
-/// Parses long requests and encodes long replies. On the event loop they would hold up other clients and the heartbeats.
+/// Parses long requests and encodes long replies on a background thread. On the event loop, that would delay other clients and the Paxos
+/// heartbeats.
 package final class GatewayWorker: Sendable {
     /// Schedules a job to run later. Its first argument is the event loop that waits for the job's result.
     package typealias Executor = @Sendable (any EventLoop, @escaping @Sendable () -> Void) -> Void
@@ -10,8 +11,8 @@ package final class GatewayWorker: Sendable {
     private let execute: Executor
     private let jobCount = Atomic<Int>(0)
 
-    /// The most jobs that may be pending, since each holds a request or an answer in memory. Beyond this, the event loops do the work
-    /// themselves, which slows the clients down.
+    /// The most jobs that can be pending. They are limited because each holds a long request or reply in memory. Beyond this, the event
+    /// loops parse and encode themselves, which acts as backpressure on the clients.
     private static let jobsMax: Int = 16
 
     package init(execute: @escaping Executor) { self.execute = execute }
@@ -28,7 +29,8 @@ package final class GatewayWorker: Sendable {
     func run<Value: Sendable>(for eventLoop: any EventLoop, _ work: @escaping @Sendable () -> Value, completion: @escaping (Value) -> Void)
     {
         eventLoop.assertInEventLoop()
-        // The event loop takes the completion out of this box, so that what it captures is never released on the worker's thread.
+        // Keep the completion in a box that the event loop empties, so that the objects it captures are never deallocated on the worker's
+        // thread.
         let waiting = NIOLoopBoundBox<((Value) -> Void)?>(completion, eventLoop: eventLoop)
         jobCount.add(1, ordering: .relaxed)
         execute(eventLoop) { [self] in

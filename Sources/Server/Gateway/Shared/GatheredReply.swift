@@ -1,6 +1,7 @@
 import DecreeRESP
 
-/// A reply that is not complete until other event loops, or the service, have contributed to it, as for `CLIENT LIST`.
+/// A pending reply that needs input from other event loops or from the shards. For example, `CLIENT LIST` has to ask every loop for its
+/// clients.
 final class GatheredReply {
     fileprivate var reply: Reply?
     /// Receives the finished reply. It has to be set before the event loop runs its next task, which may deliver that reply.
@@ -8,8 +9,8 @@ final class GatheredReply {
 }
 
 extension Action {
-    /// Returns the action for a reply that `gather` collects from all event loops. That is an ordinary reply if `gather` completes inline,
-    /// as it does with one event loop. `isLast` closes the connection after the reply.
+    /// Returns the action for a reply that `gather` collects from all event loops. If `gather` completes synchronously, as it does with one
+    /// event loop, the action is an ordinary reply. If `isLast` is set, the connection closes after the reply.
     static func gathering(isLast: Bool = false, _ gather: (@escaping (Reply) -> Void) -> Void) -> Action {
         let gathered = GatheredReply()
         gather { reply in

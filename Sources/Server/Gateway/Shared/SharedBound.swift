@@ -1,13 +1,14 @@
 import Synchronization
 
-/// Counts the bytes that are held for all clients of a node together, and limits their total. With a shared limit, one client may use much
+/// Limits the total bytes that a node buffers for all its clients. Unlike a limit for each client, it lets one client use a lot of memory
 /// while the others need little.
 ///
-/// The first half of the limit is open to every client. The second half is only for clients that hold no more than half of the limit
-/// divided by the number of clients. So the clients that hold the most wait, and do not block the others. At the limit, only clients that
-/// hold next to nothing continue.
+/// While the total is below half of the limit, every client may buffer more. Above that, a client may only if it uses no more than its
+/// equal share of half the limit. So the clients that use the most have to wait, and the others go on. At the limit, only clients within
+/// `exemptBytesPerClient` go on.
 final class SharedBound: Sendable {
-    /// An amount up to this is not counted, and never makes a client wait. The buffers of an idle client may keep as much.
+    /// A client's buffers up to this size are not counted against the limit, and never make it wait. An idle client may keep buffers of
+    /// this size allocated.
     static let uncountedBytes = 16 << 10
 
     let bytesMax: Int
@@ -17,7 +18,7 @@ final class SharedBound: Sendable {
 
     var bytes: Int { totalBytes.load(ordering: .relaxed) }
 
-    /// Whether a client that holds `own` bytes, which are counted already, may hold more.
+    /// Whether a client may buffer more. `own` is the number of bytes that it has buffered now, which the total already includes.
     func allowsMore(than own: Int, clients: Int) -> Bool {
         if own <= Self.uncountedBytes { return true }
         return switch pressure(at: bytes) {
@@ -27,7 +28,8 @@ final class SharedBound: Sendable {
         }
     }
 
-    /// Replaces a client's contribution to the total. Returns true if some clients that had to wait may continue.
+    /// Updates the total when a client's buffered bytes change from `earlier` to `own`. Returns true if that has freed enough memory to
+    /// wake the clients that wait for it.
     func update(_ own: Int, insteadOf earlier: Int) -> Bool {
         guard own != earlier else { return false }
         let (before, after) = totalBytes.add(own - earlier, ordering: .relaxed)

@@ -6,7 +6,7 @@ import NIOCore
 import Synchronization
 
 /// The state that the gateways of all of a node's event loops share, such as the options, the directory of clients and the memory limits.
-/// Each item has its own lock or is atomic. An ordinary read or write takes none of these locks.
+/// Each property has its own lock or is atomic. An ordinary `GET` or `SET` takes none of these locks.
 package final class SharedGateway: Sendable {
     /// The settings that apply to the whole node and can change at run time. Each gateway works with a copy.
     struct Options {
@@ -15,9 +15,10 @@ package final class SharedGateway: Sendable {
         var keyspaceEvents: KeyspaceEvents
         var encodings: EncodingBounds = .standard
         var slowLog = SlowLog.Settings()
-        /// Set by `CLIENT PAUSE`.
+        /// The end and the scope of the current `CLIENT PAUSE`. Nil if there is none.
         var pause: (until: NIODeadline, onlyWrites: Bool)?
-        /// What this node, as a Sentinel, knows about the cluster's nodes. Nil until it has first checked its peers.
+        /// What this node, in its emulation of Redis Sentinel, knows about the health of the cluster's nodes. Nil until its first check of
+        /// them.
         var sentinel: SentinelView?
         /// Whether commands on keys have to wait until the node has heard from its cluster. A node with a new data directory does not know
         /// yet which users `ACL SETUSER` has defined, nor which shards still exist.
@@ -31,21 +32,23 @@ package final class SharedGateway: Sendable {
     let clients: Mutex<ClientDirectory>
     /// The number of clients in `clients`, kept here so that it can be read without that lock.
     let clientCount = Atomic(0)
-    /// Scripts of this node's clients that are not answered yet.
+    /// The number of unanswered scripts of this node's clients.
     let scriptsInFlight = Atomic(0)
     let relayCount = Atomic<Int>(0)
     let slowLog = Mutex(SlowLog())
     let aclLog = Mutex(ACLLog())
     let latencyEvents = Mutex<LatencyEvents>(LatencyEvents())
     let sentinel = Mutex<SentinelState>(SentinelState())
-    /// The key counts that this datacenter's replicas last reported, for `INFO`. All are 0 before the first report.
+    /// The number of keys in the shards, as this datacenter's replicas last reported it, for `INFO`. All counts are 0 before the first
+    /// report.
     let keyCounts = Mutex<KeyCounts>(KeyCounts())
-    /// Whether any report of the key counts has included a hash with expiring fields.
+    /// Whether the shards have ever reported a hash with expiring fields. From then on, `INFO` shows the number of such hashes.
     let hasSeenFieldTTLs = Atomic<Bool>(false)
     /// Whether the client port takes TLS.
     let offersTLS = Atomic<Bool>(false)
     let trafficRate = Mutex<TrafficRate>(TrafficRate())
-    /// The latest arrival time that a blocking client was given, in microseconds.
+    /// The last timestamp that was given to a blocking command such as `BLPOP`, in microseconds. It is kept so that each one gets a unique
+    /// timestamp.
     let lastBlockedArrivalTime = Mutex<Int64>(0)
     let memory: ClientMemory
     /// Parses long requests and encodes long replies. If it is nil, the event loops do that themselves.

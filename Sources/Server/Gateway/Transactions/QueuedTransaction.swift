@@ -4,17 +4,19 @@ import DecreeRESP
 import DecreeRows
 import DecreeShardState
 
-/// What a client has sent since `MULTI`.
+/// The requests that a client has queued since `MULTI`.
 struct QueuedTransaction {
     /// What `EXEC` does for one queued request.
     enum Step {
         case command(Command, ReplyForm)
         /// A message to publish once the transaction has committed.
         case publication(Publication)
-        /// Any other command that does not concern keys. It runs after the commit, and may depend on the connection's state or change it.
+        /// Any other command that uses no keys, such as `SELECT`. The gateway runs it after the commit, since it may use or change the
+        /// connection's state.
         case connectionCommand(CopiedArguments)
         case reply(Reply)
-        /// A script's reply, and the messages that have yet to be sent.
+        /// The reply of a script that the leader has run, and the messages that the script published, which the gateway still has to
+        /// deliver.
         case script(Reply, [Publication])
 
         var usesConnection: Bool { if case .connectionCommand = self { true } else { false } }
@@ -35,22 +37,23 @@ struct QueuedTransaction {
     }
 
     private(set) var requests: [Request] = []
-    /// The database of the next request. The connection follows a `SELECT` only after the commit.
+    /// The database that the next queued request applies to. A queued `SELECT` changes it immediately, but changes the connection's
+    /// database only after the commit.
     var database: Database
-    /// The sources that `SCRIPT LOAD` has queued, by their hashes.
+    /// The sources of the scripts in queued `SCRIPT LOAD` commands, by their hashes.
     private(set) var loadedScripts: [Bytes: Bytes] = [:]
     var hasSubscribeCommand: Bool = false
-    /// Whether the transaction changes the database, or has a command of feature level 4. If it runs as a procedure, that has to wait for
-    /// this level.
+    /// Whether the transaction selects another database, or has another command that shards support only from feature level 4 on. If the
+    /// leader runs the transaction like a script, it has to wait until the shard has that level.
     var needsFeatureLevel4: Bool = false
-    /// The scripts that the requests call, each once.
+    /// The scripts that the queued requests call, without duplicates.
     private(set) var scriptSources: [Procedure.Source] = []
     private var sourceHashes: Set<Bytes> = []
-    /// Whether a request is a script, or another command that needs a procedure. The shard's leader then runs the whole transaction as a
-    /// procedure.
+    /// Whether the transaction contains a script, or a command that has to run like one. The shard's leader then runs the whole transaction
+    /// first, and puts only its effects into the log.
     private(set) var hasScripts = false
     private(set) var byteCount = 0
-    /// The approximate size of the commands that the requests stand for.
+    /// The approximate size of the queued commands after parsing. It can be much larger than the requests, as with `RESTORE`.
     var commandByteCount: Int = 0
     var hasWrites: Bool = false
     var concernsAllKeys: Bool = false
@@ -67,14 +70,16 @@ struct QueuedTransaction {
         append(request.arguments, sentAs: sent, keys: request.keys, isScript: true)
         guard let source = request.source, !isAborted, sourceHashes.insert(source.hash).inserted else { return }
         scriptSources.append(source)
-        // Count the source only if it is longer than the request, as with `EVALSHA`. The size of an `EVAL` includes its source already.
+        // Add the script's size only if the request can't have contained the source, as with `EVALSHA`. For `EVAL`, the request's size
+        // includes it already.
         if let text = source.text, text.count > sent.byteCount { byteCount += text.count }
     }
 
     mutating func append(
         _ request: CopiedArguments, sentAs sent: CopiedArguments? = nil, keys: [[UInt8]], isScript: Bool = false, error: RequestError? = nil
     ) {
-        // An aborted transaction keeps no further request, or its memory would have no limit.
+        // An aborted transaction stores no more requests. The size limit works by aborting it, so its memory could otherwise grow without
+        // bound.
         if !isAborted {
             requests.append(Request(arguments: request, sentArguments: sent ?? request, database: database, error: error))
             self.keys += keys
@@ -86,7 +91,7 @@ struct QueuedTransaction {
 
 /// How the reply to one command of a transaction is built.
 enum TransactionReply: Sendable {
-    /// The reply is the transaction's next outcome, in this form.
+    /// The reply is the next of the results that the shard has returned for the transaction, formatted with this `ReplyForm`.
     case outcome(ReplyForm)
     /// The gateway has made the reply itself.
     case gatewayReply(Reply)

@@ -5,15 +5,16 @@ import DecreeRouting
 import DecreeRows
 import DecreeShardState
 
-/// Runs `WATCH` and `EXEC` for one connection. The queued commands on keys go to the shards as one transaction, or as one procedure if
-/// there are scripts among them. Queued requests that need the connection, such as `SELECT`, run here after the commit.
+/// Runs `WATCH` and `EXEC` for one connection. The queued commands on keys go to the shards as one transaction. If there are scripts among
+/// them, the leader runs them all together, as one procedure. Requests that need the connection, such as `SELECT`, run here after the
+/// commit.
 struct TransactionExecutor {
     let handler: ClientHandler
 
     private var gateway: Gateway { handler.gateway }
 
     func watch(_ keys: [[UInt8]], _ dispatcher: ActionDispatcher) -> ActionDispatcher.DispatchResult {
-        // `WATCH` runs alone, so that a later read can't see a state from before the keys were watched.
+        // Later commands wait for `WATCH`. Otherwise a later read could return a value that is older than the version that `WATCH` records.
         dispatcher.begin(.alone, as: .read, .ok) { sequence in
             let client: ClientState = dispatcher.client
             let number: Int = client.watchGeneration
@@ -34,7 +35,8 @@ struct TransactionExecutor {
         let steps: [QueuedTransaction.Step] = queued.hasScripts ? [] : queued.requests.map(interpreter.transactionQueue.step)
         let commands: [Command] = steps.compactMap { if case .command(let command, _) = $0 { command } else { nil } }
         let concernsAllShards: Bool = gateway.service.shardCount > 1 && commands.contains(where: \.concernsAllKeys)
-        // A read of all keys needs a procedure too if there are several shards, since only a procedure can list the keys of all of them.
+        // The leader runs the transaction as a procedure if it contains scripts. The same goes for a read of the whole keyspace with
+        // several shards, since only a procedure can list the keys of all shards.
         if queued.hasScripts || (concernsAllShards && commands.contains { $0.write == nil && $0.concernsAllKeys }) {
             return runAsProcedure(queued, dispatcher)
         }
@@ -43,18 +45,19 @@ struct TransactionExecutor {
         let watched: [WatchedKey] = client.watchedVersions
         var keys: [Key] { queued.keys + watched.map(\.key) }
         let isLogged: Bool = writes || (isPlain && handler.sender.sendsReadThroughLog(of: keys))
-        // A transaction that subscribes runs alone: a RESP2 client would take a message for the reply to an earlier command.
+        // A transaction that subscribes waits for all earlier commands. Otherwise a RESP2 client could mistake a published message for the
+        // reply to one of them.
         let mustWait: Bool =
             concernsAllShards || queued.hasSubscribeCommand || (!isPlain && (!writes || handler.pipelineOrder.holdsPublications))
         var kind: PipelineOrder.Kind = mustWait ? .alone : isLogged ? dispatcher.orderKind(ofWrite: .several(keys), commands) : .query
-        // Transactions across shards are answered in any order. One that publishes or uses the connection after its commit runs alone, so
-        // that this keeps its order.
+        // Cross-shard transactions can complete out of order. So one that still has to publish, or to run a command such as `SELECT`, after
+        // its commit must not overlap with other commands.
         if kind == .crossShard, !isPlain { kind = .alone }
         return dispatcher.begin(kind, as: kind != .alone && !writes ? .read : .write, .transaction) { sequence in
             if queued.hasSubscribeCommand { handler.replies.holdPushes(until: sequence) }
             client.unwatch()
-            // Take no later request until this transaction's connection commands have run. A later `MULTI` or `SELECT` takes effect as soon
-            // as it is taken, and would overtake them.
+            // Hold back later requests until this transaction's keyless commands, such as `SELECT`, have run after the commit. A later
+            // `MULTI` or `SELECT` takes effect immediately, and would overtake them.
             if steps.contains(where: \.usesConnection) { handler.replies.holdRequests(until: sequence) }
             let transaction = Transaction(conditions: watched, commands: commands)
             if client.tracking != nil {

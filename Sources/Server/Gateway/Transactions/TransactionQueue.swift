@@ -22,8 +22,9 @@ struct TransactionQueue {
         do throws(RequestError) {
             guard !command.flags.contains(.noMulti) else { throw RequestError("ERR Command not allowed inside a transaction") }
             do throws(RequestError) { try append(command, arguments) } catch {
-                // An error in the arguments becomes this request's reply in `EXEC`. But a limit of Decree's own aborts the transaction:
-                // Redis would have carried out all of it, so no application expects only a part to run.
+                // As in Redis, an error in the arguments only becomes this request's reply in `EXEC`. But exceeding a limit that only
+                // Decree has aborts the whole transaction. Redis would have run every command, so no application is prepared for one of
+                // them to be skipped.
                 guard !error.isLimit else { throw error }
                 client.transaction?.append(CopiedArguments(arguments), keys: [], error: error)
             }
@@ -86,8 +87,8 @@ struct TransactionQueue {
         }
     }
 
-    /// Whether this read of the keyspace makes the transaction a procedure. Only a procedure can list all keys in one go, or list the keys
-    /// that the transaction itself has written.
+    /// Whether this read of the whole keyspace forces the leader to run the transaction like a script (as a procedure). Only then can it
+    /// list all keys in one step, or see the keys that the transaction itself has written.
     private func needsProcedure(_ read: KeyspaceRead) -> Bool {
         if case .keys = read { true } else { read != .count && client.transaction?.hasWrites == true }
     }
@@ -102,8 +103,9 @@ struct TransactionQueue {
         }
     }
 
-    /// Splits a request of a transaction that runs as a procedure: `words` goes to the leader, and `own` is what the client's node does
-    /// after the commit. A `PING` stands in for a request that the leader does not need.
+    /// Splits one request of a transaction that the leader runs like a script. `words` are the arguments for the leader, and `own` is what
+    /// the gateway does after the commit. If the leader has nothing to do, it gets a `PING`, so that its replies still line up with the
+    /// requests.
     static func splitForProcedure(_ request: QueuedTransaction.Request) -> (words: CopiedArguments, own: QueuedTransaction.Step?) {
         let ping = CopiedArguments([Bytes("PING".utf8)])
         if let error = request.error { return (ping, .reply(.error(error.text))) }

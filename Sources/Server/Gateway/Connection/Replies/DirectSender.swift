@@ -1,16 +1,16 @@
 import Glibc
 package import NIOCore
 
-/// Writes directly to a client's socket, bypassing the channel's pipeline and write queue. Most replies are short and can be sent
-/// immediately, and the channel's overhead would be much of what a read costs. This is valid only for a channel whose handlers do not
-/// transform the bytes.
+/// Writes directly to a client's socket, bypassing NIO's channel pipeline and write queue. Most replies are short and can be sent
+/// immediately, and NIO's overhead would be a large part of the cost of a `GET`. This is valid only if no channel handler transforms the
+/// bytes, as TLS does.
 package struct DirectSender {
     private let channel: any Channel
     private let descriptor: Int32
     /// Whether the channel may still have bytes queued from an earlier, incomplete send. A direct send must not overtake them.
     private var channelMayHoldBytes = false
 
-    /// Nil if the channel has no socket.
+    /// Returns nil if the channel has no socket descriptor to write to.
     package init?(_ channel: any Channel) {
         let descriptor = try? channel.pipeline.syncOperations.withUnsafeTransportIfAvailable(of: Int32.self) { $0 }
         guard let descriptor else { return nil }

@@ -1,6 +1,7 @@
-/// Estimates the size of the next reply, which is not known in advance. The estimate is the largest recent size.
+/// Estimates the size of the next reply, so that memory can be budgeted before it arrives. The estimate is a decaying maximum of recent
+/// sizes.
 struct ReplyEstimate {
-    /// What a reply takes in memory besides its bytes.
+    /// The memory that a reply needs in addition to its payload.
     private static let overheadBytes = 64
 
     /// The estimated size of the next reply. It rises to the size of a larger reply immediately, and shrinks by an eighth with each smaller

@@ -1,10 +1,10 @@
 import DecreeInvariants
 import NIOCore
 
-/// A client's output buffer: the encoded replies that have not been sent yet, and a count of the sent bytes that the channel still holds.
-/// The backlog may be large, so it is kept in chunks. Each chunk is sent as it is, and is not copied when further replies come.
+/// A client's output buffer: the encoded replies that have not been sent yet. It also counts the bytes that still wait in the NIO channel's
+/// buffer. The replies are kept in chunks, so that a large backlog is not copied when more replies are appended.
 final class ReplyOutput {
-    /// The buffer to which new replies are written. `closeChunkIfFull` moves it to `chunks` once it is large.
+    /// The buffer to which new replies are written. `startNewChunkIfFull` moves it to `fullChunks` once it is large.
     var openChunk = ByteBuffer()
     /// Whether the channel is writable, as it last reported. This is cached, since asking the channel costs more.
     var isWritable = true
@@ -14,7 +14,7 @@ final class ReplyOutput {
     private var chunks = CircularBuffer<ByteBuffer>()
     private var chunkBytes = 0
     private var sentBytes = 0
-    /// An upper bound of the bytes in the channel's buffer: what it held when it was last asked, and everything written to it since.
+    /// An upper bound on the bytes in the channel's write buffer: its size when it was last measured, plus everything written to it since.
     private var channelBacklogBytes = 0
     private var isAwaitingDrain = false
 
@@ -33,12 +33,13 @@ final class ReplyOutput {
         openChunk = ByteBuffer()
     }
 
-    /// Sends replies while the channel is writable, and returns how many bytes it sent. If that leaves a large backlog in the channel,
-    /// `taken` is called once that has drained.
+    /// Sends replies while the channel is writable, and returns how many bytes it sent. If that leaves a large backlog in the channel's
+    /// write buffer, `onDrained` is called once the socket has accepted it.
     func flush(_ context: ChannelHandlerContext, taken: @escaping () -> Void) -> Int {
         invariant(chunks.isEmpty == (chunkBytes == 0), "the count of bytes follows the chunks")
         let earlier = sentBytes
-        // A long reply is sent in chunks. So the channel holds little, and its writability shows which client is slow.
+        // Send a long reply one chunk at a time. That keeps the channel's buffer small, so that a channel which stays unwritable means a
+        // slow client.
         while isWritable, let chunk = takeChunk() { send(chunk, context) }
         if isWritable, openChunk.readableBytes > 0 {
             send(openChunk, context)
@@ -52,7 +53,7 @@ final class ReplyOutput {
 
     /// Returns how many bytes the socket has accepted since the client connected, and refreshes `channelBacklogBytes`.
     func measureDeliveredBytes(_ context: ChannelHandlerContext) -> Int {
-        // A channel that does not report its buffer counts as empty.
+        // If the channel can't report the size of its write buffer, assume that the buffer is empty.
         channelBacklogBytes = (try? context.channel.syncOptions?.getOption(.bufferedWritableBytes)) ?? 0
         return sentBytes - channelBacklogBytes
     }
@@ -83,8 +84,8 @@ final class ReplyOutput {
         context.writeAndFlush(NIOAny(rest), promise: nil)
     }
 
-    /// Calls `taken` once a large backlog in the channel has drained. Asking the channel for its backlog takes time, so that happens only
-    /// after much has been written to it.
+    /// If the channel's write buffer holds a large backlog, calls `taken` once the socket has accepted it. Measuring that buffer is slow,
+    /// so it is done only after many bytes have been written to the channel.
     private func notifyWhenDrained(_ context: ChannelHandlerContext, _ taken: @escaping () -> Void) {
         guard channelBacklogBytes > SharedBound.uncountedBytes else { return }
         _ = measureDeliveredBytes(context)

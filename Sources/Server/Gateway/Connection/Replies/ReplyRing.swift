@@ -5,8 +5,8 @@ import DecreeRESP
 import DecreeReplica
 import NIOCore
 
-/// A ring buffer of the replies that a connection owes, in the order of their requests. Answers arrive in any order, and wait in their
-/// slots until all earlier ones are written. The ring grows up to the limit on outstanding commands.
+/// A ring buffer with one slot for each reply that a connection owes its client, in the order of the requests. Answers arrive in any order,
+/// and each waits in its slot until all earlier ones are written. The ring grows up to the limit on unanswered commands.
 struct ReplyRing {
     enum Answer: Sendable {
         case waiting
@@ -18,8 +18,8 @@ struct ReplyRing {
         case transaction([Outcome], [TransactionReply])
     }
 
-    /// One reply that is owed. This is a class because a slot is read and changed many times, and a struct would copy all of its references
-    /// each time.
+    /// One reply that the connection owes its client. This is a class for speed: it is read and changed many times, and each copy of a
+    /// struct would retain all of its references.
     final class Slot {
         let form: ReplyForm
         /// The protocol version that was in use when the request came.
@@ -27,8 +27,8 @@ struct ReplyRing {
         fileprivate(set) var answer: Answer
         /// Whether `CLIENT REPLY` suppresses this reply.
         let isSuppressed: Bool
-        /// The command's record for admission control and statistics. Nil if the gateway makes the reply itself, without a command in
-        /// flight.
+        /// What admission control and the statistics record about the command. Nil if the gateway makes the reply itself, without sending a
+        /// command to a shard.
         fileprivate(set) var command: CommandInFlight?
         /// Decides which invalidations follow this reply. Nil unless the client uses `CLIENT TRACKING`.
         var trackedCommand: TrackedCommand?
@@ -47,10 +47,10 @@ struct ReplyRing {
     }
 
     private var slots: [Slot?] = []
-    /// The sequence number of the oldest reply owed. A connection numbers its slots from 0.
+    /// The sequence number of the oldest reply that has not been written yet. A connection numbers its replies from 0.
     private(set) var oldestSequence = 0
     private(set) var count = 0
-    /// The approximate size in memory of the answers that wait for earlier ones.
+    /// The approximate size in memory of the answers that have arrived, but can't be written until earlier ones have.
     private(set) var heldBytes = 0
 
     var isEmpty: Bool { count == 0 }
@@ -73,7 +73,7 @@ struct ReplyRing {
 
     func track(_ command: TrackedCommand, of sequence: Int) { self[sequence]?.trackedCommand = command }
 
-    /// The tracking state of the oldest reply owed, if it has one.
+    /// The `CLIENT TRACKING` state of the oldest command whose reply has not been written, if it has any.
     var oldestTrackedCommand: TrackedCommand? { self[oldestSequence]?.trackedCommand }
 
     /// Returns the slot with this sequence number while it waits for its answer, and nil afterwards.
@@ -87,8 +87,8 @@ struct ReplyRing {
         return slot.command
     }
 
-    /// Records the shard to which a command has gone, and returns the command's work for `Admission`. Returns nil if the command has been
-    /// answered already, or its shard is recorded already.
+    /// Records the shard to which a command was sent. Returns the command's cost, which admission control then charges to that shard.
+    /// Returns nil if the command has been answered already, or its shard is recorded already.
     func set(shard: Int?, of sequence: Int) -> Int? {
         guard let slot = waitingSlot(sequence), slot.command?.shard == nil else { return nil }
         slot.command?.shard = shard
@@ -103,7 +103,7 @@ struct ReplyRing {
         sequence == oldestSequence && self[oldestSequence]?.isWaiting == true ? popFirst() : nil
     }
 
-    /// Removes and returns the oldest reply owed, if its answer has come.
+    /// Removes and returns the oldest slot, if its answer has arrived.
     mutating func popAnswered() -> Slot? {
         guard self[oldestSequence]?.isWaiting == false, let slot = popFirst() else { return nil }
         heldBytes -= slot.answer.byteCount

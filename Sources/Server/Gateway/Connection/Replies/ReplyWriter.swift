@@ -5,17 +5,17 @@ import DecreeRESPWriter
 import DecreeReplica
 import NIOCore
 
-/// Encodes a connection's replies into its output, in the order of their requests. A command counts in `Admission` from the reservation
-/// of its reply until its answer.
+/// Encodes a connection's replies into its output buffer, in the order of their requests. It also tells admission control when each command
+/// begins and ends.
 ///
 /// This is a class because it is reentrant: writing a reply may push an invalidation to the same connection.
 final class ReplyWriter {
-    /// Whether `CLIENT REPLY` suppresses the reply to the current action. It is decided once for each action and remembered, since deciding
-    /// uses up a `SKIP`.
+    /// Whether `CLIENT REPLY OFF` or `SKIP` suppresses the reply to the current request. The decision is remembered while the request
+    /// waits, because making it a second time would use up another skipped reply.
     private enum Suppression {
         case noAction
         case dispatching(isSilent: Bool)
-        /// The action has to wait, and is dispatched again later.
+        /// The request has to wait for earlier commands. It keeps its decision for when it is dispatched again.
         case deferred(isSilent: Bool)
     }
 
@@ -23,11 +23,11 @@ final class ReplyWriter {
     /// The client that gets these replies. Nil until the gateway has admitted the connection.
     var client: ClientState?
     private(set) var output: ReplyOutput
-    /// The sequence number of the reply that is owed to a transaction which subscribes. Messages are held until it is written, since a
-    /// RESP2 client would take one for that reply.
+    /// The sequence number of the pending reply to an `EXEC` that contains a `SUBSCRIBE`. Pub/Sub messages are held back until that reply
+    /// is written, since a RESP2 client would mistake a message for it.
     private var subscribingSequence: Int?
-    /// The sequence number of the reply to a request whose effects later requests have to see. The connection takes no request until that
-    /// reply has come.
+    /// The sequence number of a pending reply that all later requests have to wait for, because its request may change the connection's
+    /// state, as a `SELECT` within `MULTI` does.
     private(set) var barrierSequence: Int?
 
     private let gateway: Gateway
@@ -49,7 +49,7 @@ final class ReplyWriter {
 
     private var isReplySuppressed: Bool { if case .dispatching(let isSilent) = suppression { isSilent } else { false } }
 
-    // MARK: - Actions
+    // MARK: - Suppressing replies for `CLIENT REPLY`
 
     func beginAction(of client: ClientState) {
         let isSilent: Bool = if case .deferred(let isSilent) = suppression { isSilent } else { client.takeReplySuppression() }
@@ -58,16 +58,17 @@ final class ReplyWriter {
 
     func endAction(isDeferred: Bool) { suppression = isDeferred ? .deferred(isSilent: isReplySuppressed) : .noAction }
 
-    // MARK: - Replies that come later
+    // MARK: - Replies that arrive asynchronously
 
-    /// Reserves a slot for a command's reply, counts the command in `Admission`, and returns the slot's sequence number.
+    /// Reserves the next position in the order of replies for a command, and returns its sequence number. From now on, the command counts
+    /// for admission control.
     func reserve(for command: consuming CommandInFlight, _ form: ReplyForm, _ version: ProtocolVersion) -> Int {
         if command.work > 0 { gateway.admission.commandBegan(command.work, &admissionShare) }
         return ring.append(
             ReplyRing.Slot(form: form, version: version, answer: .waiting, isSuppressed: isReplySuppressed, command: command))
     }
 
-    /// Reserves a slot for a reply that the gateway makes itself, and returns the slot's sequence number.
+    /// Reserves the next position in the order of replies for a reply that the gateway makes itself, and returns its sequence number.
     func reserve(_ version: ProtocolVersion) -> Int {
         ring.append(ReplyRing.Slot(form: .value, version: version, answer: .waiting, isSuppressed: isReplySuppressed))
     }
@@ -79,11 +80,11 @@ final class ReplyWriter {
         if let work = ring.set(shard: shard, of: sequence) { gateway.admission.commandRouted(work, to: shard, &admissionShare) }
     }
 
-    /// Fills a reserved reply, and writes all replies that no longer wait for an earlier one.
+    /// Supplies the answer for a reserved position, and writes all replies that no longer wait for an earlier one.
     func fill(_ sequence: Int, _ answer: ReplyRing.Answer) {
         if case .service(.failed(let failure)) = answer { gateway.clock.recordFailure(failure) }
         if sequence == barrierSequence { barrierSequence = nil }
-        // Fast path: most answers are for the oldest reply owed, and are written without being stored in the ring.
+        // Fast path: most answers arrive in order, and can be written immediately instead of being stored in their slot.
         if let slot = ring.popWaiting(sequence) {
             recordCompletion(of: slot.command)
             write(answer, for: slot)
@@ -127,7 +128,7 @@ final class ReplyWriter {
 
     // MARK: - Replies that are known immediately
 
-    /// Appends a reply behind all replies that are owed.
+    /// Queues a finished reply behind those of all earlier requests. It is written immediately if none of them is pending.
     func append(_ reply: Reply, _ version: ProtocolVersion) {
         // `CLIENT REPLY` does not suppress pushes.
         let isPush: Bool = if case .push = reply { true } else { false }
@@ -147,7 +148,7 @@ final class ReplyWriter {
         output.closeChunkIfFull()
     }
 
-    /// Writes an encoded message ahead of the replies that are owed.
+    /// Writes an encoded push, such as a Pub/Sub message, without waiting for the replies to commands in flight.
     func push(_ message: ByteBuffer) {
         if holdsPushes || subscribingSequence != nil {
             heldPushes.writeImmutableBuffer(message)
@@ -157,8 +158,8 @@ final class ReplyWriter {
         }
     }
 
-    /// Keeps messages back until `releasePushes`, so that a client gets its own message after the reply to the command that published it.
-    /// Returns true if they were being held already, in which case the outer caller releases them.
+    /// Holds Pub/Sub messages back until `releasePushes`, so that a client gets the reply to its `PUBLISH` before its own copy of the
+    /// message. Returns true if they were being held back already. The caller must then leave the release to whoever began to hold them.
     func holdPushes() -> Bool { exchange(&holdsPushes, with: true) }
 
     func releasePushes() {
@@ -166,10 +167,10 @@ final class ReplyWriter {
         if heldPushes.readableBytes > 0 { push(exchange(&heldPushes, with: ByteBuffer())) }
     }
 
-    // MARK: - Closing
+    // MARK: - Closing the connection
 
-    /// Removes the work of all unanswered commands from `Admission` when the connection closes, since some of them were never sent and get
-    /// no answer. A second call would subtract the same work again.
+    /// Tells admission control that all unanswered commands have ended, because the connection is closing. Some of them were never sent,
+    /// and so would never end by being answered. It must be called only once, or their load would be subtracted twice.
     func releaseAdmission() {
         for command in ring.waitingCommands { gateway.admission.commandEnded(command, &admissionShare) }
     }

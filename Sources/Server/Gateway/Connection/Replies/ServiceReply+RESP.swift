@@ -36,7 +36,7 @@ extension ByteBuffer {
 }
 
 extension ReplyForm {
-    /// `EXEC` answers null if a watched key has changed.
+    /// The reply format of `EXEC`: a null array if the transaction was aborted because a watched key has changed.
     static let transaction = ReplyForm { $0 == .transaction(nil) ? .nullArray : nil }
 }
 
