@@ -6,7 +6,7 @@ import DecreeShardState
 /// Serves what a backup asks of one replica: a snapshot, the slot at which the log ends, and the entries between the two
 /// (docs/internals/backups.md). It also keeps those entries from being compacted while the backup needs them.
 final class BackupRequests {
-    /// The most requests of each kind that may wait.
+    /// The limit on pending requests. It applies separately to reads of the log and to queries for its end.
     private static let requestsMax: Int = 8
     /// The node ID under which this type reads. No real node has it, so its query IDs never collide with a client's.
     private static let readerNodeID = NodeID(rawValue: 0)
@@ -15,8 +15,8 @@ final class BackupRequests {
     private let replica: Replica
     private let snapshots: SnapshotExchange
     private var logHolds = LogHolds()
-    /// For each snapshot that is being made, the first slot that it may lack. The log is kept from there without a time limit, since a
-    /// large snapshot takes longer than an entry of `LogHolds` lasts.
+    /// For each snapshot that is being made, the first slot that it may lack. The log is kept from there without a time limit, since making
+    /// a large snapshot can outlast a hold in `logHolds`.
     private var slotsHeldForPendingSnapshots: [UInt64: Slot] = [:]
     private var logEndCompletions: [QueryID: (AdministrationReply) -> Void] = [:]
     private var logReadCount: Int = 0
@@ -28,7 +28,7 @@ final class BackupRequests {
         self.snapshots = snapshots
     }
 
-    /// Slots from which a backup will need the log.
+    /// The slots from which backups will still read the log. Compaction has to keep the entries from each of them on.
     var neededSlots: [Slot] { logHolds.neededSlots(at: replica.timing.now) + slotsHeldForPendingSnapshots.values }
 
     private var snapshotsBusyReply: AdministrationReply { .busy("\(shard) is making or reading other snapshots; try again") }
@@ -65,8 +65,9 @@ final class BackupRequests {
         if !isTaken { completion(snapshotsBusyReply) }
     }
 
-    /// Has storage check a snapshot for damage, and answers 1 if it still exists afterwards, or else 0. The check is followed by a read:
-    /// storage works in order, so the read's answer shows that the check is over, and the limit on reads also limits checks.
+    /// Has storage check a snapshot for damage. Answers 1 if it is intact, and 0 if it is gone or was discarded. The check itself gives no
+    /// answer, so a read of the first chunk follows it: storage works in order, so that read's result is the check's. The limit on pending
+    /// reads thus limits checks too.
     func checkSnapshot(slot: Slot, completion: @escaping (AdministrationReply) -> Void) {
         let isTaken = snapshots.readSnapshot(slot: slot, offset: 0, isDoubted: true) { completion(.count($0 == nil ? 0 : 1)) }
         if !isTaken { completion(snapshotsBusyReply) }
@@ -93,7 +94,8 @@ final class BackupRequests {
         }
     }
 
-    /// Answers with the chosen index after a linearizable read has confirmed the leadership. A deposed leader would name too early a slot.
+    /// Answers with the last chosen slot, after a linearizable read has confirmed that this replica still leads. A deposed leader would
+    /// name too early a slot.
     private func findLogEnd(completion: @escaping (AdministrationReply) -> Void) {
         guard logEndCompletions.count < Self.requestsMax else { return completion(logBusyReply) }
         lastToken += 1
@@ -120,7 +122,7 @@ final class BackupRequests {
     func readLog(from slot: Slot, completion: @escaping (AdministrationReply) -> Void) {
         guard logReadCount < Self.requestsMax else { return completion(logBusyReply) }
         logHolds.holdLog(from: slot, at: replica.timing.now)
-        // Return nothing beyond this slot, where the ledger may still have a value that was not chosen.
+        // Return only entries that have been passed to the table. Beyond those, the ledger may still have a value that was not chosen.
         let last: Slot = replica.group.handedUpTo
         guard slot <= last else { return completion(.bytes(LogPage([], availableUpTo: last).bytes)) }
         let gone: AdministrationReply = .error("this node's log of \(shard) does not have slot \(slot) any more: ask another node")

@@ -1,12 +1,12 @@
 package import DecreePaxos
 
-/// Keeps the log from being compacted from the slots that backups have recently asked for. A backup never says that it has ended, so each
-/// hold expires.
+/// Keeps compaction from deleting the log entries that backups still need. Each request holds the log from its slot on. A backup never says
+/// that it has ended, so each hold expires.
 package struct LogHolds: Sendable {
     /// Requests that come within this time share a hold, which bounds the number of holds.
     private static let coalescingInterval: TimeSpan = .milliseconds(2_000)
 
-    /// Oldest first.
+    /// The first slot that each hold keeps, and when it was requested. Oldest first.
     private var holds: [(slot: Slot, since: Instant)] = []
 
     package init() {}

@@ -16,8 +16,8 @@ package struct LogPage: Hashable, Sendable {
     }
 }
 
-/// The byte form: `availableUpTo` u64, and a list. Each entry has its slot u64, its stamp u64, its kind u8, its payload with a count, and
-/// `Entry.checksum` u64.
+/// The encoding: `lastAvailableSlot` as u64, then the list of entries. Each entry has its slot (u64), its stamp (u64), its kind (u8), its
+/// length-prefixed payload, and its `Entry.checksum` (u64).
 extension LogPage: ByteForm {
     package var byteCount: Int { entries.reduce(16) { $0 + $1.entry.byteCount } }
 

@@ -6,12 +6,12 @@ import DecreeShardState
 /// Clients of all nodes that wait for an element of a list or a sorted set, or for an entry of a stream (`BLPOP` and its relatives). The
 /// leader keeps them in order of arrival, and wakes one client for each element. That client then sends the command that takes the element.
 ///
-/// Nothing is lost with the leader: the nodes retry at its successor, with their clients' arrival times.
+/// A change of leader loses nothing: the nodes send their requests again to the new one, with the times at which their clients blocked.
 final class BlockedClients {
     private static let questionsPerCheckMax: Int = 256
     static let retryDelay: TimeSpan = .milliseconds(50)
 
-    /// Unowned to avoid a cycle: the replica retains the completions of `read`, which retain this object.
+    /// Unowned to avoid a cycle: the replica retains the completions of `readLocalTable`, which retain this object.
     private unowned let replica: Replica
     private let loopback: Loopback
     private let read: (Query, @escaping (Outcome?) -> Void) -> Void
@@ -37,7 +37,8 @@ final class BlockedClients {
         guard replica.status.leads != nil else { return refuse(id) }
         let waiter = Waiter(id, command, expiresAt: replica.timing.now + ShardLimits.longPollTime)
         for earlier in queues.waiters(of: waiter.client) where earlier.id == id { queues.remove(earlier) }
-        // A client that asks again has not got the element that was reserved for it, so release that.
+        // A client that sends another request has failed to take any element that was reserved for it. Release that element for other
+        // clients.
         releaseReservations(command.keys, of: waiter.client)
         queues.insert(waiter)
         checkForElements()
@@ -56,8 +57,9 @@ final class BlockedClients {
         for key in keys where reservations.end(key, for: client) { queues.recheck(key: key) }
     }
 
-    /// Ends the request with 1 if the client is woken. Otherwise its node asks again: after 0 as a client that has waited, and ignores keys
-    /// of another type, and after -1 as one whose keys still need the type check.
+    /// Answers the waiter's request with one of three integers. 1 wakes the client. 0 tells its node to send the request again, and to
+    /// ignore keys of the wrong type from now on. -1 tells it to send the request again, and that the types of its keys are still
+    /// unchecked.
     private func answer(_ waiter: Waiter, isWoken: Bool) {
         guard !waiter.isRemoved else { return }
         queues.remove(waiter)
@@ -66,7 +68,7 @@ final class BlockedClients {
 
     private func refuse(_ id: QueryID) { loopback.send(.queryRefused(token: id.token, replica.notLeaderRefusal), to: id.node) }
 
-    // MARK: Events
+    // MARK: Changes of leader, changed keys and timeouts
 
     /// Refuses all waiting requests if this replica no longer leads, so that their nodes retry at the new leader. Only a leader wakes
     /// clients.
@@ -110,9 +112,10 @@ final class BlockedClients {
         typeChecks.tick()
     }
 
-    // MARK: Waking
+    // MARK: Waking clients whose keys have elements
 
-    /// For each question, how many elements are available. Nil means that the client's command would fail.
+    /// How many elements are available for each key and kind of wait. Nil means that the client's command would fail, such as on a key of
+    /// the wrong type.
     private typealias ElementCounts = [AwaitElements: Int64?]
 
     private func checkForElements() {
@@ -125,7 +128,8 @@ final class BlockedClients {
             guard let self else { return }
             isChecking = false
             if outcome == .failed(.keysElsewhere) {
-                // Another shard has some of the keys. The nodes ask again, and find it.
+                // Some of the keys have moved to another shard. End the requests, so that the clients' nodes send them again, to the right
+                // shard.
                 for waiter in questions.flatMap(queues.waiters(asking:)) { answer(waiter, isWoken: false) }
                 return checkForElements()
             }
@@ -143,7 +147,8 @@ final class BlockedClients {
 
     /// Wakes one client for each element, and those first that have waited longest.
     private func wake(asking questions: [AwaitElements], _ answers: ElementCounts) {
-        // Wake all clients that will get an error, or only read a stream. They take no element from the others.
+        // First wake all clients that will get an error, or that only read a stream. They take no element from the others, so they need no
+        // reservation.
         for question in questions where answers[question] == .some(nil) || !question.takesElement && answers[question] != 0 {
             for waiter in queues.waiters(asking: question) { answer(waiter, isWoken: true) }
         }

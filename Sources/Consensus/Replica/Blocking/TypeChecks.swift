@@ -4,15 +4,15 @@ import DecreePaxos
 import DecreeShardState
 import DequeModule
 
-/// Checks whether a client that has just blocked names a key of the wrong type. That is an error for a new client, while one that has
-/// already waited ignores such a key.
+/// Checks whether a client that has just blocked names a key of the wrong type. As in Redis, that is an error when the command arrives. If
+/// a key changes its type later, the waiting client ignores it.
 ///
 /// Only a linearizable read rules the error out, since the table may lack a write that has been acknowledged.
 final class TypeChecks {
     private enum ReadKind: Equatable {
         case exact
-        /// A read that ignores locks, since those may never end. It can find a wrong type, but not rule one out. With `retries`, an exact
-        /// read follows later.
+        /// A read that does not wait for locked keys, since they may stay locked for long. It can find a wrong type, but not rule one out.
+        /// With `retries`, a linearizable read follows later.
         case hint(retries: Bool)
     }
 
@@ -54,7 +54,8 @@ final class TypeChecks {
         while let (waiter, read) = queuedChecks.first, waiter.isRemoved || readsInFlight.count < Self.readsMax {
             queuedChecks.removeFirst()
             guard !waiter.isRemoved else { continue }
-            // A node repeats an overdue request. One read serves both copies.
+            // A node sends a request again if the answer is overdue. If a read for the same request is in flight already, let it serve
+            // both.
             let earlier: ReadKind? = readsInFlight[waiter.id]?.read
             readsInFlight[waiter.id] = (waiter, earlier ?? read)
             guard earlier == nil else { continue }
@@ -80,7 +81,8 @@ final class TypeChecks {
         case (_, .transaction(let outcomes?)?) where outcomes.contains(.integers([nil])): onWrongType(waiter)
         case (.exact, .transaction?): waiter.needsTypeCheck = false
         case (.exact, .failed(.locked)?): queuedChecks.append((waiter, .hint(retries: true)))
-        // Do not retry, since an overdue decision may take hours. The client's next request is soon enough for another read.
+        // The keys are locked by a transaction that is overdue to commit or abort, which may last for hours. So do not poll with
+        // linearizable reads: the client's next request will cause another check.
         case (.exact, .failed(.undecided)?): queuedChecks.append((waiter, .hint(retries: false)))
         case (.hint(retries: false), _): break
         default:

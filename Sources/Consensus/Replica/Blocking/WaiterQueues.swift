@@ -6,7 +6,7 @@ import DequeModule
 
 /// A blocked client's request to be woken, as the leader stores it. It ends at `expiresAt`, and the client's node then sends another.
 final class Waiter {
-    /// Identifies the client over all its requests.
+    /// Identifies a blocked client across the successive requests that its node sends for it.
     struct Client: Hashable {
         let node: NodeID
         let arrival: Int64
@@ -14,8 +14,8 @@ final class Waiter {
 
     let id: QueryID
     let client: Client
-    /// The queries that tell whether the client can be woken: one for each of its keys, in their order. Clients that wait for the same
-    /// thing have equal questions.
+    /// The queries that tell whether the client can be woken: one for each of its keys, in their order. They are equal for clients that
+    /// wait for the same thing, so one check serves all of those.
     let questions: [AwaitElements]
     let expiresAt: Instant
     fileprivate(set) var isRemoved: Bool = false
@@ -35,23 +35,24 @@ final class Waiter {
     }
 }
 
-/// A leader's blocked clients, in one queue for each question (a key, and what is awaited there). The queues are indexed by key, so a
+/// A leader's blocked clients, in one queue for each wake condition: a key, and what is awaited there. The queues are indexed by key, so a
 /// changed key costs no pass over all waiters.
 struct WaiterQueues {
     private struct Queue {
-        /// Ascending by arrival.
+        /// The waiters, in the order in which their clients blocked.
         var waiters: Deque<Waiter> = []
         var needsCheck: Bool = false
     }
 
     private var queues: [AwaitElements: Queue] = [:]
-    /// The questions about each key, each with the serial number of its queue. The numbers give rechecks a deterministic order.
+    /// For each key, the wake conditions on it, each with the serial number of its queue. Sorting by these numbers makes the order of
+    /// checks deterministic.
     private var questionsByKey: [Key: [AwaitElements: Int]] = [:]
     private var lastQueueNumber: Int = 0
     private var byClient: [Waiter.Client: [Waiter]] = [:]
     /// All waiters, ascending by `expiresAt`. One that has been removed stays here until it reaches the front.
     private var byDeadline: Deque<Waiter> = []
-    /// The questions that the table has to be asked again. Some may have no queue any more.
+    /// The wake conditions that have to be checked against the table again. Some may have no waiters any more.
     private var questionsToCheck: Deque<AwaitElements> = []
 
     var isEmpty: Bool { byDeadline.isEmpty }
@@ -97,7 +98,7 @@ struct WaiterQueues {
         waiters[..<insertionIndex(of: waiter.client.arrival, in: waiters)].lastIndex { $0 === waiter }
     }
 
-    /// The index of the first waiter that has arrived later.
+    /// Returns the index of the first waiter whose client blocked later than `arrival`.
     private static func insertionIndex(of arrival: Int64, in waiters: Deque<Waiter>) -> Int {
         var low = 0
         var high = waiters.count
@@ -108,7 +109,7 @@ struct WaiterQueues {
         return low
     }
 
-    // MARK: Checks
+    // MARK: Scheduling checks for available elements
 
     mutating func recheck(key: Key) {
         guard let questions = questionsByKey[key] else { return }

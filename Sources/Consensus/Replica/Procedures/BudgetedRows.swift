@@ -8,19 +8,19 @@ struct KeysLocked: Error {
     let keys: ReadWriteSet
 }
 
-/// The rows that a procedure sees when it runs on the table's thread. Reads are synchronous, and draw on a budget of steps. Once a call has
-/// thrown, all later ones throw too, and the run's result is discarded.
+/// The rows that a procedure sees when it runs on the table's thread. Each read is synchronous, and is charged to a budget of Lua steps.
+/// Once a call has thrown, all later ones throw too, and the run's result is discarded.
 package final class BudgetedRows {
-    /// The time of the replica group as the procedure sees it, in milliseconds since 1970.
+    /// The current time as the procedure sees it, in Unix milliseconds. It decides which keys have expired.
     package let time: UInt64
     private(set) var preconditions: Preconditions
-    /// Whether an unapplied command names a key that the procedure has used.
+    /// Whether the procedure has used a key that a proposed but unapplied command may write.
     private(set) var usesUnappliedKeys: Bool = false
     /// Called for each key that the procedure uses.
     var onRow: ((Key, FoundRow?) -> Void)?
     /// The feature level under which the procedure's writes enter the log.
     package let featureLevel: UInt16
-    /// The first error that a call has thrown: `NeedsOwnThread`, `KeysLocked`, or an error of the table.
+    /// The first error that a call has thrown: `NeedsOwnThreadError`, `KeysLockedError`, or an error of the table.
     private(set) var failure: (any Error)?
 
     private let tail: LogTail
@@ -34,18 +34,18 @@ package final class BudgetedRows {
         tail.table.stepsLeft = stepsMax
     }
 
-    /// Reads `rows` without a forecast, for a procedure whose keys no unapplied command changes.
+    /// Reads `rows` as they are, with no pending commands laid over them. This suits a procedure whose keys no unapplied command changes.
     package convenience init(
         over rows: any ReadableRows, _ machine: consuming StateMachine, at time: UInt64, level: FeatureLevel, stepsMax: Int
     ) {
         self.init(LogTail(.empty, over: rows, machine, stepsMax: stepsMax), at: time, level: level, stepsMax: stepsMax)
     }
 
-    /// Takes steps from the budget, and throws once it is used up. A step is about one instruction of Lua.
+    /// Takes Lua steps from the script's budget, and throws once it is used up. A step is about one Lua instruction.
     package func charge(_ steps: Int) throws { try recordingFailure { try tail.table.charge(steps) } }
 
-    /// Charges for a read that has already finished, and does not throw if that exceeds the budget. To run the read again would cost more
-    /// than to keep its result.
+    /// Charges the budget for a read that has already finished, and does not throw if that exceeds it. Aborting now would repeat the read
+    /// on another thread, which costs more than keeping its result.
     package func chargeWithoutFailing(_ steps: Int) { try? tail.table.charge(steps) }
 
     var stepsLeft: Int { tail.table.stepsLeft }
@@ -55,12 +55,13 @@ package final class BudgetedRows {
     func run(_ procedure: Procedure, with port: any BudgetedProcedurePort) throws -> ProcedureResult? {
         let result = port.run(procedure, rows: self)
         if let failure, !(failure is NeedsOwnThread || failure is KeysLocked) { throw failure }
-        // Drop the result of a stopped procedure. Its reply has no conditions, so nothing would notice if a wrong forecast had caused the
-        // stop.
+        // Drop the result of a procedure that was interrupted, as by a limit. A wrong forecast of the unapplied writes may have caused
+        // that, and nothing would notice: its reply is logged without a check of the rows that it has read.
         return failure == nil && result?.isStopped == false ? result : nil
     }
 
-    /// Returns the key's row after all unapplied commands, or nil if it has none. The caller has to check whether it has expired by `time`.
+    /// Returns the key's row as it will be after all unapplied commands, or nil if it has none. The caller has to check whether the row has
+    /// expired by `expiryClockMilliseconds`.
     package func row(of key: Key) throws -> FoundRow? {
         try recordingFailure {
             guard tail.areAllKeysFree || tail.machine.transfers.serves(key) else { throw NeedsOwnThread() }
@@ -77,7 +78,7 @@ package final class BudgetedRows {
         }
     }
 
-    /// Returns the value of one element. `collection` is the number of a collection that `row(of:)` has returned.
+    /// Returns the value of one element. `collection` is the ID of a collection that `row(of:)` has returned.
     package func element(at subkey: Bytes, of collection: UInt64) throws -> Bytes? {
         try recordingFailure { try tail.table.element(at: subkey, of: collection) }
     }
@@ -86,8 +87,8 @@ package final class BudgetedRows {
         try recordingFailure { try tail.table.elements(in: range, of: collection, limit: limit) }
     }
 
-    /// Answers a query for the function libraries, or for the versions of watched keys that are not locked and that no unapplied command
-    /// names. Any other query throws `NeedsOwnThread`.
+    /// Answers a query for the function libraries, or for the versions that `WATCH` compares. Throws `NeedsOwnThreadError` for any other
+    /// query, and if a watched key is locked or an unapplied command may write it.
     package func answer(_ query: Query) throws -> Outcome {
         try recordingFailure {
             switch query {

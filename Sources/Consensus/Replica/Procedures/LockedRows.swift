@@ -3,18 +3,18 @@ import DecreePaxos
 import DecreeRows
 import DecreeShardState
 
-/// A shard's rows, as one run of a slow script reads them at the leader.
+/// Gives a slow script, which runs on a thread of its own at the leader, a consistent state of the shard's rows for one run.
 ///
-/// The script claims each key before it reads it, so later writes of that key wait. A read waits for the earlier writes that the table has
-/// not been given yet. So all reads see one state. A script that reads many keys gets a `ScriptView` of that state, and claims no further
-/// keys.
+/// The script claims each key before it reads it, which makes later writes of that key wait. Its read in turn waits for the earlier writes
+/// that have not been passed to the table yet. A script that reads many keys switches to a fixed snapshot of that state
+/// (`ScriptTableView`), and claims no further keys.
 final class LockedRows: ProcedureRows {
     enum Failure: Error {
-        /// What the script has read has changed in a way that claims do not prevent, such as by expiry.
+        /// Data that the script has read has changed although other writers were held back, such as by the expiry of a key.
         case conflict
         /// A long command or a transaction across shards has locked a key that the script needs.
         case locked
-        /// A transaction across shards has locked such a key, and its decision is overdue.
+        /// A transaction across shards has locked a key that the script needs, and is overdue to commit or abort.
         case undecided
         /// Another shard has one of these keys.
         case moved([Key])
@@ -23,8 +23,8 @@ final class LockedRows: ProcedureRows {
         case unreadableView
     }
 
-    /// After this many waits, or `keysMax` keys, a script claims all keys. Each wait costs a commit, and each key a search among the
-    /// proposals.
+    /// A script that has waited this often for earlier writes, or has read `readsBeforeClaimingAllKeys` keys, blocks the writers of all
+    /// keys instead of single ones. That is cheaper: each wait lasts a commit, and each key costs a search among the pending proposals.
     private static let waitsMax: Int = 3
     private static let keysMax: Int = 1024
 
@@ -32,18 +32,18 @@ final class LockedRows: ProcedureRows {
     let overtime: ScriptOvertime?
     private(set) var preconditions: Preconditions
     private(set) var failure: Failure?
-    /// Whether a row has come from an earlier slow script whose effects are not applied, and may yet fail.
+    /// Whether the script has read a row from the unapplied writes of an earlier slow script. Those writes may yet fail.
     private(set) var usesUnappliedRows: Bool = false
 
     private weak var replica: Replica?
     private var foundRows: [ProcedureResult.KeyRow] = []
-    /// The key and row of each collection that the script has read, by the collection's number.
+    /// The key and row of each collection that the script has read, by the collection's ID.
     private var collections: [UInt64: (key: Key, row: FoundRow)] = [:]
     private var waitCount: Int = 0
     private var view: ScriptView?
-    /// Completes the script's call that is in flight with nil.
+    /// Aborts the script's read that is in flight, by calling its completion with nil.
     private var abortPendingCall: (() -> Void)?
-    /// Repeats the call that waits for earlier writes.
+    /// Repeats the script's read that waits for earlier writes.
     private var retryPendingCall: (() -> Void)?
 
     /// `time` is fixed for the whole run, and decides which keys the script sees as expired.
@@ -51,12 +51,13 @@ final class LockedRows: ProcedureRows {
         self.replica = replica
         preconditions = Preconditions(time: time)
         featureLevel = replica.status.level.rawValue
-        // No overtime below feature level 6: older nodes may not wait for an answer beyond their timeout.
+        // Never extend the time limit below feature level 6: the client's node may be of an older release, which gives up at its timeout.
         overtime = replica.status.level >= .v6 ? ScriptOvertime(limit: overtimeMax) : nil
         withdrawOvertimeIfAllKeysClaimed()
     }
 
-    /// Fails the run, closes its view, and ends the call in flight. If the run has failed before, the first reason stays.
+    /// Fails the script's run, closes its snapshot of the table, and aborts its read in flight. If the run has failed before, the first
+    /// reason stays.
     func fail(_ reason: Failure) {
         failure = failure ?? reason
         retryPendingCall = nil
@@ -65,19 +66,20 @@ final class LockedRows: ProcedureRows {
         abortPendingCall.take()?()
     }
 
-    /// The rows that the script has read, as conditions for its log entry.
+    /// The rows that the script has read. Its log entry takes effect only if they are still the same when it is applied.
     var expectedRows: [ExpectedRow] { foundRows.map { ExpectedRow(key: $0.key, content: $0.row?.content, expiresAt: $0.row?.expiresAt) } }
 
     func tableHasAdvanced() { retryPendingCall.take()?() }
 
-    // MARK: The view
+    // MARK: Reading from a fixed snapshot of the table
 
     var hasView: Bool { view != nil }
 
     private var waiter: WaitQueue.Waiter? { replica?.proposals.waiting.runningScript }
 
-    /// After how many reads on the table's thread the script gets a view. It gets none below feature level 3: reads from a view can
-    /// conflict, and there no exclusive attempt would follow.
+    /// After this many reads through the table's thread, the script reads from a snapshot of the table on its own thread. That never
+    /// happens below feature level 3. Other clients can outdate what is read from a snapshot, and only from that level on does the retry
+    /// keep them out.
     var threadSwitchesBeforeView: Int {
         guard let replica, replica.status.level >= .v3, waiter?.mayUseView == true else { return .max }
         return replica.limits.threadSwitchesBeforeView
@@ -103,12 +105,12 @@ final class LockedRows: ProcedureRows {
 
     func adoptViewFailure() {
         guard let reason = view?.failure else { return }
-        // Claim all keys for the next run. Otherwise each run could meet a new lock on another of the script's many keys.
+        // Block the writers of all keys for the next run. Otherwise each run could meet a new lock on another of the script's many keys.
         if case .locked = reason { claim(.allKeys(isExclusive: true)) }
         fail(reason)
     }
 
-    // MARK: Rows
+    // MARK: Reading the rows of keys
 
     func find(_ keys: [Key], completion: @escaping ([FetchedRow]?) -> Void) {
         guard let completion = beginCall(completion) else { return }
@@ -132,8 +134,9 @@ final class LockedRows: ProcedureRows {
         return true
     }
 
-    /// Returns the rows that earlier slow scripts are about to write to `keys`. Reading those lets slow scripts on one key share a commit.
-    /// Nil if the read has to wait: a key has another kind of writer, or is a collection, whose elements only the table has.
+    /// Returns the rows that earlier slow scripts have proposed for `keys`, and that are not applied yet. Reading those, instead of
+    /// waiting, lets several scripts on one key share a commit. Nil if the read has to wait: a key's pending writer is no slow script, or
+    /// the key is a collection, whose elements only the table has.
     private func unappliedRows(of keys: [Key]) -> [Key: FoundRow?]? {
         var rows: [Key: FoundRow?] = [:]
         guard lastWriter(of: keys) != nil else { return rows }
@@ -156,7 +159,7 @@ final class LockedRows: ProcedureRows {
         withdrawOvertimeIfAllKeysClaimed()
     }
 
-    /// A script that has claimed all keys blocks every write of the shard, so it may not run beyond its time limit.
+    /// Revokes a script's extra time once it has claimed all keys, since it then blocks every write of the shard.
     private func withdrawOvertimeIfAllKeysClaimed() { if waiter?.summary.readWriteSet.usesWholeDatabase == true { overtime?.withdraw() } }
 
     private func readRows(_ keys: [Key], then: @escaping ([FoundRow?]) -> Void) {
@@ -174,14 +177,15 @@ final class LockedRows: ProcedureRows {
         if let row, case .collection(let collection) = row.content { collections[collection.id] = (key, row) }
     }
 
-    // MARK: Other queries
+    // MARK: Queries for elements, key lists, libraries and watched keys
 
     func answer(_ query: Query, completion: @escaping (Outcome?) -> Void) {
         guard let completion = beginCall(completion) else { return }
         switch query {
         case .elements(let collection, _, _): readElements(query, of: collection, completion)
         case .scan, .count, .databaseSizes, .randomKey:
-            // A script with a view has to run again, unless it has claimed all keys: the table may have gained keys that the view lacks.
+            // A script that reads from a snapshot has to run again, since the table may have gained keys that the snapshot lacks. That
+            // can't happen if the script has blocked all writers.
             guard view == nil || waiter?.summary.readWriteSet.usesWholeDatabase == true else { return fail(.conflict) }
             claim(.allKeys(isExclusive: true))
             afterWrites(to: .allKeys(isExclusive: false)) { [self] in
@@ -198,8 +202,8 @@ final class LockedRows: ProcedureRows {
         if replica?.proposals.lastWriter(of: keys) == nil { body() } else { retryPendingCall = { [self] in afterWrites(to: keys, body) } }
     }
 
-    /// Stores the digest of `outcome` as a precondition, and fails the run if an earlier read had another digest. Returns whether the run
-    /// goes on.
+    /// Stores the digest of `outcome` as a precondition of the script's log entry. Fails the run if an earlier read of the same data had
+    /// another digest. Returns false if the run has failed.
     private func recordDigest(of outcome: Outcome, _ field: WritableKeyPath<Preconditions, UInt64?>) -> Bool {
         let digest: UInt64 = Preconditions.digest(of: outcome)
         if digest != preconditions[keyPath: field] ?? digest { fail(.conflict) }
@@ -217,7 +221,7 @@ final class LockedRows: ProcedureRows {
         }
     }
 
-    // MARK: Reading
+    // MARK: Sending reads to the table
 
     /// Wraps `completion` so that it runs only once, and so that a failure of the run calls it with nil. If the run has failed already,
     /// calls it with nil now, and returns nil.

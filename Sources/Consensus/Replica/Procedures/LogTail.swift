@@ -5,10 +5,11 @@ import DecreeShardState
 import DequeModule
 
 /// The commands that a leader has accepted and its table has not applied, in the log's order (docs/internals/scripts.md). With them, a
-/// script sees the rows as they will be at its own position in the log. To stage a command is to run it in advance on a `StagedTable`,
-/// which happens only once a script needs one of its keys. Confined to the table's thread.
+/// script sees the rows as they will be at its own position in the log. To stage a command is to run it in advance on an in-memory overlay
+/// (`StagedTable`), which happens only once a script needs one of its keys. Confined to the table's thread.
 ///
-/// This is a forecast, and safety does not rest on it: a script's effects name the rows that it has read, and fail if those differ.
+/// This is only a forecast, and safety does not rest on it: a script's log entry names the rows that it has read, and fails if those
+/// differ.
 final class LogTail {
     /// The state that passes from one `ProcedureJob` to the next.
     struct Memory: Sendable {
@@ -24,13 +25,13 @@ final class LogTail {
         var firstIndex: Int = 0
         var lastRestartIndex: Int = 0
         var entriesByKey: [HashedKey: KeyEntries] = [:]
-        /// The index of the last entry that counts as a writer of all keys.
+        /// The index of the last entry that is treated as writing every key: a flush, or a script's result with too many keys to index.
         var lastBarrierIndex = -1
         /// The IDs of the commands in `entries`.
         var ids: Set<CommandID> = []
         /// The commands that will probably wait for a transaction across shards.
         var lockWaiters: Set<CommandID> = []
-        /// For each key, the index of the last lock or prepare that names it.
+        /// For each key, the index of the last entry that locks it for a transaction across shards: a lock request or a prepare.
         var lastLockIndexByKey: [Key: Int] = [:]
         var lastAllKeysLockIndex: Int = -1
         var time: UInt64 = 0
@@ -40,19 +41,22 @@ final class LogTail {
         /// The `Proposal.number` of the command.
         let number: UInt64
         let id: CommandID
-        /// The encoded command. It is not kept decoded: few entries are ever staged, and the event loop would have to free the decoded
-        /// ones.
+        /// The encoded command. It is not kept decoded: few entries are ever run in advance for a script, and freeing all the decoded ones
+        /// would cost the event loop time.
         let bytes: [UInt8]
-        /// The log's time at which the command will be applied, unless the table's own time is later.
+        /// The time as of which the command will be applied, in Unix milliseconds: the latest one that it or an earlier entry carries. The
+        /// table's own time counts instead if that is later.
         let time: UInt64
         let keys: [HashedKey]
         let lockedKeys: [Key]
         var isStaged: Bool = false
-        /// Whether staging this entry has taken more steps than a script may use.
+        /// Whether running this entry in advance has exceeded a script's budget of Lua steps. A script that needs its keys then has to run
+        /// on its own thread.
         var isTooLarge: Bool = false
     }
 
-    /// The indexes of the entries that name one key. They are staged in order, so every unstaged index follows `lastStagedIndex`.
+    /// The indexes of the entries that write one key. They are staged (run in advance) in order, so every unstaged index follows
+    /// `lastStagedIndex`.
     fileprivate struct KeyEntries {
         var lastStagedIndex: Int = -1
         var unstagedIndexes: Deque<Int> = []
@@ -60,17 +64,17 @@ final class LogTail {
         mutating func markFirstAsStaged() { lastStagedIndex = unstagedIndexes.removeFirst() }
     }
 
-    /// All staged rows are discarded once more than this many entries have been applied, and more than are still unapplied, which at most
-    /// doubles the work. Otherwise removed elements would pile up in a key that always has staged commands, and reads would have to skip
-    /// them.
+    /// The overlay of rows computed in advance is discarded each time that more than this many entries have been applied. Otherwise a
+    /// collection that always has pending writes would pile up removed elements there, and reads would have to skip them. A discard also
+    /// waits until those entries outnumber the unapplied ones, so that rebuilding at most doubles the cost.
     private static let entriesBetweenRestartsMin: Int = 256
-    /// A script's effects with more keys than this count as a write of all keys. To index each key would make the leader's table so much
-    /// slower than the followers' that the leader would give up its role.
+    /// A script's log entry with more keys than this is treated as a write of all keys. To index each key would make the leader's table so
+    /// much slower than the followers' that the leader would give up its role.
     private static let indexedKeysMax = 4096
 
     let table: StagedTable
     let machine: StateMachine
-    /// Whether no key is locked or has moved to another shard. Cached, since asking `machine` for each key would copy it.
+    /// Whether no key is locked, and none has moved to another shard. Cached, since each call on `stateMachine` would copy that struct.
     let areAllKeysFree: Bool
     private let stepsMax: Int
     private var log: Log
@@ -85,7 +89,7 @@ final class LogTail {
 
     var memory: Memory { Memory(log: log, table: table.memory) }
 
-    /// The group's time after all entries.
+    /// The latest time that any of the appended commands carries, in Unix milliseconds.
     var time: UInt64 { log.time }
 
     /// Whether the table will execute this command. It skips a duplicate, and a command whose predecessor in the session is not executed.
@@ -96,7 +100,7 @@ final class LogTail {
         return previous < base || kept[previous] != nil || log.ids.contains(CommandID(session: id.session, sequence: previous))
     }
 
-    /// Adds a command to the end of the tail. One that will not be executed only advances the log's time.
+    /// Adds a command to the end of the tail. If the table will skip it (`isCarriedOut` is false), only its timestamp is recorded.
     func append(_ command: SessionCommand, as bytes: [UInt8], number: UInt64, isCarriedOut: Bool) {
         log.time = max(time, command.time)
         guard isCarriedOut else { return }
@@ -172,7 +176,7 @@ final class LogTail {
 
     var hasUnappliedLocks: Bool { !log.lastLockIndexByKey.isEmpty || log.lastAllKeysLockIndex >= log.firstIndex }
 
-    /// Whether an unapplied lock or prepare names one of these keys.
+    /// Whether an unapplied entry of a transaction across shards will lock one of these keys.
     func willLock(_ readWriteSet: ReadWriteSet) -> Bool {
         guard hasUnappliedLocks, readWriteSet != ReadWriteSet() else { return false }
         return log.lastAllKeysLockIndex >= log.firstIndex || readWriteSet.usesWholeDatabase
@@ -193,7 +197,8 @@ final class LogTail {
     /// Whether an unapplied command may change the key.
     func mayChange(_ key: HashedKey) -> Bool { log.lastBarrierIndex >= log.firstIndex || log.entriesByKey[key] != nil }
 
-    /// Stages the entries that name the key, and the earlier ones of the other keys that those name.
+    /// Runs the unapplied entries that write the key on `stagedTable`. These may depend on other keys, so it also runs the earlier entries
+    /// of those keys.
     func stage(_ key: HashedKey) throws {
         guard log.lastBarrierIndex < log.firstIndex else { throw NeedsOwnThread() }
         guard log.entriesByKey[key]?.unstagedIndexes.isEmpty == false else { return }
@@ -209,7 +214,8 @@ final class LogTail {
                 for other in log.entries[index - log.firstIndex].keys where other != key { wanted.append((other, index)) }
             }
         }
-        // Restore the script's budget afterwards. The table will soon do the same work, so the script is not charged for staging.
+        // Restore the script's budget afterwards. The script is not charged for running other commands in advance, since the table will
+        // soon spend as much on applying them anyway.
         let time = table.time
         let stepsLeft = table.stepsLeft
         defer {
@@ -225,12 +231,13 @@ final class LogTail {
         }
     }
 
-    /// Stages the last entry, which holds the effects of the script that has just run, by copying that run's `changes`. That saves
-    /// executing its commands again.
+    /// Applies the last entry to `stagedTable`. The entry holds the writes of the script that has just run, so copying that run's `changes`
+    /// saves executing its commands again.
     func stageLast(_ changes: StagedChanges) throws {
         invariant(!log.entries.isEmpty, "a script's effects are appended before they are staged")
         let offset = log.entries.count - 1
-        // Skip this if one of the keys has an earlier unstaged entry. That happens when a command names a key that it never reads.
+        // Give up if an earlier entry for one of the keys has not been run in advance, since a key's entries have to run in order. That
+        // happens when one of the script's commands names a key without reading it.
         guard log.entries[offset].keys.allSatisfy({ log.entriesByKey[$0]?.unstagedIndexes.count == 1 }) else { return }
         log.entries[offset].isStaged = true
         for key in log.entries[offset].keys { log.entriesByKey[key, default: KeyEntries()].markFirstAsStaged() }

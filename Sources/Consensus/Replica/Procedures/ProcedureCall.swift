@@ -7,7 +7,8 @@ import DecreeShardState
 final class ProcedureCall: Sendable {
     let origin: NodeID
     let id: CommandID
-    /// The sender has the answers to all sequence numbers below this one. Copied from the `SessionCommand`, like the next two properties.
+    /// The sender has the answers to all of its session's sequence numbers below this one. This and the next two properties are copied from
+    /// the `SessionCommand`.
     let answeredBelow: UInt64
     let previousSequence: UInt64
     let orderedPredecessor: CommandID?
@@ -26,9 +27,10 @@ final class ProcedureCall: Sendable {
         self.origin = origin
     }
 
-    /// Returns the log entry that replaces the procedure: its effects, which answer with the script's reply. The entry has the highest
-    /// limit on answer sizes, since under a lower one its commands would act differently from what the script has seen. `offset` is the
-    /// clock offset under which the script got its time.
+    /// Returns the command that enters the log instead of the procedure. It holds the script's writes and reply (`effects`).
+    ///
+    /// It gets the highest limit on answer sizes, since under a lower one the writes could act differently from what the script has seen.
+    /// `offset` is the correction from `DECREE RESETCLOCK` that was in force when the script read the time.
     func entry(_ effects: Transaction, _ preconditions: Preconditions, _ offset: ClockOffset, at level: FeatureLevel) -> SessionCommand {
         SessionCommand(
             session: id.session, sequence: id.sequence, answeredBelow: answeredBelow, previous: previousSequence, isOrdered: isOrdered,
@@ -38,14 +40,15 @@ final class ProcedureCall: Sendable {
             rules: EntryRules(level: level.rawValue))
     }
 
-    /// An entry that only answers with an error. Unlike a refusal, it is final whichever other attempts are in flight, and the commands
-    /// behind it go on.
+    /// Returns a log command that writes nothing, and answers the client with `error`. Unlike a refusal outside the log, it also settles
+    /// any retries of the call that are in flight, and lets the session's later commands go on.
     func entry(answering error: String, at level: FeatureLevel) -> SessionCommand {
         entry(Transaction(conditions: [], commands: [], reply: Procedure.reply(error: error)), Preconditions(time: 0), .zero, at: level)
     }
 
-    /// Returns effects that change nothing, because their condition never holds. When they are applied, the client's node gets the outcome
-    /// that the session has stored, learns that another shard has one of `keys`, or sends the procedure again.
+    /// Returns a transaction that changes nothing, because its condition never holds. It stands in for a procedure that can't run here.
+    /// Applying it gives the client's node the right answer: the stored outcome of a duplicate, the news that one of `keys` has moved to
+    /// another shard, or a failure after which the node sends the procedure again.
     func alwaysFailingEffects(naming keys: [Key]? = nil) -> Transaction {
         let keys = keys ?? [procedure.keys.first ?? []]
         return Transaction(conditions: keys.map { WatchedKey(key: $0, modifiedSlot: .max) }, commands: [])

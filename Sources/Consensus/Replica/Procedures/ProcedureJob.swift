@@ -17,16 +17,17 @@ final class ProcedureJob: TableJob {
         case locked(ReadWriteSet)
     }
 
-    /// What the event loop knew when it made the job.
+    /// A copy of the leader's state from when the job was made, since the job runs on another thread.
     struct LeaderState {
-        /// The group's time.
+        /// The time on the clock that the shard's replicas share (`GroupClock`), in Unix milliseconds.
         let time: UInt64
         let level: FeatureLevel
-        /// The table has been given the proposals below this number.
+        /// The proposals below this number have already been passed to the table to be applied.
         let firstUnappliedNumber: UInt64
         /// Whether the group refuses writes because its disks are full.
         let refusesWrites: Bool
-        /// The commands whose conditions or predecessors have failed.
+        /// The commands whose last attempt failed when it was applied, because the rows that it had read had changed, or because the
+        /// command before it in its session had failed.
         let conflicts: Set<CommandID>
     }
 
@@ -34,7 +35,7 @@ final class ProcedureJob: TableJob {
         let tail: LogTail.Memory
         /// The verdict on each procedure, by its `Proposal.number`.
         var verdicts: [UInt64: Verdict] = [:]
-        /// The number of the last proposal that the job has processed before its budget or its proposals ran out.
+        /// The number of the last proposal that the job has processed. The job stops early once its budget of Lua steps is used up.
         var lastProcessedNumber: UInt64 = 0
     }
 
@@ -49,10 +50,11 @@ final class ProcedureJob: TableJob {
     fileprivate let leaderState: LeaderState
     fileprivate let port: any BudgetedProcedurePort
     fileprivate let stepsMax: Int
-    /// Carries the tail to the table's thread, and the whole result back. It is moved out and in, so that the tail is never copied.
+    /// Carries the state of the `LogTail` to the table's thread, and the whole result back. The value is moved out and in, so that
+    /// copy-on-write never duplicates that state.
     private let result: Mutex<Result?>
 
-    /// `proposals` are those that `tail` does not know yet.
+    /// `tail` holds the unapplied commands that earlier jobs have seen, and `proposals` are the ones that follow them.
     init(_ proposals: [Proposal], over tail: LogTail.Memory, at moment: LeaderState, port: any BudgetedProcedurePort, stepsMax: Int) {
         items = proposals.map { SendableProposal(number: $0.number, command: $0.command, call: $0.call) }
         self.leaderState = moment
@@ -80,7 +82,7 @@ private struct JobExecution {
     let job: ProcedureJob
     let tail: LogTail
     var usedSteps: Int = 0
-    /// The scripts that will wait, and the commands that follow them.
+    /// The commands that this job leaves out: scripts that have to wait, and the later commands of their sessions.
     var skippedCommands: Set<CommandID> = []
 
     mutating func process(of items: [ProcedureJob.SendableProposal]) throws -> ProcedureJob.Result {
@@ -88,7 +90,8 @@ private struct JobExecution {
         var verdicts = [UInt64: Verdict](minimumCapacity: items.count)
         var reached: UInt64 = 0
         for item in items {
-            // Stop once the procedures have used one budget together, since log entries and reads wait for the table meanwhile.
+            // Stop once all procedures together have used as many Lua steps as a single one may. They occupy the table's thread, for which
+            // log entries and reads are waiting.
             if usedSteps >= job.stepsMax { break }
             reached = item.number
             if let call = item.call {
@@ -122,9 +125,11 @@ private struct JobExecution {
             return append(
                 call.entry(call.alwaysFailingEffects(), Preconditions(time: time), offset, at: .v3), number: number, isCarriedOut: false)
         }
-        // A script's effects can't wait in the log, so the script waits here until its predecessor has passed the locks.
+        // If the previous command of the session waits for locks, the script has to wait too. It does so here, before it runs, since a
+        // script's log entry can't be deferred as other commands can.
         if let predecessor = call.orderedPredecessor, tail.waitsForLocks(predecessor) { return .locked(ReadWriteSet()) }
-        // A procedure whose own conditions have failed runs as a slow script: the forecast was wrong for it once, and might be again.
+        // Run the procedure on its own thread if its last attempt failed because the rows that it had read were wrong. The forecast of the
+        // unapplied writes might be wrong for it again. A failure that only followed from its predecessor's does not count.
         if !job.leaderState.conflicts.isEmpty, job.leaderState.conflicts.contains(call.id),
             !job.leaderState.conflicts.contains(CommandID(session: call.id.session, sequence: call.previousSequence))
         {
@@ -136,8 +141,8 @@ private struct JobExecution {
         guard let result = found else {
             return (rows.failure as? KeysLocked).map { verdictOnLocks(call, for: $0.keys, number: number) } ?? .slow
         }
-        // On a full disk, answer through an entry without writes. A refusal would cost the session's later commands a retry, and among them
-        // may be the deletes that free space.
+        // On a full disk, log an entry that only holds the error reply. Refusing the script outside the log would make the session's later
+        // commands retry, and among them may be the deletes that free space.
         if job.leaderState.refusesWrites, !result.effects.isReadOnly, call.procedure.position != nil {
             let refusal = Transaction(conditions: [], commands: [], reply: Procedure.diskFullReply)
             return append(call.entry(refusal, Preconditions(time: time), offset, at: .v3), number: number)
@@ -149,13 +154,13 @@ private struct JobExecution {
             return verdictOnLocks(call, for: used, number: number)
         }
         let verdict: Verdict = append(entry, number: number)
-        // Stage these effects now: the keys are contended, so the next script will probably need them too.
+        // Apply the script's writes to the in-memory overlay now: its keys are contended, so the next script will probably read them too.
         if rows.usesUnappliedKeys, !result.effects.isReadOnly, let changes = result.changes { try tail.stageLast(changes) }
         return verdict
     }
 
-    /// Returns the verdict for a script that has met locks. It waits, unless the locking transaction's decision is overdue: then it answers
-    /// with an error.
+    /// Returns the verdict for a script that needs locked keys. The script waits, unless the locking transaction is overdue to commit or
+    /// abort: then it answers with an error.
     private func verdictOnLocks(_ call: ProcedureCall, for keys: ReadWriteSet, number: UInt64) -> Verdict {
         guard tail.machine.deferred.parts.stall(keys) else { return .locked(keys) }
         return append(call.entry(answering: CommandFailure.undecided.errorText, at: .v3), number: number)

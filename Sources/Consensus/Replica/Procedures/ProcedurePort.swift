@@ -3,10 +3,10 @@ package import DecreeRows
 package import DecreeShardState
 package import DecreeSharding
 
-/// What every interface to a node's script engine provides.
+/// The members that all interfaces to a node's Lua engine share.
 package protocol ScriptPort: AnyObject {
     var history: ScriptHistory { get }
-    /// How often `SCRIPT KILL` has been called.
+    /// The number of `SCRIPT KILL` calls so far.
     var killCount: Int { get }
 }
 
@@ -17,16 +17,18 @@ extension ScriptPort {
 
 /// The script engine as a shard's leader uses it to run procedures.
 package protocol ProcedurePort: ScriptPort {
-    /// Runs procedures on the table's thread, within a budget. Nil if all of them have to go through `run`, on their own thread.
+    /// The interface that runs short procedures on the table's thread, within a budget of Lua steps. Nil if all procedures have to go
+    /// through `run`, on their own thread.
     var budgetedPort: (any BudgetedProcedurePort)? { get }
-    /// Returns the script's text, from `source` or by its hash from this node's cache. Nil if neither has it. A text in `source` is cached.
+    /// Returns the script's text. If `source` has the text, this also adds it to the node's script cache. Otherwise it looks the hash up
+    /// there, and returns nil on a miss.
     func text(of source: Procedure.Source) -> Bytes?
     /// Sets the key ranges that this shard may serve. A procedure that uses a key outside them needs another shard.
     func setServedRanges(keys: [KeyRange])
-    /// Runs a procedure on a thread of its own, one at a time. `time` is the group's time, in milliseconds since 1970. Calls `completion`
-    /// once, on the owner's thread. It gets nil if the rows could not be read, and the procedure has then had no effect.
+    /// Runs a procedure on the shard's script thread, one at a time. `time` is the current time for the script, in Unix milliseconds. Calls
+    /// `completion` once, on the replica's event loop. It gets nil if the rows could not be read, and the procedure has then had no effect.
     func run(_ procedure: Procedure, at time: UInt64, rows: any ProcedureRows, completion: @escaping (ProcedureResult?) -> Void)
-    /// Runs `work` on the same thread as a procedure, and `completion` on the owner's.
+    /// Runs `work` on the shard's script thread, and then `completion` on the replica's event loop.
     func encode(_ work: @escaping @Sendable () -> Bytes, completion: @escaping (Bytes) -> Void)
 }
 
@@ -44,26 +46,27 @@ extension ProcedurePort {
 
 /// Carries out procedures on the table's thread.
 package protocol BudgetedProcedurePort: Sendable {
-    /// Runs the procedure and returns its result. Nil if `rows` has refused a read or a charge, and the procedure has then had no effect.
+    /// Runs the procedure and returns its result. Nil if a call on `rows` has thrown, such as when the budget ran out. The procedure has
+    /// then had no effect.
     func run(_ procedure: Procedure, rows: BudgetedRows) -> ProcedureResult?
 }
 
 /// The rows that a procedure reads when it runs on its own thread: those of the leader's shard, or those of all shards. Rows from several
-/// shards may show a state that never existed, so no result counts before the coordinator has checked them. Calls come on the owner's
-/// thread, one at a time.
+/// shards may show a state that never existed, so a result counts only once the coordinator has checked that they are unchanged. The
+/// methods are called on the event loop that has started the run, one at a time.
 package protocol ProcedureRows: AnyObject {
     /// The group's feature level, which decides what some commands do.
     var featureLevel: UInt16 { get }
     var threadSwitchesBeforeView: Int { get }
-    /// Tracks how long the run may go beyond its time limit. Nil if it may not.
+    /// Tracks the extra time that the script earns beyond its time limit. Nil if the limit can't be extended.
     var overtime: ScriptOvertime? { get }
     /// Fetches the rows of `keys`. The completion gets nil if the rows can't be read now.
     func find(_ keys: [[UInt8]], completion: @escaping ([FetchedRow]?) -> Void)
-    /// Answers a query for the elements of a collection that `find` has returned, for all keys, for libraries or for watched keys. The
-    /// completion gets nil if the rows can't be read now.
+    /// Answers a query that is not for the row of a key: for a fetched collection's elements, for a list or count of all keys, for the
+    /// function libraries, or for the versions of watched keys. The completion gets nil if the rows can't be read now.
     func answer(_ query: Query, completion: @escaping (Outcome?) -> Void)
-    /// Opens a view that the script reads on its own thread, instead of calling `find` and asking for elements. The completion gets nil if
-    /// no view can be opened.
+    /// Opens a fixed snapshot of the table, which the script reads on its own thread, without a thread switch for each read. The completion
+    /// gets nil if none can be opened.
     func openView(completion: @escaping (ScriptView?) -> Void)
 }
 
@@ -75,13 +78,14 @@ extension ProcedureRows {
 }
 
 package struct FetchedRow: Sendable {
-    /// The key's row; nil if the key does not exist. No two collections of a run have the same number, whichever shards they are from.
+    /// The key's row; nil if the key does not exist. Collection IDs are unique within a run, even if the rows come from several shards.
     package let row: FoundRow?
-    /// The time of the key's shard when the run first read there.
+    /// The time by which keys expire in this key's shard, in Unix milliseconds. It is fixed when the run first reads from that shard.
     package let time: UInt64
     /// All elements in ascending order, if the row is a small collection that was fetched whole.
     package let elements: [Element]?
-    /// Whether the row is only a guess and was not read. The run's result will then be discarded.
+    /// Whether the row was not read, and the key is just assumed to be absent. A dry run does that to learn which keys a script needs, and
+    /// its result is discarded.
     package let isGuess: Bool
 
     package init(row: FoundRow?, time: UInt64, elements: [Element]? = nil, isGuess: Bool = false) {
@@ -95,18 +99,19 @@ package struct FetchedRow: Sendable {
 package final class ProcedureResult: Sendable {
     package typealias KeyRow = (key: Key, row: FoundRow?)
 
-    /// The procedure's writes and reply, without the conditions from `foundRows`. `transaction` has both.
+    /// The procedure's writes and reply. `transactionForLog` adds the conditions that the rows in `foundRows` are unchanged.
     package let effects: Transaction
     private let foundRows: (rows: [KeyRow], level: UInt16)?
-    /// The rows that a run on its own thread changes, as they are afterwards. Empty after a flush.
+    /// The new rows of the keys that the procedure has written. Only filled if it ran on its own thread, and has not flushed a database.
     package let writtenRows: [KeyRow]
-    /// The changed rows and elements of a budgeted run. Nil for a run on its own thread.
+    /// The rows and elements that the procedure has changed, if it ran on the table's thread. Nil for a run on its own thread.
     let changes: StagedChanges?
-    /// Whether the procedure was stopped, such as at its time limit. Its reply rests on nothing that it has read, so it is not run again.
+    /// Whether the procedure was interrupted, such as at its time limit. Its error reply does not depend on the rows that it has read, so a
+    /// change of those rows causes no retry.
     package let isStopped: Bool
 
-    /// `found` has the rows that the procedure has read, which become further conditions of `transaction`, and the feature level that
-    /// decides the form of those conditions.
+    /// `foundRows` has the rows that the procedure has read: its log entry takes effect only if they are unchanged. `level` is the feature
+    /// level, which decides how that condition is encoded.
     package init(
         transaction: Transaction, foundRows: (rows: [KeyRow], level: UInt16)? = nil, writtenRows: [KeyRow] = [],
         changes: StagedChanges? = nil,
@@ -119,11 +124,12 @@ package final class ProcedureResult: Sendable {
         self.isStopped = isStopped
     }
 
-    /// Whether it would take an event loop more than some milliseconds to encode or to summarize the entry.
+    /// Whether the result is so large that encoding its log entry, or listing its keys, would block an event loop for more than a few
+    /// milliseconds.
     var isSlowToEncode: Bool { (foundRows?.rows.count ?? 0) + writtenRows.count + effects.commands.count > 4096 }
 
-    /// The transaction for the log, with all conditions and the reply. It is built on demand, since that hashes each long value, and a
-    /// procedure that only reads may need no log entry.
+    /// The transaction for the log: the writes, the reply, and the conditions that the rows which were read are unchanged. It is built on
+    /// demand, since that hashes each long value, and a procedure that only reads may need no log entry.
     package var transaction: Transaction {
         var expected: [ExpectedRow] = []
         if let (rows, level) = foundRows {

@@ -4,25 +4,27 @@ import DecreePaxos
 import DecreeRows
 import DecreeShardState
 
-/// Runs procedures where this node leads the shard (docs/internals/scripts.md). A procedure is a script or transaction that only the leader
-/// runs. The log gets its effects: its writes, its reply, and the rows that it has read, as conditions.
+/// Runs procedures while this node leads the shard (docs/internals/scripts.md). A procedure is a script or transaction that only the leader
+/// runs. The log gets its effects: its writes, its reply, and the condition that the rows which it has read are unchanged.
 ///
-/// A procedure waits in the queue of proposals like any command. A `ProcedureJob` runs it on the table's thread, within a budget of steps,
-/// and shows it a forecast (`LogTail`) of the unapplied commands before it. Its effects then take its position in the queue, so nothing
-/// conflicts, and many procedures share a commit. A procedure that exceeds the budget, or meets locked keys, moves to the `WaitQueue`.
+/// A procedure waits in the queue of proposals like any command. A `ProcedureJob` runs it on the table's thread, within a budget of Lua
+/// steps, and shows it the rows as the unapplied commands before it will leave them (`LogTail`). Its effects then take its position in the
+/// queue, so nothing conflicts, and many procedures share a commit. A procedure that exceeds the budget, or meets locked keys, moves to the
+/// `WaitQueue`.
 final class Procedures {
-    /// Where the leader's forecast of the unapplied commands is. It passes from one job to the next.
+    /// Says who holds the `LogTail`, the forecast of what the unapplied commands will write. It passes from one `ProcedureJob` to the next.
     private enum TailState {
-        /// The forecast was wrong, or all its proposals have gone to the table. The next job builds a new one from all proposals.
+        /// There is no forecast: it was wrong, or all its commands have gone to the table. The next job builds a new one from all pending
+        /// proposals.
         case discarded
-        /// The running job has the forecast, and returns it with its result.
+        /// The running `ProcedureJob` has the `LogTail`, and returns it with its result.
         case lentToJob
-        /// No job runs, and the next one continues this forecast.
+        /// No `ProcedureJob` runs. The next one continues with this state of the `LogTail`.
         case stored(LogTail.Memory)
 
         var isDiscarded: Bool { if case .discarded = self { true } else { false } }
 
-        /// Moves the forecast out, so that the job can change it without a copy. Returns an empty one if none is stored.
+        /// Moves the stored `LogTail` state out, so that the job can change it without a copy. Returns an empty state if none is stored.
         mutating func lendToJob() -> LogTail.Memory {
             guard case .stored(let memory) = exchange(&self, with: .lentToJob) else { return .empty }
             return memory
@@ -42,12 +44,13 @@ final class Procedures {
 
     private var ballot: Ballot?
     private var tail: TailState = .discarded
-    /// The job that is in flight. Its verdicts are void, and ignored, once the leader has changed or another entry has been queued ahead of
-    /// its procedures.
+    /// The job that is running on the table's thread. `isVoid` says that its results have to be ignored, because the leader has changed, or
+    /// another entry has been queued ahead of its procedures.
     private var job: (job: ProcedureJob, isVoid: Bool)?
     /// Set when locks may have been released, so that the scripts which wait for locks get another try.
     private var shouldRetryLockedScripts: Bool = false
-    /// The commands that have failed as out of order, until they have an outcome.
+    /// The commands whose last attempt failed with `outOfOrder`: the rows that they had read had changed, or their predecessor in the
+    /// session had failed. Each stays here until a retry is applied.
     private var conflictedCommands: Set<CommandID> = []
 
     init(port: any ProcedurePort, replica: Replica, table: any TablePort, requestTimeout: TimeSpan) {
@@ -64,8 +67,8 @@ final class Procedures {
         }
     }
 
-    /// Queues a procedure that the node `origin` has sent. Refuses it if `isHeld` is set, this replica does not lead, or the source of a
-    /// script is missing. The node then has to send it again.
+    /// Queues a procedure that the node `origin` has sent. Refuses it if this replica does not lead, lacks the text of a script, or is not
+    /// ready for scripts yet (`isHeld`). The node then has to send it again.
     func enqueue(from origin: NodeID, previous: UInt64, _ bytes: [UInt8], isHeld: Bool) {
         guard let command = try? SessionCommand(bytes: bytes), case .procedure(let sent) = command.mutation else { return }
         let session = command.session
@@ -91,22 +94,23 @@ final class Procedures {
         guard replica.status.leads != nil, resetIfLeaderChanged() else { return }
         let id = CommandID(session: command.session, sequence: command.sequence)
         if case .failed(let failure) = command.outcome {
-            // A script may have waited for the locks that a refused prepare would have taken.
+            // Retry the scripts that wait for locks. The failed command may be a two-phase prepare, whose locks they were expecting.
             keysWereFreed()
             if failure == .outOfOrder { return recordConflict(of: id) }
         }
         if !conflictedCommands.isEmpty { conflictedCommands.remove(id) }
     }
 
-    /// Records that a command has failed as out of order. Discards the forecast, which assumed that this command and its successors would
-    /// succeed.
+    /// Records that a command has failed with `outOfOrder` when it was applied. Discards the forecast of the unapplied writes, which
+    /// assumed that this command and the later ones of its session would succeed.
     private func recordConflict(of id: CommandID) {
         tail = .discarded
         if conflictedCommands.count >= Self.conflictsMax { conflictedCommands = [] }
         conflictedCommands.insert(id)
     }
 
-    /// Discards the forecast, the job's verdicts and the conflicts if the ballot has changed. Returns whether this replica leads.
+    /// If the leader's ballot has changed, discards the forecast of the unapplied writes, the running job's results and the recorded
+    /// conflicts. Returns whether this replica leads.
     @discardableResult private func resetIfLeaderChanged() -> Bool {
         if ballot != replica.status.leads {
             ballot = replica.status.leads
@@ -131,8 +135,9 @@ final class Procedures {
 
     private func startJob() {
         invariant(job == nil, "at most one job is in flight")
-        // Without a budgeted port, a known time or feature level 3, all procedures go to the slow scripts' thread. Below that level the
-        // effects are applied as of another time, and can't expect a collection that has no number yet.
+        // Send all procedures to the slow scripts' thread if the engine can't run them on the table's thread, the time is unknown, or the
+        // feature level is below 3. Below that level a script's writes are not applied as of the time that it saw, and its log entry can't
+        // refer to a collection that an unapplied command creates.
         guard let budgeted = port.budgetedPort, replica.status.level >= .v3, let time = replica.expiry.time else {
             tail = .discarded
             return replica.proposals.resolveProcedures(reached: 0) { _, _ in .waits(.awaitsThread) }
@@ -170,8 +175,8 @@ final class Procedures {
         if isForecastWrong { tail = .discarded }
     }
 
-    /// Returns what happens to a procedure whose effects can't be proposed: it answers with an error, or waits for the running slow script.
-    /// Nil if the effects may enter the log.
+    /// Checks whether a finished procedure's log entry can be proposed, and returns nil if so. Otherwise returns what happens instead: the
+    /// client gets an error, or the procedure waits for the running slow script, with whose keys it conflicts.
     private func resolutionIfBlocked(to entry: [UInt8], of call: ProcedureCall) -> ProposalQueue.Resolution? {
         if let refusal = replica.refusal(of: entry) {
             return .entry(call.entry(answering: replica.errorText(of: refusal), at: replica.status.level).bytes)

@@ -1,14 +1,15 @@
 package import DecreeRows
 import Synchronization
 
-/// Remembers how a node's scripts and functions have run, by their hashes and names. It holds only guesses: a script that does something
-/// else next time has no effect, and runs again in another way.
+/// Remembers how a node's scripts (by hash) and functions (by name) have behaved, to choose the cheapest way of running them next time. A
+/// wrong guess does no harm: that run has no effect, and the script runs again in a way that suits it.
 package final class ScriptHistory: Sendable {
     package struct Record: Sendable {
-        /// Whether the script has always kept to the keys of one shard; nil before its first answer. Only then may a pipeline's later
-        /// commands be sent before it has answered.
+        /// Whether the script has always used the keys of only one shard. Nil until it has run once. Only if this is true may the later
+        /// commands of a pipeline be sent before the script has answered.
         package var staysInShard: Bool?
-        /// How many more runs have to write nothing before the script counts as a reader. Nil before the first answer.
+        /// How many more runs have to write nothing before the script is presumed to be read-only, and is sent as a read. Nil until it has
+        /// run once.
         package private(set) var readOnlyRunsNeeded: Int?
 
         private static let readOnlyRunsNeededAfterWrite = 8

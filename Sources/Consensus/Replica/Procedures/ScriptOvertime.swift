@@ -2,8 +2,9 @@ package import DecreePaxos
 package import DecreeRows
 import Synchronization
 
-/// How long one run of a slow script may go beyond its time limit (docs/internals/scripts.md). Work on stored data earns this time, and an
-/// endless loop does not. The script's thread counts the rows, and both it and the event loop read the earned time.
+/// How long one run of a slow script may go beyond its time limit (docs/internals/scripts.md). Each stored key or element that it reads
+/// earns extra time, so a script that works off a backlog can finish, while an endless loop is still stopped. The script's thread counts
+/// the rows, and both it and the event loop read the earned time.
 package final class ScriptOvertime: Sendable {
     private struct State {
         var limit: TimeSpan
@@ -12,15 +13,15 @@ package final class ScriptOvertime: Sendable {
         var readElementCount: UInt64 = 0
         var storedElementCount: UInt64 = 0
 
-        /// The rows that earn overtime. A script fetches each key once, but may read an element again and again, so elements count only up
-        /// to the size of their collections.
+        /// The number of keys and elements that earn extra time. A script fetches each key once, but can read an element again and again,
+        /// so elements count only up to the size of their collections.
         var earningRowCount: Int64 { Int64(storedKeyCount + min(readElementCount, storedElementCount)) }
     }
 
-    /// The overtime that one key or element earns: several times what it costs a script on a busy machine.
+    /// The extra time that reading one key or element earns. It is several times what such a read takes on a busy machine.
     private static let timePerRow = TimeSpan(nanoseconds: 250_000)
-    /// A script that reads more keys loses its overtime. The table checks all of a script's keys in one go, and serves nobody else
-    /// meanwhile. This many take it about a second.
+    /// A script that reads more keys than this loses its extra time. To apply its log entry, the table checks each of those keys for
+    /// changes, and serves nobody else meanwhile. This many take about a second.
     private static let keysMax = 250_000
 
     private let state: Mutex<State>

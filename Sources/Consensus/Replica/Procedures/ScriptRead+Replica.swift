@@ -4,8 +4,9 @@ import DecreeRows
 import DecreeShardState
 
 extension ScriptRead {
-    /// Makes a read that runs the procedure, and answers `needsEntry` unless the run qualifies as a read (docs/internals/scripts.md,
-    /// "Scripts that write nothing"). Like any read, it needs a table that has applied the slot which `horizon` names for its keys.
+    /// Makes a read that runs the procedure without a log entry (docs/internals/scripts.md, "Scripts that write nothing"). If the run
+    /// writes, or can't safely count as a read, it answers `needsEntry`, and the node sends the script again as a write. Like any read, it
+    /// has to wait until the table has applied the slot that `horizon` requires for its declared keys.
     init(_ procedure: Procedure, port: any BudgetedProcedurePort, below horizon: ReadHorizon, level: FeatureLevel, stepsMax: Int) {
         let reached = horizon.requiredSlot(for: procedure.keys)
         self.init(procedure) { applied, machine, readTime in
@@ -19,8 +20,9 @@ extension ScriptRead {
             }
             let effects = try rows.run(procedure, with: port)?.effects
 
-            // The run is no read if an undeclared key has an open write, which another replica may have shown to a client already. Nor is
-            // it one if a row has expired after the log's time, since another leader might still find that row.
+            // Two more cases need a log entry. The script may have used an undeclared key with an unapplied write, which another replica
+            // may have shown to a client already. Or it may have seen a row as expired before the log has recorded that time, so that a
+            // later leader might still find the row.
             usedKeys.subtract(procedure.keys)
             let missesOpenWrite = !usedKeys.isEmpty && horizon.requiredSlot(for: usedKeys) > reached
             let isRead = effects?.isReadOnly == true && !missesOpenWrite && !hasExpiredRow

@@ -1,15 +1,16 @@
 import DecreeShardState
 import Synchronization
 
-/// Bounds how long a table's reads wait behind read-only scripts. A script that has waited too long is sent again as a write in its node's
-/// session, where other commands can pass it.
+/// Bounds how long a table's reads wait behind read-only scripts. A script that has itself waited too long behind other scripts is not run.
+/// Its node sends it again as a write, and reads then no longer queue behind it.
 final class ScriptReadMeter: Sendable {
-    /// How many steps other scripts may run while one waits for its turn: about 50 ms.
+    /// The most Lua steps that other scripts may run while one waits for its turn: about 50 ms.
     private static let waitStepsMax = 4_000_000
 
     private let stepCount = Atomic(0)
 
-    /// Wraps `read` so that it answers `needsEntry` without running if other scripts have run for too long before its turn.
+    /// Wraps `read` so that it is skipped if other scripts have run for too long before its turn. It then answers `needsEntry`, and the
+    /// node sends the script again as a write.
     func limitingWait(_ read: ScriptRead) -> ScriptRead {
         let countAtArrival = stepCount.load(ordering: .relaxed)
         return ScriptRead(read.procedure) { [self] rows, machine, time in

@@ -8,8 +8,8 @@ package final class ScriptView: Sendable {
     private struct State {
         /// The table's rows. Nil once the view is closed.
         var rows: (any RowsView)?
-        /// The collections that the script has read before it had the view, by their numbers. Each is compared with the view at its first
-        /// use.
+        /// The collections whose rows the script read before this view was opened, by ID. At the first use of each, the view checks that it
+        /// has not changed in between.
         var uncheckedCollections: [UInt64: (key: Key, row: FoundRow)]
         var failure: LockedRows.Failure?
     }

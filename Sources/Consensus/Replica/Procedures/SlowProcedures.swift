@@ -4,8 +4,8 @@ import DecreePaxos
 import DecreeRows
 import DecreeShardState
 
-/// Runs the scripts that exceed the budget of the table's thread (docs/internals/scripts.md). They wait in the leader's `WaitQueue`, and
-/// run one after the other on a thread that each shard has for them. This type also fails scripts that have waited or run for too long.
+/// Runs the scripts that take too long for the table's thread (docs/internals/scripts.md). They wait in the leader's `WaitQueue`, and run
+/// one after the other on a thread that each shard has for them. This type also fails scripts that have waited or run for too long.
 final class SlowProcedures {
     private typealias Waiter = WaitQueue.Waiter
 
@@ -13,7 +13,8 @@ final class SlowProcedures {
         let waiter: Waiter
         let call: ProcedureCall
         let rows: LockedRows
-        /// The clock offset under which the script got its time. It is saved, since a clock reset may change the offset during the run.
+        /// The correction from `DECREE RESETCLOCK` that was in force when the script read the time. It is saved, since another reset may
+        /// change it during the run.
         let clockOffset: ClockOffset
         let startedAt: Instant
         /// The engine's count of `SCRIPT KILL` calls when the run began. Only a later call kills this run, and not one that came while the
@@ -26,14 +27,15 @@ final class SlowProcedures {
     private let requestTimeout: TimeSpan
     /// The run that occupies the script thread. It stays set until the thread is free, even if the script has been answered already.
     private var run: Run?
-    /// When a run last finished or was in overtime, which restarts the timeouts of waiting scripts. A stopped run does not count: otherwise
-    /// a queue of endless scripts would all get their turns.
+    /// When a script last finished, or was seen to use its earned extra time. The timeouts of waiting scripts count from here. A script
+    /// that was interrupted at its time limit is no progress: otherwise no script in a queue of endless ones would ever time out.
     private var lastProgressAt: Instant = .zero
     /// Called after each run.
     var onFinish: () -> Void = {}
-    /// Whether the conditions of this command's last attempt have failed.
+    /// Whether this command's last attempt failed when it was applied, such as because the rows that it had read had changed.
     var hasConflicted: (CommandID) -> Bool = { _ in false }
-    /// Called when an entry has been queued ahead of budgeted scripts, which invalidates the forecast of `LogTail`.
+    /// Called when a slow script's log entry has been queued ahead of other scripts. The order of unapplied commands that `LogTail` has
+    /// assumed for those scripts is then wrong.
     var onReorder: () -> Void = {}
 
     init(port: any ProcedurePort, replica: Replica, requestTimeout: TimeSpan) {
@@ -52,8 +54,8 @@ final class SlowProcedures {
         if waitQueue.runningScript === run.waiter { run.rows.tableHasAdvanced() } else { run.rows.fail(.unavailable) }
     }
 
-    /// Fails a run that has a view, so that it runs again without one. The view's open read may be what blocks the table, while the script
-    /// waits for that table.
+    /// Fails a run that reads from a snapshot of the table, so that it runs again without one. This breaks a deadlock: the table may be
+    /// waiting for the snapshot's read transaction to end, while the script waits for the table.
     func abandonView() { if let rows = run?.rows, rows.hasView { rows.fail(.unreadableView) } }
 
     func endOverdueWaits() {
@@ -82,12 +84,13 @@ final class SlowProcedures {
         answerWithError(run.waiter, "ERR the script has run for more than half of request-timeout: nothing was written")
     }
 
-    /// Whether a script has waited too long. The wait counts only from the last progress of the work ahead of it, since a backlog is no
-    /// reason to fail.
+    /// Whether a script has waited too long. The wait counts only from when another slow script or a long command last made progress, since
+    /// a queue that moves is no reason to fail.
     private func isOverdue(_ waiter: Waiter, at now: Instant) -> Bool {
         let progressAt = max(lastProgressAt, replica.stepAppliedAt)
         guard let lockedSince = waiter.lockedSince else { return now - max(waiter.waitingSince, progressAt) >= requestTimeout / 5 * 4 }
-        // That progress may have nothing to do with the script's locks, so a wait for locks also has an absolute limit.
+        // Other commands may make progress without ever releasing the locks that this script needs, so a wait for locks also has an
+        // absolute limit.
         return now - max(lockedSince, progressAt) >= requestTimeout / 2 || now - lockedSince >= requestTimeout * 10
     }
 
@@ -119,8 +122,8 @@ final class SlowProcedures {
         endRun()
     }
 
-    /// Proposes a result with very many keys. The script's thread encodes the entry, which then counts as one that writes all keys. If the
-    /// event loop went through the keys, it would miss its heartbeats, and the next leader would run the script again.
+    /// Proposes a script's result that has very many keys. The script's thread encodes the log entry, and the leader treats it as a write
+    /// of all keys. If the event loop went through the keys, it would miss its heartbeats, and the next leader would run the script again.
     private func proposeLargeResult(_ result: ProcedureResult, of run: Run) {
         port.encode { [call = run.call, preconditions = run.rows.preconditions, offset = run.clockOffset, level = replica.status.level] in
             call.entry(result.transaction, preconditions, offset, at: level).bytes
@@ -151,8 +154,8 @@ final class SlowProcedures {
         }
         guard run.killCount == port.killCount else { return answerWithError(run.waiter, Procedure.killedText) }
         if let result {
-            // If the stopped script has read an earlier script's unapplied effects, its rows become conditions. Those effects may fail, and
-            // then a state that never existed would have stopped it.
+            // If the interrupted script has read an earlier script's unapplied writes, make its error reply conditional on the rows that it
+            // has read. Those writes may yet fail, and the error would then come from a state that never existed.
             let expected: [ExpectedRow] = run.rows.usesUnappliedRows ? run.rows.expectedRows : []
             return propose(Transaction(conditions: [], expected: expected, commands: [], reply: result.effects.reply), of: run, onlyTime)
         }

@@ -1,27 +1,29 @@
 import DecreeRows
 import DecreeShardState
 
-/// Thrown when a procedure can't run on the table's thread: it exceeds its budget, or asks what the staged rows can't answer.
+/// Thrown when a procedure can't run on the table's thread: it exceeds its budget of Lua steps, or needs data that can't be computed ahead
+/// of the table, such as a list of all keys.
 struct NeedsOwnThread: Error {}
 
-/// A table's rows, overlaid in memory with the changes that unapplied commands will make to some keys. Each call costs steps, and throws
-/// `NeedsOwnThread` once there are none left. Confined to the table's thread.
+/// A table's rows, overlaid in memory with the changes that unapplied commands will make to some keys. The rows of that overlay are called
+/// staged. Each call is charged to a budget of Lua steps, and throws `NeedsOwnThreadError` once that is used up. Confined to the table's
+/// thread.
 final class StagedTable: Rows {
-    /// The staged changes, which pass from one `ProcedureJob` to the next.
+    /// The in-memory changes on top of the table's rows. They pass from one `ProcedureJob` to the next.
     struct Memory: Sendable {
-        /// The staged row of each key. The value is nil for a key that will not exist.
+        /// The row that each changed key will have. The value is nil for a key that will not exist.
         fileprivate var rows: [HashedKey: FoundRow?] = [:]
         fileprivate var elements: [UInt64: SortedMap] = [:]
         fileprivate var nextCollection: UInt64 = ExpectedRow.firstProvisionalID
     }
 
-    /// The applied rows.
+    /// The table's own rows, below the overlay.
     let base: any ReadableRows
     private(set) var memory: Memory
     var time: UInt64 = 0
     var stepsLeft: Int = 0
 
-    // A step is about one instruction of Lua.
+    // What reads and writes cost a script's budget. A Lua step is about one Lua instruction.
     private static let stepsPerRow: Int = 100
     private static let stepsPerElement: Int = 30
     private static let bytesPerStep: Int = 32
@@ -35,7 +37,7 @@ final class StagedTable: Rows {
 
     func reserveCollection() -> UInt64 { exchange(&memory.nextCollection, with: memory.nextCollection + 1) }
 
-    /// Drops the key's staged row and elements, so that reads see the applied ones again.
+    /// Drops the key's row and elements from the overlay, so that reads see those of the table again.
     func unstage(_ key: HashedKey) {
         if case .collection(let collection)? = memory.rows.removeValue(forKey: key)??.content { memory.elements[collection.id] = nil }
     }
@@ -50,14 +52,16 @@ final class StagedTable: Rows {
         if stepsLeft < 0 { throw NeedsOwnThread() }
     }
 
-    // MARK: Reading
+    // MARK: Reading rows and elements
 
-    /// Returns the key's staged row, or else its applied one. The row may have expired between `base.time` and `time`.
+    /// Returns the key's row from the overlay, or else from the table. It does not filter out a row that has expired between
+    /// `appliedRows.time` and `time`.
     func row(of key: Key) throws -> FoundRow? {
         try charge(Self.stepsPerRow)
         if !memory.rows.isEmpty, let row = memory.rows[HashedKey(key)] { return row }
         guard let row = try base.found(at: key, reading: .max) else { return nil }
-        // Only a flat string is charged by its length. A paged one has its digest stored, and a change copies few of its pages.
+        // Charge by length only for a string that is stored in one block. One that is stored in pages costs little: its digest is already
+        // known, and a change copies only a few pages.
         if case .string(.flat(let value)) = row.content { try charge(value.count / Self.bytesPerStep) }
         return row
     }
@@ -74,7 +78,8 @@ final class StagedTable: Rows {
     func length(of key: Key) throws -> Int? { try string(of: key, reading: 0)?.count }
     func collection(of key: Key) throws -> Collection? { try unexpiredRow(key)?.collection() }
 
-    /// Returns the key's metadata. A staged row reports the slot 0: it has no slot yet, and no client can have watched it.
+    /// Returns the key's metadata. A row from the overlay reports 0 as the slot of its last change: it has no slot yet, and no client can
+    /// have watched it.
     func state(of key: Key) throws -> KeyState? {
         try charge(Self.stepsPerRow)
         let staged = memory.rows[HashedKey(key)].map { row in
@@ -104,13 +109,14 @@ final class StagedTable: Rows {
         return found
     }
 
-    // These four ignore staged rows. No staged row depends on them: a command that lists keys changes none, and a flush is not staged.
+    // These four ignore the overlay, which is safe because no write in it depends on them: a command that lists keys changes none, and a
+    // flush is never run in advance.
     func keys(after id: UInt64, limit: Int) -> [(id: UInt64, key: Key)] { [] }
     var count: UInt64 { base.count }
     var others: OtherDatabases { base.others }
     var largestID: UInt64 { base.largestID }
 
-    // MARK: Writing
+    // MARK: Writing to the overlay
 
     func put(_ key: Key, _ value: Bytes, expiry: Expiry, slot: UInt64) throws {
         try put(key, StringValue.flat(value), expiry: expiry, slot: slot)
@@ -128,7 +134,8 @@ final class StagedTable: Rows {
         if collection.id == nextCollection { memory.nextCollection += 1 }
         let expiresAt = try expiryTime(expiry, of: key)
         var stored = collection
-        // The row of a hash whose fields expire also holds the key's own expiry, and a script expects the row as it will be stored.
+        // If a hash has fields that expire, its stored row also encodes the key's own expiry. Encode it so here, since a script's log entry
+        // compares the row that it saw with the stored one.
         if collection.kind == .hash, !collection.details.isEmpty {
             stored = Collection(kind: .hash, bytes: RowContent.collection(collection).row(expiresAt: expiresAt).value.bytes) ?? collection
         }
@@ -164,7 +171,8 @@ final class StagedTable: Rows {
 
     func removeElements(of collection: Collection) { memory.elements[collection.id] = nil }
 
-    // These do nothing. `LogTail` sets the time itself, and stages neither flushes nor key transfers, which are what calls the other three.
+    // These four are required by `Rows`, and do nothing here. `LogTail` sets `time` directly. Only flushes and key transfers call the other
+    // three, and those are never run in advance.
     func advance(to time: UInt64) {}
     func forgetTime() {}
     func removeAll() {}

@@ -6,7 +6,7 @@ import DecreeShardState
 /// `ReadQueue`. Some take several steps, and have a helper here: `WATCH`, blocking commands, reads of all keys, and a backup's query for
 /// the end of the log.
 final class ClientQueries {
-    /// The replica's server. It carries out the commands that `WATCH` and blocked clients need.
+    /// The `ShardServer` that owns this replica. It carries out the further commands that `WATCH` and blocked clients need.
     weak var executor: (any CommandExecutor)?
     /// The clients that wait in commands such as `BLPOP`. Nil until the first one blocks.
     private(set) var blockedClients: BlockedClients?
@@ -39,7 +39,7 @@ final class ClientQueries {
         self.loopback = loopback
     }
 
-    // MARK: Queries
+    // MARK: Receiving queries
 
     func handleQuery(_ query: Query, token: UInt64, from origin: NodeID, connection: UInt64? = nil) {
         switch query {
@@ -60,7 +60,7 @@ final class ClientQueries {
             // Ignore a duplicate. A node repeats overdue reads, and the first copy's answer serves both.
             guard !replica.reads.contains(id) else { return }
             // Releases 0.4.0 to 0.6.0 send reads without a connection ID just after a reconnect. Refuse this read while such reads are
-            // open, since it may have to follow one of them.
+            // unanswered: one of them may come from the same client, and this read must not overtake it.
             if origin != node, connection != nil, replica.reads.hasReadsWithoutConnectionID(of: origin) {
                 return refuse(id, .notLeader(nil))
             }
@@ -74,8 +74,8 @@ final class ClientQueries {
         }
     }
 
-    /// Sends the group's feature level to `origin`, at most once a second. A node without a replica that only reads would not learn it
-    /// otherwise, and needs it to know in which order answers come.
+    /// Sends the shard's feature level to the node `origin`, at most once a second. The level tells a node in which order its reads are
+    /// answered. A node that has no replica of the shard, and sends only reads, has no other way to learn it.
     func sendFeatureLevel(to origin: NodeID) {
         let now: Instant = replica.timing.now
         guard replica.status.level >= .v4, levelSentAt[origin].map({ now - $0 >= .milliseconds(1000) }) ?? true else { return }
@@ -94,18 +94,18 @@ final class ClientQueries {
         return queue
     }
 
-    /// Handles a query that the group's feature level does not have yet.
+    /// Handles a query that needs a higher feature level than the shard has reached.
     private func handleQueryAboveFeatureLevel(_ token: UInt64, from origin: NodeID) {
         guard replica.status.level == .v1 else { return handleQuery(.count, token: token, from: origin) }
-        // Refuse, so that the node retries. A new or restored group is about to raise its level, which a node without a replica can't know,
-        // and its `WATCH` would get no version now.
+        // Refuse, so that the node retries. A new or restored shard is at level 1 only for a moment, which a node without a replica can't
+        // know. An answer now would leave its `WATCH` without the versions of its keys.
         loopback.send(.queryRefused(token: token, replica.notLeaderRefusal), to: origin)
     }
 
-    // MARK: Answers
+    // MARK: Sending answers
 
-    /// Passes an answer to the helper whose multi-step query it belongs to. Returns false if there is none, and the caller has to deliver
-    /// it.
+    /// Offers the table's answer to the helpers for `WATCH`, reads of all keys, backups and blocked clients. Returns true if one of them
+    /// has taken it. Otherwise the caller has to deliver it.
     func consumeAnswer(_ answer: ReplicaAnswer) -> Bool {
         watches.consumeAnswer(answer) || keyListReads.consumeAnswer(answer) || backups.consumeAnswer(answer)
             || blockedClients?.typeChecks.consumeAnswer(answer) == true

@@ -3,7 +3,8 @@ import DecreePaxos
 import DecreeRows
 import DecreeShardState
 
-/// Wraps a table so that it refuses an inline read until it has applied the open writes of that read's keys (see `OpenWrites`).
+/// Wraps a table for reads that an event loop answers directly. It declines such a read until the table has applied each write to the
+/// read's keys that another replica may already have shown to a client (see `PossiblyChosenWrites`).
 final class HorizonGuardedTable: InlineTable {
     private let table: any InlineTable
     private let horizon: ReadHorizon

@@ -4,11 +4,11 @@ import DecreeShardState
 import DequeModule
 import Synchronization
 
-/// The log entries between the chosen index and the horizon, indexed by the keys that they write (docs/internals/distance.md, "Reads below
-/// the horizon"). Another replica may have shown them to a client, so reads of their keys have to wait for them. Reads of other keys need
-/// not. Thread-safe.
+/// The log entries that this replica does not know to be chosen, although another replica may know it (docs/internals/distance.md, "Reads
+/// below the horizon"). That replica may have shown them to a client, so a read of their keys has to wait for them. They are indexed by the
+/// keys that they write, so that other reads need not wait. Thread-safe.
 package final class OpenWrites: Sendable {
-    /// A longer entry counts as a write of all keys, since decoding it would block the reader's event loop.
+    /// An entry with more bytes than this is treated as a write of all keys, since decoding it would block the reader's event loop.
     private static let decodedBytesMax: Int = 256 << 10
 
     private struct State {
@@ -56,7 +56,7 @@ package final class OpenWrites: Sendable {
         }
     }
 
-    /// Returns the slot that a read of these keys has to wait for. No later entry writes one of them.
+    /// Returns the slot that a read of these keys has to wait for: that of the last entry which may write one of them.
     package func lastWriter(of keys: some Sequence<Key>) -> Slot {
         state.withLock { state in
             state.decodePendingEntries()

@@ -12,21 +12,22 @@ struct Read {
     let query: Query
     let reader: Reader
     let arrivedAt: Instant
-    /// The ballot under which this replica led, or held a read lease, when the read arrived. Nil for a local read.
+    /// The ballot under which this replica led, or held a read lease, when the read arrived. Nil if the read need not be linearizable.
     var ballot: Ballot?
-    /// The read starts only once the table has been given the log up to this slot.
+    /// The read starts only once the log up to this slot has been passed to the table to be applied.
     var requiredSlot: Slot = .none
-    /// The earliest time by which the read may expire keys: `ReadHorizon.time` when it arrived.
+    /// A lower bound for the time that this read compares expiry times with, in Unix milliseconds. Another replica may already have told a
+    /// client of keys that had expired by then.
     var timeMin: UInt64 = 0
-    /// The time by which keys expire for this read. Nil to use the time at which the table gets the read.
+    /// The time that this read compares expiry times with. Nil to use the time at which the read is sent to the table.
     var time: ReadTime?
-    /// Whether the read waits at this replica if its keys are locked, as the node's own reads do. Others fail as locked: a client's read
-    /// then goes through the log, and a script runs again.
+    /// Whether the read waits at this replica if its keys are locked, as the node's internal reads do. Any other read fails with `locked`,
+    /// and its sender takes over: a client's read is sent again through the log, and a script runs again.
     var waitsForLocks = false
     var result: Result?
 }
 
-/// Identifies a query of a node's `ClientPort`.
+/// Identifies a query: the node that has sent it, and the token by which that node matches the answer.
 struct QueryID: Hashable {
     let node: NodeID
     let token: UInt64

@@ -2,17 +2,17 @@ import DecreePaxos
 import DecreeRows
 import DecreeShardState
 
-/// The part of the log that a linearizable read has to see if it arrives at a given moment (docs/internals/distance.md). It reaches beyond
-/// the chosen index when followers may learn first that a slot is chosen.
+/// The part of the log that a linearizable read has to see if it arrives at a given moment (docs/internals/distance.md). That can be more
+/// than this replica knows to be chosen, since a follower can learn before the leader that a slot is chosen, and answer its client.
 struct ReadHorizon: Sendable {
     private(set) var chosenUpTo: Slot
-    /// The horizon (`Group.horizon`): no replica takes a later slot for chosen.
+    /// The last slot that any replica may already regard as chosen (`Group.horizon`).
     private(set) var horizonSlot: Slot
-    /// The newest time in an open entry. Reads must not use an earlier one, since a client may have been told that a key had expired by
-    /// then.
+    /// The latest timestamp in the entries that another replica may already regard as chosen, in Unix milliseconds. Reads must not use an
+    /// earlier time, since a client may have been told that a key had expired by then.
     private(set) var time: UInt64 = 0
     private var ballot: Ballot?
-    /// The entries between the chosen index and the horizon. Nil while there are none.
+    /// The entries after `chosenUpTo`, up to `lastPossiblyChosenSlot`. Nil while there are none.
     private var openWrites: OpenWrites?
 
     init(chosenUpTo: Slot = .none) {
@@ -20,8 +20,8 @@ struct ReadHorizon: Sendable {
         horizonSlot = chosenUpTo
     }
 
-    /// Catches up with the group's status. The replica does this after each step of the group, so that no read uses an outdated horizon. An
-    /// earlier copy of this value stays valid for the reads that arrived when it was made.
+    /// Brings this value up to date with `status`. The replica calls this after each input to its Paxos state, so that no new read waits
+    /// for too early a slot. A copy made before the update stays valid for the reads that had arrived by then.
     mutating func update(_ status: GroupStatus, entriesAfter: (Slot) -> [SlottedEntry]) {
         guard status.horizon > status.chosenUpTo, status.readsUnder != nil else { return self = ReadHorizon(chosenUpTo: status.chosenUpTo) }
         if ballot != status.readsUnder {
@@ -37,7 +37,7 @@ struct ReadHorizon: Sendable {
         horizonSlot = status.horizon
     }
 
-    /// The slot that the table has to have for a read of these keys.
+    /// The slot up to which the table has to apply the log before it can answer a read of these keys.
     func requiredSlot(for keys: some Sequence<Key>) -> Slot {
         guard let writes = openWrites else { return horizonSlot }
         return min(writes.lastWriter(of: keys), horizonSlot)

@@ -4,19 +4,22 @@ package import DecreeRows
 package import DecreeShardState
 import Synchronization
 
-/// Shares the lease of a leader, or of a follower with a read lease, with all event loops of its node, so that they can answer reads inline
-/// (docs/internals/reads.md). The replica's loop publishes each change before it sends any message that follows from the change.
+/// Shares the lease of a leader, or of a follower with a read lease, with all event loops of its node, so that each can answer reads
+/// directly from the table (docs/internals/reads.md). The replica publishes each change of the lease here before it sends any message that
+/// follows from the change.
 package final class ReadLease: Sendable {
-    /// What the lease allows, and until when. It has only plain values, since each step of the replica compares it, and each check copies
-    /// it.
+    /// What the lease allows, and until when. It holds no references, to keep it cheap: the replica compares it after each input, and each
+    /// check of the lease copies it.
     struct Terms: Equatable {
         let endsAt: Instant
         let chosenUpTo: Slot
         let horizon: Slot
         let level: FeatureLevel
-        /// Converts this node's clock to the group's time. Nil where keys expire by the log's time alone.
+        /// Converts this node's monotonic clock to the time that the replicas share, by which keys expire. Nil if only the timestamps in
+        /// the log make keys expire.
         let clockLead: GroupClock.Lead?
-        /// How many pauses of the machine `endsAt` takes into account. A further pause voids the lease.
+        /// How many pauses of this machine, such as a suspended VM, had been detected when `endsAt` was computed. A further one voids the
+        /// lease, since the clock may have stood still during it.
         let pauseCount: Int
     }
 
@@ -42,12 +45,13 @@ package final class ReadLease: Sendable {
         }
     }
 
-    /// Returns a table for linearizable reads, or nil if the lease does not hold. It may answer only requests that arrived before this
-    /// call.
+    /// Returns a table for linearizable reads, or nil if the lease does not hold. Use it only for requests that arrived before this call:
+    /// the lease may have ended by the time that a later one arrives.
     package func check(for table: any InlineTable, _ clocks: any Clocks) -> LeasedTable? {
         let pauseCount: Int = leases.pauseCount(clocks)
         var guarded: HorizonGuardedTable?
-        // The clock is read under the lock, so that the terms were in force at that moment.
+        // Read the clock while holding the lock, so that the lease can't be replaced or ended between reading its terms and reading the
+        // time.
         let checked: (terms: Terms, now: Instant)? = state.withLock { state in
             guard let terms = state.terms else { return nil }
             if terms.horizon > terms.chosenUpTo { guarded = HorizonGuardedTable(table, below: state.horizon) }
@@ -60,7 +64,7 @@ package final class ReadLease: Sendable {
     }
 }
 
-/// A table that gives linearizable answers to the requests that one check of a `ReadLease` covers.
+/// A table whose lease has just been checked. It gives linearizable answers to the requests that arrived before that check.
 package struct LeasedTable {
     private let table: any InlineTable
     let point: ReadPoint
@@ -72,7 +76,8 @@ package struct LeasedTable {
         self.level = level
     }
 
-    /// Answers the query inline. Nil if it has to go through the replica's queue instead, and nothing has happened then.
+    /// Answers the query directly, on the calling thread. Returns nil, without any effect, if it has to go through the replica's queue
+    /// instead.
     package func answer(_ query: Query) -> Outcome? { isAllowedAtFeatureLevel(query) ? table.answerInline(query, at: point) : nil }
 
     /// Passes the key's string to `body` without a copy, as `InlineTable.lendString` does. Returns false if the read has to go through the

@@ -2,9 +2,9 @@ import DecreeInvariants
 import DecreePaxos
 import DequeModule
 
-/// The open reads of one connection at a replica, and the only owner of their order there (docs/internals/pipelines.md).
+/// The unanswered reads of one client connection at a replica. Only this type keeps them in order there (docs/internals/pipelines.md).
 ///
-/// Reads go to the table in their order, and leave in their order. If the first has to be repeated, all are repeated.
+/// Reads go to the table in the order of their arrival, and are answered in that order. If the first has to be repeated, all are repeated.
 final class ReadPipeline {
     struct ID: Hashable {
         let node: NodeID
@@ -12,7 +12,8 @@ final class ReadPipeline {
         let connection: UInt64?
     }
 
-    /// Refers to a read that has been started, so that its result can be recorded. It is void once the pipeline has paused.
+    /// Refers to a read that is on its way to the table, so that its result can be recorded. After `pause` it refers to no read any more,
+    /// and the result is dropped.
     struct Ticket {
         let pipeline: ReadPipeline
         fileprivate let number: Int
@@ -50,8 +51,8 @@ final class ReadPipeline {
         return reads.removeFirst()
     }
 
-    /// Stops starting reads, because the first has to be repeated. Drops all answers, also those that are yet to come, since they would be
-    /// older than the next answer to the first read.
+    /// Pauses the pipeline, because its first read has to be repeated. Drops the results of all started reads, also those that are yet to
+    /// come, since they would show an older state than the repeated read before them.
     func pause() {
         for index in 0..<startedCount { reads[index].result = nil }
         firstTicketNumber += exchange(&startedCount, with: 0)

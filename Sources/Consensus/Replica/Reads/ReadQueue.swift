@@ -4,30 +4,33 @@ import DecreePaxos
 import DecreeShardState
 import DequeModule
 
-/// The queues in which a replica's reads wait: for slots, for the table, for the log's time, for locks, and for a quorum to confirm the
-/// leader. None of them knows of the order within a connection, which `ReadPipeline` keeps.
+/// The queues in which a replica's reads wait: for log slots to be applied, for the table's answer, for a log entry that makes a key
+/// expire, for locks, and for a quorum to confirm the leader. None of them knows of the order within a connection, which `ReadPipeline`
+/// keeps.
 struct ReadQueue {
-    /// A batch of this many queries goes to the table immediately, so that the table works while the event loop still takes requests.
+    /// Once this many queries have gathered, they go to the table without waiting for more. The table's thread then works while the event
+    /// loop still receives requests.
     static let batchSize = 16
 
     private var pipelines: [ReadPipeline.ID: ReadPipeline] = [:]
     /// The IDs of the clients' reads in all pipelines.
     private var clientQueryIDs: Set<QueryID> = []
     private var pipelinedReadCount = 0
-    /// The pipelines with a read that waits until the table has been given a slot, ascending by that slot.
+    /// The pipelines whose next read waits until the log up to the slot `needs` has been passed to the table, ascending by that slot.
     private var awaitingSlot: Deque<(needs: Slot, ballot: Ballot?, pipeline: ReadPipeline)> = []
     /// The started reads, in the order in which the table answers. The last ones have not been sent to it yet: their queries are in
-    /// `unsentQueries`.
+    /// `queriesForNextBatch`.
     private var startedReads: Deque<ReadPipeline.Ticket> = []
     private(set) var unsentQueries: [Query] = []
-    /// The earliest time by which the linearizable reads in `unsentQueries` may expire keys. Nil if there are none.
+    /// A lower bound for the time that the next batch compares expiry times with, in Unix milliseconds: the highest bound of its
+    /// linearizable reads. Nil if it has none.
     private(set) var unsentTimeMin: UInt64?
-    /// When the table last answered a read, or got one while it had none.
+    /// When the table last answered a read, or was sent one while it was idle.
     private var tableProgressAt: Instant = .zero
     /// The reads that take too long for the table's thread. Another thread answers them, in this order.
     var longReads: Deque<ReadPipeline.Ticket> = []
-    /// The pipelines that are paused until the log's time advances, since their first read depends on a key that has expired after that
-    /// time.
+    /// The pipelines whose first read has found a key that has expired by the clock, but not yet by the timestamps in the log. They are
+    /// paused until a log entry with a later time is applied, so that no later leader can bring the key back.
     var awaitingLogTime: [ReadPipeline] = []
     /// The pipelines that are paused because their first read has met locked keys.
     var awaitingLocks: [ReadPipeline] = []
@@ -38,7 +41,7 @@ struct ReadQueue {
     var count: Int { pipelinedReadCount + awaitingConfirmation.count }
     var hasReadsAwaitingSlot: Bool { !awaitingSlot.isEmpty }
 
-    /// Since when the table has owed answers without giving one. Nil if it owes none.
+    /// Since when reads have been waiting at the table without any being answered. Nil if none waits there.
     var tableBusySince: Instant? { startedReads.count > unsentQueries.count ? tableProgressAt : nil }
 
     var localCompletions: [(ServiceReply) -> Void] {
@@ -49,7 +52,7 @@ struct ReadQueue {
 
     func contains(_ id: QueryID) -> Bool { clientQueryIDs.contains(id) }
 
-    // MARK: Pipelines
+    // MARK: Adding reads to their connections' pipelines, and removing them
 
     func hasReadsWithoutConnectionID(of node: NodeID) -> Bool { pipelines[ReadPipeline.ID(node: node, connection: nil)] != nil }
 
@@ -70,14 +73,15 @@ struct ReadQueue {
         invariant(pipelinedReadCount >= 0, "each read leaves its pipeline once")
     }
 
-    // MARK: Waiting for slots
+    // MARK: Waiting for log slots to reach the table
 
     mutating func awaitSlot(of read: Read, in pipeline: ReadPipeline) {
         let before = awaitingSlot.lastIndex { $0.needs <= read.requiredSlot }
         awaitingSlot.insert((read.requiredSlot, read.ballot, pipeline), at: before.map { $0 + 1 } ?? 0)
     }
 
-    /// Returns a pipeline with a read whose slot the table has been given, or whose ballot has ended.
+    /// Removes and returns a pipeline that need not wait any longer: the log up to its read's slot has been passed to the table, or the
+    /// ballot under which that read arrived has ended. Nil if there is none.
     mutating func takeReady(handedUpTo: Slot, under ballot: Ballot?) -> ReadPipeline? {
         guard let first = awaitingSlot.first, first.needs <= handedUpTo || first.ballot != ballot else { return nil }
         return awaitingSlot.removeFirst().pipeline
@@ -98,7 +102,7 @@ struct ReadQueue {
         unsentTimeMin = nil
     }
 
-    /// Returns the read that the table's next outcome belongs to.
+    /// Removes and returns the oldest read that was sent to the table. The table answers in order, so its next answer belongs to this read.
     mutating func takeAnswered(at now: Instant) -> ReadPipeline.Ticket {
         invariant(startedReads.count > unsentQueries.count, "the table answers only reads that it was given")
         tableProgressAt = now

@@ -1,14 +1,16 @@
 import DecreeCommands
 import DecreeShardState
 
-/// The leader's side of `WATCH`, from feature level 3 on. Keys that are absent and have no version get one through the log.
+/// The leader's side of `WATCH`, from feature level 3 on. It returns each key's version, the slot of its last change, which `EXEC` later
+/// compares. A key that does not exist and has no version is given one by a log entry.
 ///
 /// The versions are read like any other query, in the order of arrival. That order matters, since a node of release 0.2.0 sends the
 /// client's next reads without waiting for the answer to `WATCH`.
 final class WatchRequests {
-    /// The keys of each `WATCH` whose read is in flight. A request that its node has repeated has one list for each copy.
+    /// The keys of each `WATCH` whose read is in flight. If the client's node has sent the request again, there is one list of keys for
+    /// each time that it came.
     private var keysOfReadsInFlight: [QueryID: [[[UInt8]]]] = [:]
-    /// Carries out a command like one of this node's clients.
+    /// Carries out a command as if a client of this node had sent it.
     private let execute: (Command, @escaping (ServiceReply) -> Void) -> Void
     private let deliver: (ReplicaAnswer) -> Void
 
@@ -19,7 +21,8 @@ final class WatchRequests {
 
     func trackRead(_ keys: [[UInt8]], for id: QueryID) { keysOfReadsInFlight[id, default: []].append(keys) }
 
-    /// Returns true if the answer is to a `WATCH`. This type then delivers it, perhaps later.
+    /// Returns true if the answer belongs to a `WATCH`. This type then takes over delivering it, perhaps after giving absent keys a
+    /// version.
     func consumeAnswer(_ answer: ReplicaAnswer) -> Bool {
         guard !keysOfReadsInFlight.isEmpty else { return false }
         switch answer {

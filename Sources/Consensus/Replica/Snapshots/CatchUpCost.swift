@@ -2,10 +2,11 @@ package import DecreePaxos
 
 /// Decides how a peer that lacks a part of the log catches up more cheaply: by the log, or by a snapshot of the table.
 package struct CatchUpCost: Hashable {
-    /// A missing part smaller than this always comes from the log, since a snapshot costs the node that makes it something too.
+    /// A peer that lacks fewer bytes of the log than this always gets the log, since making a snapshot is costly for the sender too.
     package static let logBytesMin: UInt64 = 64 << 20
 
-    /// Count and size of the rows that were read recently. Both are halved now and then, so that old rows weigh less.
+    /// The number and total size of the log entries that were read recently, which give their average size. Both are halved now and then,
+    /// so that old entries weigh less.
     private var rowCount: UInt64 = 0
     private var rowBytes: UInt64 = 0
     /// The newest snapshot that has been made. Nil before the first, and after a failed attempt.
@@ -32,13 +33,13 @@ package struct CatchUpCost: Hashable {
         case logUntilSizeIsKnown
     }
 
-    /// The choice for a peer that lacks all slots from `from` to `through`.
+    /// Returns the cheaper way to catch up for a peer that lacks all slots from `from` to `through`.
     package func choice(from: Slot, through: Slot, tableBytes: Int = 0) -> Choice {
         guard rowCount > 0 else { return .log }
         let (product, overflows) = UInt64(max(0, from.distance(to: through) + 1)).multipliedReportingOverflow(by: rowBytes / rowCount)
         let logBytes = overflows ? .max : product
         guard logBytes >= Self.logBytesMin, logBytes / 2 > tableBytes else { return .log }
-        // Only a snapshot that reaches `from` tells the size. An older one would not help the peer, and the table may have grown since.
+        // Compare only with a snapshot at `from` or later. An older one would not help the peer, and the table may have grown since.
         guard let offer = newestSnapshot, offer.slot >= from else { return .logUntilSizeIsKnown }
         return logBytes / 2 > offer.byteCount ? .snapshot : .log
     }

@@ -8,7 +8,7 @@ package struct DiskShortage: Hashable, Sendable, CustomStringConvertible {
         self.inodes = inodes
     }
 
-    /// The amount is rounded up, so that freeing it is enough.
+    /// Says how much more free space is needed. Bytes are rounded up to whole MiB, so that freeing that amount is enough.
     package var description: String {
         let space: [String] = bytes > 0 ? ["\((bytes - 1) >> 20 + 1) MiB more room"] : []
         return (space + (inodes > 0 ? ["room for \(inodes) more \(inodes == 1 ? "file" : "files") (inodes)"] : [])).joined(

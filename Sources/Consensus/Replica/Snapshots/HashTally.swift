@@ -2,7 +2,8 @@ package import DecreePaxos
 
 /// The table hashes that the replicas report for one slot, and the hash that a quorum has agreed on.
 ///
-/// A table that came from a peer's snapshot counts as a copy: a wrong table and its copies must not outvote the right one.
+/// A table that was installed from a peer's snapshot is a copy, and its hash does not count towards the quorum. Otherwise a corrupt table
+/// and its copies could outvote the right one.
 struct HashTally: Hashable {
     private(set) var votes: [Vote] = []
 
@@ -19,8 +20,8 @@ struct HashTally: Hashable {
         return true
     }
 
-    /// Returns the hash that a quorum has reported, not counting copies, or nil if there is none. If all voters have the same hash, copies
-    /// count as well: no other table is left to compare with.
+    /// Returns the hash that a quorum has reported, or nil if there is none. Tables that were copied from a peer's snapshot do not count,
+    /// unless all voters have the same hash: then no other table is left to compare with.
     func agreedHash(_ electorate: Electorate) -> UInt64? {
         let counted = votes.filter { electorate.voters.contains($0.node) }
         if let first = counted.first, counted.count == electorate.voters.count, counted.allSatisfy({ $0.hash == first.hash }) {
@@ -34,7 +35,7 @@ struct HashTally: Hashable {
     var hasDifference: Bool { votes.contains { $0.hash != votes[0].hash } }
 }
 
-/// The voters of a group's newest configuration.
+/// The replicas whose table hashes are compared, and how many of them make a quorum. They are voters of the newest Paxos configuration.
 package struct Electorate: Hashable, Sendable {
     package let voters: [NodeID]
     package let quorum: Int

@@ -1,18 +1,18 @@
 package import DecreePaxos
 
-/// Compares a snapshot's rows with those that the other replicas had at its slot, before any node gets the snapshot. A wrong table must not
-/// spread.
+/// Compares the hash of a snapshot's rows with the hashes that the other replicas had at its slot, before any node gets the snapshot. This
+/// keeps a corrupt table from spreading.
 package struct SnapshotComparison: Hashable {
     /// The time after which replicas that have not answered are asked again.
     package static let retryInterval = TimeSpan.milliseconds(200)
-    /// How long to wait for answers. After that, a snapshot that no replica contradicts is served unverified: its copies do not count as
-    /// votes of their own.
+    /// How long to wait for the other replicas' hashes. After that, a snapshot that none of them contradicts is served unverified. A table
+    /// that is installed from it then has no vote of its own in later comparisons.
     package static let answerTimeout = TimeSpan.milliseconds(1000)
 
     package enum Verdict: Hashable {
-        /// A quorum had the same rows.
+        /// A quorum of replicas had the same rows as the snapshot.
         case agreed
-        /// A quorum had other rows.
+        /// A quorum of replicas agrees on rows that differ from the snapshot's.
         case isWrong
         /// Some replicas had other rows, and no hash has a quorum.
         case disputed
@@ -38,7 +38,7 @@ package struct SnapshotComparison: Hashable {
         _ = tally.add(ownRowsHash, from: node)
     }
 
-    /// The answers so far, as a dispute.
+    /// The hashes that the replicas have reported so far, in the form in which an operator is shown a disagreement.
     var dispute: TableDispute { TableDispute(slot: ownRowsHash.slot, tally, isOfRows: true) }
 
     package var deadline: Instant { min(begunAt + Self.answerTimeout, askedAt.map { $0 + Self.retryInterval } ?? begunAt) }

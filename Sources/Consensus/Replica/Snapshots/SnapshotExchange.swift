@@ -3,10 +3,11 @@ import DecreeShardState
 import DequeModule
 
 /// Drives everything that one replica does with snapshots, which let a replica catch up when the log that it lacks is compacted. It fetches
-/// one in chunks (`SnapshotFetch`), serves its own to peers (`SnapshotServing`), and makes and reads them for backups. An offer describes a
-/// snapshot that storage has ready, and is passed on only after a `SnapshotComparison`. Confined to its shard's thread.
+/// one in chunks (`SnapshotFetch`), serves its own to peers (`SnapshotServing`), and makes and reads them for backups. A `SnapshotOffer`
+/// describes a snapshot that storage has ready. It is passed on only after its rows have been compared with the other replicas'
+/// (`SnapshotComparison`). Confined to its shard's thread.
 final class SnapshotExchange {
-    /// The most requests of administrators that may wait for the disk.
+    /// The limit on a backup's or an operator's requests that wait for the disk. It applies separately to making and to reading snapshots.
     static let requestsMax = 8
 
     private let replica: Replica
@@ -15,23 +16,23 @@ final class SnapshotExchange {
     private let loopback: Loopback
     private var fetch: SnapshotFetch
     private var serving = SnapshotServing()
-    /// The recipients of the next offers, in the order in which the port answers.
+    /// Who has asked for each snapshot that storage is preparing, in the order in which storage answers.
     private var offerRecipients: Deque<Recipient> = []
     private var localReads: [UInt64: (SnapshotChunk?) -> Void] = [:]
     private var localToken: UInt64 = 1 << 63
-    /// The newest snapshot that was made or offered.
+    /// The newest snapshot that storage has reported as ready, whether it was newly made or existed already.
     private(set) var newestOffer: SnapshotOffer?
     private var isLeader = false
     /// Snapshots that are withheld until their rows have been compared with the other replicas' rows.
     private var comparisons: [(comparison: SnapshotComparison, recipient: Recipient)] = []
-    /// The last comparison in which the rows differed and no hash had a quorum.
+    /// The last time that replicas reported different hashes for a snapshot's rows, and no hash had a quorum.
     private var lastDispute: (dispute: TableDispute, at: Instant)?
-    /// What the disk lacked for the last snapshot, and when. Nil once a later snapshot has had enough free space.
+    /// How much free space the disk lacked for the last snapshot, and when. Nil once a later snapshot has had enough.
     private var lastShortage: (shortage: DiskShortage, at: Instant)?
-    /// How long a dispute or a disk shortage is reported after it last occurred. A node that lacks a snapshot keeps asking, so a problem
-    /// that lasts would recur within this time.
+    /// How long a disagreement on hashes, or a lack of disk space, stays in the status after it last occurred. A node that lacks a snapshot
+    /// keeps asking, so a problem that lasts would recur within this time.
     private static let problemRetention = TimeSpan.milliseconds(30_000)
-    /// Peers whose program can't read this node's snapshots. Each is reported once.
+    /// The peers whose release is too old to read this node's snapshots. Kept so that each is reported only once.
     private var outdatedPeers: Set<NodeID> = []
     /// Peers that have asked for log entries which were already dropped because the log was too large.
     private var peersBehindTruncatedLog: Set<NodeID> = []
@@ -52,14 +53,14 @@ final class SnapshotExchange {
     }
 
     private var timing: any TimingPort { replica.timing }
-    /// The voters whose hashes a snapshot is compared with. Nil while some member runs a release that can't compare.
+    /// The replicas whose hashes a snapshot is compared with. Nil while some member runs a release that is too old to report such hashes.
     private var electorate: Electorate? { replica.status.level >= .v2 ? replica.tableElectorate : nil }
 
     var deadline: Instant { comparisons.reduce(fetch.deadline) { min($0, $1.comparison.deadline) } }
     var progress: SnapshotFetch.Progress? { fetch.progress }
     var shortage: DiskShortage? { lastShortage.flatMap { timing.now < $0.at + Self.problemRetention ? $0.shortage : nil } }
     var pendingRequestCount: Int { serving.pendingRequestCount + offerRecipients.count + comparisons.count + localReads.count }
-    /// Slots from which some peer will need the log.
+    /// The slots from which peers will need the log after their snapshots. Compaction has to keep the entries from each of them on.
     var neededSlots: [Slot] { serving.neededSlots(at: timing.now) }
 
     func setIsLeader(_ isLeader: Bool) { self.isLeader = isLeader }
@@ -73,7 +74,7 @@ final class SnapshotExchange {
         advanceComparisons()
     }
 
-    // MARK: Input
+    // MARK: Fetching, messages from peers, and events from storage
 
     var isFetching: Bool { fetch.need != nil }
 
@@ -109,8 +110,8 @@ final class SnapshotExchange {
     func handleStorageEvent(_ event: StorageEvent) {
         switch event {
         case .snapshotSealed(let slot):
-            // Ask for the hashes now, while all replicas still have this slot's. A replica keeps a hash that it was asked for, so the
-            // comparison finds it however long the snapshot takes from here.
+            // Ask the replicas now for the hashes of their rows at this slot, since they keep only those of recent slots. A replica holds
+            // on to a hash once it was asked for it, so the later comparison finds it however long the snapshot takes to finish.
             for node in electorate?.voters ?? [] { loopback.send(.rowsHashWanted(slot: slot.rawValue), to: node) }
         case .snapshotLacksSpace(let lacking):
             if shortage == nil { onProblem(.snapshotLacksSpace(lacking)) }
@@ -145,7 +146,7 @@ final class SnapshotExchange {
         }
     }
 
-    // MARK: Comparing
+    // MARK: Comparing a snapshot's hash with the other replicas'
 
     var dispute: TableDispute? {
         lastDispute.flatMap { timing.now < $0.at + Self.problemRetention ? $0.dispute : nil }
@@ -156,7 +157,8 @@ final class SnapshotExchange {
         let electorate = self.electorate
         var decided: [(SnapshotOffer, SnapshotComparison.Verdict, Recipient)] = []
         for index in comparisons.indices.reversed() {
-            // The electorate is nil if a member that can't compare has joined meanwhile. The snapshot then stays unverified.
+            // There are no voters to compare with if a member of a release that reports no hashes has joined meanwhile. The snapshot then
+            // stays unverified.
             switch electorate.map({ comparisons[index].comparison.step($0, at: timing.now) }) ?? .decided(.unverified) {
             case nil: break
             case .ask(let nodes):
@@ -185,7 +187,7 @@ final class SnapshotExchange {
         deliverOffer(offer, to: recipient)
     }
 
-    // MARK: For administrators, and to learn a snapshot's size
+    // MARK: Snapshots for backups, and for estimating the cost of a catch-up
 
     /// Makes a snapshot of the table as it is now; false if too many requests wait.
     func makeSnapshot(completion: @escaping (SnapshotOffer?) -> Void) -> Bool {
@@ -206,7 +208,8 @@ final class SnapshotExchange {
         return true
     }
 
-    /// Asks for a snapshot, new or existing, so that its size is known.
+    /// Has storage provide a snapshot at `slot` or later, only to learn its size. The size decides whether a lagging peer gets a snapshot
+    /// or the log.
     func requestSize(atLeast slot: Slot) {
         guard offerRecipients.isEmpty, comparisons.isEmpty, shortage == nil else { return }
         offerRecipients.append(.sizeEstimate)

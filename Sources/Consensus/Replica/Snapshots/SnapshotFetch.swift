@@ -2,7 +2,7 @@ import DecreeInvariants
 package import DecreePaxos
 package import DecreeShardState
 
-/// The receiving side of a snapshot transfer. It pulls: it sends new requests only as earlier chunks are stored, so the disk sets the pace.
+/// The receiving side of a snapshot transfer. It requests further chunks only as earlier ones are stored, so its own disk sets the pace.
 ///
 /// Chunks are stored in order. After a lost chunk, a broken connection or a silent peer, it requests again from the point that the disk has
 /// reached.
@@ -10,10 +10,10 @@ package struct SnapshotFetch: Hashable {
     /// How long to wait for the next chunk of a transfer. Each timeout doubles this, up to `chunkTimeoutMax`, since the link may be slow.
     package static let chunkTimeout = TimeSpan.milliseconds(2000)
     private static let chunkTimeoutMax = TimeSpan.milliseconds(16_000)
-    /// How long to wait for the first chunk. The peer may have to make the snapshot first, or be down, so then another peer is asked as
-    /// well.
+    /// How long to wait for the first chunk before another peer is asked as well. The first peer may be down, or still be making the
+    /// snapshot.
     package static let firstChunkTimeout = TimeSpan.milliseconds(2000)
-    /// The pause after a round in which no peer had a snapshot. It doubles from `pauseMin` up to `pauseMax`.
+    /// The pause after all peers have been asked, and none had a snapshot. It doubles from `backoffMin` up to `backoffMax`.
     package static let pauseMin = TimeSpan.milliseconds(200)
     package static let pauseMax = TimeSpan.milliseconds(5000)
 
@@ -37,7 +37,8 @@ package struct SnapshotFetch: Hashable {
     /// The feature level that this program supports. Requests name it, since a peer with a newer program may have files that this one can't
     /// read.
     private let supportedLevel: UInt16
-    /// Whether this replica is a witness. A witness has no keys, so it asks only for a `LogStart`, which comes as a snapshot of one chunk.
+    /// Whether this replica is a witness, which stores no keys. Instead of a table it asks only for the slot and the configuration from
+    /// which its log starts (`LogStart`). That comes as a snapshot of one chunk.
     private let isWitness: Bool
     /// Every other node, in the order in which they are asked.
     private var peers: [NodeID] = []
@@ -50,7 +51,7 @@ package struct SnapshotFetch: Hashable {
         /// A peer has been asked for any snapshot at the needed slot or above, and no chunk has come yet.
         case asking(until: Instant)
         case receiving(Transfer)
-        /// The disk has the whole snapshot.
+        /// The disk has the whole snapshot, and storage is replacing the table with it.
         case installing(Slot)
         case pausing(until: Instant)
     }
@@ -59,12 +60,12 @@ package struct SnapshotFetch: Hashable {
         let slot: UInt64
         let byteCount: UInt64
         let hash: UInt64
-        /// The offset up to which chunks have been handed to the disk. `storedUpTo` is how far the disk has stored them.
+        /// The offset up to which chunks have been passed to storage. `storedUpToOffset` is how far storage has written them.
         var receivedUpTo: UInt64 = 0
         var storedUpTo: UInt64 = 0
         /// The offset up to which chunks have been requested.
         var requestedUpTo: UInt64 = 0
-        /// The offset of a gap that has already been requested again.
+        /// The offset of the lost chunk that was last requested again. It keeps each later chunk from causing one more request.
         var retriedGapOffset: UInt64?
         /// How many times in a row a peer did not have the snapshot, or was silent.
         var missCount = 0
@@ -106,10 +107,10 @@ package struct SnapshotFetch: Hashable {
 
     private var source: NodeID? { peers.isEmpty ? nil : peers[peerIndex % peers.count] }
 
-    // MARK: Input
+    // MARK: Starting a fetch, and events from peers, storage and the timer
 
     /// Starts to fetch a snapshot that meets `need`, unless one is already arriving or being installed. `others` are all nodes but this
-    /// one. The leader is the busiest, so a full replica asks it last.
+    /// one. The leader is the busiest, so it is asked last, except by a witness.
     package mutating func start(_ need: SnapshotNeed, others: [NodeID], leader: NodeID?, at now: Instant) -> [Action] {
         self.need = need
         peers = others.sorted { askingOrder($0, need, leader) < askingOrder($1, need, leader) }
@@ -190,7 +191,7 @@ package struct SnapshotFetch: Hashable {
         }
     }
 
-    // MARK: Transfer
+    // MARK: Requesting chunks and choosing peers
 
     private mutating func acceptChunk(_ chunk: SnapshotChunk, _ transfer: inout Transfer, _ now: Instant) -> [Action] {
         defer { phase = .receiving(transfer) }
@@ -225,8 +226,8 @@ package struct SnapshotFetch: Hashable {
         return actions
     }
 
-    /// Asks the next peer for the same snapshot. It may hold the very same file, and the last peer may come back. All peers are asked twice
-    /// before the received part is discarded.
+    /// Continues the download at the next peer, which may hold the very same snapshot file. The received part is discarded only after all
+    /// peers have been asked twice, since the peer that has failed may come back.
     private mutating func resumeAtNextPeer(_ transfer: inout Transfer, _ now: Instant) -> [Action] {
         transfer.missCount += 1
         transfer.window.shrinkAfterLoss()
@@ -261,7 +262,8 @@ package struct SnapshotFetch: Hashable {
     }
 
     private func askingOrder(_ node: NodeID, _ need: SnapshotNeed, _ leader: NodeID?) -> (Int, UInt16) {
-        // A witness asks the leader first, which knows best which slots the full replicas need from a witness.
+        // A witness asks the leader first. The leader knows best how far back the witness's log has to reach, so that lagging replicas can
+        // catch up from it.
         if isWitness, node == leader { return (-1, 0) }
         return (node == leader ? 2 : node == need.peer ? 0 : 1, node.rawValue)
     }

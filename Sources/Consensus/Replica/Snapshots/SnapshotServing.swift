@@ -9,11 +9,11 @@ package struct SnapshotServing {
     package static let readsPerPeerMax = 2
     /// The most unanswered requests of one peer. Further ones are dropped, and the peer repeats them.
     package static let requestsPerPeerMax = 32
-    /// How long the log after a peer's snapshot is kept for it, counted from its last request.
+    /// How long the log entries that follow a snapshot are kept for the peer that fetches it, counted from that peer's last request.
     package static let logRetention = TimeSpan.milliseconds(30_000)
 
     package enum Action: Hashable {
-        /// Storage has to provide a snapshot at this slot or above. The caller has to report the result to `snapshotOffered`.
+        /// Storage has to provide a snapshot at this slot or above. The caller has to report the result to `snapshotBecameReady`.
         case offer(atLeast: Slot)
         case read(ChunkRequest)
         case send(ServiceMessage, NodeID)
@@ -27,7 +27,8 @@ package struct SnapshotServing {
 
     private struct Requester {
         let node: NodeID
-        /// The peer's unanswered requests, in order of arrival. The first request of a transfer has slot 0 until a snapshot is offered.
+        /// The peer's unanswered requests, in order of arrival. A request with the slot 0 starts a new transfer, and gets a real slot once
+        /// storage has a snapshot ready.
         var requests: Deque<SnapshotRequest> = []
         var readCount = 0
         var slot = Slot.none
@@ -38,8 +39,8 @@ package struct SnapshotServing {
 
     package var pendingRequestCount: Int { peersByReadToken.count + requesters.reduce(0) { $0 + $1.requests.count } }
 
-    /// The first slot after each snapshot that a peer has recently fetched from. The log has to be kept from there, since the peer will
-    /// continue with it.
+    /// The slot that follows each snapshot which a peer has recently been fetching. The log has to be kept from there, since the peer needs
+    /// it after installing the snapshot.
     package func neededSlots(at now: Instant) -> [Slot] {
         requesters.filter { $0.slot > .none && now < $0.lastRequestAt + Self.logRetention }.map(\.slot.next)
     }
@@ -56,7 +57,8 @@ package struct SnapshotServing {
         return serveQueuedRequests(isLeader: isLeader)
     }
 
-    /// Handles the result of an `offer` action, and has to follow each one. `offer` is nil if no snapshot can be made.
+    /// Handles storage's answer to a `prepareSnapshot` action, and has to be called once for each. `offer` describes the snapshot, and is
+    /// nil if none can be made.
     package mutating func snapshotOffered(_ offer: SnapshotOffer?, isLeader: Bool) -> [Action] {
         isAwaitingOffer = false
         var actions: [Action] = []

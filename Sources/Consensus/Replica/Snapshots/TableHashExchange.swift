@@ -2,9 +2,10 @@ import DecreePaxos
 import DecreeShardState
 import DequeModule
 
-/// Compares the tables of a shard's replicas. Each replica sends its hashes to the leader, which logs the hash of a quorum.
+/// Compares the tables of a shard's replicas, to detect corruption. Each replica sends its table's hash to the leader, which writes the
+/// hash that a quorum agrees on to the log.
 final class TableHashExchange {
-    /// The most requests for a hash of the rows that may wait. Further ones are dropped, and the peers retry.
+    /// The most requests of peers that may wait for the table to hash its rows. Further ones are dropped, and the peers retry.
     private static let requestersMax: Int = 16
 
     private let replica: Replica
@@ -46,7 +47,8 @@ final class TableHashExchange {
         client.execute(.mutation(.compareTables(slot: agreement.slot.rawValue, hash: agreement.value)), of: .node) { _ in }
     }
 
-    /// An operator declares one table of a dispute right. The replicas with other tables discard and rebuild them.
+    /// Settles a disagreement on hashes, for an operator: declares the table of `node` to be the right one. The replicas whose tables
+    /// differ from it discard and rebuild them.
     func trust(_ node: NodeID, in dispute: TableDispute, completion: @escaping (AdministrationReply) -> Void) {
         guard let hash = dispute.tables.first(where: { $0.node == node })?.hash else {
             return completion(.error("that node's table is not among those that differ"))

@@ -3,35 +3,36 @@ package import DecreePaxos
 
 /// The table hashes that a leader receives from the replicas, slot by slot. A table that differs from a quorum's is corrupt.
 package struct TableHashVotes: Hashable {
-    /// The number of slots whose votes are kept. Older ones have been agreed on, or never will be.
+    /// The number of slots for which reported hashes are kept. For older slots a quorum has agreed already, or never will.
     package static let slotsMax = 64
-    /// The shortest time between two agreements, since each costs an entry in the log.
+    /// The shortest time between writing two agreed hashes to the log, since each costs an entry.
     package static let agreementIntervalMin = TimeSpan.milliseconds(1000)
-    /// How long to wait for votes that may settle a difference.
+    /// Once the hashes for a slot differ, how long to wait for further ones that may give one of them a quorum.
     package static let answerTimeout = TimeSpan.milliseconds(2000)
 
-    /// The votes for each slot, ascending by slot.
+    /// The hashes that the replicas have reported for each slot, ascending by slot.
     private var polls: [Poll] = []
-    /// When an agreement was last written to the log.
+    /// When a hash that a quorum had agreed on was last written to the log.
     private var agreementLoggedAt: Instant?
-    /// Set while tables differ and no hash has a quorum of the votes. The next agreement ends the dispute.
+    /// Set while the replicas report different hashes, and none has a quorum. Cleared as soon as a quorum agrees on a hash, at any slot.
     package private(set) var dispute: TableDispute?
 
     private struct Poll: Hashable {
         let slot: Slot
         var tally = HashTally()
-        /// When its votes began to differ.
+        /// When the replicas first reported different hashes for this slot. Nil once a quorum agrees, or the difference has been reported.
         var differsSince: Instant?
-        /// The hash that a quorum had.
+        /// The hash that a quorum of replicas has reported for this slot.
         var agreedHash: UInt64?
         /// Whether the agreed hash is in the log, or soon will be.
         var isLogged = false
     }
 
     package struct Result: Hashable {
-        /// An agreement that all replicas have to learn through the log.
+        /// A hash that a quorum has agreed on. The caller has to write it to the log, so that each replica can check its table against it.
         package var agreement: TableHash?
-        /// Nodes whose tables differ from a quorum's at the slot that was voted on. Each is named once.
+        /// The nodes whose hash differs from the quorum's at this slot. Each appears in only one result for the slot, so that it is
+        /// reported once.
         package var differingNodes: [NodeID] = []
 
         package init(agreement: TableHash? = nil, differingNodes: [NodeID] = []) {
@@ -57,7 +58,7 @@ package struct TableHashVotes: Hashable {
         dispute = nil
         let differing = polls[index].tally.votes.filter { $0.hash != agreed }.map(\.node)
         result.differingNodes = wasAgreed ? differing.filter { $0 == node } : differing
-        // Log an agreement only once per `agreementIntervalMin`, unless a table differs: its replica has to learn of that from the log
+        // Log an agreed hash only once per `hashLoggingIntervalMin`, unless a table differs: its replica has to learn of that from the log
         // without delay.
         let isDue = agreementLoggedAt.map { now >= $0 + Self.agreementIntervalMin } ?? true
         guard !polls[index].isLogged, isDue && !wasAgreed || !result.differingNodes.isEmpty else { return result }
@@ -67,10 +68,11 @@ package struct TableHashVotes: Hashable {
         return result
     }
 
-    /// When an unsettled difference becomes a dispute.
+    /// When the oldest mismatch of hashes has waited too long for a quorum, and `tick` has to report it.
     package var deadline: Instant { polls.compactMap(\.differsSince).min().map { $0 + Self.answerTimeout } ?? .distantFuture }
 
-    /// Turns a difference that has stayed unsettled for too long into a dispute. Returns the dispute only if none was known before.
+    /// Records a `TableDispute` if hashes have differed for `mismatchTimeout` without any of them reaching a quorum. Returns it only if
+    /// none was recorded before, so that it is reported once.
     package mutating func tick(at now: Instant) -> TableDispute? {
         guard now >= deadline else { return nil }
         let isKnown = dispute != nil
@@ -83,7 +85,8 @@ package struct TableHashVotes: Hashable {
         return isKnown ? nil : dispute
     }
 
-    /// Returns the index of the slot's poll, and adds the poll if it is new. Nil if `polls` is full, and the slot is older than all in it.
+    /// Returns the index of the slot in `votesBySlot`, and adds the slot if it is new. Nil if the array is full, and the slot is older than
+    /// all in it.
     private mutating func pollIndex(of slot: Slot) -> Int? {
         if let index = polls.firstIndex(where: { $0.slot == slot }) { return index }
         var index = polls.firstIndex { $0.slot > slot } ?? polls.count
@@ -101,7 +104,7 @@ package struct TableHashVotes: Hashable {
 /// Tables that differ at one slot while no hash has a quorum. An operator has to say which of them is right.
 package struct TableDispute: Hashable, Sendable {
     package let slot: Slot
-    /// Whether the hashes cover only the tables' rows, as when a snapshot is compared.
+    /// Whether the hashes cover only the tables' rows, and not the rest of the replicated state. That is so when a snapshot is compared.
     package let coversRowsOnly: Bool
     /// The hash of each node's table, ascending by node.
     package let tables: [Table]

@@ -9,11 +9,12 @@ package struct TransferWindow: Hashable {
     package private(set) var chunkCount = TransferWindow.chunkCountMin
     /// This transfer's limit for the window, which falls after a lost chunk.
     private var chunkCountMax = TransferWindow.chunkCountMax
-    /// The current measurement of throughput runs from `startOffset`, which was stored at `startedAt`, to `endOffset`.
+    /// Throughput is being measured over the bytes from `measurementStartOffset` to `measurementEndOffset`. The disk reached the first of
+    /// these offsets at `measurementStartedAt`.
     private var startOffset: UInt64 = 0
     private var startedAt: Instant
     private var endOffset: UInt64 = 0
-    /// The result of the last measurement.
+    /// The throughput in the last completed measurement.
     private var bytesPerSecond: Double = 0
 
     package init(at now: Instant) { startedAt = now }
@@ -33,8 +34,8 @@ package struct TransferWindow: Hashable {
         endOffset = max(asked, upTo + 1)
     }
 
-    /// Halves the window after a lost chunk, and keeps it from growing again: a peer of the first release drops requests beyond a few
-    /// chunks.
+    /// Halves the window after a lost chunk, and keeps it from growing again. The sender may be of Decree's first release, which drops
+    /// requests once more than a few are pending.
     package mutating func shrinkAfterLoss() {
         chunkCountMax = max(Self.chunkCountMin, chunkCount / 2)
         chunkCount = chunkCountMax

@@ -1,23 +1,23 @@
 import DecreeRows
 import DequeModule
 
-/// The collections of a transfer that are too large for one step: how far each has been copied, and which copied elements have changed
-/// since.
+/// Tracks the collections that are too large for a split or merge to copy in one batch: how far each has been copied, and which copied
+/// elements have changed since.
 struct CopiedCollections {
     private struct Progress {
         let key: [UInt8]
         /// The subkey from which elements have not been copied yet. Nil once all have been.
         var nextSubkey: [UInt8]?
-        /// An upper bound for the collection's elements when its copy began.
+        /// An upper bound for the number of elements that the collection had when its copy began.
         let originalCount: Int
-        /// How many entries of `changedElements` belong to this collection.
+        /// How many entries of `elementsToRecopy` belong to this collection.
         var changedCount: Int = 0
-        /// An upper bound for the elements that the collection had when its copy began, and that are not copied yet.
+        /// An upper bound for how many of the collection's initial elements, those from when its copy began, are not copied yet.
         var originalRemainingCount: Int
-        /// An estimate of all elements left to copy: `originalRemainingCount`, plus those that have changed where the copy has not been
-        /// yet.
+        /// An estimate of all elements left to copy: `initialElementsLeftToCopy`, plus those written since in the part not yet copied.
         var remainingCount: Int
-        /// The sum of the checksums of the elements from `nextSubkey` on, to detect lost elements. Nil once the collection has changed.
+        /// What the checksums of the unread elements have to add up to. A remainder at the end reveals lost elements. Nil once the
+        /// collection has changed.
         var unreadHash: UInt64?
 
         func hasCopied(_ subkey: [UInt8]) -> Bool { nextSubkey.map(subkey.precedes) ?? true }
@@ -25,14 +25,15 @@ struct CopiedCollections {
 
     typealias UncopiedRange = (id: UInt64, key: [UInt8], next: [UInt8], limit: Int)
 
-    /// What a changed element means for the copy.
+    /// What a write to an element means for the copy: nothing, more to copy in the part not yet reached, or copying the element again.
     enum ChangeEffect { case none, aheadOfCopy, copiedAgain }
 
     private var progress: [UInt64: Progress] = [:]
     private var idsByKey: [[UInt8]: UInt64] = [:]
-    /// The IDs of the collections whose original elements are being copied. Some may be finished or forgotten already.
+    /// The IDs of the collections that still have elements to copy from when their copy began. Entries are removed lazily, so some may be
+    /// finished or no longer tracked.
     private var unfinishedIDs: Deque<UInt64> = []
-    /// The IDs of the collections whose original elements have been copied. The elements that writers have added since are still to come.
+    /// The IDs of the collections of which only the elements are left to copy that clients have added since the copy began.
     private var growingIDs: Deque<UInt64> = []
     private var changedElements = UniqueQueue<ElementChange>()
 
@@ -45,8 +46,8 @@ struct CopiedCollections {
         }
     }
 
-    /// An upper bound for the element rows of a collection. A list has one for each element that a client sees. The other kinds also have
-    /// index rows.
+    /// An upper bound for the number of rows that store a collection's elements. A list has one row for each element. The other kinds also
+    /// have index rows, and take up to four.
     static func elementCountMax(of collection: Collection) -> Int {
         Int(min(collection.count, 1 << 48)) * (collection.kind == .list ? 1 : 4)
     }
@@ -63,9 +64,11 @@ struct CopiedCollections {
         unfinishedIDs.append(id)
     }
 
-    /// Compares a key that has just been read again with the collection that is tracked for it. `id` is the key's collection now, or nil if
-    /// it has none. Returns true if they are the same. Otherwise it forgets the tracked one, whose remaining elements must not be copied
-    /// into the key: they stay in the table for a while, or belong to another key by now.
+    /// Checks that a key which has just been read again still holds the collection that is being copied for it, and returns true if so.
+    /// `id` is the ID of the key's collection now, or nil if it has none.
+    ///
+    /// Otherwise it stops tracking the former collection. Its remaining elements must not be copied into the key: they are waiting to be
+    /// deleted, or belong to another key after a rename.
     mutating func reconcile(_ key: [UInt8], has id: UInt64?) -> Bool {
         guard let known = idsByKey[key] else { return false }
         if known != id {
@@ -75,8 +78,8 @@ struct CopiedCollections {
         return known == id
     }
 
-    /// Returns whether a collection still has original elements to copy. On the way, it drops finished collections from the front of
-    /// `unfinishedIDs`, and moves those with only added elements to `growingIDs`.
+    /// Returns whether any collection still has elements to copy from when its copy began. On the way, it drops finished collections from
+    /// the front of `idsWithInitialElementsLeft`, and moves those with only newer elements left to `idsWithOnlyAddedElementsLeft`.
     mutating func findUnfinished() -> Bool {
         while let id = unfinishedIDs.first {
             if let copied = progress[id], copied.nextSubkey != nil {
@@ -88,7 +91,8 @@ struct CopiedCollections {
         return false
     }
 
-    /// The next unfinished collections, with `elementCount` elements in all. Small ones share a step, since each step costs a round trip.
+    /// Returns the next ranges of elements to copy for the first time, with up to `elementCount` elements in all. Several small collections
+    /// share a batch, since each batch costs a round trip.
     func nextUnfinished(elementCount: Int) -> [UncopiedRange] {
         var found = [UncopiedRange]()
         var ids = Set<UInt64>()
@@ -113,7 +117,8 @@ struct CopiedCollections {
         return nil
     }
 
-    /// Records elements that have been read. `next` is nil at the end of the collection.
+    /// Records that `elements` of the collection `id` have been read for the receiver. `next` is the subkey at which to continue, or nil at
+    /// the end of the collection.
     mutating func advance(_ id: UInt64, by elements: [Element], to next: [UInt8]?) {
         progress[id]?.nextSubkey = next
         progress[id]?.originalRemainingCount -= elements.count
@@ -136,8 +141,8 @@ struct CopiedCollections {
         return .copiedAgain
     }
 
-    /// Forgets a collection that has many more changes than elements, as a busy queue soon has. Returns its key, which has to be copied
-    /// again from the start, or nil if the collection stays.
+    /// Stops tracking a collection whose changed elements far outnumber its elements, as in a list that serves as a busy queue. Copying it
+    /// anew is then cheaper. Returns its key in that case, and nil otherwise.
     mutating func dropIfOutdated(_ id: UInt64, slack: Int) -> [UInt8]? {
         guard let copied = progress[id], copied.changedCount > 2 * copied.originalCount + slack else { return nil }
         idsByKey[copied.key] = nil

@@ -2,13 +2,13 @@ import DecreeRows
 import DecreeShardState
 import DequeModule
 
-/// The keys and elements that one attempt of a transfer has yet to read, and the order in which it reads them. Does no I/O.
+/// The keys and elements that a split or merge has yet to read in its current attempt, and the order in which it reads them. Does no I/O.
 struct CopyBacklog {
     enum Step {
         case read(Read)
         /// Stop serving the keys: so little is left that it can be copied while no shard serves them.
         case handOver
-        /// The keys have been handed over, and nothing is left to copy.
+        /// This shard has stopped serving the keys, and nothing is left to copy.
         case finish
     }
 
@@ -19,32 +19,33 @@ struct CopyBacklog {
         case changedElements([(key: [UInt8], change: ElementChange)])
     }
 
-    /// The first pass copies every row that existed when the attempt began.
+    /// The state of the first pass, which copies every row that existed when this attempt at the transfer began.
     private enum FirstPass {
-        /// The scan has not reached the rows with higher ids.
+        /// The scan of the table is in progress, and continues after this row ID.
         case scanning(after: UInt64)
-        /// The scan has ended. The first `changedKeyCount` of `changedKeys` changed before that, and some of them have never been copied.
+        /// The scan has ended, but it left out the keys that had changed by then. They are the first `changedKeyCount` of `changedKeys`,
+        /// and some of them have never been copied.
         case scanned(changedKeyCount: Int)
         case complete
     }
 
-    /// With more changed keys than this, they are copied before all else, which bounds their memory.
+    /// Once more changed keys than this wait to be copied, they go before everything else. That bounds the memory of their queue.
     private static let changedKeysMax: Int = 65_536
 
     var collections = CopiedCollections()
     private var firstPass: FirstPass = .scanning(after: 0)
-    /// Keys that the scan has found, and that have not been read.
+    /// The keys that the scan has listed, and whose rows have not been read for the receiver yet.
     private var scannedKeys: Deque<[UInt8]> = []
     private var changedKeys = UniqueQueue<[UInt8]>()
-    /// Whether the last step that read changed keys has read them all, and no collection has been continued since. The hand-over waits for
-    /// such a step, since any changed key might be a large collection.
+    /// Whether the last batch of changed keys emptied their queue, and no large collection has been copied from since. This shard stops
+    /// serving the keys only after such a batch, since any unread changed key might be a large collection, which would prolong the outage.
     private var hasReadChangedKeys: Bool = false
 
     var isFirstPass: Bool { if case .complete = firstPass { false } else { true } }
 
     var hasReadScannedKeys: Bool { if case .scanning = firstPass { false } else { scannedKeys.isEmpty } }
 
-    /// Whether the log has changed the key since its last read began.
+    /// Whether a command has changed the key since the transfer last began to read it.
     func hasChanged(_ key: Key) -> Bool { changedKeys.contains(key) }
 
     /// Returns how many changed rows wait to be copied again. Nil while other rows have yet to be copied for the first time.
@@ -58,10 +59,11 @@ struct CopyBacklog {
         firstPass = next == 0 ? .scanned(changedKeyCount: changedKeys.count) : .scanning(after: next)
     }
 
-    /// Queues the changes within `keys`, and charges `throttle` for those that delay the end of the copy.
+    /// Queues the changed keys and elements within `keys` to be copied again. Reports to `throttle` those that delay the end of the copy,
+    /// so that it can slow the writers down.
     mutating func add(_ changes: KeyChanges, in keys: KeyBounds, _ sizes: BatchSizes, charging throttle: inout WriteThrottle) {
-        // Changes during the first pass are free, unless too many keys pile up. That pass ends however much changes behind it, and only a
-        // collection that grows ahead of it delays it.
+        // During the first pass over the rows, a change does not count against the writers, unless too many changed keys pile up. Such
+        // changes can't keep that pass from ending. Only writes to the uncopied part of a large collection can, and those always count.
         let isThrottled: Bool = !isFirstPass || changedKeys.count > Self.changedKeysMax
         for change in changes.changes where keys.contains(change.key) {
             if changedKeys.append(change.key), isThrottled { throttle.addDebt(1, perStep: sizes.keyBatch.count) }
@@ -76,7 +78,7 @@ struct CopyBacklog {
     }
 
     /// Chooses the next step, and removes its rows from the backlog. Rows that were never copied come before changed ones, which would
-    /// otherwise starve them. `isStalled` says that holding writes back does not shrink the backlog.
+    /// otherwise starve them. `isStalled` says that delaying the clients' writes has failed to shrink the backlog.
     mutating func takeNextStep(_ sizes: BatchSizes, isStalled: Bool, isHandedOver: Bool) -> Step {
         if changedKeys.count > Self.changedKeysMax { return takeChangedKeys(sizes) }
         if !scannedKeys.isEmpty { return takeScannedKeys(sizes) }
@@ -84,12 +86,13 @@ struct CopyBacklog {
         if collections.findUnfinished() { return continueCopy(of: collections.nextUnfinished(elementCount: sizes.elementBatch.count)) }
         if case .scanned(let changedKeyCount) = firstPass, changedKeyCount > 0 { return takeChangedKeys(sizes) }
         firstPass = .complete
-        // If the same keys change again and again, hand over with what is left. After that, only the commands on the moving keys wait.
+        // If delaying writes does not shrink the backlog, stop serving the keys now, and copy the rest afterwards. From then on, only the
+        // commands on the moving keys wait.
         if isStalled { return .handOver }
         if let growing = collections.nextGrowing(elementCount: sizes.elementBatch.count) { return continueCopy(of: [growing]) }
         if collections.changedCount > sizes.elementBatch.count { return takeChangedElements(sizes) }
         if changedKeys.count > (hasReadChangedKeys ? sizes.keyBatch.count : 0) { return takeChangedKeys(sizes) }
-        // What is left takes one or two more steps, which is little enough for the hand-over.
+        // What is left takes only one or two more batches, so it can be copied while no shard serves the keys.
         if !isHandedOver { return .handOver }
         if !changedKeys.isEmpty { return takeChangedKeys(sizes) }
         if collections.changedCount > 0 { return takeChangedElements(sizes) }

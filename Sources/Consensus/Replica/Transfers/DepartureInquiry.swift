@@ -3,9 +3,9 @@ import DecreePaxos
 import DecreeShardState
 import DecreeSharding
 
-/// Finds out which keys a shard has given to other shards, after it has lost all its replicas and begun again empty
-/// (docs/internals/moving-keys.md, "A shard that begins empty"). It asks every shard that these keys pass through according to the map,
-/// since the first receiver may have been lost too.
+/// Finds out which keys a shard had moved to other shards before it lost all its replicas and began again empty
+/// (docs/internals/moving-keys.md, "A shard that begins empty"). It asks every shard that these keys pass through according to the shard
+/// map, since the first receiver may have been lost too.
 final class DepartureInquiry {
     /// One split or merge that takes keys to `receiver`.
     private struct Move: Hashable {
@@ -28,7 +28,7 @@ final class DepartureInquiry {
     private struct Departure {
         let move: Move
         let keys: KeyBounds
-        /// The moves by which the receiver passes some of the keys on.
+        /// The later splits and merges by which the receiver passes some of these keys on to further shards.
         let laterMoves: [Move]
     }
 
@@ -44,8 +44,8 @@ final class DepartureInquiry {
 
     init(of shard: ShardDescription, in history: ShardHistory, at now: Instant) {
         self.history = history
-        // Wait without a limit if this shard is merged away and had got keys from another one. It will not serve those again, so it may as
-        // well wait to learn whether it has passed all keys on.
+        // Wait for answers without a timeout if this shard is merged into another one, and had itself received keys from a split or merge.
+        // It could not serve those keys again anyway, so it loses nothing by waiting to learn whether it had passed all of them on.
         let mayBeEmptied = shard.target != nil && (shard.source != nil || history.isTarget(shard))
         endsAt = mayBeEmptied ? .distantFuture : now + Self.answerTimeout
         let splits = history.receivers(of: shard) + history.removedReceivers(of: shard)
@@ -65,7 +65,7 @@ final class DepartureInquiry {
         }
     }
 
-    /// Asks the receivers whose answers are missing, and calls `onAnswer` for each that comes.
+    /// Asks each receiving shard that has not answered yet how far its split or merge has come. Calls `onAnswer` for each answer.
     func askReceivers(_ shard: (ShardID) -> (any CommandExecutor)?, onAnswer: @escaping () -> Void) {
         for move in departures.flatMap({ [$0.move] + $0.laterMoves }) where progress[move] == nil && !movesAwaitingAnswer.contains(move) {
             guard !isReceiverRemoved(move), let receiver = shard(move.receiver) else { continue }
@@ -79,7 +79,7 @@ final class DepartureInquiry {
         }
     }
 
-    /// Whether the move's receiver has been removed from the map. That happens only after it has got its keys and passed them on.
+    /// Whether the receiving shard has been removed from the shard map. That happens only after it has got its keys and passed them on.
     private func isReceiverRemoved(_ move: Move) -> Bool { history[move.receiver]?.isRemoved == true }
 
     private func hasPassedOn(_ departure: Departure) -> Bool {
@@ -87,13 +87,14 @@ final class DepartureInquiry {
             || departure.laterMoves.contains { isReceiverRemoved($0) || progress[$0] ?? .notStarted != .notStarted }
     }
 
-    /// Whether the shard is merged into another one, and all its keys have arrived elsewhere. The lost group had then got all its keys, and
-    /// had none left.
+    /// Whether this shard is merged into another one, and all its keys have arrived at other shards. This proves that its lost replicas had
+    /// finished every split and merge, and held no keys any more.
     var haveAllKeysLeft: Bool {
         departures.last?.move.mergedShard != nil && departures.allSatisfy { hasPassedOn($0) || progress[$0.move] == .arrived }
     }
 
-    /// Returns the outgoing transfers that the new group has to record in its log. Nil while it has to wait for answers.
+    /// Returns the splits and merges that the shard's new, empty replicas have to record in their log as begun or finished. Nil while
+    /// answers of the receivers are missing.
     func transfers(numbered attempt: UInt64, at now: Instant) -> [KeyTransfer]? {
         var transfers: [KeyTransfer] = []
         for departure in departures {
@@ -103,7 +104,8 @@ final class DepartureInquiry {
                 guard departure.laterMoves.allSatisfy({ progress[$0] != nil }), progress[move] != nil || now >= endsAt else { return nil }
                 if progress[move] == .notStarted { continue }
             }
-            // When in doubt, record `handingOver`. From that stage, a `KeySender` takes the keys back unless the receiver serves them.
+            // If it is unknown whether the receiver serves the keys, record the stage `handingOver`. A `KeySender` then finds out, and
+            // resumes serving the keys here unless the receiver does.
             let link: KeyTransfer.Link = move.mergedShard == nil ? .split(to: move.receiver.rawValue) : .mergeInto(move.receiver.rawValue)
             transfers.append(KeyTransfer(link, keys: departure.keys, attempt: attempt, stage: hasLeft ? .finished : .handingOver))
         }

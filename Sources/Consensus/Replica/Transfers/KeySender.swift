@@ -6,20 +6,22 @@ package import DecreeShardState
 package import DecreeSharding
 
 /// Moves keys of this shard to another one, the receiver, for a split or a merge while both serve clients (docs/internals/moving-keys.md).
-/// It runs on this shard's leader. Each try is a numbered attempt, and the next leader begins a new one.
+/// It runs on this shard's leader. A failure or a new leader starts the move over, as a new attempt with a higher number.
 ///
-/// In each step `RowReader` reads some rows, and the receiver writes them. Keys that change meanwhile are copied again. Once few are left,
-/// this shard hands the keys over: it refuses them from then on, the last changes follow, and the receiver serves them.
+/// In each step `TransferRowReader` reads some rows, and the receiver writes them. Keys that change meanwhile are copied again. Once few
+/// are left, this shard hands the keys over: it stops serving them, the last changes are copied, and the receiver starts to serve them.
 package final class KeySender {
-    /// The progress of this node's attempt. A new attempt returns to `copying` from any phase.
+    /// How far this node's current attempt to move the keys has come. A new attempt returns to `copying` from any phase.
     private enum Phase {
         case stopped
-        /// The attempt prepares the receiver, or copies while this shard serves the keys.
+        /// The receiver is being prepared, or rows are being copied while this shard still serves the keys.
         case copying
-        /// The copy continues, because long commands or transactions block the hand-over.
+        /// This shard can't stop serving the keys yet, because long commands or transactions have locked some. Changes are still copied
+        /// meanwhile.
         case awaitingLocks(LockWait)
-        /// No shard serves the keys, so the attempt copies their final state. `time` and `slotsUsed` are this shard's at the hand-over, and
-        /// the receiver continues from them.
+        /// No shard serves the keys, and their last changes are being copied. `time` is this shard's expiry clock, and `slotsUsed` its
+        /// count of log slots, from when it stopped serving them. The receiver continues from both, so that expired keys stay expired, and
+        /// `WATCH` versions never go back.
         case handedOver(time: UInt64, slotsUsed: UInt64)
         /// The receiver serves the keys, and this shard deletes its rows of them.
         case removingRows
@@ -29,9 +31,10 @@ package final class KeySender {
     private static let lockedRetryDelay: TimeSpan = .milliseconds(10)
     private static let undecidedRetryDelay: TimeSpan = .milliseconds(1000)
     private static let upgradeRetryDelay: TimeSpan = .milliseconds(1000)
-    /// How often a write that the receiver refuses is retried.
+    /// The most retries of a write of rows that fails at the receiver. After that, the transfer starts over.
     private static let retriesMax: Int = 20
-    /// Fewer retries after the hand-over: no shard serves the keys, and a new attempt takes them back sooner.
+    /// The limit is lower once this shard has stopped serving the keys: no shard serves them then, and starting over lets this shard serve
+    /// them again sooner.
     private static let retriesAfterHandOverMax: Int = 2
 
     let receiver: ShardDescription
@@ -44,17 +47,17 @@ package final class KeySender {
 
     /// The stage that the transfer has reached. Nil if it has not begun, as far as this node knows.
     package private(set) var stage: KeyTransfer.Stage?
-    /// Why the keys can't move.
+    /// Why the keys can't move until an operator acts. Nil if nothing has ruled the move out.
     package private(set) var refusal: CommandFailure?
     private var phase: Phase = .stopped
-    /// The number that this shard's log has given the attempt.
+    /// The number of the current attempt to move the keys: the slot at which this shard's log has recorded its start.
     private var attempt: UInt64 = 0
-    /// How often in a row the receiver has refused rows.
+    /// How many writes of rows to the receiver have failed in a row.
     private var retryCount: Int = 0
-    /// The libraries that this attempt has sent to the receiver.
+    /// The function libraries (`FUNCTION LOAD`) that the current attempt has sent to the receiver.
     private var libraries: [FunctionLibrary]?
 
-    /// `holdMax` is the longest time for which a client's write is held back so that the copy can catch up.
+    /// `clientWriteDelayMax` is the longest time for which a client's write is delayed so that the copy can catch up.
     package init(
         _ receiver: ShardDescription, _ access: TransferAccess, _ timing: any TimingPort, limits: ShardLimits, writeHoldMax: TimeSpan,
         electionTimeout: TimeSpan
@@ -72,19 +75,19 @@ package final class KeySender {
 
     var access: TransferAccess { requests.access }
     var copiedKeyCount: Int { reader.keyCount }
-    /// How many elements have been copied, counting only the collections that take several steps.
+    /// How many elements have been copied, counting only the collections that are too large for one batch.
     var copiedElementCount: Int { reader.elementCount }
 
-    /// Whether the table has to report each change.
+    /// Whether the table has to report each changed key, so that it can be copied again.
     var needsChanges: Bool { isRunning && (stage ?? .copying) < .handedOver }
 
-    /// Whether the leader has to hold writes of the moving keys back.
+    /// Whether the leader has to delay the clients' writes to the moving keys, so that the copy can catch up.
     package var holdsWrites: Bool { reader.throttle.holdsUntil != nil }
 
-    /// Whether writes have been held back for as long as they may.
+    /// Whether the clients' writes have been delayed for the longest time allowed, and have to be let through.
     package var hasWriteHoldExpired: Bool { reader.throttle.holdsUntil.map { timing.now >= $0 } ?? false }
 
-    /// Whether the leader has to refuse new locks on the moving keys, so that the hand-over finds them free.
+    /// Whether the leader has to refuse new locks on the moving keys. They can pass to the receiver only at a moment when none is locked.
     package var refusesNewLocks: Bool { lockWait?.refusesNewLocks(at: timing.now) ?? false }
 
     package var deadline: Instant { min(requests.deadline, reader.throttle.holdsUntil ?? .distantFuture) }
@@ -93,7 +96,7 @@ package final class KeySender {
     private var isHandedOver: Bool { if case .handedOver = phase { true } else { false } }
     private var lockWait: LockWait? { if case .awaitingLocks(let wait) = phase { wait } else { nil } }
 
-    // MARK: Events
+    // MARK: Starting, stopping, and events from the replica
 
     /// Resumes a transfer that this shard's log shows at `stage`.
     func resume(_ stage: KeyTransfer.Stage) {
@@ -112,7 +115,7 @@ package final class KeySender {
         resetAttempt(to: .stopped)
     }
 
-    /// Stops the transfer for good. This only follows the log, which has to have recorded already that the transfer is called off.
+    /// Stops the transfer for good. This changes only the state in memory: the cancellation has to be in the log already.
     func callOff() {
         stage = .calledOff
         stop()
@@ -128,7 +131,8 @@ package final class KeySender {
         requests.tick()
     }
 
-    /// Queues changed keys to be copied again. `changes` is nil if any key may have changed. Then, or after a flush, a new attempt begins.
+    /// Queues changed keys to be copied again. After a flush, or if `changes` is nil because any key may have changed, the copy starts
+    /// over.
     package func keysChanged(_ changes: KeyChanges?) {
         guard needsChanges else { return }
         guard let changes, !changes.isFlushed else { return beginAttempt() }
@@ -141,7 +145,7 @@ package final class KeySender {
         phase = .awaitingLocks(wait)
     }
 
-    // MARK: Preparing
+    // MARK: Preparing the receiver
 
     private func beginAttempt() {
         requests.cancelAll()
@@ -165,7 +169,8 @@ package final class KeySender {
         writeToReceiver(.prepare(attempt: attempt, keys)) { [self] outcome in
             guard outcome != .failed(.locked) else { return retryLater() }
             if outcome == .integer(1) {
-                // The receiver serves the keys. Unless the last attempt gave them to it, it got them in another way, such as from a backup.
+                // The receiver already serves the keys. That is right if the previous attempt had reached its last stage. Otherwise the
+                // receiver got the keys in another way, such as from a backup, and the move must not overwrite them.
                 guard stage == .handingOver else { return stopWithRefusal(.shardNotEmpty) }
                 return removeRows(after: 0)
             }
@@ -177,7 +182,7 @@ package final class KeySender {
         }
     }
 
-    /// Starts to copy rows. The receiver of a split first gets the function libraries, and that of a merge first deletes the rows that
+    /// Starts to copy rows. In a split, it first sends the function libraries. In a merge, it first has the receiver delete the rows that
     /// earlier attempts have copied.
     private func beginCopy(clearingAfter id: UInt64 = 0) {
         guard access.isMerge else { return copyLibraries { [self] in nextStep() } }
@@ -187,7 +192,7 @@ package final class KeySender {
         }
     }
 
-    // MARK: Copying
+    // MARK: Copying rows, libraries and watch versions
 
     private func nextStep() {
         if !reader.outbox.isEmpty { return send(reader.outbox.take(byteCount: reader.sizes.byteCount)) }
@@ -205,7 +210,8 @@ package final class KeySender {
         if heldWrites != holdsWrites { timing.requestIteration() }
     }
 
-    /// Writes rows to the receiver. Later rows wait until it has acknowledged these, since a retry may write the same rows twice.
+    /// Writes rows to the receiver. Later rows wait until it has acknowledged these, since a retry of this write could otherwise overwrite
+    /// them.
     private func send(_ rows: [TransferredRow], withOrders: Bool = true) {
         let sentAt: Instant = timing.now
         let onReply: TransferAccess.Completion = { [weak self] reply in
@@ -216,7 +222,8 @@ package final class KeySender {
         requests.writeToReceiver(.put(attempt: attempt, withOrders ? rows : rows.map(Self.withoutOrder)), onReply: onReply)
     }
 
-    /// Returns the row without the element order of a small collection, which a receiver below feature level 4 can't read.
+    /// Returns the row without the recorded order of a small collection's elements. A receiver below feature level 4 can't decode that
+    /// field.
     private static func withoutOrder(_ row: TransferredRow) -> TransferredRow {
         guard case .collection(let key, var collection, let expiresAt, let isNew, let modifiedSlot) = row else { return row }
         collection.order = nil
@@ -241,7 +248,7 @@ package final class KeySender {
         }
     }
 
-    /// Sends a write without rows, and measures the round trip to the receiver with it.
+    /// Sends a control command, which carries no rows, to the receiver. Its round trip also serves as a measurement of the network latency.
     private func writeToReceiver(_ command: TransferCommand, then: @escaping (Outcome) -> Void) {
         let sentAt: Instant = timing.now
         let measured: (Outcome) -> Void = { [self] outcome in
@@ -269,8 +276,8 @@ package final class KeySender {
         writeToReceiver(.libraries(attempt: attempt, first)) { [self] _ in send(Array(changes.dropFirst()), then: then) }
     }
 
-    /// Sends the versions that `WATCH` has given to absent keys. These keys are stored only as checksums, and can't be filtered by range,
-    /// so the receiver gets all of them.
+    /// Sends the version numbers that `WATCH` has given to keys that do not exist. Such keys are stored only as checksums, and can't be
+    /// filtered by range, so the receiver gets all of them.
     private func copyAbsentKeys(then: @escaping () -> Void) {
         requests.read(.absentKeys) { [self] outcome in
             guard case .value(let bytes?) = outcome, let absent = try? AbsentKeys(bytes: bytes) else { return retryLater() }
@@ -279,16 +286,18 @@ package final class KeySender {
         }
     }
 
-    // MARK: Handing over
+    // MARK: Handing the keys over to the receiver
 
     private func handOver() {
         invariant(reader.backlog.hasReadScannedKeys && reader.outbox.isEmpty, "every key has been copied once before the hand-over")
         if !reader.throttle.isDraining { releaseWrites() }
-        // Wait for a script that is in overtime. It would run in vain, and the commands behind it would miss the keys' move.
+        // Wait for a running script that has earned time beyond its limit. If its keys moved now, its work would be lost, and the commands
+        // queued behind it would still be at this shard after their keys have left.
         guard !access.hasLongScript() else { return wait { $0.nextStep() } }
         requests.write(.handOver(receiver: receiver.id.rawValue, attempt: attempt)) { [self] outcome in
             guard outcome != .failed(.locked) else { return awaitLocks() }
-            // Release held writes after any other outcome. If a transaction's decision is overdue, holding them would not bring it sooner.
+            // Let the delayed writes through after any other outcome. If the keys are locked by a transaction that is overdue to commit or
+            // abort, delaying writes would not end it sooner.
             releaseWrites()
             phase = .copying
             guard outcome != .failed(.undecided) else { return wait(Self.undecidedRetryDelay) { $0.nextStep() } }
@@ -299,8 +308,8 @@ package final class KeySender {
         }
     }
 
-    /// Tries the hand-over again later, and meanwhile keeps copying what long commands write. If one long command follows another, new
-    /// writes have to wait.
+    /// Tries again later to hand the locked keys over, and meanwhile keeps copying their changes. If the wait lasts too long, it delays new
+    /// writes, since one long command after another could keep the keys locked forever.
     private func awaitLocks() {
         let current: LockWait = lockWait ?? LockWait(since: timing.now)
         phase = .awaitingLocks(current)
@@ -308,8 +317,8 @@ package final class KeySender {
         wait { $0.nextStep() }
     }
 
-    /// Tells the receiver to serve the keys. It gets this shard's current time, so that keys which have expired during the hand-over are
-    /// gone for its first command.
+    /// Tells the receiver to start serving the keys. The command carries this shard's current time, so that keys which expired while no
+    /// shard served them are gone for the receiver's first command.
     private func openReceiver() {
         guard case .handedOver(let time, let slotsUsed) = phase, reader.outbox.isEmpty else {
             violated("the receiver opens only after the hand-over, and with all rows that were read")
@@ -349,7 +358,7 @@ package final class KeySender {
         wait(delay) { $0.beginAttempt() }
     }
 
-    /// Calls `then` after the delay, unless the attempt ends first.
+    /// Calls `then` after the delay, unless the transfer is stopped or starts over first.
     private func wait(_ delay: TimeSpan = KeySender.retryDelay, then: @escaping (KeySender) -> Void) {
         requests.schedule(after: delay) { [weak self] in if let self { then(self) } }
     }

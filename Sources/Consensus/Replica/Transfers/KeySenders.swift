@@ -10,7 +10,7 @@ final class KeySenders {
     struct Host {
         let execute: (Command, _ isLocal: Bool, @escaping (ServiceReply) -> Void) -> Void
         let shard: (ShardID) -> (any CommandExecutor)?
-        /// The group's time; 0 if it is not known.
+        /// The time on the clock that the shard's replicas share, in Unix milliseconds; 0 if this replica does not know it yet.
         let time: () -> UInt64
         let keysHaveLeft: () -> Void
         let transactions: TransactionRecovery
@@ -21,8 +21,8 @@ final class KeySenders {
     private let senders: [KeySender]
     private let host: Host
     private let timing: any TimingPort
-    /// Whether this shard has its own keys. One that comes from a split must not pass keys on before it is known to have them, or it would
-    /// give an empty range away.
+    /// Whether this shard has its own keys. A shard that a split creates has to receive them first. If it passed keys on to a further shard
+    /// before that, it would hand over an empty range.
     private var hasKeys: Bool
     private var ballot: Ballot?
     private var nextTransfersQueryAt = Instant.distantFuture
@@ -56,7 +56,7 @@ final class KeySenders {
             hasLongScript: host.hasLongScript)
     }
 
-    /// The keys whose writes have to wait.
+    /// The key ranges whose writes the leader has to delay, so that their copy can catch up.
     var throttledKeys: [KeyBounds] { senders.filter(\.holdsWrites).map(\.keys) }
 
     var keysRefusingNewLocks: [KeyBounds] { senders.filter(\.refusesNewLocks).map(\.keys) }
@@ -70,7 +70,8 @@ final class KeySenders {
 
     func tick() {
         if timing.now >= nextTransfersQueryAt { resumeLoggedTransfers() }
-        // End all holds as soon as one runs out, so that a write does not wait for several senders in turn.
+        // Once one sender has delayed writes for the longest time allowed, end the delays of all. Otherwise a write could wait for several
+        // senders in turn.
         if senders.contains(where: \.hasWriteHoldExpired) { for sender in senders { sender.endWriteHold() } }
         for sender in senders { sender.tick() }
     }
@@ -100,7 +101,7 @@ final class KeySenders {
         }
     }
 
-    /// Begins to move keys to a shard, or reports the progress.
+    /// Starts the split or merge that `link` names, for an operator. If it is running or done already, only reports its progress.
     func start(_ link: KeyTransfer.Link) -> AdministrationReply {
         guard let sender = senders.first(where: { $0.link == link }) else {
             return .error("the cluster file does not say that this shard gets keys from here")
@@ -110,7 +111,7 @@ final class KeySenders {
             return .progress("waits until the shard that it names after 'from' has got its keys")
         }
         let refusal = sender.refusal
-        // Start again even after a refusal, since its cause may be gone.
+        // Start again even if the last attempt failed permanently, since the operator may have removed the cause.
         sender.start()
         switch refusal {
         case .shardNotEmpty?: return .error("\(sender.receiver.name) has keys of its own: keys can only move to a shard that has none")
@@ -125,7 +126,7 @@ final class KeySenders {
         }
     }
 
-    /// Ends a split for good, unless its keys have left.
+    /// Cancels a split for good. That is refused once this shard has stopped serving the keys.
     func callOff(_ receiver: ShardID, completion: @escaping (AdministrationReply) -> Void) {
         host.execute(.mutation(.transfer(.callOff(receiver: receiver.rawValue))), false) { [weak self] reply in
             switch reply {
@@ -142,7 +143,7 @@ final class KeySenders {
         }
     }
 
-    /// The progress of each transfer that has begun and was not refused. Empty unless this node leads.
+    /// The progress of each split or merge that has begun, and has not failed permanently. Empty unless this node leads.
     var progress: [KeyMoveProgress] {
         guard ballot != nil else { return [] }
         return senders.filter { $0.refusal == nil }.compactMap { sender in

@@ -3,7 +3,7 @@ package import DecreeShardState
 package import DecreeSharding
 
 extension KeyTransfers {
-    /// Makes the transfers that a shard's table records once all its splits and merges are finished.
+    /// Builds the records of splits and merges that `shard` has in its table once all of them are finished.
     package init(finished shard: ShardDescription, in history: ShardHistory) {
         func transfer(_ link: KeyTransfer.Link, _ keys: KeyRange, _ stage: KeyTransfer.Stage, attempt: UInt64 = 1) -> KeyTransfer {
             KeyTransfer(link, keys: KeyBounds(keys), attempt: attempt, stage: stage)
@@ -18,8 +18,8 @@ extension KeyTransfers {
         self.init(all)
     }
 
-    /// Returns a range that the shard has handed over although `shard` still assigns it, which shows that the description is outdated. Nil
-    /// if there is none.
+    /// Returns a key range that these transfers have moved to another shard, although the description `shard` still includes it. Such a
+    /// range shows that the description is outdated. Nil if there is none.
     package func handedOverPart(of shard: ShardDescription) -> KeyBounds? {
         all.first { $0.hasLeft && shard.keys.contains($0.keys.lower) && $0.link != shard.target.map { .mergeInto($0.rawValue) } }?.keys
     }

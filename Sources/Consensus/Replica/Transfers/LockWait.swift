@@ -1,7 +1,8 @@
 import DecreePaxos
 
-/// The state of a hand-over of keys that waits for the locks of long commands or transactions. It decides when the leader refuses new
-/// locks, and when it holds writes back. One long command is no reason to hold writes back, but a series of them might never end.
+/// The last stage of a split or merge has to wait while long commands or transactions have locked the moving keys. This type decides when
+/// the leader then refuses new locks, and when it delays new writes. One long command is no reason to delay writes, but a series of them
+/// might never end.
 struct LockWait {
     private static let lockRefusalPeriod: TimeSpan = .milliseconds(1000)
 
@@ -12,16 +13,17 @@ struct LockWait {
 
     init(since: Instant) { (self.since, lockRefusalBeganAt) = (since, since) }
 
-    /// Whether the wait has lasted so long that the leader has to hold new writes back. `holdMax` is how long one write may be held back.
+    /// Whether the wait for the locks has lasted so long that the leader has to delay new writes. `holdMax` is the longest delay of one
+    /// write. The limit is reached sooner if one long command has followed another.
     func shouldHoldWrites(at now: Instant, holdMax: TimeSpan) -> Bool { now - since >= holdMax * (hasLongCommandEnded ? 4 : 16) }
 
-    /// Whether the leader refuses new locks now. It does so only in every other period, since a long command may block the hand-over for
-    /// minutes.
+    /// Whether the leader refuses new locks on the moving keys now. It alternates between refusing and allowing them, since a long command
+    /// may keep the keys from moving for minutes, and transactions must not starve meanwhile.
     func refusesNewLocks(at now: Instant) -> Bool {
         ((now - lockRefusalBeganAt).nanoseconds / Self.lockRefusalPeriod.nanoseconds).isMultiple(of: 2)
     }
 
-    /// Restarts the period in which new locks are refused. It has to outlast the locks that were taken before it, or each pause would let
-    /// new ones in.
+    /// Restarts the period in which new locks are refused. The refusal has to last until the transactions' earlier locks are released.
+    /// Otherwise new locks would be taken between two periods, and the keys might never be free.
     mutating func extendLockRefusal(at now: Instant) { lockRefusalBeganAt = now }
 }

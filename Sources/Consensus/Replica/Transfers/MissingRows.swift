@@ -1,15 +1,15 @@
 package import DecreeRows
 
-/// Rows that a transfer has expected, and has not found. They may have expired between two of its reads, so only the table can tell whether
-/// it has lost them.
+/// Rows that a split or merge expected to copy, and has not found. They may just have expired between two of its reads, so only a check by
+/// the table can tell whether they were lost through damage.
 package enum MissingRows: Hashable, Sendable {
-    /// A scan of `count` rows with ids above `after` has listed these keys.
+    /// These keys had no rows, although a scan had just listed them. That scan covered `count` rows with IDs above `after`.
     case keys(Set<Key>, after: UInt64, count: Int)
     /// The elements of this key's collection do not add up to the hash in its row.
     case elements(of: Key)
 }
 
 extension [Element] {
-    /// The part of `Collection.hash` that these elements make up.
+    /// The wrapping sum of these elements' checksums. Over all elements of a collection, it equals `Collection.hash`.
     package var checksumSum: UInt64 { reduce(0) { $0 &+ Element.checksum($1.subkey, $1.value) } }
 }

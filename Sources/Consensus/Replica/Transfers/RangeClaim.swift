@@ -2,7 +2,8 @@ import DecreePaxos
 package import DecreeShardState
 package import DecreeSharding
 
-/// Has a shard's leader write the shard's range into the log, where the log lacks it (docs/internals/moving-keys.md, "A shard's range").
+/// Has a shard's leader write the shard's key range into the log, unless the log has it already (docs/internals/moving-keys.md, "A shard's
+/// range").
 final class RangeClaim {
     private static let retryDelay: TimeSpan = .milliseconds(500)
 
@@ -15,18 +16,19 @@ final class RangeClaim {
     private let procedures: (any ProcedurePort)?
     private let readTransfers: (@escaping (ServiceReply) -> Void) -> Void
     var connectedNodes: [NodeID] = []
-    /// Finds the shards that get keys from this one.
+    /// Returns the connection for sending commands to another shard. It is used to ask the shards that get keys from this one.
     var executorOfShard: (ShardID) -> (any CommandExecutor)? = { _ in nil }
     private var knowsMap = false
     private var inquiry: DepartureInquiry?
     private var ballot: Ballot?
     private var ballotSince: Instant = .zero
-    /// Whether the log has the shard's range. Once true, that does not change while this process runs.
+    /// Whether the log has recorded the shard's current key range. Once true, that does not change while this process runs.
     private var isRangeInLog: Bool = false
-    /// Whether the log has this range or an earlier one. The table then refuses the keys that have not arrived.
+    /// Whether the log has recorded any key range, even an outdated one. From then on the table itself refuses keys that have not moved
+    /// here yet.
     private var hasAnyRangeInLog: Bool = false
-    /// Whether scripts must not use the keys that the map merges into this shard. Without a range in its log, the table might take those
-    /// keys for absent.
+    /// Whether scripts must not use the keys that a merge is to bring to this shard. Until its log has a key range, the table can't tell
+    /// whether those keys have arrived, and might report them as absent.
     private var hidesMergedKeys: Bool = false
     private(set) var deadline: Instant = .distantFuture
 
@@ -41,11 +43,12 @@ final class RangeClaim {
         applySettings(settings)
     }
 
-    /// Whether scripts have to wait until the leader has read the range, which it is about to do. A script that used a merged key now would
-    /// be remembered as one that needs several shards.
+    /// Whether scripts have to wait until this replica has read the shard's key range from the log, which it is about to do. A script that
+    /// used a key from a merge before that would be wrongly remembered as needing several shards.
     var holdsScripts: Bool { hidesMergedKeys && replica.status.level >= .v3 }
 
-    /// How long this replica has waited for its range as the leader; zero if it does not lead. Nil unless it awaits its range.
+    /// How long this replica has led a shard whose log has no key range yet; zero if it does not lead. Nil unless the shard began empty,
+    /// and still awaits its range.
     var rangeWaitTime: TimeSpan? {
         guard replica.hasTable, replica.awaitsKeyRange else { return nil }
         return ballot == nil ? .zero : replica.timing.now - ballotSince
@@ -65,7 +68,7 @@ final class RangeClaim {
 
     func tick() {
         guard !isRangeInLog else { return }
-        // A follower with a read lease runs scripts too, so it also has to find out whether the log has a range.
+        // A follower with a read lease runs read-only scripts, so it too has to find out whether the log has a key range.
         let readLeaseBallot: Ballot? = hidesMergedKeys ? replica.status.readsUnder : nil
         let current: Ballot? = replica.status.level >= .v3 ? replica.status.leads ?? readLeaseBallot : nil
         if current != ballot {
@@ -81,9 +84,10 @@ final class RangeClaim {
 
     private func retryNowIfAwaitingRange() { if ballot != nil, replica.awaitsKeyRange { retry(after: .zero) } }
 
-    /// Proposes the first range of an empty group. Returns false if that has to wait.
+    /// Proposes the initial key range of a shard that has begun empty. Returns false if that has to wait.
     private func proposeFirstRange() -> Bool {
-        // Wait for the agreed map. An outdated cluster file may lack shards to which a lost group of this shard has given keys.
+        // Wait for the shard map that the cluster has agreed on. This shard may be empty because it has lost all its replicas, and this
+        // node's own cluster file may be too old to list the shards to which those replicas had moved keys.
         guard knowsMap, replica.status.leads != nil else { return false }
         guard let command = firstCommand() else { return false }
         replica.proposeLeaderCommand(.transfer(command))
@@ -98,8 +102,8 @@ final class RangeClaim {
         let now = replica.timing.now
         if inquiry?.history != history { inquiry = DepartureInquiry(of: settings.shard, in: history, at: now) }
         inquiry?.askReceivers(executorOfShard) { [weak self] in self?.retryNowIfAwaitingRange() }
-        // Number the attempts by the wall clock's milliseconds. No group has used that many slots, so the receivers take these attempts for
-        // later than the lost group's.
+        // Receivers ignore a transfer whose attempt number is below one that they have seen. Those numbers were log slots of the lost
+        // replicas, so use the wall clock's milliseconds, which exceed any slot.
         guard let departures = inquiry?.transfers(numbered: replica.timing.stamp.rawValue, at: now) else { return nil }
         return inquiry?.haveAllKeysLeft == true ? .establish(KeyTransfers(finished: settings.shard, in: history)) : command(departures)
     }
@@ -111,8 +115,8 @@ final class RangeClaim {
             applySettings(settings)
             isRangeInLog = awaitsKeysFromSplit || !own.isFirstRange || own.keys == keys && own.stage == .finished
             guard !isRangeInLog else { return deadline = .distantFuture }
-            // Change the range only once all peers are connected. A connected peer has started with these ranges, and has found no stored
-            // key that they would hide.
+            // Change the logged range only once all peers are connected. A peer connects only if it has the same configured ranges, and has
+            // checked at its start that none of its stored keys falls outside them.
             guard settings.peers.allSatisfy(connectedNodes.contains) else { return retry() }
         }
         if replica.status.leads != nil { replica.proposeLeaderCommand(.transfer(.claim(keys, isAwaited: awaitsKeysFromSplit))) }

@@ -1,7 +1,8 @@
 import DecreeShardState
 
-/// Ends a transfer's pass over a shard's rows at the last row that existed when the pass began. Otherwise the pass might never end, since
-/// clients may add rows faster than it advances. It needs no later row: those have keys that do not move, or are copied as changes.
+/// Ends a scan of a shard's rows, for a split or merge, at the last row that existed when the scan began. Otherwise the scan might never
+/// end, since clients may add rows faster than it advances. Later rows can be skipped: their keys do not move, or are copied as changed
+/// keys.
 final class RowPass {
     private final class LastRow {
         var id: UInt64?
@@ -12,14 +13,14 @@ final class RowPass {
 
     private var end = LastRow()
 
-    /// Returns the row id after which the next page begins: `id`, or one beyond all rows once the pass has reached its end. An `id` of 0
-    /// begins a new pass. `read` queries the shard whose rows these are.
+    /// Returns the row ID after which the scan's next page begins: `id`, or an ID beyond all rows once the scan has reached its limit. An
+    /// `id` of 0 begins a new scan. `read` queries the shard that is scanned.
     func position(after id: UInt64, _ read: (Query, @escaping TransferAccess.Completion) -> Void) -> UInt64 {
         if id == 0 { end = LastRow() }
         if let last = end.id { return id < last ? id : Self.beyondAllRows }
         guard id > 0, !end.isQueryInFlight else { return id }
         end.isQueryInFlight = true
-        // Get the largest row id from a read of no keys. Unlike `Query.keySet`, that waits for no lock.
+        // Read no keys, since the answer carries the largest row ID anyway. `Query.keySet` would return it too, but waits for locks.
         read(.part(PartRead())) { [end] reply in
             end.id = reply.outcome.flatMap { PartAnswer($0, to: PartRead()) }?.moment.largestID
             end.isQueryInFlight = false

@@ -3,7 +3,8 @@ import DecreePaxos
 import DecreeRows
 import DecreeShardState
 
-/// Reads the rows of a transfer's backlog from this node's table into the outbox, and slows writers down that outrun it.
+/// Reads the rows that a split or merge has yet to copy from this node's table into the outbox. It also slows down clients that write
+/// faster than it copies.
 final class RowReader {
     private typealias NewCollection = (key: [UInt8], row: TransferredRow, collection: Collection)
 
@@ -13,17 +14,18 @@ final class RowReader {
     var sizes: BatchSizes
     var throttle: WriteThrottle
     private(set) var backlog = CopyBacklog()
-    /// How many keys have been read, over all attempts.
+    /// How many keys have been read, including those that were read again after the transfer started over.
     private(set) var keyCount: Int = 0
-    /// How many elements have been read, over all attempts, from the collections that take several steps.
+    /// How many elements have been read from collections that are too large for one batch, including those that were read again.
     private(set) var elementCount: Int = 0
 
     private let movingKeys: KeyBounds
     private let requests: TransferRequests
     private let rowPass: RowPass
-    /// The scan's latest page: its cursor, and those of its keys that are still unread and unchanged. They are read before the next page.
+    /// The scan's latest page: its cursor, and those of its keys that have been neither read nor changed since. If one of those has no row,
+    /// the table may have lost it.
     private var scanPage: (after: UInt64, keys: Set<Key>) = (0, [])
-    /// The rows that the current step has not found, although no logged change explains that.
+    /// The rows that the latest read expected and has not found, although no applied command has removed them.
     private var missingRows: [MissingRows] = []
 
     init(_ keys: KeyBounds, _ requests: TransferRequests, _ pass: RowPass, sizes: BatchSizes, throttle: WriteThrottle) {
@@ -34,7 +36,7 @@ final class RowReader {
         self.throttle = throttle
     }
 
-    /// Forgets the progress of the attempt.
+    /// Forgets what has been copied, so that the transfer can start over.
     func reset() {
         backlog = CopyBacklog()
         outbox = Outbox()
@@ -48,7 +50,7 @@ final class RowReader {
         backlog.add(changes, in: movingKeys, sizes, charging: &throttle)
     }
 
-    /// Decides whether the leader holds writes back during the next step.
+    /// Decides whether the leader delays the clients' writes while the next batch is copied.
     func updateThrottle(at now: Instant) {
         let changedRowCount: Int? = backlog.countChangedRows()
         throttle.beginStep(backlog: changedRowCount, at: now)
@@ -58,7 +60,7 @@ final class RowReader {
         backlog.takeNextStep(sizes, isStalled: throttle.isStalled, isHandedOver: isHandedOver)
     }
 
-    /// Calls `then` once the rows are in the outbox. A failure goes to `TransferRequests.onFailure` instead.
+    /// Reads the rows that `read` names into the outbox, and then calls `then`. A failure goes to `TransferRequests.onFailure` instead.
     func perform(_ read: CopyBacklog.Read, then: @escaping () -> Void) {
         switch read {
         case .scan(let id): scan(after: id, then: then)
@@ -68,8 +70,9 @@ final class RowReader {
         }
     }
 
-    /// Has the table check whether it has lost the missing rows, before the outbox is sent. The receiver would take a lost row for a
-    /// removed one, and all replicas would then delete theirs. So `then` waits for one more read, which a damaged table does not answer.
+    /// Before the outbox is sent, has the table check whether the rows that were not found are lost through damage. The receiver would take
+    /// a lost row for a deleted one, and the intact replicas would then delete their copies too. The check itself gives no answer, so
+    /// `then` waits for an empty read behind it, which a damaged table never answers.
     private func checkMissing(then: @escaping () -> Void) {
         guard !missingRows.isEmpty else { return then() }
         for rows in exchange(&missingRows, with: []) { requests.access.checkMissingRows(rows) }
@@ -117,8 +120,8 @@ final class RowReader {
         }
     }
 
-    /// Reads the first elements of collections that the receiver does not have. That copies a small one whole. A larger one joins the
-    /// backlog, and continues from there.
+    /// Reads the first elements of collections that the receiver does not have yet. For a small collection, those are all. The rest of a
+    /// larger one joins the backlog, to be copied in later batches.
     private func readFirstElements(of new: [NewCollection], then: @escaping () -> Void) {
         guard !new.isEmpty else { return then() }
         readElements(new.map { ($0.collection.id, .all, sizes.firstElementCount) }) { [self] found in
@@ -134,8 +137,9 @@ final class RowReader {
                 backlog.collections.add(collection, key: key, next: last.subkey + [0], unreadHash: unreadHash)
                 unreadCount += CopiedCollections.elementCountMax(of: collection)
             }
-            // Charge the writers for the unread elements and two more steps: this one, and the last one, which is seldom full. With less, a
-            // client that replaces one collection again and again could keep the copy busy without being throttled.
+            // Count these new collections against the writers: their unread elements, plus two full batches for the current batch and the
+            // last, partly filled one. With less, a client that replaces one collection again and again could keep the copy busy without
+            // being throttled.
             if !backlog.isFirstPass, unreadCount > 0 {
                 throttle.addDebt(unreadCount + 2 * sizes.elementBatch.count, perStep: sizes.elementBatch.count)
             }

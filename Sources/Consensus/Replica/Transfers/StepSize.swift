@@ -1,30 +1,31 @@
 import DecreePaxos
 import DecreeShardState
 
-/// Adapts how many bytes and elements one step of a transfer writes to the receiver. A single larger row is sent alone.
+/// Adapts how many bytes and elements a split or merge sends to the receiving shard in one write, called a step. A single larger row is
+/// sent alone.
 ///
-/// Small steps leave capacity for clients, but each costs a round trip. So steps grow with the distance to the receiver, and further while
-/// clients wait for the copy. They grow only as far as the link carries them in time, since heartbeats may have to wait behind them.
+/// Small steps leave capacity for clients, but each costs a round trip. So steps grow with the latency to the receiver, and further while
+/// clients wait for the copy. They grow only while sending one takes well under an election timeout, since heartbeats may queue behind it.
 struct StepSize {
-    /// The multiple of the base size in `limits` that a step has now.
+    /// The current size of a step, as a multiple of `limits.movedBytesMax` and `limits.movedElementsMax`.
     private var sizeFactor: Int = 1
     private let limits: ShardLimits
-    /// How much longer than the fastest round trip a step may take. The fastest one is only network latency, which keeps no heartbeat
-    /// waiting.
+    /// The most by which a write's round trip may exceed the fastest one before writes are made smaller. Only that excess can delay
+    /// heartbeats on the same link, since the fastest round trip is pure network latency.
     private let extraTimeMax: TimeSpan
     private var fastestRoundTrip: TimeSpan?
-    /// A step may have the base size once for each such span in its round trip.
+    /// Each such span of network latency allows a write to grow by one base size. With 80 ms, for example, it gets four times that size.
     private static let timePerBaseSize: TimeSpan = .milliseconds(20)
     private static let sizeFactorMax: Int = 16
-    /// How many round trips `recentRoundTrips` holds. The cost of elements depends on the machine, so steps also grow if the fastest of
-    /// these exceeds the latency by less than half of `timePerBaseSize`. The fastest counts, since queues and jitter only add time.
+    /// How many round trips `recentRoundTrips` holds. Writes also grow if the best of these was barely slower than the network latency,
+    /// which shows that the receiver applies elements quickly. The best one counts, since queues and jitter only add time.
     private static let sampleCount: Int = 16
-    /// The round trips of the last steps that were full of elements, at the present size.
+    /// The round trips of the latest writes that carried a full batch of elements. Emptied when the size changes.
     private var recentRoundTrips: [TimeSpan] = []
-    /// How many steps in a row have taken much longer than the fastest round trip.
+    /// How many writes in a row have taken much longer than the fastest round trip.
     private var slowStepCount: Int = 0
-    /// The round trip of the last empty step since steps became slow. The latency is raised only after a second such probe, since a single
-    /// one may have met a queue.
+    /// The round trip of the last empty write that was sent to measure the latency again. `fastestRoundTrip` is raised only after a second
+    /// such probe, since a single one may have been delayed by a queue.
     private var lastProbeRoundTrip: TimeSpan?
 
     init(_ limits: ShardLimits, electionTimeout: TimeSpan) {
@@ -34,8 +35,8 @@ struct StepSize {
 
     var byteCount: Int { max(limits.movedBytesMax, min(sizeFactor * limits.movedBytesMax, limits.encodedBytesMax / 4)) }
     var elementCount: Int { sizeFactor * limits.movedElementsMax }
-    /// Whether to send an empty step, which shows whether the receiver's leader has moved farther away. That happens after 8, 16, 32, …
-    /// slow steps, so that a slow link gets few probes.
+    /// Whether to send an empty write that measures the latency again, since the receiver's leader may have moved farther away. That
+    /// happens after 8, 16, 32, … slow writes in a row, so that a link that is just slow gets few probes.
     var needsProbe: Bool { slowStepCount >= 8 && slowStepCount.nonzeroBitCount == 1 }
 
     /// Adapts the size to a write whose round trip took `time`. `rows` is empty for a write that copies nothing.
@@ -51,8 +52,8 @@ struct StepSize {
             (slowStepCount, lastProbeRoundTrip) = time < base + Self.timePerBaseSize ? (0, nil) : (slowStepCount + 1, lastProbeRoundTrip)
         }
         let isSmallForDistance: Bool = Int64(2 * sizeFactor) <= base.nanoseconds / Self.timePerBaseSize.nanoseconds
-        // Grow only after a full step, since only that shows that a larger one would be in time. A quarter of the elements counts as full:
-        // a step reserves capacity for up to four times the elements that it finds.
+        // Grow only after a write that was full, since only its round trip shows whether a larger one would delay heartbeats. A quarter of
+        // the element limit counts as full, since batches are planned by an estimate that can be four times the real number.
         var count: Int = 0
         for case .elements(_, let elements) in rows { count += elements.count }
         let isFullOfElements: Bool = 4 * count >= elementCount
@@ -75,7 +76,7 @@ struct StepSize {
     }
 }
 
-/// How many keys or elements one step of a split reads, so that they take about `bytesPerBatch`.
+/// How many keys or elements a split or merge reads at a time. The number adapts, so that a batch has about `bytesPerBatch` bytes.
 struct BatchSize {
     private(set) var count: Int
     var max: Int { didSet { count = min(count, max) } }

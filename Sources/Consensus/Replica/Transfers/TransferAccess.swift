@@ -9,14 +9,16 @@ package struct TransferAccess {
     private let writeOwnShard: (Mutation, @escaping Completion) -> Void
     /// Reads this node's own table.
     let read: (Query, @escaping Completion) -> Void
-    /// Has the table check whether it has lost these rows. If so, it fails as damaged (`TablePort.check`).
+    /// Has the table check whether it has lost these rows through damage. If it has, the table reports the damage and stops
+    /// (`TablePort.checkForDamage`).
     let checkMissingRows: (MissingRows) -> Void
     private let executeAtReceiver: (Command, @escaping Completion) -> Void
-    /// The group's time; 0 if it is not known.
+    /// The time on the clock that the shard's replicas share, in Unix milliseconds; 0 if this replica does not know it yet.
     let time: () -> UInt64
-    /// Whether a transaction that is expected to end has locked one of these keys.
+    /// Whether a transaction across shards has locked one of these keys. One that is overdue to commit or abort does not count, since it
+    /// may never release them.
     let hasLocks: (KeyBounds) -> Bool
-    /// Whether a script is running that may go on for much longer than its time limit.
+    /// Whether a script is running that has earned at least a second beyond its normal time limit.
     let hasLongScript: () -> Bool
 
     package init(

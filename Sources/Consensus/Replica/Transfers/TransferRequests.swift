@@ -2,7 +2,8 @@ import DecreeCommands
 import DecreePaxos
 import DecreeShardState
 
-/// Sends the requests of a `KeySender` to both shards, and runs its timer. Replies to a cancelled attempt are dropped.
+/// Sends the requests of a `KeySender` to its own shard and to the receiving one, and runs its timer. Once the sender stops or starts over,
+/// replies to its earlier requests are dropped.
 final class TransferRequests {
     enum Failure {
         /// A later attempt may succeed.
@@ -33,11 +34,11 @@ final class TransferRequests {
         timer = nil
     }
 
-    // MARK: Timer
+    // MARK: The sender's retry timer
 
     var deadline: Instant { timer?.deadline ?? .distantFuture }
 
-    /// Replaces the action that is scheduled.
+    /// Schedules `action` to run after `delay`. There is only one timer, so this replaces any action that was scheduled before.
     func schedule(after delay: TimeSpan, _ action: @escaping () -> Void) {
         timer = (timing.now + delay, action)
         timing.requestIteration()
@@ -49,7 +50,7 @@ final class TransferRequests {
         action()
     }
 
-    // MARK: Requests
+    // MARK: Requests to the two shards
 
     func read(_ query: Query, then: @escaping (Outcome) -> Void) { access.read(query, replyHandler(then)) }
 
@@ -59,13 +60,13 @@ final class TransferRequests {
         access.writeToReceiver(command, completion: replyHandler(then))
     }
 
-    /// Writes to the receiver, and leaves every failure to the caller.
+    /// Writes to the receiver. Unlike the overload with `then`, it passes failures to `onReply` too, and not to `onFailure`.
     func writeToReceiver(_ command: TransferCommand, onReply: @escaping TransferAccess.Completion) {
         access.writeToReceiver(command, completion: unlessCancelled(onReply))
     }
 
-    /// Returns a reply handler that passes outcomes to `then`, also the failures `locked` and `undecided`. All other failures go to
-    /// `onFailure`.
+    /// Returns a reply handler that calls `then` on success, and also if the keys were locked (`locked` or `undecided`). All other failures
+    /// go to `onFailure`.
     private func replyHandler(_ then: @escaping (Outcome) -> Void) -> TransferAccess.Completion {
         unlessCancelled { [self] reply in
             if reply == .failed(.featureLevelNotReached(.v3)) { return onFailure(.needsUpgrade) }

@@ -1,42 +1,45 @@
 import DecreePaxos
 
-/// Slows a shard's writers down while they change moving keys faster than these are copied. Otherwise the copy would never end.
+/// Slows a shard's writers down while they change keys faster than a split or merge can copy them. Otherwise the copy would never end.
 ///
-/// It counts in steps of the copy. Writers may add three quarters of a step's work during each step. Beyond that the leader holds their
-/// writes back until the copy has caught up.
+/// Its unit is a step of the copy: one batch of rows. During each step, clients may change three quarters as many rows as the step copies.
+/// Beyond that, the leader delays their writes until the copy has caught up.
 struct WriteThrottle {
     private static let writerSharePerStep: Double = 0.75
-    /// A burst of this many steps is not throttled.
+    /// Writes are delayed only once the rows changed beyond the allowed rate would take more than this many batches to copy. So a short
+    /// burst is not throttled.
     private static let burstStepsMax: Double = 16
-    /// Caps the debt, which one huge command could otherwise raise without bound.
+    /// Caps `excessCopySteps`. Otherwise one huge command could keep writes throttled for an unbounded time.
     private static let debtStepsMax: Double = 96
     private static let stalledHoldsMax: Int = 3
 
-    /// The longest time for which a write is held back.
+    /// The longest time for which a client's write is delayed.
     private let holdMax: TimeSpan
-    /// The work that writers have added beyond their share, in steps of the copy.
+    /// How far the copy has fallen behind: the rows that clients have changed beyond their allowed rate, in batches needed to copy them.
     private var debtSteps: Double = 0
-    /// When the current hold on writes runs out. Nil while writes are not held back.
+    /// When the delayed writes have to be let through. Nil while writes are not delayed.
     private(set) var holdsUntil: Instant?
 
-    /// Whether writes are held back whatever the debt is, so that the long commands on the keys come to an end.
+    /// Whether writes are delayed even if the copy keeps up. No new long commands then start on the moving keys, so their locks come to an
+    /// end.
     var isDraining: Bool = false
 
     private var hasHoldRunOut: Bool = false
-    /// The smallest backlog that was left when a hold had run out. `stalledHoldCount` counts the holds in a row that have not got below it.
+    /// The fewest rows that were left to copy at the end of any delay of writes. `ineffectiveDelayCount` counts the delays in a row that
+    /// have not lowered it.
     private var smallestBacklog: Int = .max
     private var stalledHoldCount: Int = 0
 
-    /// Whether holding writes back has stopped helping: after each hold, writers change as much as was copied during it.
+    /// Whether delaying writes has stopped helping: after each delay, clients change as many rows as were copied during it.
     var isStalled: Bool { stalledHoldCount >= Self.stalledHoldsMax }
 
     init(holdMax: TimeSpan) { self.holdMax = holdMax }
 
-    /// Records that writers have added `count` rows to the copy's work. One step copies `perStep` of them.
+    /// Records that clients have written `count` more rows that have to be copied. One step of the copy handles `perStep` of them.
     mutating func addDebt(_ count: Int, perStep: Int) { debtSteps = min(debtSteps + Double(count) / Double(perStep), Self.debtStepsMax) }
 
-    /// Pays off one step's share of the debt, and decides whether writes are held back during this step. `backlog` counts the changed rows
-    /// that wait, and is nil while other rows are copied for the first time.
+    /// Starts a step of the copy: deducts the changes that one step allows, and decides whether writes are delayed during it. `backlog`
+    /// counts the changed rows that wait to be copied again, and is nil while some rows have never been copied.
     mutating func beginStep(backlog: Int?, at now: Instant) {
         if hasHoldRunOut, let backlog {
             stalledHoldCount = backlog < smallestBacklog ? 0 : stalledHoldCount + 1
@@ -47,7 +50,7 @@ struct WriteThrottle {
         holdsUntil = isDraining || debtSteps > Self.burstStepsMax && !isStalled ? holdsUntil ?? now + holdMax : nil
     }
 
-    /// Releases the held writes, once they have waited for as long as they may.
+    /// Lets the delayed writes through. Called once they have waited for the longest time allowed.
     mutating func endHold() {
         if holdsUntil != nil { hasHoldRunOut = true }
         holdsUntil = nil

@@ -4,7 +4,7 @@ package import DecreeShardState
 
 /// Runs a command, a transaction or a script whose keys lie in several shards, at the client's node.
 package protocol CrossShardPort: ScriptPort {
-    /// Runs the command on `rows`, and calls `completion` once, on the caller's thread. It gets nil if `rows` has refused a read.
+    /// Runs the command on `rows`, and calls `completion` once, on the caller's thread. It gets nil if a read from `rows` has failed.
     func run(_ command: Command, rows: any ProcedureRows, completion: @escaping (CrossShardResult?) -> Void)
 }
 

@@ -7,7 +7,7 @@ final class KeyListReads {
     private let recovery: TransactionRecovery
     private let read: (Query, QueryID, ReadPipeline.ID?) -> Void
     private let deliver: (ReplicaAnswer) -> Void
-    /// The reads whose first answer is outstanding, each with `changeCount` at its arrival.
+    /// The reads that the table has not answered yet, each with the value that `transactionChangeCount` had at its arrival.
     private var readsInFlight: [QueryID: (query: Query, changeCount: Int)] = [:]
     private var readsAwaitingDecisions: [(id: QueryID, query: Query, awaited: [TransactionID])] = []
     private var changeCount: Int = 0
@@ -21,15 +21,16 @@ final class KeyListReads {
         self.deliver = deliver
     }
 
-    /// Starts a read. The table may not have applied all that is chosen yet, so the first answer counts only if no transaction's record has
-    /// changed meanwhile, and none is undecided.
+    /// Starts a read of all keys. Its answer is used only if no transaction across shards is prepared and undecided by then, and none has
+    /// changed its state meanwhile. A check at the start would not do, since the table may not have applied all chosen entries yet.
     func begin(_ query: Query, for id: QueryID, in pipeline: ReadPipeline.ID?) {
         guard !readsAwaitingDecisions.contains(where: { $0.id == id }), readsInFlight.updateValue((query, changeCount), forKey: id) == nil
         else { return }
         read(query, id, pipeline)
     }
 
-    /// Withholds a first answer that does not count, and returns true. That read is repeated once the undecided transactions have ended.
+    /// Withholds the answer to a read of all keys if it may lack the writes of a transaction across shards, and returns true in that case.
+    /// The read is repeated once the undecided transactions have committed or aborted.
     func consumeAnswer(_ answer: ReplicaAnswer) -> Bool {
         guard !readsInFlight.isEmpty else { return false }
         if case .readRefused(let id, _) = answer { readsInFlight[id] = nil }

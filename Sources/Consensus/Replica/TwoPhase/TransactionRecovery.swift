@@ -3,38 +3,41 @@ package import DecreePaxos
 package import DecreeShardState
 import DecreeSharding
 
-/// A transaction across shards that has been undecided in a shard for longer than its coordinator should need.
+/// A transaction across shards that is prepared in this shard, and has waited for its commit or abort for longer than a live coordinator
+/// should need.
 package struct OverdueTransaction: Hashable, Sendable {
     package let transaction: OpenTransaction
     /// How long this replica has known of the transaction.
     package let age: TimeSpan
-    /// The participants that have not answered the leader.
+    /// The participating shards that have not answered this shard's latest request to recover the transaction.
     package let awaitedShards: [String]
 }
 
-/// Tracks the transactions across shards that this shard takes part in. A part is the shard's record of one, with its locks and its state
-/// in the two-phase commit. If a coordinator stops renewing a part, the leader ends the transaction itself, by asking the other
-/// participants for their votes (docs/internals/transactions.md, "Transactions across shards").
+/// Tracks the transactions across shards that this shard takes part in, each with its locks and its state in the two-phase commit. A live
+/// coordinator keeps signalling that it still works on its transaction. If it falls silent, this shard's leader ends the transaction
+/// itself, by asking the other participants for their votes (docs/internals/transactions.md, "Transactions across shards").
 final class TransactionRecovery {
     private struct Part {
         var transaction: OpenTransaction
         let since: Instant
-        /// When the leader next tries to recover the transaction. The distant future while a round of requests is in flight.
+        /// When the leader next tries to end the transaction without its coordinator. The distant future while such an attempt awaits its
+        /// replies.
         var recoveryDueAt: Instant
         var awaitedShards: Set<String> = []
     }
 
-    /// How long a part may go without renewal before it is recovered. A live coordinator renews more often. Recovery is safe at any time,
-    /// and at worst costs the coordinator another attempt.
+    /// How long a coordinator may be silent before this shard's leader ends the transaction itself. A live coordinator signals more often.
+    /// Recovery is safe at any time, and at worst makes the coordinator retry.
     private static let recoveryDelay: TimeSpan = .milliseconds(1000)
     private static let checkInterval: TimeSpan = .milliseconds(100)
     private static let retryDelay: TimeSpan = .milliseconds(250)
 
     private let shard: String
     private let timing: any TimingPort
-    /// Commands wait for a decision at most about this long.
+    /// A transaction that stays prepared for this long is marked as stalled. Commands on its keys then fail, instead of waiting for its
+    /// commit or abort.
     private let decisionWaitMax: TimeSpan
-    /// Finds the participants of a transaction, this shard among them.
+    /// Returns the connection for sending commands to a participating shard, which may be this one.
     var executor: (ShardID) -> (any CommandExecutor)? = { _ in nil }
     private var parts: [TransactionID: Part] = [:]
     private var stallsInFlight: Set<TransactionID> = []
@@ -49,17 +52,19 @@ final class TransactionRecovery {
 
     var hasOpenTransactions: Bool { !parts.isEmpty }
 
-    /// Whether a transaction that is expected to end has locked keys in `range`. A stalled one does not count, since it may stay for good.
+    /// Whether a transaction has locked keys in `range`. A stalled one, which is overdue to commit or abort, does not count: waiting for
+    /// its locks might never end.
     func hasLocks(in range: KeyBounds) -> Bool {
         parts.values.contains { $0.transaction.state != .stalled && $0.transaction.locks.uses(range) }
     }
 
     func state(of id: TransactionID) -> OpenTransaction.State? { parts[id]?.transaction.state }
 
-    /// The transactions that may have been committed, and whose writes the table does not show yet.
+    /// The transactions that are prepared here and await their commit or abort. Their clients may have been told of a commit already,
+    /// although the table does not show the writes yet.
     var undecidedIDs: [TransactionID] { parts.values.filter(\.transaction.isUndecided).map(\.transaction.id) }
 
-    /// The transactions that have been undecided for at least `recoveryDelay`, oldest first.
+    /// The transactions that have awaited their commit or abort for at least `silenceBeforeRecovery`, oldest first.
     var overdueTransactions: [OverdueTransaction] {
         let now: Instant = timing.now
         return parts.values.filter { $0.transaction.isUndecided && now - $0.since >= Self.recoveryDelay }
@@ -67,8 +72,8 @@ final class TransactionRecovery {
             .map { OverdueTransaction(transaction: $0.transaction, age: now - $0.since, awaitedShards: $0.awaitedShards.sorted()) }
     }
 
-    /// Postpones recovery, since the transaction's coordinator is alive and still works on it. A prepared part is recovered in any case
-    /// before it would be marked as stalled.
+    /// Postpones recovery, since the transaction's coordinator has shown that it is alive. For a prepared transaction there is a limit: its
+    /// recovery starts before `undecidedTimeBeforeStall` is over, when commands on its keys begin to fail.
     func renew(_ id: TransactionID) {
         guard let part = parts[id], part.transaction.state == .locked || part.transaction.state == .prepared else { return }
         let end: Instant = part.transaction.state == .locked ? .distantFuture : part.since + decisionWaitMax - Self.recoveryDelay
@@ -115,7 +120,8 @@ final class TransactionRecovery {
         parts[open.id]?.recoveryDueAt = .distantFuture
         let others: [String] = open.participants.map(\.shard).filter { $0 != shard }
         switch open.state {
-        // Release the locks with `ask`, and not with an abort, which might undo a prepare that has come meanwhile.
+        // Release the locks by asking this shard for its own vote, which makes it give up a transaction that it has not prepared. An abort
+        // instead might undo a prepare that has come meanwhile.
         case .locked: sendRound(.ask(open.id), for: open, at: [shard]) { _ in }
         case .prepared, .stalled: collectVotes(others, about: open)
         case .committed:
@@ -136,8 +142,8 @@ final class TransactionRecovery {
         }
     }
 
-    /// Sends `command` to `shards`, and calls `then` with the outcomes of those that have applied it. If the part stays as it is, another
-    /// round follows after `retryDelay`.
+    /// Sends `command` to `shards`, and calls `then` with the outcomes of those that have applied it. Unless the transaction's state here
+    /// changes, recovery tries again after `recoveryRetryDelay`.
     private func sendRound(
         _ command: TwoPhaseCommand, for open: OpenTransaction, at shards: [String], then: @escaping ([String: Outcome]) -> Void
     ) {
@@ -163,12 +169,13 @@ final class TransactionRecovery {
     }
 
     private func send(_ command: TwoPhaseCommand, to name: String, completion: @escaping (ServiceReply) -> Void) {
-        // The shard may be unknown here, since this node's map may be older than the coordinator's.
+        // The shard may be unknown here, since this node's shard map may be older than the coordinator's.
         guard let executor = executor(ShardID(name: name)) else { return completion(.failed(.unavailable("there is no such shard"))) }
         executor.execute(.mutation(.twoPhase(command)), isLocal: false, completion: completion)
     }
 
-    /// Commits or aborts a stalled transaction in this shard alone. An operator asks for that when another participant is lost for good.
+    /// Commits or aborts a transaction that is stuck after its prepare, in this shard alone. An operator asks for that when another
+    /// participant is lost for good.
     func decide(_ id: TransactionID, commits: Bool, completion: @escaping (AdministrationReply) -> Void) {
         guard let open = parts[id]?.transaction, open.state == .stalled else {
             return completion(.error("no transaction \(id) is waiting in \(shard): decree status names those that are"))
