@@ -4,22 +4,22 @@ package import DecreeRows
 package import DecreeShardState
 package import DecreeSharding
 
-/// What a gateway needs to execute commands. The service takes a command for any keys, finds the shard and its leader, retries, and answers
-/// once. Confined to one thread, the gateway's event loop.
+/// The interface through which the gateway, which speaks Redis's protocol, executes commands. For each command, the service finds the shard
+/// and its leader, retries as needed, and answers once. Confined to the thread of the gateway's event loop.
 package protocol CommandService: AnyObject {
-    /// Executes the request, and returns the ordinal of its shard, or nil if it concerns several shards or none. `completion` is called
-    /// exactly once, on the same thread, perhaps before this returns.
+    /// Executes the request. Returns its shard's index in the cluster's list of shards, or nil if it concerns several shards or none.
+    /// `completion` is called exactly once, on the same thread, perhaps before this returns.
     @discardableResult func execute(_ request: ServiceRequest, connection: ConnectionID, completion: @escaping (ServiceReply) -> Void)
         -> Int?
     /// Executes consecutive reads, or consecutive writes, of one pipeline. No command overtakes an earlier one in a shard that both use.
     func execute(inOrder commands: [PipelinedCommand], connection: ConnectionID)
-    /// Checks the lease of the key's shard, and stores the result in `checked`. Does nothing if `checked` already holds the result for that
-    /// shard. Sets `checked` to nil if no shard owns the key.
+    /// Checks whether this node holds a lease that lets it read the key's shard locally, and stores the result in `checked`. Does nothing
+    /// if `checked` already holds the result for that shard. Sets `checked` to nil if no shard owns the key.
     func checkLease(of key: Key, _ checked: inout CheckedLease?)
-    /// Answers a short read-only procedure on this thread, and also returns its shard's ordinal. Returns nil if that is not possible (see
-    /// `CommandExecutor.answerInline`).
+    /// Answers a short read-only script or transaction synchronously, and also returns its shard's index in the cluster's list of shards.
+    /// Returns nil if it has to take the normal, asynchronous path (see `CommandExecutor`).
     func answerInline(_ procedure: Procedure) -> (outcome: Outcome, shard: Int)?
-    /// `completion` is called exactly once, on the same thread, perhaps before this returns.
+    /// Carries out an operator's request. `completion` is called exactly once, on the same thread, perhaps before this returns.
     func administer(_ request: AdministrationRequest, completion: @escaping (AdministrationReply) -> Void)
     /// Returns the address at which the named node accepts clients, or nil if the cluster has no such node.
     func clientAddress(ofNode name: String) -> Address?
@@ -27,15 +27,15 @@ package protocol CommandService: AnyObject {
     var transactionCounts: TransactionCounts { get }
     /// The commands that are waiting in this event loop's coordinator and shards, for `DECREE WAITS`.
     var waits: [Wait] { get }
-    /// Returns a feature level that the key's shard is known to have reached, or 0 if this node knows none. Without a key, it returns that
-    /// of the first shard.
+    /// Returns a feature level that the key's shard is known to have reached, or 0 if this node knows none. If `key` is nil, it returns the
+    /// level of the first shard.
     func featureLevel(of key: [UInt8]?) -> UInt16
-    /// Whether this node is known to apply the log of the key's shard to a table of its own.
+    /// Whether this node is known to keep its own copy of the data of the key's shard.
     func hasTable(for key: [UInt8]) -> Bool
     var shardCount: Int { get }
-    /// How many nodes besides the leader are guaranteed to have an acknowledged write on disk, in any shard.
+    /// The minimum, over all shards, of how many nodes besides the leader have a write on disk once it is acknowledged.
     var guaranteedReplicaCount: Int { get }
-    /// Turns the shards' reports of changed keys on or off.
+    /// Sets whether the shards report their changed keys to this node, for client-side caching and keyspace notifications.
     func reportChanges(_ isWanted: Bool)
     /// A JSON document that describes the node, its replicas and its peers, as the node sees them.
     func statusJSON(completion: @escaping (String) -> Void)
@@ -58,14 +58,15 @@ extension CommandService {
         execute(request, connection: .node, completion: completion)
     }
 
-    /// Sends the commands one by one. That is enough without a coordinator, since each shard keeps their order.
+    /// Sends each command on its own, without batching. That keeps their order if none spans several shards, since each shard executes its
+    /// commands in the order in which they were sent.
     package func execute(inOrder commands: [PipelinedCommand], connection: ConnectionID) { executeEach(commands, connection: connection) }
 
     func executeEach(_ commands: [PipelinedCommand], connection: ConnectionID) {
         for (command, completion) in commands { execute(.command(command), connection: connection, completion: completion) }
     }
 
-    /// Whether the command only reads, and needs no coordinator.
+    /// Whether the command is a read that involves at most one shard, and so needs no transaction coordinator.
     package func isPlainRead(_ command: Command) -> Bool {
         guard case .query = command else { return false }
         guard shardCount > 1, case .several(let keys) = command.keys else { return true }
@@ -82,22 +83,22 @@ package enum KeyPlacement: Hashable, Sendable {
 }
 
 extension ServiceReply {
-    /// The reply when a procedure has stopped, without any effect, because it needs a key of another shard. It is encoded as a
-    /// `ProcedureReply` without notes.
+    /// The reply when a script or transaction has stopped, without any effect, because it needs a key of another shard. It is encoded as a
+    /// `ProcedureReply`. The leading 0 is its number of attachments, such as Pub/Sub messages.
     package static let needsOtherShard: ServiceReply = .outcome(.value([0] + Procedure.needsOtherShardReply))
 }
 
 package enum ServiceRequest: Hashable, Sendable {
     case command(Command)
-    /// Has the coordinator run a procedure whose first attempt was answered with `ServiceReply.needsOtherShard`.
+    /// Runs a script or transaction across shards, after its first attempt in one shard has found that it needs another shard's key.
     case needsOtherShard(Procedure)
-    /// Any read command, answered from this datacenter's own table with bounded staleness.
+    /// A read that this node's own replica answers, without asking the leader. The answer can be stale, up to a configured limit.
     case localQuery(Query)
     /// A page of `SCAN` over all shards. The cursor is opaque and starts at 0.
     case scan(cursor: UInt64, count: Int, pattern: [UInt8]?, isLocal: Bool, kind: KeyKind? = nil, in: Database = .first)
     /// The number of keys in all shards.
     case count(isLocal: Bool, in: Database = .first)
-    /// The `KeyCounts` of all shards, as this datacenter's own tables have them.
+    /// The statistics for `INFO keyspace`, summed over all shards. They come from this node's own replicas where it has any.
     case keyCounts
     /// A random key of any shard.
     case randomKey(isLocal: Bool, in: Database = .first)

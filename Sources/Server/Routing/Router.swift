@@ -8,7 +8,7 @@ package import DecreeSharding
 
 /// The clocks and the timer with which a router delays, retries and times out commands.
 package struct RouterClock {
-    /// The delay before a shard is asked again about keys that it is handing over.
+    /// While keys are being handed over from one shard to another, the delay before a refused request is sent again.
     static let retryDelay: TimeSpan = .milliseconds(5)
 
     let now: () -> Instant
@@ -27,7 +27,7 @@ package struct RouterClock {
     }
 }
 
-/// Describes the node for `DECREE STATUS` and `INFO`. The router itself knows only its shards.
+/// Describes the whole node for `DECREE STATUS` and `INFO`. The router passes those requests on, since it knows only about shards.
 package protocol NodeDescriber: AnyObject {
     func statusJSON(completion: @escaping (String) -> Void)
     func info(completion: @escaping ([(section: String, fields: [(String, String)])]) -> Void)
@@ -38,13 +38,13 @@ extension NodeDescriber {
     package func resetStatistics() {}
 }
 
-/// Routes every command of this node's clients to the shard that owns its keys. If the keys belong to several shards, its `Coordinator`
-/// runs the command as a transaction. Below feature level 3 there are no such transactions, so the router splits the command if each
-/// shard's share may stand alone (MGET, EXISTS, DEL), and refuses it otherwise (MSET). Confined to one thread, which is that of its
-/// executors.
+/// Routes every command of this node's clients to the shard that owns its keys. If the keys belong to several shards, the router's
+/// `Coordinator` runs the command as a transaction. Below feature level 3 there are no such transactions. The router then splits the
+/// command if its parts need not be atomic together (MGET, EXISTS, DEL), and refuses it otherwise (MSET). Confined to one thread, which it
+/// shares with the shards' executors.
 ///
-/// A shard's *ordinal* is its index in `cluster.shards`. A *lane* is an index into `laneExecutors`. It equals the ordinal, except for keys
-/// that are still being merged into their shard (see `KeyRoutes`).
+/// A shard's *ordinal* is its index in `cluster.shards`. A *lane* is an index into `keyRangeExecutors`. A key's lane equals the ordinal of
+/// its shard, unless the key is still being merged into that shard (see `KeyRoutes`).
 ///
 /// The folders of this target:
 /// - `Shard`: this node's access to one shard, with or without a replica of it.
@@ -58,7 +58,8 @@ package final class Router: CommandService {
     private(set) var cluster: ClusterDescription
     private var keyOwners: KeyOwners
     private let routes: KeyRoutes
-    /// The executor of the Paxos group that stores the cluster's map. That group owns no keys, so only operators' requests reach it.
+    /// The executor for the Paxos group that stores the cluster map, which lists the nodes and shards. That group owns no keys, so only
+    /// operators' requests reach it.
     package var mapGroupExecutor: (any CommandExecutor)?
     private let clock: RouterClock
     /// Carries out the operators' requests that change this node, such as adding a replica. Nil if the node does not support them.
@@ -68,8 +69,8 @@ package final class Router: CommandService {
     private let nodeDescriber: any NodeDescriber
     /// Runs the commands whose keys lie in several shards. Nil until `enableCoordinator` is called.
     private var coordinator: Coordinator?
-    /// The largest number of shards that a flush empties in one transaction, which has to lock them one after the other. In a larger
-    /// cluster a flush is atomic only within each shard.
+    /// The most shards that `FLUSHALL` or `FLUSHDB` empties in one transaction, which has to lock the shards one after the other. In a
+    /// larger cluster, a flush is atomic only within each shard.
     private static let atomicFlushShardsMax: Int = 64
     /// How many shards `RANDOMKEY` tries before it answers nil.
     private static let randomKeyDrawsMax: Int = 8
@@ -87,7 +88,7 @@ package final class Router: CommandService {
         switchMap(cluster, shards: shards)
     }
 
-    /// Switches to a new map of the cluster. `executors` are in the order of its shards. Commands in flight keep their order.
+    /// Switches to a new cluster map. `executors` has one executor for each shard in `next.shards`. Commands in flight keep their order.
     package func switchMap(_ next: ClusterDescription, shards executors: [any CommandExecutor]) {
         invariant(next.shards.count == executors.count && !executors.isEmpty, "every shard of the cluster has an executor")
         if reportsChanges {
@@ -100,7 +101,8 @@ package final class Router: CommandService {
         guaranteedReplicaCount = (next.shards.map { next.nodes(of: $0).count }.min() ?? 1) / 2
     }
 
-    /// The executors to which commands are sent: one for each shard, by ordinal, and then those for keys that are being merged.
+    /// The executors to which commands are sent. First comes one for each shard, in the order of `cluster.shards`, and then one for each
+    /// key range that a merge adds to a shard.
     private var laneExecutors: [any CommandExecutor] { routes.laneExecutors }
 
     private func laneIndex(of key: Key, isLocal: Bool = false) -> Int? {
@@ -127,7 +129,7 @@ package final class Router: CommandService {
 
     func layout() -> ShardLayout { ShardLayout(cluster, routes: routes.routes) }
 
-    /// How long a command waits for keys that are being handed over.
+    /// The longest time that a command waits while a split or a merge hands its keys over to another shard.
     var handOverWaitMax: TimeSpan { cluster.settings.requestTimeout / 2 }
 
     /// Sends test reads to the named shards. `completion` gets the names of those whose keys could not be read within `timeout`.
@@ -136,18 +138,19 @@ package final class Router: CommandService {
         routes.probe(Set(shards.map(\.id)), within: timeout, clock) { ids in completion(shards.filter { ids.contains($0.id) }.map(\.name)) }
     }
 
-    /// Maps the name of each shard that may still be waiting for its keys to the name of the shard that sends them. Such a shard can have a
-    /// leader and yet serve no keys, so only `probe` shows whether it is available.
+    /// For each shard that may still be waiting to receive its keys, the shard that sends them, both by name. Such a shard can have a
+    /// leader and yet serve no keys, so only `findUnreadableShards` shows whether it is available.
     package var awaitedSources: [String: String] {
         routes.awaitedSources.reduce(into: [:]) { names, pair in
             if let owner = cluster.history[pair.key] { names[owner.name] = cluster.history[pair.value]?.name }
         }
     }
 
-    /// Returns the executor of the shard itself. It does not redirect commands to a shard that still serves the keys during a move.
+    /// Returns the executor that always sends to this very shard, even while a split or a merge has its keys served by another one.
     package func directExecutor(_ id: ShardID) -> (any CommandExecutor)? { routes.shards[id] }
 
-    /// Returns the Paxos group with this ordinal: a shard, or the map's group for the ordinal after the last shard.
+    /// Returns the Paxos group at this index. Indexes below `shardCount` are the shards, and `shardCount` is the group that stores the
+    /// cluster map.
     package func group(_ ordinal: Int) -> ShardDescription { ordinal < shardCount ? cluster.shards[ordinal] : cluster.map }
 
     func ordinal(ofGroup name: String) -> Int? {
@@ -196,8 +199,8 @@ package final class Router: CommandService {
             if lane != first ?? lane { placement = .severalShards }
             first = lane
         }
-        // A `SORT` pattern appears in `keys` as the two ends of its key range, and other shards may lie between those. Ordinary keys can
-        // look like such ends, but a needless `severalShards` only costs time.
+        // A `SORT` pattern appears in `keys` as the lowest and the highest key that it can match, so also check the shards between those
+        // two. Ordinary keys can be mistaken for such a pair, but a needless `severalShards` only costs time.
         let isDivided: Bool = keys.count > 2 && KeyPattern.bounds(shardBounds, beyond: keys).contains { laneIndex(of: $0) != first }
         return isDivided ? .severalShards : placement
     }
@@ -261,7 +264,8 @@ package final class Router: CommandService {
             } else if shardCount > 1, command.flushesInTransaction {
                 coordinate(command, connection, completion) { completion(.failed(.allKeysBelowLevel)) }
             } else {
-                // Commands without keys normally arrive as other cases of `ServiceRequest`. Any that arrives here goes to the first shard.
+                // Other commands without keys, such as `SCAN`, normally have their own `ServiceRequest` case. If one still gets here, send
+                // it to the first shard.
                 execute(command, at: 0, isLocal: isLocal, connection: connection, completion: completion)
             }
         }
@@ -315,8 +319,8 @@ package final class Router: CommandService {
         return nil
     }
 
-    /// Executes a command whose keys lie in several shards. `other` is the index of a key that is not in the first key's shard, for the
-    /// error message.
+    /// Executes a command whose keys lie in several shards. `other` is the index in `keys` of a key whose shard differs from that of the
+    /// first key. An error message names those two keys.
     private func executeAcrossShards(
         _ command: Command, _ keys: [Key], _ ordinals: [Int], other: Int, isLocal: Bool, _ connection: ConnectionID,
         completion: @escaping (ServiceReply) -> Void
@@ -347,8 +351,8 @@ package final class Router: CommandService {
             return executor.execute(command, isLocal: isLocal, connection: connection, completion: completion)
         }
         guard isLocal else { return execute(onAllKeys: command, at: ordinal, isLocal: false, connection, completion: completion) }
-        // During a merge, this node's replicas of both shards may leave the moving keys out for a moment. So a local read first waits until
-        // one of them serves those keys.
+        // During a merge, there is a moment when neither of this node's replicas of the two shards lists the moving keys. So a read from
+        // the local replicas first waits until one of them serves those keys.
         let shard: ShardID = cluster.shards[ordinal].id
         routes.locateMergedKeys(of: ordinal) { [self] failure in
             guard failure == nil, let ordinal = cluster.shards.firstIndex(where: { $0.id == shard }) else {
@@ -358,8 +362,8 @@ package final class Router: CommandService {
         }
     }
 
-    /// Executes a command on all keys of a shard, and then asks the shard whether it has handed keys over to a shard that this node's map
-    /// lacks. The command would have missed those keys, so it then fails.
+    /// Executes a command that covers all keys of a shard, such as `SCAN` or `DBSIZE`. It then asks the shard whether keys have moved to a
+    /// new shard that this node does not know yet. If so, the command has missed those keys, and fails.
     private func execute(
         onAllKeys command: Command, at ordinal: Int, isLocal: Bool, _ connection: ConnectionID, completion: @escaping (ServiceReply) -> Void
     ) {
@@ -375,8 +379,9 @@ package final class Router: CommandService {
         }
     }
 
-    /// Executes a procedure in one shard, which refuses it if it uses any key that has moved away. A retry helps only if the declared keys
-    /// (`named`) are the ones that move. Otherwise the reply becomes `needsOtherShard`, so that the coordinator runs the procedure.
+    /// Executes a script or transaction in one shard, which refuses it if it uses a key that has moved away. If the declared keys (`named`)
+    /// are the moving ones, the refusal is passed on, since a retry will reach their new shard. Otherwise the reply becomes
+    /// `procedureNeedsOtherShard`, so that the command is run again across shards.
     private func executeProcedure(
         _ script: Command, naming named: [Key], at ordinal: Int, _ connection: ConnectionID, completion: @escaping (ServiceReply) -> Void
     ) {
@@ -384,7 +389,8 @@ package final class Router: CommandService {
         executor.execute(script, isLocal: false, connection: connection) {
             [hasMerges = cluster.history.hasMerges] reply in
             guard case .outcome(.failed(.keysElsewhere)) = reply else { return completion(reply) }
-            // A cluster that has merged shards is at a feature level at which the coordinator finds any key, so no check is needed.
+            // If the cluster has ever merged shards, its feature level is high enough for the coordinator to find any key. So leave the
+            // command to the coordinator, without checking which keys have moved.
             guard !hasMerges else { return completion(.needsOtherShard) }
             executor.execute(.query(.transfers), isLocal: false) { answer in
                 guard answer.transfers?.leavesInPlace(named) == true else { return completion(reply) }
@@ -406,11 +412,11 @@ extension ServiceFailure {
     }
 }
 
-/// Requests that concern several shards.
+/// Requests that count or sample the keys of all shards.
 extension Router {
     private typealias Completion = (ServiceReply) -> Void
 
-    /// Adds up the `KeyCounts` of all shards, by local reads of this datacenter's replicas.
+    /// Adds up the `INFO keyspace` statistics of all shards. It reads this node's own replicas where it has any.
     private func gatherKeyCounts(completion: @escaping Completion) {
         gather(shardCount) {
             laneExecutors[$0].execute(.query(.keyCounts), isLocal: true, completion: $1)
@@ -424,8 +430,8 @@ extension Router {
         }
     }
 
-    /// Draws a shard, weighted by its number of keys so that every key is equally likely, and asks it for a random key. If the shard has
-    /// none, it may just have handed its keys over, so the draw is repeated without it. `empty` holds the shards that were tried.
+    /// Picks a shard at random, weighted by its number of keys so that every key is equally likely, and asks it for a random key. A shard
+    /// can turn out empty because its keys have just moved away. It is then added to `empty`, and another shard is picked.
     private func drawRandomKey(isLocal: Bool, in database: Database, empty: Set<ShardID> = [], completion: @escaping Completion) {
         countKeysPerShard(isLocal: isLocal, in: database, .node, failure: completion) { [self] numbers in
             let weights: [Int64] = zip(cluster.shards, numbers).map { empty.contains($0.id) ? 0 : $1 }
@@ -444,12 +450,12 @@ extension Router {
         isLocal: Bool, in database: Database, _ connection: ConnectionID, failure: @escaping Completion,
         success: @escaping ([Int64]) -> Void
     ) {
-        // Older releases lack `databaseSizes`, so the first database is counted with `count`, which every release knows.
+        // Nodes of older releases do not know the `databaseSizes` query. So database 0 is counted with `count`, which all releases know.
         let question: Query = database == .first ? .count : .databaseSizes
         let shards: [ShardDescription] = cluster.shards
         var numbers: [Int64] = Array(repeating: 0, count: shardCount)
-        // Asks each shard only after the shards that may still send it keys. In the other order, keys that move between the two queries
-        // would be counted by neither.
+        // Counts the shards in stages, so that each is counted only after the shards that may still move keys to it. In the opposite order,
+        // keys that move between the two queries would be counted by neither shard.
         func ask(_ stages: ArraySlice<[Int]>) {
             guard cluster.shards == shards else {
                 return countKeysPerShard(isLocal: isLocal, in: database, connection, failure: failure, success: success)

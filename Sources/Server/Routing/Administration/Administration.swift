@@ -3,69 +3,73 @@ package import DecreeReplica
 package import DecreeShardState
 package import DecreeSharding
 
-/// An operator's request to this node, usually for its replica of one shard. Shards and nodes have the names of the cluster file. "Answered
-/// by" names the case of `AdministrationReply` that reports success.
+/// An operator's request to this node, usually for its replica of one shard. Shards and nodes are given by their names in the cluster file.
+/// Each case's comment says which `AdministrationReply` reports success.
 package enum AdministrationRequest: Hashable, Sendable {
-    /// Makes a snapshot of the table as it is now; answered by `snapshot`.
+    /// Makes a snapshot of the replica's present data. The reply is `.snapshot`.
     case makeSnapshot(shard: String)
-    /// Reads a chunk of a finished snapshot; answered by `bytes`, which are empty at the end.
+    /// Reads a chunk of a finished snapshot. The reply is `.encodedResult`, which is empty past the snapshot's end.
     case readSnapshot(shard: String, slot: UInt64, offset: UInt64)
-    /// Makes the node verify all rows of a snapshot in which a backup has found damage.
+    /// Makes the node verify all rows of a snapshot, after the backup tool has found damage in it.
     case checkSnapshot(shard: String, slot: UInt64)
-    /// Asks the leader up to which slot the log is chosen; answered by `count`.
+    /// Asks the leader up to which slot the log is chosen. The reply is `.integerResult`, with that slot.
     case findLogEnd(shard: String)
-    /// Reads chosen entries; answered by `bytes`, which are a `LogPage`.
+    /// Reads chosen log entries, starting at slot `from`. The reply is `.encodedResult`, with an encoded `LogPage`.
     case readLog(shard: String, from: UInt64)
-    /// Replaces a member with its node's newest known incarnation; answered by `done` once the change is proposed.
+    /// Replaces the group's member on `node` with the replica that the node has now, for example after it has lost its disk. The reply is
+    /// `.done` once the change is proposed.
     case replaceMember(shard: String, node: String)
-    /// Declares the table of `node` to be the correct one, when the replicas' tables differ and no hash has a quorum; answered by `done`
-    /// once that is in the log.
+    /// Declares the data of the replica on `node` to be correct, when the replicas have diverged and no majority agrees on a checksum. The
+    /// reply is `.done` once that decision is in the log.
     case trustTable(shard: String, node: String)
-    /// Changes which nodes have replicas of a shard; answered by `done` both while the change is in progress and after it has finished.
+    /// Changes which nodes have replicas of a shard. The reply is `.done` even while the change is still in progress.
     case setMembers(shard: String, nodes: [String])
     /// Creates an empty replica on this node. The replica then waits until the group adds it as a member.
     case addReplica(shard: String, isWitness: Bool = false)
     /// Deletes this node's replica, if the group does not need it.
     case removeReplica(shard: String)
-    /// Moves the keys of a new shard to it, from the shard that is being split. Answered by `done` once they have moved, and by `progress`
+    /// Moves a new shard's keys into it, from the shard that is being split. The reply is `.done` once they have moved, and `.progressText`
     /// until then.
     case moveKeysFromSource(shard: String)
-    /// Moves all keys of a shard into its merge target. Answered by `done` once they have moved, and by `progress` until then.
+    /// Moves all keys of a shard into the shard that the cluster file names as its merge target. The reply is `.done` once they have moved,
+    /// and `.progressText` until then.
     case merge(shard: String)
-    /// Cancels the split that was to create this shard; answered by `done`.
+    /// Cancels the split that was to create this shard. The reply is `.done`.
     case cancelSplit(shard: String)
-    /// Commits or aborts a shard's part of a transaction whose other participants are lost; answered by `done`.
+    /// Commits or aborts a shard's part of a two-phase commit whose other participants are lost for good. The reply is `.done`.
     case decideTransaction(shard: String, TransactionID, commits: Bool)
-    /// Copies the function libraries to a newly added shard. Answered by `done` once it has them, and by `progress` until then.
+    /// Copies the function libraries to a newly added shard. The reply is `.done` once it has them, and `.progressText` until then.
     case copyLibraries(shard: String)
-    /// Sets back the time of every shard that is ahead of the wall clocks; answered by `count`, the number of those shards.
+    /// Sets each shard's clock, against which its keys expire, back to the wall-clock time if it has run ahead. The reply is
+    /// `.integerResult`, with the number of shards that were set back.
     case resetClocks
     /// A request that concerns the whole node, and no single replica.
     case node(NodeRequest)
 }
 
-/// A request of an operator that the node answers away from its event loops.
+/// An operator's request that concerns the whole node. It is handled outside the node's event loops.
 package enum NodeRequest: Hashable, Sendable {
-    /// Makes the node adopt this cluster file. If that needs a restart, the node answers `done` first.
+    /// Makes the node switch to this cluster file. If that needs a restart, the node replies `.done` before it restarts.
     case adoptClusterFile(text: String)
-    /// The arguments of `DECREE MAP`.
+    /// Runs `DECREE MAP`, which shows or changes the cluster's agreed list of nodes and shards, with these arguments.
     case map([String])
-    /// Finds the key that divides this node's replica of the shard into halves; answered by `bytes`.
+    /// Finds the key that divides this node's replica of the shard into halves. The reply is `.encodedResult`, with that key.
     case findMiddleKey(shard: String)
-    /// Changes the cluster's users. Nil is no change, but the notice that another node has made one.
+    /// Changes the cluster's ACL users. Nil changes nothing, but tells this node that another node has changed them.
     case users(UsersRequest?)
-    /// Records that a backup holds all writes that were acknowledged up to `millisecondsAgo`.
+    /// Records that a backup contains every write that was acknowledged at least `millisecondsAgo` before now.
     case recordBackup(millisecondsAgo: UInt32)
-    /// Makes the node restart as a cluster of its own. It answers `done` before it stops.
+    /// For disaster recovery, makes the node restart as a cluster of only itself. It replies `.done` before it stops.
     case recover
-    /// Asks for the report of the last `recover`; answered by `bytes`.
+    /// Asks which data may be missing after the node's last restart as a single-node cluster. The reply is `.encodedResult`, with the
+    /// report.
     case reportRecovery
 }
 
-/// A change of the cluster's users.
+/// A change of the cluster's ACL users.
 package enum UsersRequest: Hashable, Sendable {
     case set(name: String, rules: [String])
-    /// Deletes these users; answered by `count`.
+    /// Deletes these users. The reply is `.integerResult`, with the number deleted.
     case delete(names: [String])
     /// Discards all changes that commands have made to the users, so that the configuration files apply again.
     case reload
@@ -73,7 +77,8 @@ package enum UsersRequest: Hashable, Sendable {
 
 /// Carries out the operators' requests that change a running node. Each completion is called once, on the caller's thread.
 package protocol NodeHost: AnyObject {
-    /// Creates an empty replica on this node. `ordinal` identifies a shard or the map's group, as in `Router.group`.
+    /// Creates an empty replica on this node. `ordinal` is the shard's index in the cluster map. One past the last shard means the Paxos
+    /// group that stores the map itself.
     func addReplica(ofShard ordinal: Int, isWitness: Bool, completion: @escaping (AdministrationReply) -> Void)
     func removeReplica(ofShard ordinal: Int, completion: @escaping (AdministrationReply) -> Void)
     func removeReplica(ofRemoved shard: ShardDescription, completion: @escaping (AdministrationReply) -> Void)

@@ -4,8 +4,9 @@ import DecreeShardState
 import DecreeSharding
 
 extension Router {
-    /// Sets back the time of every shard that is ahead of the wall clocks. It begins only if all shards answer and none is moving keys: if
-    /// only some were set back, a merge or a `RENAME` between shards with different times would let keys expire early.
+    /// Sets each shard's clock, against which its keys expire, back to the wall-clock time if it has run ahead. It begins only if all
+    /// shards answer and none is moving keys. If only some were set back, a key that a merge or a `RENAME` moves to a shard that is still
+    /// ahead would expire early.
     func resetClocks(completion: @escaping (AdministrationReply) -> Void) {
         let shards: [ShardDescription] = cluster.shards
         gather(shards.count) { index, done in
@@ -23,7 +24,7 @@ extension Router {
         }
     }
 
-    /// Sends the reset to all shards at the same time, so that their times differ only briefly. Repeating a reset is harmless.
+    /// Sends the clock reset to all shards at the same time, so that their clocks disagree only briefly. Repeating a reset is harmless.
     private func resetEachClock(completion: @escaping (AdministrationReply) -> Void) {
         let names: [String] = cluster.shards.map(\.name)
         var errors: [String?] = names.map { _ in nil }

@@ -6,14 +6,14 @@ import DecreeShardState
 /// The kinds of commands across shards that can be batched. Commands of the same kind can run together, as one transaction.
 enum BatchKind {
     case reads
-    /// Writes with short replies, in which no shard needs the keys of another, such as `MSET` and `DEL`.
+    /// Writes whose replies are short, and which each shard can apply without reading another shard's keys, such as `MSET` and `DEL`.
     case writes
     /// Commands that each pop one element.
     case pops
 
-    /// Returns the command's kind, or nil if it has to run alone. That holds for a command with `WATCH` conditions, and for a write whose
-    /// reply may be long. It also holds for a write that reads in one shard what it needs in another: its effects may be of any size, and a
-    /// batch would report only the last change of each key. The pop of one element has neither problem, so it can be batched.
+    /// Returns the command's kind, or nil if it has to run alone. A command with `WATCH` conditions runs alone, and so does a write whose
+    /// reply may be long. So does a write that depends on another shard's data: it may change any amount of data, and a batch would emit a
+    /// keyspace event only for each key's last change. The pop of one element has neither problem, so it can be batched.
     static func of(_ command: Command, _ layout: ShardLayout) -> BatchKind? {
         guard let whole = command.asTransaction, whole.conditions.isEmpty else { return nil }
         switch command {
@@ -26,7 +26,7 @@ enum BatchKind {
     }
 }
 
-/// Batching, for an array that holds a single command, or several of the same `BatchKind`.
+/// Combines commands into one transaction, and splits its reply. The array holds one command, or several of the same `BatchKind`.
 extension [Command] {
     var batched: Command {
         invariant(!isEmpty, "a batch has at least one command")
@@ -35,7 +35,7 @@ extension [Command] {
         return if case .query = self[0] { .query(.transaction(whole)) } else { .mutation(.transaction(whole)) }
     }
 
-    /// Splits the reply to `batched` into one reply for each command.
+    /// Splits the reply to the combined transaction (`asOneTransaction`) into one reply for each command.
     func replies(from reply: ServiceReply) -> [ServiceReply] {
         guard count > 1, case .outcome(.transaction(let all?)) = reply else { return map { _ in reply } }
         var rest: ArraySlice<Outcome> = all[...]

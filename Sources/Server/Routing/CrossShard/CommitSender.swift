@@ -4,15 +4,16 @@ import DecreeReplica
 import DecreeRows
 import DecreeShardState
 
-/// Sends a coordinator's commits to their participants, and later tells those to forget the transactions. Clients do not wait for this. If
-/// a message gets lost, the participants' leaders recover the transaction.
+/// Sends the commit messages of two-phase commits to the participating shards, and later tells those to drop their records of the
+/// transactions. Clients do not wait for this. If a message gets lost, the shards' leaders finish the transaction among themselves.
 final class CommitSender {
     /// A commit that one shard has not confirmed yet.
     private final class PendingCommit {
         var waiters: [() -> Void] = []
     }
 
-    /// How long finished transactions are collected before `forget` is sent, so that one log entry covers many.
+    /// How long the ids of finished transactions are collected before the shards are told to drop their records of them. One log entry then
+    /// covers many transactions.
     private static let forgetDelay: TimeSpan = .milliseconds(50)
 
     private let links: ShardLinks
@@ -25,8 +26,8 @@ final class CommitSender {
         self.clock = clock
     }
 
-    /// Sends the commit to every participant. `keys` are the keys that each one has locked, by shard name. `then` is called with each
-    /// participant's name and reply.
+    /// Sends the commit to every participating shard. `lockedKeys` has the keys that the transaction has locked, by shard name. `then` is
+    /// called once for each shard, with its name and reply.
     func commit(_ id: TransactionID, _ slots: [PreparedSlot], keys: [String: [Key]], then: @escaping (String, ServiceReply) -> Void) {
         gather(slots.count) { index, done in
             let shard: String = slots[index].shard
@@ -39,14 +40,14 @@ final class CommitSender {
                 for waiter in own.waiters { waiter() }
             }
         } then: { [self] replies in
-            // Forget the transaction only if every participant has applied the commit. Otherwise one that recovers it would be told that
-            // the others never prepared it.
+            // Let the participants drop their records of the transaction only if all have applied the commit. Otherwise one that has missed
+            // the commit would ask the others, and be told that they never prepared the transaction.
             if replies.allSatisfy({ if case .outcome = $0 { true } else { false } }) { scheduleForget(id, in: slots.map(\.shard)) }
         }
     }
 
-    /// Calls `then` once the commits in flight that lock any of these keys have been applied. An earlier read would be refused because of
-    /// their locks.
+    /// Calls `then` once all commits in flight that hold locks on these keys have been applied. Until then, the shards would refuse to read
+    /// the keys.
     func awaitCommits(of keys: [Key], then: @escaping () -> Void) {
         guard !pendingCommitByKey.isEmpty else { return then() }
         var seen: Set<ObjectIdentifier> = []

@@ -4,15 +4,16 @@ import DecreeReplica
 import DecreeRows
 import DecreeShardState
 
-/// Reads several shards as of one instant, without an entry in any log: it reads all, and then checks that none has changed.
+/// Reads several shards as of one instant, without writing to any log. It reads all shards, and then checks that none of the keys has
+/// changed meanwhile.
 struct ConsistentRead {
     typealias Answers = [String: PartAnswer]
 
     let links: ShardLinks
     let failed: (Setback) -> Void
 
-    /// Reads the shards, and then checks that their keys have not changed. A shard that is at least twice as slow as the others is read
-    /// between their reads and their checks. It then needs no check itself, which saves the slowest round trip.
+    /// Reads the shards, and then checks that their keys have not changed. If one shard is at least twice as slow as the rest, it is read
+    /// after the others' reads and before their checks. It then needs no check itself, which saves the slowest round trip.
     func read(_ reads: [String: PartRead], then: @escaping (Answers) -> Void) {
         let byDistance: [String] = reads.keys.sorted { (links.lastReadDuration(of: $0), $0) < (links.lastReadDuration(of: $1), $1) }
         let next: TimeSpan = byDistance.dropLast().last.map(links.lastReadDuration) ?? .zero
@@ -33,7 +34,8 @@ struct ConsistentRead {
         }
     }
 
-    /// Sends the reads in parallel, and passes the answers to `then`. A key without a stamp can't be checked, and counts as a conflict.
+    /// Sends the reads in parallel, and passes the answers to `then`. A key for which its shard gives no version stamp can't be checked for
+    /// changes, so it counts as a conflict.
     func sendReads(_ reads: [String: PartRead], then: @escaping (Answers) -> Void) {
         let sorted: [(key: String, value: PartRead)] = reads.sorted { $0.key < $1.key }
         gather(sorted.count) { index, done in

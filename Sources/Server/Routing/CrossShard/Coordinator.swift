@@ -13,7 +13,7 @@ package struct TransactionCounts: Hashable, Sendable {
     package var failed: UInt64 = 0
     /// Attempts that have failed because another command had changed or locked a key.
     package var conflicts: UInt64 = 0
-    /// Attempts that have taken locks before they read or prepared.
+    /// Attempts that have locked their keys up front, instead of running optimistically.
     package var lockWaits: UInt64 = 0
 
     package init() {}
@@ -27,22 +27,22 @@ package struct TransactionCounts: Hashable, Sendable {
     }
 }
 
-/// Work in progress at a coordinator, which gets timer ticks and is listed by `DECREE WAITS`.
+/// An operation in progress at a coordinator, such as a command across shards. It gets timer ticks, and `DECREE WAITS` lists it.
 protocol CoordinatedTask: AnyObject {
     var startedAt: Instant { get }
     var wait: Wait { get }
-    /// Called every 250 ms, once the task is at least that old.
+    /// Called every 250 ms, starting once the task is 250 ms old, so that it can renew its locks and check its timeouts.
     func tick()
 }
 
-/// Carries out the commands of this event loop's clients whose keys lie in several shards, by two-phase commit
-/// (docs/internals/transactions.md). A write first waits in `KeyQueues` for earlier writes of its keys. A `CrossShardCommand` then makes
-/// one `TransactionAttempt` after another. All durable state is in the participants' logs, so a recovery needs nothing from the
-/// coordinator.
+/// Runs this event loop's commands whose keys lie in several shards, by two-phase commit (docs/internals/transactions.md). A write first
+/// waits in `PerKeyWriteQueues` for earlier writes of its keys. A `CrossShardCommand` then attempts it until it succeeds or fails for good.
+/// All durable state is in the participants' logs, so they can finish a transaction without the coordinator.
 final class Coordinator {
     typealias Completion = (ServiceReply) -> Void
 
-    /// How often tasks renew their locks and prepares. A leader ends locks, and recovers prepares, that have not been renewed for a second.
+    /// How often transactions in progress renew their locks and prepares at the shards. After a second without renewal, a shard's leader
+    /// releases the locks, or decides the prepared transaction without the coordinator.
     private static let tickInterval: TimeSpan = .milliseconds(250)
 
     let port: any CrossShardPort
@@ -72,7 +72,7 @@ final class Coordinator {
 
     var requestTimeout: TimeSpan { router.cluster.settings.requestTimeout }
     var handOverWaitMax: TimeSpan { router.handOverWaitMax }
-    /// How long a write may wait in the `KeyQueues`, and how long a script may take with all its round trips.
+    /// The longest time that a write waits behind earlier writes of its keys. It also limits a script, including its reads of shards.
     var timeMax: TimeSpan { requestTimeout * 4 }
 
     var waits: [Wait] { tasks.values.map(\.wait) + keyQueues.waits(at: clock.now()) }
@@ -84,11 +84,11 @@ final class Coordinator {
         return TransactionID(number: lastTransactionNumber, coordinator: identity)
     }
 
-    /// Makes all later transaction numbers higher than `floor`, since a shard refuses to prepare any number up to its floor.
+    /// Makes all later transaction numbers higher than `floor`. A shard has reported that it refuses to prepare numbers up to that one.
     func skipTransactionNumbers(floor: UInt64) { lastTransactionNumber = max(lastTransactionNumber, floor) }
 
-    /// Executes the command atomically across its shards. The reply is `ServiceReply.belowTransactionLevel` if a shard's feature level is
-    /// too low for such transactions. Nothing has happened then.
+    /// Executes the command atomically across its shards. If a shard's feature level is too low for two-phase commit, nothing happens, and
+    /// the reply is `ServiceReply.crossShardUnsupported`.
     func execute(_ command: Command, of connection: ConnectionID, completion: @escaping Completion) {
         guard case .mutation(let mutation) = command else {
             return CrossShardCommand(command, of: connection, self, completion: completion).begin()
@@ -97,8 +97,8 @@ final class Coordinator {
         if isReadOnlyScript(command) { startReader(write) } else { enqueue(write) }
     }
 
-    /// Queues a change of the function libraries. `apply` makes the change, and passes the reply to its argument. It is called while no
-    /// other node can change the libraries.
+    /// Queues a change of the function libraries (`FUNCTION LOAD` and the like). `apply` is called once this node holds the cluster-wide
+    /// lock on the libraries. It has to make the change, and then call its argument with the reply.
     func changeLibraries(
         _ change: LibraryChange, of connection: ConnectionID, by apply: @escaping (@escaping Completion) -> Void,
         completion: @escaping Completion
@@ -109,7 +109,8 @@ final class Coordinator {
 
     private func enqueue(_ write: KeyQueues.Write) {
         guard write.shards.contains(where: links.isSilent) else { return keyQueues.add(write) }
-        // One of the shards does not answer. Wait for it outside the queues, so that other writes of the same keys are not held up.
+        // One of the write's shards does not answer. Wait for that shard before joining the per-key queues, where the write would hold up
+        // other writes of the same keys.
         ShardProbe(write, self) { [self] failure in
             guard let failure else { return keyQueues.add(write) }
             if failure != .belowTransactionLevel { counts.failed += 1 }
@@ -134,14 +135,15 @@ final class Coordinator {
         port.history.update(name) { $0.addRun(isRead: !hasWritten) }
     }
 
-    /// Starts all queued calls of this script if it is now known only to read, since readers need not wait for each other.
+    /// If this script is now known to be read-only, takes all its calls out of the write queues and starts them. Read-only calls need not
+    /// wait for each other.
     func startQueuedReaders(like command: Command) {
         guard isReadOnlyScript(command), let name = command.scriptName else { return }
         for write in keyQueues.remove(where: { Command.mutation($0.mutation).scriptName == name }) { startReader(write) }
     }
 
-    /// Starts a call of a script that is expected only to read, bypassing the `KeyQueues`. If the script turns out to write, the call goes
-    /// back into them. Otherwise each call would queue for locks in the log, ahead of plain commands.
+    /// Starts a call of a script that is expected to be read-only, bypassing the per-key write queues. Treating such calls as writes would
+    /// make each request locks through the log, and so delay plain commands. If the script does write, the call is queued after all.
     private func startReader(_ write: KeyQueues.Write) {
         let command = CrossShardCommand(
             .mutation(write.mutation), of: write.connection, self, completion: write.completion)
@@ -149,7 +151,7 @@ final class Coordinator {
         command.begin()
     }
 
-    // MARK: Tasks
+    // MARK: Timer ticks for tasks in progress
 
     /// Registers a task for timer ticks, and returns the number with which to unregister it.
     func registerTask(_ task: any CoordinatedTask) -> UInt64 {

@@ -4,55 +4,58 @@ import DecreeReplica
 import DecreeRows
 import DecreeShardState
 
-/// Carries out one command across shards, in as many attempts as it takes. It is optimistic: the first attempt takes no locks beforehand,
-/// and attempts after a conflict do. A command that can be split by shard is sent as it is. Any other needs a *run*: it is executed here,
-/// on rows fetched from the shards, and only its effects are sent.
+/// Carries out one command across shards, in as many attempts as it takes. It is optimistic: only attempts after a conflict lock their keys
+/// up front. A command that splits into independent parts is sent to the shards as those parts. Any other is executed at the coordinator,
+/// on rows fetched from the shards, and only the resulting writes are sent.
 final class CrossShardCommand: CoordinatedTask {
     /// A command gets at least this many attempts, even after its deadline.
     private static let attemptsMin: Int = 4
-    /// After this many conflicts, a command locks whole shards. Locks on single keys do not help a script that uses other keys each time.
+    /// After this many conflicts, a command locks whole shards. Locks on single keys do not help a script that uses different keys in each
+    /// attempt.
     private static let conflictsBeforeLockingShards: Int = 4
 
     let startedAt: Instant
     /// Called when the command begins to wait for a shard that does not answer.
     var onSilence: (() -> Void)?
-    /// Set for a script that has bypassed the `KeyQueues` because it was expected only to read. It is called instead of the completion once
-    /// the script is known to write.
+    /// Called instead of `completion` if a script that was expected to be read-only turns out to write. The coordinator then queues it as a
+    /// write. Nil for all other commands.
     var onWriting: (() -> Void)?
     private let connection: ConnectionID
     private let command: Command
     private let coordinator: Coordinator
     private let completion: (ServiceReply) -> Void
     private let deadline: Instant
-    /// The keys that the command names, and those that its runs have used.
+    /// The keys that the command declares, and any further keys that it has used in earlier attempts.
     private var keys: Set<Key>
     private var concernsAllKeys: Bool
     private var attemptCount: Int = 0
     private var conflictCount: Int = 0
-    /// Whether the command has to be executed here even though it can be split by shard. That is so if a read's answer did not fit into a
-    /// vote, or if a shard's feature level is too low for its commands. A run avoids both, since it reads and writes only rows.
+    /// Whether the command has to be executed at the coordinator, although it could be split by shard. That is so if a read's answer was
+    /// too large for the reply to a prepare, or if a shard's feature level is too low for the command. Execution at the coordinator avoids
+    /// both problems, since the shards then only read and write rows.
     private var mustRunAtCoordinator: Bool = false
-    /// Whether a leader has refused a prepare as busy, as it does while a script claims one of the keys. Later attempts then lock first,
-    /// since a lock request waits for the script instead of being refused.
+    /// Whether a leader has refused a prepare as busy, as it does while a running script has reserved one of the keys. Later attempts then
+    /// lock their keys first, since a lock request waits for the script instead of being refused.
     private var wasBlockedByScript: Bool = false
     private var firstRefusedAt: Instant?
     private var longestRunTime: TimeSpan = .zero
-    /// Whether the command is expected only to read, so that shared locks are enough: its last run wrote nothing, or it is known not to
-    /// write.
+    /// Whether the command is expected only to read, so that shared locks are enough. That holds for a read command, and for a script whose
+    /// recent executions wrote nothing.
     private var onlyReads: Bool
-    /// The script engine's count of `SCRIPT KILL`s when the script began to run. A different count means that it has been killed.
+    /// How many `SCRIPT KILL`s the script engine had received when this script started. If that count has changed, the script is killed.
     private var killCountAtStart: Int?
-    /// How long a run may keep its thread while it waits for an unresponsive shard. The limit doubles each time that it is hit, since the
-    /// read may just be long.
+    /// How long an execution at the coordinator may block its thread on a shard that does not answer. It is then abandoned and retried with
+    /// twice this timeout, since the shard may just be busy with a long read.
     private var silenceMax: TimeSpan = ShardLinks.silenceMax
     private var taskNumber: UInt64 = 0
     private var attempt: TransactionAttempt?
-    /// The rows on which the command is being executed. Nil except during a run.
+    /// The shards' rows on which the coordinator is executing the command. Nil while no such execution is in progress.
     private var view: CrossShardView?
     private var waitReason: Wait.Reason = .shards
 
     init(_ command: Command, of connection: ConnectionID, _ coordinator: Coordinator, completion: @escaping (ServiceReply) -> Void) {
-        // The corrections need feature level 3, which every participant of a transaction has. So they can be applied here.
+        // Switch the command to the Redis-compatible behaviour that feature level 3 added (`Corrections`). A shard's leader normally does
+        // that. It is safe here, since only shards at level 3 or higher take part in two-phase commits.
         self.command = Corrections.applied(to: command)
         self.connection = connection
         self.coordinator = coordinator
@@ -72,12 +75,13 @@ final class CrossShardCommand: CoordinatedTask {
     private var isScript: Bool { if case .mutation(.procedure) = command { true } else { false } }
     private var isKilled: Bool { killCountAtStart.map { $0 != coordinator.port.killCount } ?? false }
 
-    /// Whether the next attempt takes locks before it reads or prepares. A read tolerates one more conflict than a write, since locks cost
-    /// log entries, and a read needs none otherwise.
+    /// Whether the next attempt locks its keys before it reads or prepares. A write does so after one conflict. A read does so only after
+    /// two, since locks are written to the log, which a read otherwise avoids.
     private var locksFirst: Bool { wasBlockedByScript || conflictCount >= (onlyReads ? 2 : 1) }
 
-    /// Whether a read is prepared and committed like a write, as the last resort. Even under locks its check can fail each time: a field
-    /// may expire, or a table may have forgotten which keys it has created. Only a prepare then gives the read a single instant.
+    /// Whether a read goes through two-phase commit like a write, as the last resort after three conflicts. Even under locks, the check
+    /// that its keys are unchanged can fail every time: a hash field may expire, or a shard may no longer know whether an absent key
+    /// existed briefly. Only a prepare then makes the read atomic.
     private var preparesRead: Bool { conflictCount >= 3 }
 
     func begin() {
@@ -124,13 +128,14 @@ final class CrossShardCommand: CoordinatedTask {
         }
     }
 
-    // MARK: Commands whose parts are independent
+    // MARK: Commands that split into independent parts, one for each shard
 
     private func write(_ parts: SplitTransaction, _ attempt: TransactionAttempt) {
         let transactions: [String: Transaction] = parts.transactions
         let last: String? = transactions.keys.max()
         let ranges: [String: [KeyBounds]] = concernsAllKeys ? attempt.layout.rangesByShard : [:]
-        // The last shard needs no lock, since its prepare may wait for locked keys. A prepare can't wait for a script's claim, though.
+        // The last shard in name order needs no separate lock request, since its prepare is allowed to wait for locked keys. The exception
+        // is a key that a running script has reserved: only a lock request waits for that.
         let locks: [String: ReadWriteSet] =
             locksFirst
             ? transactions.filter { $0.key != last || wasBlockedByScript }.mapValues { ReadWriteSet(.query(.transaction($0))) } : [:]
@@ -165,7 +170,7 @@ final class CrossShardCommand: CoordinatedTask {
         finish(.outcome(command.outcome(ofParts: merged)), hasWritten: mayWrite)
     }
 
-    // MARK: Commands that read before they write
+    // MARK: Commands that the coordinator executes on fetched rows
 
     private func locksForRun(_ layout: ShardLayout) -> [String: ReadWriteSet] {
         guard locksFirst else { return [:] }
@@ -178,11 +183,12 @@ final class CrossShardCommand: CoordinatedTask {
 
     private func run(_ attempt: TransactionAttempt) {
         let named: [Key] = command.usedKeys
-        // A script with `onWriting` is restarted before it writes anything, so this view is only for reading.
+        // A script that is expected to be read-only is restarted as a write before it changes anything. So its view is only for reading.
         let view = CrossShardView(
             attempt, coordinator.links, firstKey: named.first, mayGuess: isScript, isForWrite: mayWrite && onWriting == nil)
         self.view = view
-        // Fetch the declared keys, and those that earlier attempts have used, before the run, so that no thread waits for them.
+        // Before the execution starts, fetch the declared keys and those that earlier attempts have used. The executing thread then need
+        // not block on them.
         view.find(named, andProbably: keys.subtracting(named).sorted { $0.precedes($1) }) { [self] in run(on: view, attempt) }
     }
 
@@ -202,7 +208,7 @@ final class CrossShardCommand: CoordinatedTask {
 
     private func handleRunResult(_ result: CrossShardResult?, _ view: CrossShardView, _ attempt: TransactionAttempt) {
         self.view = nil
-        // Forget the count between runs: `SCRIPT KILL` applies to a running script, and not to one that waits for its next attempt.
+        // Stop watching for `SCRIPT KILL` between executions: it applies to a running script, and not to one that waits for a retry.
         if !isKilled { killCountAtStart = nil }
         if view.failure == nil { view.forgetUnusedKeys() }
         keys.formUnion(view.wantedKeys)
@@ -215,8 +221,8 @@ final class CrossShardCommand: CoordinatedTask {
         coordinator.recordScriptRun(command, hasWritten: !result.writes.isEmpty)
         if onWriting == nil { coordinator.startQueuedReaders(like: command) }
         guard result.writes.isEmpty || !requeueIfWriter() else { return }
-        // A run without writes only needs its reads checked. With watched keys that holds even for `preparesRead`, since the prepare would
-        // be refused for a watched key that the run has found changed.
+        // If the command wrote nothing, it is enough to check that its reads are still valid. After repeated conflicts a read is committed
+        // like a write instead, unless it has watched keys: the shard would refuse the prepare if one of those had changed.
         guard !result.writes.isEmpty || preparesRead && view.needsValidation && command.watchedKeys.isEmpty else {
             return view.validateReads { [self] setback in
                 attempt.release()
@@ -231,14 +237,14 @@ final class CrossShardCommand: CoordinatedTask {
         lock([:], attempt, checking: Array(parts.keys)) { [self] in
             attempt.commit(parts, mayWait: false, committed: { [self] _ in finish(.outcome(result.outcome), hasWritten: hasWritten) }) {
                 [self] setback in
-                // A watched key has changed. Retry as after a conflict: the next run sees the change, and gives the reply that this command
-                // has for it.
+                // The outcome `transaction(nil)` means that a watched key has changed. Retry as after a conflict: the next execution sees
+                // the change, and produces the command's own reply for that case.
                 if case .final(.outcome(.transaction(nil))) = setback { handleSetback(.conflict) } else { handleSetback(setback) }
             }
         }
     }
 
-    // MARK: Attempts
+    // MARK: Locking, retrying and finishing
 
     private func requeueIfWriter() -> Bool {
         guard let onWriting, !coordinator.isReadOnlyScript(command) else { return false }
@@ -248,14 +254,14 @@ final class CrossShardCommand: CoordinatedTask {
         return true
     }
 
-    /// Checks that the shards answer, takes the locks, and calls `then`. On a failure it releases the attempt and handles the setback
-    /// instead. `others` are further shards to check, because they will get a prepare.
+    /// Checks that the shards answer, takes the locks, and calls `then`. On a failure it releases the locks, and retries or fails the
+    /// command instead. `others` are shards that get no lock but will get a prepare, so they have to answer too.
     private func lock(
         _ locks: [String: ReadWriteSet], _ attempt: TransactionAttempt, checking others: [String] = [], then: @escaping () -> Void
     ) {
         if !locks.isEmpty { coordinator.counts.lockWaits += 1 }
-        // A command on all keys needs a fresh answer from every shard. If one were down, the prepares would keep all keys of the others
-        // locked.
+        // Before a command on all keys, such as `FLUSHALL`, send every shard a test read. If one shard were down, the undecided transaction
+        // would keep all keys of the other shards locked.
         coordinator.links.checkAvailability(Set(locks.keys).union(others).sorted(), asksAll: concernsAllKeys) { [self] failure in
             if let failure { return handleSetback(Setback(failure), releasing: attempt) }
             waitReason = .locks
@@ -297,8 +303,8 @@ final class CrossShardCommand: CoordinatedTask {
         case .retryLater(let reply):
 
             if case .failed(.busy) = reply, mayWrite { wasBlockedByScript = true }
-            // Even past its deadline, a command is retried for as long as a hand-over may take, counted from its first refusal. It may have
-            // spent its time in a queue.
+            // Even past the command's deadline, keep retrying for `keyHandOverTimeout` after the first refusal, so that moving keys can
+            // reach their new shard. The command may have used up its own time in a queue.
             let since: Instant = firstRefusedAt ?? coordinator.clock.now()
             firstRefusedAt = since
             guard !isOver || coordinator.clock.now() < since + coordinator.handOverWaitMax else { return finish(reply) }

@@ -5,24 +5,26 @@ import DecreeRows
 import DecreeShardState
 import DecreeSharding
 
-/// The rows of all shards, as one attempt of a command reads them at the coordinator. The view remembers what it has read, so that the
-/// prepares, or a final read, can check that nothing has changed. A *run* is one execution of the command on this view.
+/// Gives a command that runs at the coordinator access to the rows of all shards, for one attempt. The view records what it has read, so
+/// that the prepares, or a final read, can check that nothing has changed.
 ///
-/// A script may name its keys only as it runs, and each would cost a round trip. So after a few misses the view guesses that keys which it
-/// has not fetched are absent, and collects them. Such a *dry run* is thrown away: the keys are fetched together, and the script runs
-/// again. A dry run may take branches that no real run takes. So nothing that it asks for can fail the command, or become a condition.
+/// A script may use keys that it has not declared, and fetching each would cost a round trip. So after a few such fetches, the view reports
+/// unfetched keys as absent, and collects them. The result of such a *dry run* is discarded: the collected keys are fetched together, and
+/// the script runs again. A dry run may take branches that no real run takes. So its reads never fail the command, and the commit does not
+/// depend on them.
 final class CrossShardView: ProcedureRows {
     private struct FetchedKey {
         let key: Key
         /// The row as its shard stores it. Nil if the key is absent.
         let row: FoundRow?
         let stamp: Int64?
-        /// The row as a run sees it. A collection has its number in this view instead of its shard's id.
+        /// The row as the command sees it. A collection's id is unique only within its shard, so it is replaced by one that is unique in
+        /// this view.
         let rowForRun: FetchedRow
     }
 
     private struct ShardReads {
-        /// The shard's time and largest id at the first read of it.
+        /// The shard's clock, against which keys expire, and the largest id that it had assigned, when the view first read it.
         let moment: PartRead.Moment
         /// The interval from the sending of the first read to its answer, on this node's monotonic clock.
         let readDuring: ClosedRange<Instant>
@@ -30,46 +32,52 @@ final class CrossShardView: ProcedureRows {
         var fetchedKeys: [FetchedKey] = []
     }
 
-    /// How many bytes one command may read from all shards together.
+    /// The most bytes that one command may fetch from all shards together.
     private static let bytesMax: Int = 128 << 20
-    /// How many misses are fetched immediately before dry runs begin. Most scripts miss few keys, and should run only once.
+    /// How often a script may wait for a round trip to fetch a missing key. After that, missing keys are assumed absent and collected, and
+    /// the script is run again. Most scripts need few such fetches, and should run only once.
     private static let missesBeforeDryRun: Int = 2
-    /// The limit on dry runs. They do not help a script in which each key depends on the one before.
+    /// The limit on dry runs, which execute a script only to collect the keys that it needs. They do not help if each key's name depends on
+    /// the previous key's value.
     private static let dryRunsMax: Int = 6
     private static let guessesMax: Int = 65_536
     private static let keysPerBatch: Int = 4096
-    /// How many refused prefetches the view tolerates. One locked key makes its shard refuse a whole read, and the view then halves the
-    /// read repeatedly to get the other keys.
+    /// How many of the view's prefetch requests may be refused before it stops prefetching. One locked key makes a shard refuse a whole
+    /// request, which the view then halves repeatedly to get the other keys.
     private static let refusalsMax: Int = 24
 
     private(set) var failure: Setback?
-    /// Whether `failure` is final for the command. It is then not cleared after a dry run or a refused prefetch.
+    /// Whether `readFailure` ends the command. If not, a failure during a prefetch or a dry run (whose result is discarded) is cleared.
     private var isAbandoned: Bool = false
-    /// The keys that the command has asked for, even if the read failed. Dry runs add no keys.
+    /// The keys that the command has asked for, even if the read failed. Requests are not recorded once the execution has become a dry run,
+    /// whose result is discarded.
     private(set) var wantedKeys: Set<Key> = []
-    /// The keys that the present dry run has guessed to be absent, without fetching them.
+    /// The keys that the present execution was told are absent, although they were never fetched. They are fetched together afterwards, and
+    /// the script runs again.
     private var guessedKeys: [Key] = []
     private var refusalsLeft: Int = refusalsMax
     private var missCount: Int = 0
     private var dryRunsLeft: Int
-    /// The answers to earlier queries, so that the run after a dry run need not ask the shards again.
+    /// The answers to earlier queries, so that a script which is run again on this view need not ask the shards again.
     private var cachedAnswers: [Query: Outcome] = [:]
-    /// The read that is in flight: its shards, its start, and the closure to call if it is abandoned.
+    /// The read that is in flight: the shards that it asks, when it was sent, and the closure to call if it fails or is abandoned.
     private var readInFlight: (shards: [String], since: Instant, orElse: () -> Void)?
     private(set) var listsKeys: Bool = false
     private let attempt: TransactionAttempt
     private let links: ShardLinks
-    /// A key of the shard from which the function libraries are read. Without one, the shard of the lowest key is used.
+    /// A key that selects the shard from which `FCALL` reads the function libraries. If nil, the shard with the lowest key range is used.
     private let librariesKey: Key?
     private let isForWrite: Bool
     private var shards: [String: ShardReads] = [:]
     private var fetchedKeys: [Key: FetchedKey] = [:]
-    /// The collections that have been read. Their ids are unique only within a shard, so a run identifies each by its index here, plus 1.
+    /// The collections that have been read. Their ids are unique only within a shard, so the command identifies each by its index in this
+    /// array, plus 1.
     private var collections: [(shard: String, id: UInt64, key: Key)] = []
     private var readAhead = ReadAhead()
     private var readCount: Int = 0
     private var byteCount: Int = 0
-    /// The bytes of prefetched rows. They are counted apart from `byteCount`, so that rows which a real run may never use can't fail it.
+    /// The size of the rows that were fetched speculatively. The command may never use them, so they do not count in `fetchedByteCount`,
+    /// which fails the command at its limit.
     private var prefetchedByteCount: Int = 0
 
     init(_ attempt: TransactionAttempt, _ links: ShardLinks, firstKey: Key?, mayGuess: Bool, isForWrite: Bool) {
@@ -80,13 +88,13 @@ final class CrossShardView: ProcedureRows {
         dryRunsLeft = mayGuess ? Self.dryRunsMax : 0
     }
 
-    /// Always level 3, whatever the shards' levels are. Their logs get the resulting rows instead of the commands, and each shard accepts
-    /// only what its own level allows.
+    /// Commands at the coordinator always behave as at feature level 3, whatever the shards' levels are. That is safe, since the shards get
+    /// the resulting rows instead of the commands, and each accepts only what its own level allows.
     var featureLevel: UInt16 { FeatureLevel.v3.rawValue }
 
     private var layout: ShardLayout { attempt.layout }
 
-    /// Whether the present run has guessed any key to be absent, which makes it a dry run.
+    /// Whether the present execution was told that an unfetched key is absent. Its result is then discarded, and it only collects keys.
     var hasGuessed: Bool { !guessedKeys.isEmpty }
 
     /// Returns the unresponsive shards of the read in flight, if that read has lasted for at least `time`.
@@ -95,7 +103,7 @@ final class CrossShardView: ProcedureRows {
         return pendingRead.shards.filter(links.isSilent)
     }
 
-    /// Fails the read that is in flight, and all later ones, with this setback.
+    /// Fails the read that is in flight, and all later reads of this view, with `setback` as the reason.
     func abandon(_ setback: Setback) {
         guard !isAbandoned else { return }
         if case .final = setback { isAbandoned = true }
@@ -119,19 +127,19 @@ final class CrossShardView: ProcedureRows {
         completion(keys.map { fetchedKeys[$0]?.rowForRun ?? FetchedRow(row: nil, time: time, elements: nil, isGuess: true) })
     }
 
-    /// Fetches rows before a run starts: those of `keys`, which it needs, and those of `probable`, as far as they can be read.
+    /// Fetches rows before the command executes. `keys` are required. `probable` are prefetched, and are skipped if they can't be read.
     func find(_ keys: [Key], andProbably probable: [Key], then: @escaping () -> Void) {
         wantedKeys.formUnion(keys)
         fetch(keys) { [self] in failure == nil ? prefetch(probable, then: then) : then() }
     }
 
-    /// Ends a dry run, and fetches the keys that it has guessed to be absent.
+    /// Fetches the keys that the last execution was told are absent without a look-up, so that the script can run again on real data.
     func fetchGuessedKeys(then: @escaping () -> Void) {
         if !isAbandoned { failure = nil }
         let keys: [Key] = exchange(&guessedKeys, with: [])
         prefetch(keys) { [self] in
-            // A dry run that has not paid off uses up most of the remaining ones. Once none is left, the script really fetches each key,
-            // and so fails if it needs one that can't be read.
+            // A dry run was useful if it collected several keys and all could be fetched. Otherwise cut the remaining dry runs to a
+            // quarter. Once none is left, the script fetches each key on demand, and so fails if it needs one that can't be read.
             dryRunsLeft = keys.count > 1 && keys.allSatisfy { fetchedKeys[$0] != nil } ? dryRunsLeft - 1 : dryRunsLeft / 4
             then()
         }
@@ -155,8 +163,8 @@ final class CrossShardView: ProcedureRows {
         }
     }
 
-    /// Drops the prefetched keys that the last run has not used, so that they do not become conditions of the commit. A shard that is left
-    /// with nothing to check is dropped too, and is no participant.
+    /// Drops the prefetched keys that the command has not used, so that a change to them can't make the commit fail. A shard of which
+    /// nothing else was read is dropped too, and takes no part in the commit.
     func forgetUnusedKeys() {
         guard !fetchedKeys.keys.allSatisfy(wantedKeys.contains) else { return }
         for (name, shard) in shards {
@@ -200,13 +208,14 @@ final class CrossShardView: ProcedureRows {
         shards[shard]?.fetchedKeys.append(found)
     }
 
-    // MARK: Other queries
+    // MARK: Queries for collection elements, key versions, libraries and key listings
 
     func answer(_ query: Query, completion: @escaping (Outcome?) -> Void) {
         if let known = cachedAnswers[query] { return completion(failure == nil ? known : nil) }
         switch query {
         case .elements: break
-        // A dry run may continue a scan, since the command has listed keys before it began to guess.
+        // Once keys have been assumed absent, the execution will be discarded, so it may only read collection elements or continue a scan.
+        // The scan is allowed because the command began listing keys before any such assumption.
         case .scan where listsKeys: break
         default: guard !hasGuessed else { return completion(nil) }
         }
@@ -262,8 +271,8 @@ final class CrossShardView: ProcedureRows {
         }
     }
 
-    /// Reads a page of `SCAN`, which continues into the next shard until it is full, as if there were only one shard. A shard that is still
-    /// waiting for its keys is skipped, since its source lists them.
+    /// Reads a page of `SCAN`, continuing into the next shard until the page is full. A new shard that has not received its keys yet is
+    /// skipped, since the shard from which they come still lists them.
     private func scan(
         from start: ScanCursor, count: Int, found: [Key] = [], _ page: @escaping (_ after: UInt64, _ count: Int) -> Query,
         _ completion: @escaping (Outcome?) -> Void
@@ -284,8 +293,8 @@ final class CrossShardView: ProcedureRows {
         }
     }
 
-    /// Runs a query over all keys in each shard of `ranges`, and records a digest of the shard's key set as a precondition. The outcomes
-    /// come in the order of the shards' names.
+    /// Runs a query over all keys in each shard of `ranges`. It also records a digest of each shard's set of keys, so that the commit fails
+    /// if keys have been created or deleted since. The outcomes come in the order of the shards' names.
     private func queryAllKeys(_ query: Query, in ranges: [String: [KeyBounds]], _ completion: @escaping ([Outcome]?) -> Void) {
         listsKeys = true
         let reads: [String: PartRead] = ranges.mapValues { own in
@@ -307,7 +316,8 @@ final class CrossShardView: ProcedureRows {
         return .integers(sums)
     }
 
-    /// Records the outcome's digest as a precondition of the shard. Returns false if an earlier read has recorded a different one.
+    /// Records the outcome's digest, which the shard checks again at the commit. Returns false if an earlier read has recorded a different
+    /// digest, because the data has changed in between.
     private func recordDigest(of outcome: Outcome?, _ precondition: WritableKeyPath<Preconditions, UInt64?>, in shard: String) -> Bool {
         let digest: UInt64? = outcome.map(Preconditions.digest)
         guard shards[shard]?.preconditions[keyPath: precondition] ?? digest == digest else { return false }
@@ -360,12 +370,12 @@ final class CrossShardView: ProcedureRows {
         then()
     }
 
-    // MARK: Checking
+    // MARK: Validating the reads and building the prepares
 
     var needsValidation: Bool { readCount > 1 }
 
-    /// Validates a run that has written nothing, by asking the shards whether what it read has changed. `completion` gets nil if not: all
-    /// the values then existed together at one instant.
+    /// For a command that has written nothing, asks the shards whether the data that it read has changed since. If nothing has changed, all
+    /// values existed together at one instant, and `completion` gets nil.
     func validateReads(completion: @escaping (Setback?) -> Void) {
         guard needsValidation else { return completion(nil) }
         let ranges: [String: [KeyBounds]] = listsKeys ? layout.rangesByShard : [:]
@@ -386,9 +396,9 @@ final class CrossShardView: ProcedureRows {
         }
     }
 
-    /// Returns an error text if the writes set a TTL while one shard's time is too far ahead of another's, and otherwise nil. A run carries
-    /// expiry times from one shard to another, and a shard that is ahead would expire such a key immediately. A time that is behind the
-    /// wall clock counts as the wall clock's, since no reset would cure it.
+    /// Returns an error text if the writes set a TTL while one shard's clock is too far ahead of another's, and otherwise nil. A command
+    /// may copy an expiry time between shards, and the shard that is ahead would then expire the key immediately. A clock that is behind
+    /// this node's wall clock is treated as equal to it, since `DECREE RESETCLOCK` could not cure that difference.
     func clockSkewError(toWriting writes: [AnyWrite]) -> String? {
         guard shards.count > 1, writes.contains(where: { ($0.operation as? PutRow)?.hasExpiry == true }) else { return nil }
         func lead(of time: UInt64, over instant: Instant) -> Double { Double(time) - Double(instant.nanoseconds) / 1e6 }
@@ -403,8 +413,8 @@ final class CrossShardView: ProcedureRows {
             "the time of \(ahead.name) is ahead of that of \(behind.name), so a TTL would be wrong: nothing happened; see DECREE RESETCLOCK"
     }
 
-    /// Returns the transaction that each shard has to prepare: the rows that were read as conditions, and the writes as effects. Every key
-    /// that is written has been read before.
+    /// Returns the transaction that each shard has to prepare, by shard name. It applies the shard's writes only if the rows that were read
+    /// are unchanged. That covers every written key, since the command has read each one first.
     func parts(writing writes: [AnyWrite], watched: [WatchedKey]) -> [String: TransactionAttempt.ShardTransaction] {
         let ranges: [String: [KeyBounds]] = listsKeys || writes.contains(where: \.isFlush) ? layout.rangesByShard : [:]
         var commands: [String: [Command]] = [:]

@@ -6,9 +6,8 @@ import DecreeRows
 import DecreeShardState
 import DequeModule
 
-/// Keeps a queue of a coordinator's writes for each key, so that they do not conflict with each other. A write starts once it is first in
-/// the queues of all its keys, and no running batch uses them. Writes that have waited for the same keys run as a batch, in one
-/// transaction.
+/// Queues a coordinator's writes by key, so that they do not conflict with each other. A write starts once it is first in the queues of all
+/// its keys, and no running write uses those keys. Writes that have waited for the same keys run as a batch, in one transaction.
 final class KeyQueues {
     final class Write {
         let mutation: Mutation
@@ -19,10 +18,10 @@ final class KeyQueues {
         let arrivedAt: Instant
         let completion: (ServiceReply) -> Void
         fileprivate let byteCount: Int
-        /// Only writes of equal kind can share a batch. Nil if this write has to run alone.
+        /// Only writes with equal criteria can share a batch. Nil if this write has to run alone.
         fileprivate var kind: Kind?
-        /// The index in `keys` of the key that last kept the write from starting. The next check begins there, so that all checks together
-        /// take time linear in the number of keys.
+        /// The index in `keys` of the key on which the write was last found to be blocked. `canStart` resumes there, instead of checking
+        /// all keys again on each call.
         fileprivate var blockingKeyIndex: Int = 0
 
         init(
@@ -43,7 +42,8 @@ final class KeyQueues {
         }
     }
 
-    /// What the writes of a batch must have in common. They then fail for the same reasons, so that none fails only because of another.
+    /// The properties that all writes in a batch must share. Whatever fails one such write would then fail the others too, so no write
+    /// fails only because it was batched.
     fileprivate struct Kind: Equatable {
         let shards: Set<String>
         let needsDiskSpace: Bool
@@ -65,8 +65,8 @@ final class KeyQueues {
     /// All queued writes, each with its position in the order of arrival.
     private var queuedWrites: [ObjectIdentifier: (number: Int, write: Write)] = [:]
     private var lastArrivalNumber: Int = 0
-    /// The batches that may start. A batch can finish inside `startBatch` and make others ready, so they are started from a loop, which
-    /// avoids recursion.
+    /// The batches that are ready to start. They are started from a loop to avoid recursion, since a batch can finish inside `startBatch`
+    /// and make others ready.
     private var readyBatches: Deque<Batch> = []
     private var isStarting: Bool = false
 

@@ -1,7 +1,7 @@
 package import DecreeRows
 
-/// A cache of the ranges of one collection that a coordinator has read ahead. Each range is complete, so an element that it lacks is known
-/// to be absent.
+/// Caches ranges of one collection's elements, which a coordinator has prefetched. Each cached range is complete, so an element that is
+/// missing from it is known to be absent.
 package struct KnownElements {
     private struct CachedRange {
         var lower: Bytes
@@ -14,7 +14,8 @@ package struct KnownElements {
 
     package init() {}
 
-    /// Returns the first `limit` elements of the range, or all of them if there are fewer. Returns nil if the cache can't tell.
+    /// Returns the first `limit` elements of the range, or all of them if there are fewer. Returns nil if the cached ranges do not cover
+    /// enough of it.
     package func elements(in range: ElementRange, limit: Int) -> [Element]? {
         guard !range.isEmpty, limit > 0 else { return [] }
         let start: Bytes = range.isReversed ? range.upper : range.lower
@@ -25,8 +26,8 @@ package struct KnownElements {
         return range.isReversed ? found.suffix(limit).reversed() : Array(found.prefix(limit))
     }
 
-    /// Returns the nearest uncached range on each side of `subkey`. Each is directed away from `subkey`, so that a page of it starts with
-    /// the nearest elements.
+    /// Returns the nearest uncached range below and above `subkey`, an element's key within the collection. The lower range is reversed, so
+    /// that a read of either starts with the elements nearest to `subkey`.
     package func gaps(around subkey: Bytes) -> [ElementRange] {
         let own: CachedRange? = cachedRanges.first { !$0.upper.precedes(subkey) && !subkey.precedes($0.lower) }
         let below: Bytes = cachedRanges.last { $0.upper.precedes(subkey) }?.upper ?? ElementRange.all.lower
@@ -35,7 +36,8 @@ package struct KnownElements {
             .filter { !$0.isEmpty }
     }
 
-    /// Adds `page` to the cache: the first elements of `gap`, in the gap's direction. `isWhole` says that the gap has no more.
+    /// Caches `page`, which holds the first elements of the uncached range `gap`, in that range's direction. `coversWholeGap` says that the
+    /// range has no further elements.
     package mutating func add(_ page: [Element], of gap: ElementRange, isWhole: Bool) {
         guard let range = isWhole ? gap : page.last.map({ gap.through($0.subkey) }) else { return }
         let index: Int = cachedRanges.count { $0.lower.precedes(range.lower) }

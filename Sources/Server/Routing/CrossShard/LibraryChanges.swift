@@ -4,11 +4,11 @@ import DecreeReplica
 import DecreeRows
 import DecreeShardState
 
-/// Carries out changes of the function libraries under a lock on the cluster's lowest key, so that concurrent changes reach all shards in
-/// the same order.
+/// Carries out changes of the function libraries (`FUNCTION LOAD` and the like), so that concurrent changes reach all shards in the same
+/// order. A lock on the cluster's lowest key serves as the cluster-wide mutex.
 ///
-/// An application's clients often load their libraries at the same moment. So changes of different libraries share one lock, and equal
-/// changes are made only once.
+/// An application's clients often load their libraries at the same moment. So changes of different libraries run together while the lock is
+/// held once, and identical changes are made only once.
 final class LibraryChanges: CoordinatedTask {
     typealias Completion = (ServiceReply) -> Void
 
@@ -22,7 +22,7 @@ final class LibraryChanges: CoordinatedTask {
 
     private unowned let coordinator: Coordinator
     private var waiting: [Request] = []
-    /// The number under which the coordinator has registered this task. Nil while no change waits or runs.
+    /// The number under which this queue is registered for the coordinator's timer ticks. Nil while no change is waiting or running.
     private var taskNumber: UInt64?
     private var attempt: TransactionAttempt?
     private(set) var startedAt: Instant = .zero
@@ -78,8 +78,8 @@ final class LibraryChanges: CoordinatedTask {
         lockForNextRound()
     }
 
-    /// Applies the next set of compatible changes, unlocks, and answers them. `unlock` reports whether the lock was held throughout. If
-    /// not, another node's change may have come in between, so a success is reported as indeterminate.
+    /// Applies the next batch of library changes, releases the lock, and answers the clients. `unlock` reports whether the lock was still
+    /// held. If it had expired, another node's change may have come in between, so a success is reported as indeterminate.
     private func runRound(unlock: @escaping (@escaping (Bool) -> Void) -> Void) {
         let round: [[Request]] = takeRound()
         gather(round.count) { index, done in
@@ -98,8 +98,8 @@ final class LibraryChanges: CoordinatedTask {
         }
     }
 
-    /// Removes from `waiting` the requests that can share one lock, and returns them in groups of equal changes. No two groups concern the
-    /// same library.
+    /// Takes the waiting requests that can run together, and returns them in groups of identical changes. No two groups concern the same
+    /// library.
     private func takeRound() -> [[Request]] {
         var round: [[Request]] = []
         var taken: Set<Bytes> = []

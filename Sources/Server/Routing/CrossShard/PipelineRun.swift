@@ -7,17 +7,17 @@ import DecreeShardState
 import DecreeSharding
 import DequeModule
 
-/// Carries out consecutive reads, or consecutive writes, of one pipeline, so that none overtakes another in a shard that both use
-/// (docs/internals/pipelines.md, "Pipelines across shards").
+/// Carries out consecutive reads, or consecutive writes, of one client pipeline. No command overtakes an earlier one in a shard that both
+/// use (docs/internals/pipelines.md, "Pipelines across shards").
 ///
 /// The commands run in rounds, one after the other. A round consists of batches that share no shard and run concurrently, each as one
-/// transaction. A round is planned under one map.
+/// transaction. Each round is planned with one version of the cluster map.
 final class PipelineRun {
     private struct Batch {
-        /// The batch's commands, as ascending indexes into `commands`.
+        /// The batch's commands, as ascending indexes into the pipeline's `commands`.
         var commandIndexes: [Int]
         var shards: Set<String>
-        /// The kind of command that may join the batch. Nil if its command has to run alone.
+        /// The kind that all commands of the batch share. Nil if the batch holds one command that has to run alone.
         let kind: BatchKind?
         /// Whether one of the batch's shards does not answer. Commands that use only healthy shards do not join such a batch.
         let hasSilentShard: Bool
@@ -25,31 +25,34 @@ final class PipelineRun {
         /// Whether the batch's commands differ in the shards that they use.
         var hasMixedShards: Bool = false
         /// Whether a read in the batch combines keys of several shards, as `SINTER` does. The coordinator then executes all of the batch's
-        /// commands itself, and fetches their elements page by page.
+        /// commands itself, and has to fetch the elements of their collections page by page.
         var runsAtCoordinator: Bool = false
-        /// Whether the batch has a read that the shards can execute themselves, and that may use a collection's elements. Such a read is
-        /// not batched with one that `runsAtCoordinator`, since its elements would then have to be fetched.
+        /// Whether the batch has a read of a collection's elements that the shards can execute themselves. Such a read is kept out of
+        /// batches that run at the coordinator, which would have to fetch those elements over the network.
         var readsElements: Bool = false
     }
 
     private static let batchBytesMax: Int = 1 << 20
-    /// How long a batch that `runsAtCoordinator` should take at most. After a conflict, it keeps all its keys locked for that whole time.
+    /// The target duration of a batch that the coordinator executes itself. It is kept short, since the retry after a conflict holds locks
+    /// on all of the batch's keys for that long.
     private static let runTimeMax: TimeSpan = .milliseconds(500)
 
     private let commands: [PipelinedCommand]
     private let connection: ConnectionID
     private let router: Router
     private let coordinator: Coordinator
-    /// The index from which all commands are reads of one shard each. Those need no batches, since each shard keeps their order.
+    /// The index in `commands` from which every command is a read of a single shard. Those reads are sent without batching, since each
+    /// shard keeps their order.
     private let firstPlainReadIndex: Int
     private var waiting: Deque<Int>
     private var runningBatchCount: Int = 0
-    /// The most commands that a batch may have. A refusal halves the limit, until the command that causes it stands alone, and a success
-    /// doubles it.
+    /// The most commands that a batch may have. Each failed batch halves the limit, until the command that causes the failure runs alone.
+    /// Each success doubles it.
     private var batchSizeMax: Int
-    /// The most commands in a batch that `runsAtCoordinator`. The limit grows only while such batches finish within `runTimeMax`.
+    /// The most commands in a batch that the coordinator executes itself. The limit grows while such batches finish within
+    /// `coordinatorBatchTimeTarget`, and shrinks otherwise.
     private var coordinatorBatchSizeMax: Int = 2
-    /// Whether `advance` is running. A round can finish while it is being started, and this flag keeps `advance` from recursing.
+    /// Whether `startReadyCommands` is running. A batch can finish synchronously and call it again, and this flag prevents that recursion.
     private var isStarting: Bool = false
 
     init(_ commands: [PipelinedCommand], of connection: ConnectionID, _ router: Router, _ coordinator: Coordinator) {
@@ -76,7 +79,8 @@ final class PipelineRun {
         isStarting = false
     }
 
-    /// Plans the next round. It takes commands from `waiting`, up to the first one that has to wait for an earlier command's answer.
+    /// Takes the unsent commands that can start now, up to the first one that has to wait for an earlier command's answer. `plain` are the
+    /// indexes of single-shard reads, which need no batch.
     private func takeRound() -> (batches: [Batch], plain: [Int]) {
         invariant(runningBatchCount == 0, "a round begins only after all batches of the previous one have finished")
         let layout: ShardLayout = coordinator.layout()
@@ -98,7 +102,8 @@ final class PipelineRun {
         return (batches, plain)
     }
 
-    /// Returns a batch of this command and the `earlier` batches that share a shard with it, or nil if they can't be one transaction.
+    /// Merges the command at `index` with the `earlier` batches, which each share a shard with it. Returns nil if they can't run as one
+    /// transaction.
     private func batch(of index: Int, in shards: Set<String>, joining earlier: [Batch], _ layout: ShardLayout) -> Batch? {
         let command: Command = commands[index].command
         var batch = Batch(
@@ -128,8 +133,8 @@ final class PipelineRun {
         return command.operation is any SplitsByShard
     }
 
-    /// Returns the shards that the command may use. A key that is moving counts for both its shards, and a `SORT` pattern counts for all
-    /// shards.
+    /// Returns the shards that the command might use. For a key that is moving, that is both its old and its new shard. For a `SORT` with a
+    /// key pattern, it is all shards.
     private func shards(of index: Int, _ layout: ShardLayout) -> Set<String> {
         let command: Command = commands[index].command
         if command.asTransaction?.commands.contains(where: { $0.operation?.hasKeyPatterns == true }) == true {
@@ -147,8 +152,8 @@ final class PipelineRun {
             router.execute(.command(command), connection: connection) { [self] in finish(batch, with: $0, startedAt: startedAt) }
         }
         guard batch.hasMixedShards, batch.kind != .reads else { return send() }
-        // Check first that every shard answers. If one were down, the prepares would keep the keys of all commands locked, also of those
-        // that do not use that shard.
+        // Check first that every shard answers. If one were down, the undecided transaction would keep all of the batch's keys locked, even
+        // those of commands that do not use that shard.
         let holders = Set<String>(command.usedKeys.compactMap(coordinator.layout().servingShard))
         coordinator.links.checkAvailability(holders.sorted(), asksAll: true) { [self] failure in
             if let failure { finish(batch, with: failure, startedAt: startedAt) } else { send() }
@@ -175,8 +180,8 @@ final class PipelineRun {
         advance()
     }
 
-    /// After a timeout on locked keys, fails the waiting commands that use the batch's keys. The shards do answer, so commands on other
-    /// keys go on.
+    /// After a batch has timed out on locked keys, fails the unsent commands that use any of its keys. Commands on other keys go on, since
+    /// the shards themselves are responsive.
     private func refuseWaiting(onKeysOf batch: Batch, _ reply: ServiceReply) {
         let keys = Set(batch.commandIndexes.flatMap { commands[$0].command.usedKeys })
         for index in exchange(&waiting, with: []) {

@@ -3,19 +3,20 @@ import DecreeReplica
 import DecreeRows
 import DecreeShardState
 
-/// Prefetches the neighbours of the elements that a command across shards looks up, so that not every look-up costs a round trip. The more
-/// often the command misses in a collection, the more neighbours are fetched.
+/// Prefetches the neighbours of the collection elements that a command at the coordinator looks up, so that not every look-up costs a round
+/// trip. The more cache misses the command has in a collection, the more neighbours are fetched.
 struct ReadAhead {
-    /// How many misses in a collection cause no read-ahead. Most commands look up only a few elements, and should not pay for others.
+    /// Read-ahead in a collection begins only after this many cache misses. Most commands look up only a few elements, and should not pay
+    /// for prefetching.
     private static let missesBeforeReadAhead: Int = 3
     /// Only a look-up of at most this many elements causes read-ahead. A command that asks for more is already reading in pages.
     private static let lookUpSizeMax: Int = 16
     private static let elementsPerPageSteps: [Int] = [128, 1024, 4096]
     private static let bytesMax: Int = 32 << 20
-    /// The memory that an element takes in addition to its subkey and value.
+    /// The memory that a cached element takes in addition to its key and value.
     private static let elementOverheadBytes: Int = 80
 
-    /// The cached elements of each collection, by the collection's number in the `CrossShardView`.
+    /// The cached elements of each collection, by the id that the `CrossShardRowView` has given the collection.
     private var cachedElements: [UInt64: KnownElements] = [:]
     private var missCounts: [UInt64: Int] = [:]
     private var byteCount: Int = 0
@@ -25,8 +26,8 @@ struct ReadAhead {
         cachedElements[number]?.elements(in: range, limit: limit).map { .values($0.flatMap { [$0.subkey, $0.value] }) }
     }
 
-    /// Counts a miss, and returns the pages to prefetch together with the look-up of `range`. `number` identifies the collection in the
-    /// view, and `id` in its shard.
+    /// Counts a cache miss, and returns the pages of neighbouring elements to fetch together with `range`. `number` is the collection's id
+    /// in the `CrossShardRowView`, and `id` is its id in its own shard.
     mutating func pages(beside range: ElementRange, of number: UInt64, id: UInt64, limit: Int) -> [ElementPage] {
         guard limit <= Self.lookUpSizeMax, byteCount < Self.bytesMax else { return [] }
         missCounts[number, default: 0] += 1

@@ -3,12 +3,14 @@ import DecreeRows
 import DecreeShardState
 import DecreeSharding
 
-/// Records which shard serves which keys, for one attempt of a transaction. While keys move, that may be another shard than the map names,
-/// and the record may be outdated. A shard that does not have the keys refuses, and the next attempt gets a new layout.
+/// Records which shard serves which keys, for one attempt of a transaction. During a split or a merge, that can differ from the owner in
+/// the cluster map, and the record can become outdated. A shard that no longer has the keys then refuses the attempt, and the next attempt
+/// gets a new layout.
 final class ShardLayout {
     let cluster: ClusterDescription
     private let routes: [KeyRoutes.Route]
-    /// The name of the serving shard, by the index of the route. It is cached so that an attempt never sees a key in two shards.
+    /// The name of the shard that serves each key range, by index in `routes`. It is fixed at first use, so that a key which moves
+    /// meanwhile does not appear in two shards within one attempt.
     private var servingShardByRoute: [Int: String] = [:]
 
     init(_ cluster: ClusterDescription, routes: [KeyRoutes.Route]) {
@@ -36,7 +38,7 @@ final class ShardLayout {
         return low < routes.count && routes[low].keys.contains(key) ? low : nil
     }
 
-    /// The lowest key that a shard owns. Its shard stands in for a command without keys.
+    /// The lowest key that any shard owns. A command without keys is sent to this key's shard.
     var firstKey: Key { routes[0].keys.lower }
 
     /// Returns the name of the shard that serves the key, or nil if no shard owns it.
@@ -47,7 +49,8 @@ final class ShardLayout {
         Dictionary(routes.indices.map { (servingShard(at: $0), [KeyBounds(routes[$0].keys)]) }, uniquingKeysWith: +)
     }
 
-    /// Finds out which shards serve those of `keys` that are moving. Nil stands for all keys. `completion` gets nil, or the failure.
+    /// For those of `keys` that are moving between shards, finds out which shard serves them now. With nil, it does so for all moving keys.
+    /// `completion` gets nil on success, and otherwise the failure.
     func locate(_ keys: Set<Key>?, completion: @escaping (ServiceReply?) -> Void) {
         let indices: [Int] = keys.map { Set($0.compactMap(routeIndex)).sorted() } ?? Array(routes.indices)
         let moving: [ArrivingShard] = indices.compactMap { routes[$0].arrivingShard }.filter { !$0.hasArrived }

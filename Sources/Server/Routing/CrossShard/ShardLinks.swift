@@ -4,19 +4,20 @@ import DecreeReplica
 import DecreeShardState
 
 /// Sends a coordinator's requests to shards by name, and tracks which shards are *silent*: they have had requests in flight for a while,
-/// and have answered none. It never follows moved keys to another shard, since a recovery has to ask the very shard that got the prepare.
+/// and have answered none. It never redirects a request after keys have moved, since the recovery of a transaction has to ask the same
+/// shard that got the prepare.
 final class ShardLinks {
     private struct Link {
         var supportsTransactions: Bool = false
         var inFlightCount: Int = 0
-        /// Since when requests have been in flight without any outcome. Nil after the last one in flight has had its outcome.
+        /// Since when the shard has had requests in flight without answering any. Nil once it has answered the last one.
         var silentSince: Instant?
         var lastReadDuration: TimeSpan = .zero
         var renewalsInFlight: Int = 0
     }
 
-    /// After this time without an outcome, a shard counts as silent, and has to answer a read before it gets a prepare. A prepare for a
-    /// shard that is down would keep the other shards' keys locked until it is back.
+    /// After this time without an answer, a shard counts as unresponsive, and has to answer a test read before it is sent a prepare. A
+    /// prepare for a shard that is down would keep the transaction's keys in the other shards locked until it is back.
     static let silenceMax: TimeSpan = .milliseconds(500)
 
     let clock: RouterClock
@@ -35,8 +36,8 @@ final class ShardLinks {
 
     func supportsRenewals(_ shard: String) -> Bool { executor(shard)?.featureLevel ?? 0 >= FeatureLevel.v4.rawValue }
 
-    /// Renews the transaction's locks or prepare in this shard, by an empty read that names it. The answer also keeps the shard from
-    /// counting as silent while another request waits there.
+    /// Renews the transaction's locks or prepare in this shard, by sending an empty read that carries the transaction's id. The answer also
+    /// shows that the shard is responsive while another request is still waiting there.
     func renew(_ id: TransactionID, at shard: String) {
         guard !isSilent(shard) || links[shard]?.renewalsInFlight == 0 else { return }
         var renewal = PartRead()
@@ -59,8 +60,8 @@ final class ShardLinks {
         }
     }
 
-    /// Checks that the shards support transactions and answer. `completion` gets nil, or the first failure. Only shards that are in doubt
-    /// are sent a test read, unless `asksAll` is set.
+    /// Checks that the shards support two-phase commit and are responsive. `completion` gets nil, or the first failure. A test read goes
+    /// only to shards that have stopped answering or whose support is unknown, or to all shards with `asksAll`.
     func checkAvailability(_ shards: [String], asksAll: Bool = false, completion: @escaping (ServiceReply?) -> Void) {
         let doubted: [String] = shards.filter { shard in
             let takesPart: Bool =

@@ -1,7 +1,8 @@
 import DecreePaxos
 import DecreeReplica
 
-/// Waits until all shards of a write answer, before the write enters the `KeyQueues`.
+/// Holds back a write of which one shard does not answer, until all its shards do. Only then does the write join the coordinator's per-key
+/// queues.
 final class ShardProbe: CoordinatedTask {
     private let write: KeyQueues.Write
     private let coordinator: Coordinator

@@ -6,9 +6,9 @@ import DecreeShardState
 /// A transaction, split into one independent transaction for each shard. That is possible if no shard's commands need another shard's keys.
 struct SplitTransaction {
     private enum OutcomeSource {
-        /// The outcome is that of the command at `index` in this shard's transaction.
+        /// The command ran in one shard. Its outcome is at `index` among that shard's outcomes.
         case one(shard: String, index: Int)
-        /// The command was split by key, and its outcome is merged from the outcomes at these positions.
+        /// The command was split over several shards. Its outcome is merged from those of its parts, each given by shard and index.
         case split(FanOutCommand, [(shard: String, index: Int)])
     }
 
@@ -17,7 +17,7 @@ struct SplitTransaction {
     /// Where to find the outcome of each command of the original transaction.
     private var outcomeSources: [OutcomeSource] = []
 
-    /// Fails if a command reads in one shard what it needs in another, or if no shard owns one of the keys.
+    /// Returns nil if a command can't be split because it needs one shard's data in another, or if no shard owns one of the keys.
     init?(_ whole: Transaction, _ layout: ShardLayout) {
         for watched in whole.conditions {
             guard let shard = layout.servingShard(of: watched.key) else { return nil }

@@ -4,14 +4,14 @@ import DecreePaxos
 import DecreeReplica
 import DecreeShardState
 
-/// Why an attempt has not finished its command. Unless it is `final`, nothing has happened.
+/// Why an attempt at a command across shards did not succeed. In every case but `finalReply`, nothing has happened, and it can be retried.
 enum Setback {
     /// Another command has changed or locked a key.
     case conflict
-    /// A shard has refused for now: it does not have the keys, takes no locks at the moment, or wants a higher transaction number. The
-    /// command is retried after a delay, and gets this reply if it runs out of time.
+    /// A shard has refused temporarily: the keys have moved, it grants no locks at the moment, or the transaction's number is too low. The
+    /// command is retried after a delay, and gets this reply if its deadline passes.
     case retryLater(ServiceReply)
-    /// These shards do not answer. The command waits for them without holding a thread, a position in a queue or a lock.
+    /// These shards do not answer. The command gives up its thread, its locks and its position in the write queues, and waits for them.
     case silentShards([String])
     /// The command ends with this reply.
     case final(ServiceReply)
@@ -25,17 +25,19 @@ enum Setback {
     }
 }
 
-/// One attempt at a two-phase commit, under a transaction id of its own. It may lock keys first, and ends with `commit` or `release`.
+/// One attempt at a two-phase commit, under a transaction id of its own. It may lock keys first, and ends with `prepareAndCommit` or
+/// `releaseLocks`.
 final class TransactionAttempt {
     typealias ShardTransaction = (transaction: Transaction, ranges: [KeyBounds])
 
     let id: TransactionID
     let layout: ShardLayout
     private let coordinator: Coordinator
-    /// The shards that were asked for locks. A lock is no promise to commit, so it can be released at any time before the prepares.
+    /// The shards that were asked for locks. Unlike a prepare, a lock can be released at any time, since it is no promise to commit.
     private var lockedShards: [String] = []
     private(set) var hasPrepared: Bool = false
-    /// The participants whose prepares are undecided. Empty again once the votes have decided, or the attempt has given up on them.
+    /// The shards that were sent a prepare, while the transaction's outcome is open. Empty once the votes have decided it, or once a vote
+    /// has been lost.
     private var undecidedParticipants: [String] = []
 
     /// How long locks last unless they are renewed. It is short, since they keep other commands waiting if this node fails.
@@ -54,11 +56,12 @@ final class TransactionAttempt {
     /// The shards that may hold this attempt's locks or undecided prepares.
     var shards: [String] { hasPrepared ? undecidedParticipants : lockedShards }
 
-    /// Tells the shards' leaders that the coordinator is alive, so that they neither end its locks nor begin a recovery.
+    /// Tells the shards' leaders that this attempt is still alive. Otherwise they would release its locks, or decide the prepared
+    /// transaction without the coordinator.
     func renew() { for shard in shards { links.renew(id, at: shard) } }
 
     /// Takes the locks shard by shard, in the order of the shards' names, so that transactions can't deadlock. A leader below feature level
-    /// 4 ignores renewals. So its locks are requested for long enough to cover the later shards' locks and `runTime`.
+    /// 4 can't renew locks. So it is asked for a longer lifetime, which covers locking the remaining shards and running the command.
     func lock(_ locks: [String: ReadWriteSet], runTime: TimeSpan, completion: @escaping (Setback?) -> Void) {
         guard let shard = locks.keys.min(), let readWriteSet = locks[shard] else { return completion(nil) }
         invariant(!hasPrepared && lockedShards.last ?? "" < shard, "locks come before the prepares, in the order of the shards")
@@ -87,7 +90,7 @@ final class TransactionAttempt {
     }
 
     /// Sends all prepares at the same time, and commits if every shard votes yes. `committed` gets each shard's outcomes. With `mayWait`,
-    /// the prepare in the last shard by name may wait for locked keys instead of being refused.
+    /// the last shard in name order waits for locked keys instead of voting no. Only that shard can wait without risking a deadlock.
     func commit(
         _ parts: [String: ShardTransaction], mayWait: Bool, committed: @escaping ([String: [Outcome]]) -> Void,
         failed: @escaping (Setback) -> Void
@@ -133,8 +136,8 @@ final class TransactionAttempt {
         }
     }
 
-    /// Sends the commits, and calls `committed` once all outcomes are known. They normally came with the votes (`known`), so the client
-    /// need not wait. Only a long command's outcomes come with the reply to its commit.
+    /// Sends the commits, and calls `committed` once every shard's outcomes are known. Normally they all came with the votes (`known`), so
+    /// the client need not wait for the commits. Only a command so long that it is applied in steps has its outcomes in the commit's reply.
     private func sendCommits(
         _ parts: [String: ShardTransaction], _ slots: [PreparedSlot], _ known: [String: [Outcome]],
         committed: @escaping ([String: [Outcome]]) -> Void,

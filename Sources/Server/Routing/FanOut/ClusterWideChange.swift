@@ -6,8 +6,9 @@ import DecreeSharding
 
 /// Carries out a flush, or a change of the function libraries, in every shard that serves keys. It is atomic within each shard.
 ///
-/// A new shard needs the change only if its source had handed the keys over before it applied the change. Otherwise the copy includes it.
-/// A shard into which others are merged gets it last. Otherwise keys could reach it between its own flush and that of their former shard.
+/// A shard that is being split off gets the change separately only if its keys had already been handed over when the old shard applied it.
+/// Otherwise the data that is copied to it includes the change. A shard into which others are being merged gets the change last. If it were
+/// flushed first, it could still receive keys from a shard that has not been flushed yet.
 final class ClusterWideChange {
     private let mutation: Mutation
     private let cluster: ClusterDescription
@@ -17,10 +18,11 @@ final class ClusterWideChange {
     private let completion: (ServiceReply) -> Void
     private var replies: [ServiceReply] = []
     private var unfinishedCount: Int = 0
-    /// The ordinals of the merge targets, which get the change last, each with its `mayBeApplied`.
+    /// The shards into which others are being merged, by index in `cluster.shards`. They get the change after all other shards. Each value
+    /// says whether the shard may already have received the change with its keys.
     private var postponedMergeTargets: [Int: Bool] = [:]
 
-    /// The change waits at most `timeMax` for a hand-over.
+    /// `timeMax` limits how long the change is retried while keys are being handed over between shards.
     init(
         _ mutation: Mutation, cluster: ClusterDescription, timeMax: TimeSpan, clock: RouterClock,
         executor: @escaping (ShardID) -> any CommandExecutor, completion: @escaping (ServiceReply) -> Void
@@ -39,8 +41,8 @@ final class ClusterWideChange {
         finishShard(nil)
     }
 
-    /// Applies the change in these shards, and postpones it in merge targets. `mayBeApplied` says that their source has applied the change,
-    /// so the keys that they were sent may already include it.
+    /// Applies the change in these shards. A shard into which others are being merged is postponed until the end. `mayAlreadyBeApplied`
+    /// says that these shards were split off one that has applied the change, so their copied data may include it.
     private func begin(in shards: [ShardDescription], mayBeApplied: Bool) {
         for shard in shards {
             if cluster.history.isTarget(shard), let ordinal = cluster.shards.firstIndex(of: shard) {
@@ -57,8 +59,8 @@ final class ClusterWideChange {
             switch reply {
             case .keysElsewhere: retry(or: .keysMoving(to: shard.name)) { [self] in apply(in: shard, mayBeApplied: mayBeApplied) }
             case .outcome(.failed(.noLibrary)) where mayBeApplied: forwardToReceivers(of: shard, after: .outcome(.done))
-            // The receivers get the change even if this shard has refused it, since it may be the retry of a change that reached only this
-            // shard.
+            // Forward the change to the shards that were split off this one, even if this one has refused it. The client may be retrying a
+            // change that reached only this shard the first time.
             case .outcome: forwardToReceivers(of: shard, after: reply)
             case .failed: finishShard(reply)
             }
@@ -85,8 +87,8 @@ final class ClusterWideChange {
         }
     }
 
-    /// Sends a change of libraries to a shard that is still waiting for its keys, and ignores a failure. The copy alone might not bring the
-    /// change: a source of release 0.2.0 copies the libraries only at the start, and a split may be given up.
+    /// Sends a change of the function libraries to a new shard that is still waiting for its keys, and ignores a failure. The split itself
+    /// might not bring the change: release 0.2.0 copies the libraries only when a split starts, and a split can be cancelled.
     private func offerLibraryChange(to receiver: ShardDescription) {
         unfinishedCount += 1
         executor(receiver.id).execute(.mutation(mutation.idempotentForm), isLocal: false) { [self] _ in finishShard(.outcome(.done)) }
@@ -116,15 +118,15 @@ extension Mutation {
         if case .write(let write) = self { write.isFlush } else if case .changeLibraries = self { true } else { false }
     }
 
-    /// An idempotent form of this mutation, for a shard that may already have received the change with its keys.
+    /// A form of this mutation that is safe to apply twice. A new shard may already have received the change with the data of its split.
     fileprivate var idempotentForm: Mutation {
         if case .changeLibraries(.load(let libraries, .append)) = self { .changeLibraries(.load(libraries, .replace)) } else { self }
     }
 }
 
 extension KeyTransfers {
-    /// Whether these keys stay in the shard: it serves them, no transfer gives any of them away, and no hand-over of other keys is in
-    /// progress.
+    /// Whether the shard is sure to keep these keys: it serves them, no split or merge is moving them away, and it is not in the middle of
+    /// handing over other keys.
     func leavesInPlace(_ keys: [[UInt8]]) -> Bool {
         keys.allSatisfy(serves)
             && all.allSatisfy { $0.receiver == nil || $0.stage != .handingOver && !keys.contains(where: $0.keys.contains) }

@@ -4,13 +4,13 @@ import DecreeReplica
 import DecreeRows
 import DecreeShardState
 
-/// A command for keys of several shards, split into one command (a `Part`) for each shard. It also merges their outcomes into one. Each
-/// part is atomic within its shard, but the whole command is not.
+/// A command for keys of several shards, split into one command for each shard. It also merges their replies into one. Each part is atomic
+/// within its shard, but the whole command is not.
 struct FanOutCommand {
     struct Part {
         let ordinal: Int
         let command: Command
-        /// The positions of this part's keys in the whole command.
+        /// The indexes that this part's keys have in the original command's list of keys.
         let positions: [Int]
     }
 
@@ -21,7 +21,7 @@ struct FanOutCommand {
     let isMutation: Bool
     private let keyCount: Int
 
-    /// Fails if the command can't be split, because it has to be atomic as a whole. `ordinals` names the owning shard of each key.
+    /// Returns nil if the command has to be atomic as a whole, and so can't be split. `ordinals` has the index of each key's shard.
     init?(_ command: Command, keys: [[UInt8]], ordinals: [Int]) {
         invariant(keys.count == ordinals.count, "every key has a shard")
         let operation: (any SplitsByShard)? = command.operation as? any SplitsByShard
@@ -40,7 +40,7 @@ struct FanOutCommand {
         }
     }
 
-    /// Sends each part to its shard, and merges the replies. `shards` is indexed by ordinal.
+    /// Sends each part to its shard, and merges the replies. Each part's `shardOrdinal` is an index into `shards`.
     func execute(at shards: [any CommandExecutor], isLocal: Bool, completion: @escaping (ServiceReply) -> Void) {
         gather(parts.count) { index, done in
             shards[parts[index].ordinal].execute(parts[index].command, isLocal: isLocal, completion: done)
@@ -49,7 +49,7 @@ struct FanOutCommand {
         }
     }
 
-    /// Merges the answers of all parts, which come in the order of `parts`.
+    /// Merges the shards' replies into the reply to the whole command. `replies` is in the order of `shardParts`.
     func merged(_ replies: [ServiceReply]) -> ServiceReply {
         switch replyForm {
         case .values: mergedItems(replies, as: Outcome.values) { if case .values(let values) = $0 { values } else { nil } }

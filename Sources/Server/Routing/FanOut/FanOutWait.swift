@@ -4,17 +4,17 @@ import DecreeReplica
 import DecreeRows
 import DecreeShardState
 
-/// The wait of a blocking command, such as `BLPOP`, for keys of several shards. It joins the queue at each shard's leader, until one of
-/// them answers.
+/// The wait of a blocking command, such as `BLPOP`, whose keys lie in several shards. It queues at the leader of each of those shards, and
+/// ends when the first one answers.
 struct FanOutWait {
-    /// How long a newly blocked client waits for the other leaders' answers after the first one. It is kept short, since the client is in
-    /// no leader's queue meanwhile.
+    /// A client's first wait needs an answer from every shard's leader. This is how long it waits for the rest after the first has
+    /// answered. It is short, since the client has left all leaders' queues by then.
     private static let answerTimeMax: TimeSpan = .milliseconds(500)
 
-    /// The requests for each shard. `wait` is nil if the command is a `StopAwaiting`, which only ends a wait.
+    /// For each shard, the request that starts the wait and the one that cancels it. `wait` is nil if the command only cancels a wait.
     private var parts: [(ordinal: Int, wait: AwaitElements?, stop: StopAwaiting)] = []
 
-    /// Fails unless the command is an `AwaitElements` or a `StopAwaiting`. `ordinals` names the owning shard of each key.
+    /// Returns nil unless the command starts or cancels a blocking wait. `ordinals` has the index of each key's shard.
     init?(_ command: Command, ordinals: [Int]) {
         let whole: AwaitElements? = command.operation as? AwaitElements
         guard let arrival = whole?.arrival ?? (command.operation as? StopAwaiting)?.arrival else { return nil }
@@ -27,7 +27,7 @@ struct FanOutWait {
         }
     }
 
-    /// Sends each shard its request, and passes on the reply that ends the wait. `shards` is indexed by ordinal.
+    /// Sends each shard its request, and passes on the reply that ends the wait. Each request's `ordinal` is an index into `shards`.
     func execute(at shards: [any CommandExecutor], clock: RouterClock, completion: @escaping (ServiceReply) -> Void) {
         var answerCount: Int = 0
         var isOver: Bool = false
@@ -35,8 +35,9 @@ struct FanOutWait {
             shards[part.ordinal].execute(.query(.read(part.wait ?? part.stop)), isLocal: false) { reply in
                 guard !isOver else { return }
                 answerCount += 1
-                // Once a newly blocked client gets the reply 0, it ignores keys of a wrong type. So 0 is passed on only after every leader
-                // has given it for its own keys. Any other reply is passed on immediately.
+                // The reply 0 means that the keys have valid types but no elements yet. After it, the client no longer fails on a key of a
+                // wrong type. So on a client's first wait, pass 0 on only once every leader has replied 0 for its own keys. Pass any other
+                // reply on immediately.
                 let isLast: Bool = reply != .outcome(.integer(0)) || part.wait?.hasWaited != false || answerCount == parts.count
                 isOver = isLast
                 if answerCount == 1 { stopOtherWaits(at: shards, besides: part.ordinal) }
@@ -46,8 +47,8 @@ struct FanOutWait {
         }
     }
 
-    /// Ends the wait at all other leaders, which then answer it immediately. They would otherwise reserve elements for a client that no
-    /// longer listens to them.
+    /// Cancels the wait at the leaders of all other shards, which then answer it immediately. Otherwise they would reserve newly pushed
+    /// elements for a client that no longer waits for them.
     private func stopOtherWaits(at shards: [any CommandExecutor], besides ordinal: Int) {
         for other in parts where other.wait != nil && other.ordinal != ordinal {
             shards[other.ordinal].execute(.query(.read(other.stop)), isLocal: false) { _ in }

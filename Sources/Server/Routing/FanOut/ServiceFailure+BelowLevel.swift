@@ -3,7 +3,8 @@ import DecreeReplica
 import DecreeRows
 import DecreeSharding
 
-/// The errors for commands across shards while the cluster is below feature level 3, and so has no such transactions.
+/// The errors for commands that need a transaction across shards, while the cluster is below feature level 3 and so has no such
+/// transactions.
 extension ServiceFailure {
     static let needsOtherShardBelowLevel: ServiceFailure = crossShardBelowLevel("the script uses a key of another shard")
     static let allKeysBelowLevel: ServiceFailure = crossShardBelowLevel("the transaction has a command for all keys")

@@ -4,19 +4,21 @@ import DecreePaxos
 import DecreeReplica
 import DecreeShardState
 
-/// The executor for a range of keys that is moving to its owner, by a split or a merge (docs/internals/moving-keys.md). Other shards serve
-/// the keys until then. This node is not told when they arrive, so commands go through a `KeyRoute`, which asks the shards.
+/// The executor for a range of keys that a split or a merge is moving to a destination shard (docs/internals/moving-keys.md). Another shard
+/// serves the keys until they arrive. This node is not told when that happens, so commands go through a `MovingKeysRoute`, which asks the
+/// shards which one has the keys.
 final class ArrivingShard: CommandExecutor {
     private let ownerExecutor: () -> any CommandExecutor
-    /// The names of the shards on the keys' way, backwards: the owner, its source, that shard's source, and so on.
+    /// The names of the shards through which the keys move, in reverse order: the destination, the shard that sends the keys to it, and so
+    /// on.
     private let shardNames: [String]
     private let route: KeyRoute
-    /// A separate route for local reads, which asks this node's own replicas where the keys are. Those may be behind: if one local read
-    /// went by the leader's answer, a later one could return older data.
+    /// The route for reads from this node's own replicas. It asks those replicas where the keys are, since they can lag behind the leaders.
+    /// If it went by the leaders' answers, a local read could return older data than the one before it.
     private let localRoute: KeyRoute
 
-    /// `holders` return the executors of the shards in `lineage`. `earlier` are the executors that these keys had under the previous map.
-    /// Their commands in flight finish first.
+    /// `holders` has one closure for each shard name, which returns that shard's executor. `earlier` are the executors that served these
+    /// keys under the previous cluster map. Their commands in flight finish before any new one is sent.
     init(
         firstKey: [UInt8], shardNames: [String], holders: [() -> any CommandExecutor], earlier: [ArrivingShard], timeMax: TimeSpan,
         clock: RouterClock
@@ -46,14 +48,14 @@ final class ArrivingShard: CommandExecutor {
 
     var featureLevel: UInt16 { min(ownerExecutor().featureLevel, route.servingExecutor.featureLevel) }
     var hasTable: Bool { ownerExecutor().hasTable && route.servingExecutor.hasTable }
-    // Empty, since each shard on the route reports its own waits.
+    // Empty, since each underlying shard lists its own waiting commands for `DECREE WAITS`.
     var waits: [Wait] { [] }
 
     func execute(_ command: Command, isLocal: Bool, connection: ConnectionID, completion: @escaping (ServiceReply) -> Void) {
         switch command {
-        // Commands on all keys go to the owner: it shows no keys before it serves them, and the former shard leaves out those that it has
-        // handed over. This node's replicas may both leave the keys out for a moment, so a local read first waits until one of them serves
-        // the keys.
+        // Commands on all keys go straight to the destination shard. No key appears twice: the destination hides the moving keys until it
+        // serves them, and the old shard hides them once it has handed them over. For a moment both local replicas can hide them, so a
+        // local read first waits until one of the two serves them.
         case .query(.count), .query(.scan), .query(.randomKey):
             guard isLocal, !localRoute.hasArrived else {
                 return ownerExecutor().execute(command, isLocal: isLocal, connection: connection, completion: completion)
@@ -66,7 +68,8 @@ final class ArrivingShard: CommandExecutor {
         case .query(.read(is StopAwaiting)):
             for former in route.candidateExecutors.dropFirst() { former.execute(command, isLocal: isLocal) { _ in } }
             ownerExecutor().execute(command, isLocal: isLocal, completion: completion)
-        // A long poll may take seconds. So it only locates the keys and then bypasses the route, where other commands would wait for it.
+        // The long poll of a blocking command can take seconds, and would hold up other commands on the route. So use the route only to
+        // find the keys' shard, and send the poll there directly.
         case .query(.read(is AwaitElements)) where !route.hasArrived:
             route.locate { [route] reply in
                 if case .failed = reply {

@@ -4,14 +4,14 @@ import DecreeReplica
 import DecreeShardState
 import DequeModule
 
-/// Routes commands for keys that move to a new shard (docs/internals/moving-keys.md). It sends commands only to a shard that has said that
-/// it serves the keys.
+/// Routes commands for a range of keys that is moving to a new shard (docs/internals/moving-keys.md). It sends commands only to a shard
+/// that has confirmed that it serves the keys.
 ///
-/// It asks the new shard and all its sources in parallel, so only the shard that serves the keys has to be available. A *former shard* is
-/// one of those sources. Once it has handed the keys over, it refuses commands without effect. To keep their order, refused commands wait
-/// for the answers to all commands in flight, and later commands wait behind them.
+/// To find that shard, it asks the new shard and all earlier owners of the keys in parallel, so only the one that serves them has to be
+/// available. An earlier owner that has handed the keys over refuses commands without executing them. To keep the commands in order,
+/// refused ones are resent only after all commands in flight are answered, and later ones wait behind them.
 final class KeyRoute {
-    /// The shard that was found to serve the keys, and the state of its transfers when it said so.
+    /// The shard that was found to serve the keys, and the state of its splits and merges at that moment.
     private struct Location: Equatable {
         let shardIndex: Int
         let transfers: KeyTransfers
@@ -29,14 +29,14 @@ final class KeyRoute {
 
     private struct CandidateShard {
         let executor: () -> any CommandExecutor
-        /// Whether a query for the shard's transfers is in flight, or was answered so recently that the next one has to wait.
+        /// Whether the shard is being asked if it serves the keys, or has answered so recently that it must not be asked again yet.
         var isAsked: Bool = false
-        /// The shard's last answer during the present search for the keys.
+        /// The shard's last reply to the question whether it serves the keys. Nil until it has replied during the present search.
         var answer: ServiceReply?
     }
 
-    /// How long after its last answer a former shard is still assumed to serve the keys. After that the search starts again, since it may
-    /// have handed the keys over and then failed.
+    /// How long after its last answer the keys' old shard is still assumed to serve them. After that, all shards are asked again, since the
+    /// old shard may have handed the keys over and then gone down.
     private static let locationTrustTime: TimeSpan = .milliseconds(1000)
 
     private let name: String
@@ -44,24 +44,25 @@ final class KeyRoute {
     private let isLocal: Bool
     private let clock: RouterClock
     private let timeMax: TimeSpan
-    /// The shards that may serve the keys: the new shard, its source, and so on. Keys never move back, so once a shard has served them, its
-    /// sources are dropped.
+    /// The shards that might serve the keys: first the destination, then the shard that sends the keys to it, and so on. Keys never move
+    /// back, so once a shard is found to serve them, the shards after it in this list are dropped.
     private var candidateShards: [CandidateShard]
-    /// The index in `candidateShards` of the shard that has had the keys from the beginning.
+    /// The index in `candidateShards` of the shard that owned the keys before any move.
     private let originalShardIndex: Int
     private var location: Location?
     private var locationTrustedUntil: Instant = .zero
     /// The requests that have yet to be sent, or sent again, in the order of their arrival.
     private var waitingRequests: Deque<Request> = []
     private var lastNumber: UInt64 = 0
-    /// The number of commands in flight at a former shard.
+    /// The number of commands in flight at a shard that serves the keys until they move on.
     private var inFlightCount: Int = 0
-    /// How many routes of the previous map still have commands for these keys. Nothing is sent until those have finished.
+    /// How many routes from the previous cluster map still have unfinished commands for these keys. This route sends nothing until those
+    /// have finished.
     private var earlierRouteCount: Int = 0
     private var isSendingWaiting: Bool = false
 
-    /// With `isLocal`, the route asks this node's own replicas instead of the leaders. A command that no shard accepts fails after
-    /// `timeMax`.
+    /// With `isForLocalReads`, the route asks this node's own replicas instead of the leaders. A command fails if no shard has accepted it
+    /// within `keyHandOverTimeout`.
     init(
         name: String, firstKey: [UInt8], isLocal: Bool, timeMax: TimeSpan, clock: RouterClock, candidateShards: [() -> any CommandExecutor]
     ) {
@@ -74,22 +75,23 @@ final class KeyRoute {
         originalShardIndex = candidateShards.count - 1
     }
 
-    /// Whether the new shard is known to serve the keys.
+    /// Whether the destination shard is known to serve the keys.
     var hasArrived: Bool { candidateShards.count == 1 }
 
-    /// The shard that was last known to serve the keys.
+    /// The executor of the shard that was last known to serve the keys.
     var servingExecutor: any CommandExecutor { candidateShards[candidateShards.count - 1].executor() }
 
-    /// The shards that may serve the keys, now or later.
+    /// The executors of the shards that might serve the keys, now or later. The destination comes first.
     var candidateExecutors: [any CommandExecutor] { candidateShards.map { $0.executor() } }
 
-    /// Whether commands can go straight to the new shard: the keys have arrived, and no earlier command is left on the route.
+    /// Whether commands can go straight to the destination shard: the keys have arrived there, and no earlier command is waiting or in
+    /// flight on this route.
     var isDirect: Bool { hasArrived && isIdle }
 
     var isIdle: Bool { waitingRequests.isEmpty && inFlightCount == 0 && earlierRouteCount == 0 }
 
-    /// Holds back this route's commands until those on `earlier`, the keys' route under the previous map, have finished. That keeps their
-    /// order.
+    /// Holds back this route's commands until those on `earlier` have finished, so that commands keep their order. `earlier` is the route
+    /// that these keys had under the previous cluster map.
     func queueBehind(_ earlier: KeyRoute) {
         earlierRouteCount += 1
         earlier.locate { [self] _ in
@@ -113,8 +115,8 @@ final class KeyRoute {
         sendWaitingRequests()
     }
 
-    /// Sends the waiting requests, or searches for the keys if their shard is unknown. A shard may answer before its `execute` returns,
-    /// which calls this again. That call does nothing, and the running loop goes on instead.
+    /// Sends the waiting requests, or first searches for the shard that serves the keys. A shard can answer synchronously, which calls this
+    /// function again. The nested call returns immediately, and the outer loop carries on.
     private func sendWaitingRequests() {
         guard !isSendingWaiting else { return }
         isSendingWaiting = true
@@ -135,11 +137,11 @@ final class KeyRoute {
         }
     }
 
-    // MARK: Commands at a former shard
+    // MARK: Sending commands to the keys' old shard
 
     private func send(_ request: Request, to location: Location) {
-        // The shard has refused this request before, and its transfers have not changed since. So the refusal was about other keys, which a
-        // script may use, and a retry would not help.
+        // Do not resend a request that this shard has already refused, if its splits and merges have not progressed since. The shard still
+        // serves this route's keys, so the refusal was about some other key that a script uses.
         guard request.refusingLocation != location else { return request.completion(.keysElsewhere) }
         inFlightCount += 1
         candidateShards[location.shardIndex].executor().execute(request.command, isLocal: isLocal, connection: request.connection) {
@@ -158,7 +160,8 @@ final class KeyRoute {
         if reply == .keysElsewhere {
             var request = request
             request.refusingLocation = asked
-            // Requeue the request in the order of arrival. Refusals come in another order: a read is refused sooner than an earlier write.
+            // Requeue the request at its position in the order of arrival. Refusals can come out of order, since a read is refused faster
+            // than an earlier write.
             waitingRequests.insert(request, at: waitingRequests.firstIndex { $0.number > request.number } ?? waitingRequests.count)
         } else {
             request.completion(reply)
@@ -166,14 +169,14 @@ final class KeyRoute {
         sendWaitingRequests()
     }
 
-    // MARK: Finding the keys
+    // MARK: Finding the shard that serves the keys
 
     private func askWhetherServing(_ holder: Int) {
         candidateShards[holder].isAsked = true
         candidateShards[holder].executor().execute(.query(.transfers), isLocal: isLocal) { [self] reply in
             guard holder < candidateShards.count else { return }
-            // A new shard that has recorded no transfer yet refuses no key, although it has none. So `serves` counts only for the original
-            // shard, or for one with an incoming transfer.
+            // A new shard whose split has not started yet claims to serve every key, although it has none. So trust `serves` only from the
+            // keys' original owner, or from a shard that has recorded an incoming move.
             if let transfers = reply.transfers, holder == originalShardIndex || transfers.incoming != nil, transfers.serves(firstKey) {
                 recordLocation(Location(shardIndex: holder, transfers: transfers))
             } else {
@@ -196,9 +199,9 @@ final class KeyRoute {
         candidateShards[holder].answer = reply
         let now = clock.now()
         if candidateShards.allSatisfy({ $0.answer != nil }) { refuseWaiting(at: now) }
-        // Ask this shard again after a delay that grows with the wait: a hand-over takes a few round trips, but another shard's timeout
-        // takes seconds. The timer holds `self` strongly, since after a new map nothing else may, and the waiting commands still need their
-        // answers.
+        // Ask this shard again after a delay that grows with the time already waited: handing keys over takes a few round trips, but
+        // waiting for an unreachable shard takes seconds. The timer captures `self` strongly, since a new cluster map can drop this route
+        // while commands still wait on it.
         clock.runAfter(max(RouterClock.retryDelay, (now - first.arrivedAt) / 8)) { [self] in
             guard holder < candidateShards.count else { return }
             candidateShards[holder].isAsked = false
@@ -206,8 +209,8 @@ final class KeyRoute {
         }
     }
 
-    /// Fails waiting requests after no shard has said that it serves the keys. If a shard can't be reached, all of them fail. Otherwise the
-    /// keys are being handed over, and only those fail that have waited for `timeMax`.
+    /// Fails waiting requests after all shards have replied and none serves the keys. If a shard was unreachable, all requests fail.
+    /// Otherwise the keys are between two shards, and only requests that have waited for `keyHandOverTimeout` fail.
     private func refuseWaiting(at now: Instant) {
         let failure = candidateShards.lazy.compactMap(\.answer).first { $0.transfers == nil }
         let refused = Array(waitingRequests.prefix { failure != nil || $0.arrivedAt + timeMax <= now })

@@ -5,8 +5,8 @@ import DecreeShardState
 import DecreeSharding
 
 extension KeyRoutes {
-    /// Tests whether the keys of the `doubted` shards can be read, with one read along each route that may lead to one of them.
-    /// `completion` gets the doubted shards whose routes gave no answer in time.
+    /// Tests whether the keys of the `doubted` shards can be read, with one read for each key range that involves one of them. `completion`
+    /// gets the doubted shards for which such a read did not succeed within `timeout`.
     func probe(_ doubted: Set<ShardID>, within timeout: TimeSpan, _ clock: RouterClock, completion: @escaping (Set<ShardID>) -> Void) {
         let probed: [Route] = routes.filter { !doubted.isDisjoint(with: $0.shardPath) }
         var unanswered = Set<Int>(probed.indices)
@@ -31,11 +31,13 @@ extension KeyRoutes {
         if let arriving = route.arrivingShard, !arriving.hasArrived { return arriving.locate(completion: completion) }
         guard let owner = route.shardPath.last else { return completion(.keysElsewhere) }
         let inherited: [InheritedRange] = unconfirmedInheritedRanges.filter { route.keys.contains($0.firstKey) }
-        // The test read names no keys, so that it can't wait for a lock.
+        // If there is no move of these keys to confirm, any answer from their shard is enough. The test read names no keys, so that no lock
+        // can delay it.
         guard route.arrivingShard != nil || !inherited.isEmpty else {
             return shardExecutor(owner).execute(.query(.read(CountExisting(keys: []))), isLocal: false, completion: completion)
         }
-        // Ask the owner whether it serves the keys. It may have lost all its replicas since they arrived, and be waiting for them again.
+        // Ask the owning shard whether it serves the keys. It may have lost all its replicas since the keys moved in, and be waiting to
+        // receive them again.
         shardExecutor(owner).execute(.query(.transfers), isLocal: false) { [self] reply in
             guard let transfers = reply.transfers else { return completion(reply) }
             unconfirmedInheritedRanges.removeAll { inherited.contains($0) && transfers.serves($0.firstKey) }
@@ -43,7 +45,7 @@ extension KeyRoutes {
         }
     }
 
-    /// Maps each shard that this node has not yet seen to serve all its keys to the shard from which it gets them.
+    /// For each shard that this node has not yet seen serving all its keys, the shard from which it receives them.
     var awaitedSources: [ShardID: ShardID] {
         routes.reduce(into: Dictionary(unconfirmedInheritedRanges.map { ($0.owner, $0.source) }) { $1 }) { sources, route in
             guard route.arrivingShard?.hasArrived == false, let owner = route.shardPath.last else { return }

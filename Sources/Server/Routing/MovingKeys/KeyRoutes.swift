@@ -5,45 +5,50 @@ import DecreeRows
 import DecreeShardState
 import DecreeSharding
 
-/// Knows to which executor a router has to send each key, also while keys move between shards and the map changes. A *route* is a range of
-/// keys, with the shards through which it has passed or will pass.
+/// Tells the router which executor to use for each key, even while keys move between shards and the cluster map changes. A *route* is a
+/// range of keys, with the shards that have held it or will hold it.
 ///
-/// A *lane* is an index into `laneExecutors`. Each shard has the lane with its ordinal. A shard into which others are merged has further
-/// lanes, since its keys may still be in several shards. Each of those is used until its keys are known to have arrived.
+/// `keyRangeExecutors` begins with one executor for each shard, at that shard's index in the cluster map (its *ordinal*). A shard into
+/// which others are merged has further executors, since its keys can still lie in several shards. Each of those is used until its keys are
+/// known to have arrived.
 final class KeyRoutes {
     struct Route {
         let keys: KeyRange
-        /// The shards through which the keys pass, in order. The last one is their owner.
+        /// The shards through which splits and merges move these keys, in order. The last one is their owner in the cluster map.
         let shardPath: [ShardID]
-        /// The executor that finds the keys while they move. Nil if they have only one shard, so that commands can go straight to it.
+        /// The executor that finds out which shard serves the keys while they move. Nil if `successiveShards` has only one shard, so that
+        /// commands can go straight to it.
         let arrivingShard: ArrivingShard?
         fileprivate var lane: Int = 0
     }
 
-    /// A range of keys that came from a shard which has since been removed. Its route no longer names that source, but only the owner.
+    /// A range of keys that moved in from a shard which has since been removed from the cluster. That shard is recorded here, since the
+    /// range's route now names only the present owner.
     struct InheritedRange: Hashable {
         let firstKey: Key
         let source: ShardID
         let owner: ShardID
     }
 
-    /// The inherited ranges that no probe has found served yet. Their owner may have lost all its replicas since the keys arrived.
+    /// The key ranges from removed shards that no test read has confirmed as readable yet. They need one, since their owner may have lost
+    /// all its replicas after the keys arrived.
     var unconfirmedInheritedRanges: [InheritedRange] = []
     /// The routes of all key ranges, sorted by key.
     private(set) var routes: [Route] = []
     private(set) var laneExecutors: [any CommandExecutor] = []
-    /// For each shard, by ordinal: its routes if merges have given it several, and otherwise none. The last route uses the shard's own
-    /// lane.
+    /// For each shard, in the order of the cluster map: its routes if merges have given it several, and otherwise an empty slice. The last
+    /// of them uses the shard's own index in `keyRangeExecutors`.
     private var mergedRoutes: [ArraySlice<Route>] = []
-    /// Whether any shard has several routes. It spares each command a look-up in `mergedRoutes` in a cluster without merges.
+    /// Whether merges have given any shard several routes. If not, commands can skip the look-up in `mergeRoutesByShard`.
     private var hasMergedRoutes: Bool = false
-    /// The executor of each shard itself. These do not redirect commands, even if other shards still serve the keys.
+    /// Each shard's own executor. It always sends to that shard, even while a split or a merge has its keys served by another one.
     private(set) var shards: [ShardID: any CommandExecutor] = [:]
     private let clock: RouterClock
 
     init(clock: RouterClock) { self.clock = clock }
 
-    /// Rebuilds the routes for a new map. Commands in flight keep their order. A command waits at most `timeMax` for a hand-over.
+    /// Rebuilds the routes for a new cluster map. Commands in flight keep their order. A command waits at most `keyHandOverTimeout` while
+    /// its keys are being handed over between shards.
     func switchMap(_ cluster: ClusterDescription, executors: [any CommandExecutor], timeMax: TimeSpan) {
         for (shard, executor) in zip(cluster.shards, executors) where shards[shard.id] == nil { shards[shard.id] = executor }
         for shard in cluster.removedShards { shards[shard.id] = RemovedShard() }
@@ -101,7 +106,8 @@ final class KeyRoutes {
         return executor
     }
 
-    /// Returns the index in `laneExecutors` of the executor for this key. `ordinal` is that of the shard that owns the key.
+    /// Returns the index in `keyRangeExecutors` of the executor for this key. `ownerOrdinal` is the index of the key's shard in the cluster
+    /// map.
     func laneIndex(of key: Key, ordinal: Int, isLocal: Bool = false) -> Int {
         guard hasMergedRoutes, let last = mergedRoutes[ordinal].last,
             let route = mergedRoutes[ordinal].first(where: { $0.keys.contains(key) })
@@ -113,8 +119,8 @@ final class KeyRoutes {
         return haveJoined ? ordinal : route.lane
     }
 
-    /// Returns the shards' ordinals in stages, such that keys can still move only to a shard of a later stage. It also starts a search for
-    /// the moving keys, so that the next call knows which have arrived.
+    /// Groups the indexes of all shards into stages, so that keys which are still moving go only from an earlier stage to a later one. It
+    /// also starts to locate the moving keys, so that the next call knows which moves have finished.
     func stagesInMoveOrder(of cluster: ClusterDescription, isLocal: Bool) -> [[Int]] {
         var sources: [ShardID: [ShardID]] = [:]
         for route in routes {
@@ -132,7 +138,8 @@ final class KeyRoutes {
         return stages
     }
 
-    /// Waits until this node's own replicas serve all keys that are being merged into the shard. `completion` gets nil, or the failure.
+    /// Waits until this node's own replicas serve all keys that are being merged into the shard at index `ordinal`. `completion` gets nil
+    /// on success, and otherwise the failure.
     func locateMergedKeys(of ordinal: Int, completion: @escaping (ServiceReply?) -> Void) {
         let moving: [ArrivingShard] = mergedRoutes[ordinal].dropLast().compactMap(\.arrivingShard).filter { !$0.isDirect(isLocal: true) }
         gather(moving.count) { index, done in
@@ -143,8 +150,8 @@ final class KeyRoutes {
     }
 }
 
-/// Stands in for a shard that has been removed from the map. It had no keys and no open transactions left by then. So it acknowledges the
-/// decisions of transactions, and refuses everything else.
+/// Stands in for a shard that has been removed from the cluster. A shard is removed only when it has no keys and no open transactions. So
+/// this acknowledges late commits and aborts, and refuses everything else.
 private final class RemovedShard: CommandExecutor {
     var featureLevel: UInt16 { 0 }
     var hasTable: Bool { false }

@@ -3,9 +3,11 @@ import DecreeReplica
 import DecreeRows
 import DecreeShardState
 
-/// Copies the function libraries to a shard that was added for keys which had no shard, so that no split brings them.
+/// Copies the function libraries to a shard that was added for a previously unowned key range. Other new shards get the libraries from the
+/// shard that they are split off, but this one has no such source.
 ///
-/// A client may change the libraries of both shards during a step. So the copy ends only with a step that finds no difference.
+/// The copy works in steps of one library. Clients can change the libraries meanwhile, so it ends only when a step finds no difference
+/// between the two shards.
 struct LibraryCopy {
     let source: any CommandExecutor
     let target: any CommandExecutor
@@ -15,8 +17,8 @@ struct LibraryCopy {
         self.target = target
     }
 
-    /// Loads or deletes one library in the target, or answers `done` if the shards agree. It changes one at a time, since one log entry
-    /// might not hold all libraries.
+    /// Loads or deletes one library in the target shard to match the source, or answers `done` if they already agree. It changes one
+    /// library per call, since one log entry might not hold all of them.
     func removeOneDifference(completion: @escaping (AdministrationReply) -> Void) {
         readLibraries(target, completion) { present in
             readLibraries(source, completion) { wanted in

@@ -1,16 +1,16 @@
-/// The position of a `SCAN` over all shards, as one number that the client hands back. It holds the shard's ordinal, and the
-/// row id after which the scan continues. 0 is both the start and the end.
+/// The position of a `SCAN` over all shards, as one number that the client hands back. It holds the shard's index, and the row id after
+/// which the scan continues. 0 is both the start and the end. There are two encodings:
 ///
 ///                     bits 48…62   bit 47   bits 37…46   bits 0…36
 ///     plain           shard        row id
-///     far             31 − high    1        shard        row id        high: the row id's bits 37…41
+///     high-shard      31 − top     1        shard        row id        top: the row id's bits 37…41
 ///
-/// Many clients keep numbers as doubles, which are exact below 2^53. Plain numbers stay below that for the first 32 shards. For the others
-/// the far form is used, which is below 2^53 as well.
+/// Many clients keep numbers as doubles, which are exact only below 2^53. The plain encoding stays below that for the first 32 shards.
+/// Higher shards use the high-shard encoding, which stays below 2^53 as well.
 ///
-/// Nodes of the first release read and write only plain numbers, and a scan may move from such a node to a newer one, or back. Bit 47 tells
-/// the two forms apart: in a plain number below 2^53 it would belong to a row id that no table reaches. An old node takes a far number for
-/// a position after the last row of one of the first 32 shards. It continues with the next shard, which never lies after the right one. So
+/// Nodes of the first release know only the plain encoding, and a scan may move between such a node and a newer one. Bit 47 tells the
+/// encodings apart: in a plain cursor it would be part of a row id so large that it never occurs. An old node reads a high-shard cursor as
+/// a position after the last row of one of the first 32 shards. It continues with the next shard, which is never past the correct one. So
 /// it returns some keys again, but skips none.
 package struct ScanCursor: Hashable, Sendable {
     package let ordinal: Int
@@ -18,14 +18,15 @@ package struct ScanCursor: Hashable, Sendable {
 
     private static let ordinalMax = 0x7FFF
     package static let rowIDMax: UInt64 = 1 << 48 - 1
-    /// How many shards use the plain form. For a higher ordinal, a plain number would not be exact as a double.
+    /// How many shards use the plain encoding, with the shard's index in bits 48 and up. For a higher index, that cursor would reach 2^53,
+    /// and lose precision in clients that keep it as a double.
     private static let plainFormShardCount = 32
     private static let farFormFlag: UInt64 = 1 << 47
     private static let farFormOrdinalMax = 0x3FF
     private static let farFormRowIDMax: UInt64 = 1 << 42 - 1
     private static let farFormLowRowBitsMask: UInt64 = 1 << 37 - 1
 
-    /// Fails if the ordinal or the row id is too large for its bits in the cursor.
+    /// Returns nil if the shard's index or the row id is too large to encode in a cursor.
     package init?(ordinal: Int, afterRowID: UInt64) {
         guard 0...Self.ordinalMax ~= ordinal, afterRowID <= Self.rowIDMax else { return nil }
         self.ordinal = ordinal

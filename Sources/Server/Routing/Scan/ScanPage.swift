@@ -4,19 +4,20 @@ import DecreeReplica
 import DecreeRows
 import DecreeSharding
 
-/// Reads one page of `SCAN`. Shards follow each other in the order of their ranges, and a page continues into the next shard until it is
+/// Reads one page of `SCAN`. Shards are scanned in the order of their key ranges, and a page continues into the next shard until it is
 /// full.
 struct ScanPage {
     let count: Int
     let begunAt: Instant
     let now: () -> Instant
-    /// Returns the present map. It is a closure because the map may change while a page goes from one shard to the next.
+    /// Returns the present cluster map. It is a closure because the map can change while a page goes from one shard to the next.
     let cluster: () -> ClusterDescription
     let read: (ScanStep, _ count: Int, _ completion: @escaping (ServiceReply) -> Void) -> Void
     let completion: (ServiceReply) -> Void
 
     private static let shardsMax: Int = 64
-    /// After this time a page goes on into no further shard. Each shard may take a round trip, and some clients wait only 2 s for a reply.
+    /// After this time, a page is returned as it is, instead of continuing into another shard. Each shard can cost a round trip, and some
+    /// clients wait only 2 s for a reply.
     private static let timeMax: TimeSpan = .milliseconds(1000)
 
     /// Reads from `cursor` on, shard by shard, until the page is full. A cursor that lies beyond the last shard ends the scan without an

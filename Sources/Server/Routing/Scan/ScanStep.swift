@@ -1,7 +1,8 @@
 import DecreeSharding
 
-/// The shard and the row at which a scan continues, decoded from a `ScanCursor` under the present map. In a cursor, removed shards count as
-/// empty shards before all others, so that a shard's number never falls. A scan that meets a new map may then repeat keys, but skips none.
+/// The shard and the row at which a scan continues, decoded from a `ScanCursor` with the present cluster map. Cursors count removed shards
+/// as if they were empty and came first, so that removing a shard never lowers another shard's number. If the map changes during a scan,
+/// the scan can then repeat keys, but never skips any.
 struct ScanStep {
     let ordinal: Int
     /// The row id after which the page begins.
@@ -9,7 +10,7 @@ struct ScanStep {
     private let removedShardCount: Int
     private let isLastShard: Bool
 
-    /// Fails if the cursor lies beyond the last shard.
+    /// Returns nil if the cursor lies beyond the last shard.
     init?(at cursor: ScanCursor, in cluster: ClusterDescription) {
         removedShardCount = cluster.removedShards.count
         (ordinal, afterRowID) = cursor.ordinal < removedShardCount ? (0, 0) : (cursor.ordinal - removedShardCount, cursor.afterRowID)

@@ -3,15 +3,15 @@ import DecreePaxos
 import DecreeReplica
 import DecreeShardState
 
-/// The writes of a `ShardClient` that are in the log, but whose outcomes come later, for example because their keys are locked. They no
-/// longer count against the session's send window, so that later writes can go on.
+/// The writes of a `ShardClient` that are in the log, but that the shard executes later, for example because their keys are locked. They no
+/// longer count against the limit on writes in flight, so that later writes can go on.
 struct DeferredWrites {
     typealias Completion = (ServiceReply) -> Void
 
     private struct Write {
         let pending: PendingWrite
         let since: Instant
-        /// The write counts as lost unless the leader confirms it before this.
+        /// When the write fails as indeterminate, unless the leader has confirmed by then that it is still waiting.
         var confirmedUntil: Instant
         /// When the shard is next asked to cancel the write, because it has waited too long.
         var overdueAt: Instant
@@ -20,8 +20,9 @@ struct DeferredWrites {
     private var writes: [CommandID: Write] = [:]
     private var lastWriteByConnection: [ConnectionID: CommandID] = [:]
     private let timeout: TimeSpan
-    /// The lowest write that was answered since the last `review`, and the time of the latest answer. A table answers long reads one after
-    /// the other, and the leader can't confirm those. So an answer counts as confirmation for the later writes of its session.
+    /// The lowest id that was answered since the last `checkTimeouts`, and when the latest answer came. An answer extends the timeouts of
+    /// the later writes of its session. Those can be long reads in the log, which a replica answers one by one, and which the leader can't
+    /// confirm as still waiting.
     private var lastAnswer: (id: CommandID, at: Instant)?
     /// When the leader is next asked for the outcomes of these writes.
     private(set) var deadline: Instant = .distantFuture
@@ -31,8 +32,8 @@ struct DeferredWrites {
     var count: Int { writes.count }
     subscript(id: CommandID) -> PendingWrite? { writes[id]?.pending }
 
-    /// Returns the sequence number of the connection's last deferred write, or 0. Earlier ones need no tracking: one that still waited for
-    /// a transaction would hold up the last one too.
+    /// Returns the sequence number of the connection's last deferred write, or 0 if there is none. The connection's next write has to wait
+    /// only for that one, which in turn waits for any earlier write that a transaction blocks.
     func lastSequence(of connection: ConnectionID, in session: SessionID) -> UInt64 {
         guard !writes.isEmpty, let last = lastWriteByConnection[connection], last.session == session else { return 0 }
         return last.sequence
@@ -64,7 +65,7 @@ struct DeferredWrites {
     mutating func recordOutcome(_ outcome: Outcome, of id: CommandID, at now: Instant) -> Completion? {
         switch outcome {
         case .failed(.deferred): writes[id]?.confirmedUntil = now + timeout
-        // These failures answer a resent copy of the command. The deferred original is still waiting.
+        // These failures answer a resent copy of the command, so ignore them. The deferred original is still waiting in the log.
         case .failed(.noSession), .failed(.alreadyAnswered), .failed(.outOfOrder), .failed(.sessionFull), .failed(.locked): break
         default:
             guard let write = remove(id) else { break }
@@ -74,8 +75,8 @@ struct DeferredWrites {
         return nil
     }
 
-    /// Checks the timeouts of all writes, and removes those that the leader has not confirmed in time. Returns the writes whose outcomes
-    /// are to be requested, those to cancel, and the completions of the removed ones.
+    /// Removes the writes that the leader has not confirmed as still waiting for a whole `timeout`. Returns the remaining writes (`open`),
+    /// those that have waited so long that they should be cancelled (`overdue`), and the completions of the removed ones (`lost`).
     mutating func review(at now: Instant) -> (open: [CommandID], overdue: [CommandID], lost: [Completion]) {
         let ids: [CommandID] = writes.keys.sorted()
         if let (answered, time) = lastAnswer.take() {
@@ -92,8 +93,8 @@ struct DeferredWrites {
 }
 
 extension Query {
-    /// This query as a read-only transaction, which can wait in the log behind the deferred commands that lock its keys. Nil if the query
-    /// has to be retried instead: a read of unnamed keys would hold up all writes, and `WATCH` needs the leader.
+    /// This query as a read-only transaction, which can be put into the log to wait there until its locked keys are released. Nil if the
+    /// query has to be retried instead: a read that does not name its keys would block all writes, and `WATCH` must reach the leader.
     var asLoggedTransaction: Transaction? {
         switch self {
         case .get: Transaction(conditions: [], commands: [.query(self)])
@@ -105,7 +106,7 @@ extension Query {
         }
     }
 
-    /// Converts the reply to `asLoggedTransaction` into the reply to this query.
+    /// Converts the reply to the transaction that stood in for this query in the log (`asTransactionForLog`) into the query's own reply.
     func reply(ofLogged reply: ServiceReply) -> ServiceReply {
         if case .transaction = self { return reply.adjustedForLoggedRead }
         return if case .outcome(.transaction(let outcomes?)) = reply, let first = outcomes.first { .outcome(first) } else {

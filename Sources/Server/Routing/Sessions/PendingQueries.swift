@@ -4,21 +4,23 @@ import DecreeReplica
 import DecreeShardState
 import DequeModule
 
-/// The queries of one `ShardClient`, and the only owner of their order on this node (docs/internals/pipelines.md). Only an answer to a
-/// connection's first query counts. If that query has to be sent again, all behind it are sent again.
+/// The unanswered queries of one `ShardClient`. This type alone keeps each connection's queries in order (docs/internals/pipelines.md). It
+/// accepts an answer only for a connection's oldest unanswered query. If that query has to be sent again, so are all later ones.
 final class PendingQueries {
     var hasReadLease = false
-    /// Whether answers count in any order, as they do below feature level 4. Leaders before release 0.4.0 answer short reads ahead of a
-    /// long one, and repeating those after each long read would take too long.
+    /// Whether answers are accepted out of order, which is so below feature level 4. Leaders before release 0.4.0 answer short reads ahead
+    /// of an earlier long one, and resending the short reads after each long one would take too long.
     var acceptsAnswersInAnyOrder = true
-    /// The node to which queries for the leader are sent. Nil while no leader is known, or while the client waits to retry.
+    /// The node to which queries are sent if the local replica can't answer them. Nil while no leader is known, or during the delay before
+    /// a retry.
     var leader: NodeID?
     private(set) var forwardedReadCount = 0
     private let node: NodeID
     private var queries: PendingRing<PendingQuery>
     private var pipelines: [ConnectionID: PendingQuery.Pipeline] = [:]
     private var pausedCount = 0
-    /// The pipelines whose first query has found its keys locked and can't wait in the log, each with the time of its retry.
+    /// The pipelines that are paused because their first query found its keys locked, each with the time of its retry. Only queries that
+    /// can't be queued in the log to wait for the locks are retried like this.
     private var pipelinesAwaitingRetry: Deque<(pipeline: PendingQuery.Pipeline, until: Instant)> = []
     private let requestTimeout: TimeSpan
     private let failures: ShardFailures
@@ -34,7 +36,7 @@ final class PendingQueries {
         self.failures = failures
         self.timing = timing
         sendMessage = send
-        // The first query number is random, so that a late answer to an earlier process of this node matches no query.
+        // Start at a random query number, so that a late answer to a query from before this node's restart matches no new query.
         queries = PendingRing(base: timing.random() >> (65 - PendingQuery.tokenNumberBits) + 1)
     }
 
@@ -57,7 +59,7 @@ final class PendingQueries {
 
     subscript(token: UInt64) -> PendingQuery? { queries[token & (1 << PendingQuery.tokenNumberBits - 1)] }
 
-    // MARK: Sending
+    // MARK: Sending queries
 
     func add(_ query: Query, of connection: ConnectionID, completion: @escaping ShardClient.Completion) {
         let open = pipelines[connection]
@@ -85,9 +87,9 @@ final class PendingQueries {
         sendReadyQueries(pipeline)
     }
 
-    /// Sends the pipeline's unsent queries, as long as they go to the same replica as its first one. So a query for the local leaseholder
-    /// waits until the leader has answered the earlier ones. If it followed them instead, a busy connection would never return to local
-    /// reads.
+    /// Sends the pipeline's unsent queries, up to the first one that goes to another replica than the queries in flight. So a query for the
+    /// local replica waits until the leader has answered the earlier ones. Sending it to the leader as well would keep a busy connection
+    /// from ever returning to local reads.
     private func sendReadyQueries(_ pipeline: PendingQuery.Pipeline) {
         invariant(pipeline.sentCount <= pipeline.queries.count, "only a pipeline's unanswered queries count as in flight")
         while pipeline.sentCount < pipeline.queries.count {
@@ -115,8 +117,8 @@ final class PendingQueries {
         }
     }
 
-    /// Sends what the pipeline may send next, and drops the pipeline once it is empty. If the answer to its first query was discarded, all
-    /// its queries are sent again, since the answers to the later ones would be older than the first one's new answer.
+    /// Sends the pipeline's next queries, and drops the pipeline once it is empty. If the answer to its first query was discarded as out of
+    /// order, all its queries are sent again. Otherwise the later ones could return older data than the first one's new answer.
     private func advance(_ pipeline: PendingQuery.Pipeline) {
         if pipeline.sentCount > 0, pipeline.queries[0].lastSend == nil {
             pipeline.round &+= 1
@@ -127,10 +129,10 @@ final class PendingQueries {
         if pipeline.queries.isEmpty, pipeline.lockWaitCount == 0 { pipelines[pipeline.connection] = nil }
     }
 
-    // MARK: Answers
+    // MARK: Answers and timeouts of queries
 
-    /// Returns the answered query, which the caller then has to finish or pause. Returns nil if the query is unknown, or if the answer is
-    /// out of order and is discarded.
+    /// Returns the query that the answer with this request token belongs to. The caller then has to finish or pause that query. Returns nil
+    /// if the query is unknown, or if the answer is out of order and is discarded.
     func acceptAnswer(answerTo token: UInt64, from replica: NodeID) -> PendingQuery? {
         guard let pending = self[token] else { return nil }
         guard acceptsAnswersInAnyOrder || pending.isInOrder(token, from: replica) else {
@@ -161,11 +163,11 @@ final class PendingQueries {
         while let first = pipelinesAwaitingRetry.first, first.until <= now { resume(pipelinesAwaitingRetry.removeFirst().pipeline) }
     }
 
-    // MARK: Locked keys
+    // MARK: Queries that find their keys locked
 
-    /// Handles a query that has found its keys locked. It is sent through the log, where it waits for the locks, and so are the queries
-    /// behind it, up to the first that can't be logged. The rest of the pipeline pauses until those are answered. If `first` itself can't
-    /// be logged, the pipeline pauses for `retryDelay` and tries again.
+    /// Handles a query that has found its keys locked, by passing it to `log` as a transaction that waits in the shard's log for the locks.
+    /// The queries after it follow, up to the first one that can't take that form. The rest of the pipeline pauses until those are
+    /// answered. If `first` itself can't take that form, the pipeline pauses for `retryDelay` and tries again.
     func pause(at first: PendingQuery, retryDelay: TimeSpan, log: (Transaction, @escaping ShardClient.Completion) -> Void) {
         guard first.query.asLoggedTransaction != nil || timing.now < first.arrivedAt + requestTimeout else {
             return finish(first, with: .failed(.busy("long commands keep keys of shard \(failures.shardName) locked; try again")))

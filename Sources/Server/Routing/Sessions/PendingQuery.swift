@@ -5,7 +5,7 @@ import DequeModule
 
 /// A query of a `ShardClient` that has no answer yet.
 final class PendingQuery {
-    /// The unanswered queries of one connection, in order. Each query of the node itself has a pipeline of its own.
+    /// The unanswered queries of one client connection, in order. A query that the node issues itself gets a pipeline of its own.
     final class Pipeline {
         let connection: ConnectionID
         var queries: Deque<PendingQuery> = []
@@ -13,33 +13,35 @@ final class PendingQuery {
         var sentCount = 0
         /// The replica that gave the last accepted answer.
         var lastAnsweringReplica: NodeID?
-        /// A counter that rises with each accepted answer, and is sent in each query's token. If an answer's token has the present value,
-        /// its query was sent after the last accepted answer, so it can't show an older state.
+        /// Rises with each accepted answer. Each request carries the counter in its token, which the answer echoes. If an answer echoes the
+        /// present value, its query was sent after the last accepted answer, so it can't show older data than that one.
         var round: UInt16 = 0
-        /// How many waits for locks have to end before `pausedQueries` are sent.
+        /// How many of this pipeline's queries are still waiting for locked keys. `pausedQueries` are sent once this is 0.
         var lockWaitCount = 0
         var pausedQueries: [PendingQuery] = []
 
         init(connection: ConnectionID) { self.connection = connection }
     }
 
-    /// How many low bits of a token hold the query's number. The bits above them hold a `Pipeline.round`.
+    /// A request token matches an answer to its query. This many low bits of the token hold the query's number, and the bits above them
+    /// hold the pipeline's `acceptedAnswerCounter`.
     static let tokenNumberBits: UInt64 = 48
 
     let query: Query
     let pipeline: Pipeline
     let arrivedAt: Instant
     let completion: ShardClient.Completion
-    /// The query's position in the `PendingRing`. It gets a new number and a new deadline after each pause, since both have to ascend
-    /// there.
+    /// The number under which `PendingQueries` stores the query. After waiting for locked keys, a query gets a new number and a new
+    /// deadline, since the stored queries have to ascend in both.
     var number: UInt64 = 0
     var deadline: Instant = .distantFuture
     /// Whether the query goes to this node's replica, which holds a read lease, instead of to the leader.
     var usesReadLease = false
-    /// The round in the token when the query is sent to the pipeline's `lastAnsweringReplica`. Resends keep that token, so that a replica
-    /// which is still reading does not begin again.
+    /// The pipeline's `acceptedAnswerCounter` when this query was queued. Resends to the replica that answered last put this value into the
+    /// request token. The token then stays the same, so a replica that is still executing the query does not start over.
     var round: UInt16 = 0
-    /// Where, with which token and when the query was last sent. Nil if it has yet to be sent, or if that answer was discarded.
+    /// To which replica, with which request token and when the query was last sent. Nil if it has yet to be sent, or if the answer was
+    /// discarded as out of order.
     var lastSend: (replica: NodeID, token: UInt64, sentAt: Instant)?
 
     init(_ query: Query, in pipeline: Pipeline, at now: Instant, completion: @escaping ShardClient.Completion) {
@@ -55,8 +57,8 @@ final class PendingQuery {
 
     func isLastSend(_ token: UInt64, to replica: NodeID) -> Bool { lastSend?.token == token && lastSend?.replica == replica }
 
-    /// Whether an answer with this token may be accepted: the query is first in its pipeline, and the answer can't show an older state than
-    /// the one before it.
+    /// Whether an answer with this request token can be accepted: the query is the oldest in its pipeline, and the answer can't show older
+    /// data than the previous answer did.
     func isInOrder(_ token: UInt64, from replica: NodeID) -> Bool {
         pipeline.queries.first === self && (replica == pipeline.lastAnsweringReplica || token >> Self.tokenNumberBits == pipeline.round)
     }

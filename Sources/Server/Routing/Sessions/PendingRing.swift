@@ -1,14 +1,14 @@
 import DecreeInvariants
 import DequeModule
 
-/// A queue of requests that wait for an answer, each under an ascending number. They can be removed in any order, and the lowest unanswered
-/// number is known without a search.
+/// A queue of requests that wait for an answer, numbered consecutively. They can be removed in any order, and the lowest unanswered number
+/// is known without a search.
 struct PendingRing<Element> {
-    /// The lowest unanswered number, or `nextNumber` if the ring is empty.
+    /// The number of the oldest unanswered request, or `nextNumber` if there is none.
     private(set) var base: UInt64
     private var elements: Deque<Element?> = []
 
-    /// How many elements are unanswered. `count` also includes the gaps that answered elements have left behind the first one.
+    /// How many requests are unanswered. `elements` can be longer, since it keeps a nil for each request that was answered out of order.
     private(set) var unansweredCount: Int = 0
 
     init(base: UInt64 = 1) { self.base = base }
@@ -38,6 +38,6 @@ struct PendingRing<Element> {
         return element
     }
 
-    /// The numbers that still wait for an answer, ascending.
+    /// The numbers of the requests that still wait for an answer, ascending.
     var unansweredNumbers: [UInt64] { elements.indices.compactMap { elements[$0] == nil ? nil : base + UInt64($0) } }
 }

@@ -8,18 +8,18 @@ final class PendingWrite {
     let mutation: Mutation
     let connection: ConnectionID
     let deadline: Instant
-    /// The number of times that a leader was sent this write and has not refused it. Above 0 the write may have been applied.
+    /// How many times this write was sent to a leader without being refused. If that is above 0, the write may have been applied.
     var openAttempts: Int = 0
     var sentCount: Int = 0
     /// The size of the encoded command when it was last sent.
     var byteCount: Int = 0
     var sentAt: Instant = .zero
-    /// The sequence number of the connection's earlier write that this one has to follow, or 0 for none. Nil if it follows the session's
-    /// previous write instead, as below feature level 4.
+    /// The sequence number of the same connection's earlier write, which has to be applied before this one, or 0 if there is none. Nil if
+    /// the write instead waits for the previous write of the whole session, as it does below feature level 4.
     var predecessor: UInt64?
-    /// Whether the leader has reported, during the present `SessionRun`, that the write is in its queue.
+    /// Whether the leader has reported that the write is in its queue. It is reset whenever all unanswered writes are sent again.
     var isWaitingAtLeader: Bool = false
-    /// Whether an attempt of this write has found its session expired.
+    /// Whether the shard has refused this write because its session had expired.
     var hasLostSession: Bool = false
     let completion: ShardClient.Completion?
 
@@ -30,13 +30,14 @@ final class PendingWrite {
         self.completion = completion
     }
 
-    /// Whether the outcome says that another command has changed a row that the procedure had read. Then nothing has happened.
+    /// Whether this write is a script or transaction that failed because another command changed a row that it had read. It had no effect
+    /// then, and can be retried.
     func wasOvertaken(_ outcome: Outcome) -> Bool {
         if case .procedure = mutation { outcome == .transaction(nil) } else { false }
     }
 
-    /// Returns the mutation to send to a leader at this feature level. A procedure's first attempt has only its scripts' hashes, and later
-    /// attempts have their texts too.
+    /// Returns the mutation to send to a leader at this feature level. The first attempt identifies scripts only by their hashes, and later
+    /// attempts carry their source too.
     func mutationForNextAttempt(at level: FeatureLevel) -> Mutation {
         guard case .procedure(var procedure) = mutation else { return mutation }
         if sentCount == 0 { procedure.dropTexts() }

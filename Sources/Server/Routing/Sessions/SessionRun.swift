@@ -3,25 +3,27 @@ import DecreePaxos
 import DecreeReplica
 import DecreeShardState
 
-/// One pass of sending a session's unanswered writes to the leader. Each message names the one sent before it, so a leader accepts the
-/// writes in order or not at all. Each command also names its predecessor, without which no replica applies it.
+/// One pass of sending a session's unanswered writes to the leader. Order is enforced twice. Each message names the message sent before it,
+/// and a leader refuses it unless it has accepted that one. Each logged command also names an earlier write, and replicas apply the command
+/// only after that write.
 struct SessionRun {
     private static let pruningThresholdMin: Int = 1024
 
-    /// The sequence number of the first write that this run has not sent.
+    /// The sequence number of the first write that this pass has not sent.
     var nextSequence: UInt64
-    /// A busy leader has accepted the writes below this sequence number, so the run does not send them again. With a second attempt, the
-    /// client could not tell whether they were applied if the session turns out to have expired.
+    /// The leader accepted the writes below this sequence number before it refused one as busy, so this pass skips them. Sending them twice
+    /// would do harm if the session then expired: the client could no longer tell whether they were applied.
     var acceptedBelow: UInt64
-    /// The sequence number at which the send window starts. All earlier writes are answered, or are waiting at the leader and so do not
-    /// count against the window.
+    /// The sequence number from which writes count against the limit on writes in flight. All earlier writes are answered, or the leader
+    /// has reported them as queued.
     private(set) var firstActive: UInt64
     /// The sequence number of the write that was sent last, or 0.
     private var lastSentSequence: UInt64 = 0
-    /// The sequence number of the last write sent whose outcome the session stores. It stores none for the commands that open and renew it.
+    /// The sequence number of the last sent write whose outcome the shard stores for retries. It stores none for the commands that open and
+    /// renew the session.
     private var lastWithStoredOutcome: UInt64 = 0
     private var lastSequenceByConnection: [ConnectionID: UInt64] = [:]
-    /// When `lastSequenceByConnection` reaches this size, its answered writes are removed.
+    /// When `lastSequenceByConnection` has this many entries, those whose write has been answered are removed.
     private var pruningThreshold: Int = pruningThresholdMin
 
     init(from first: UInt64, acceptedBelow: UInt64 = 0) {
@@ -36,14 +38,14 @@ struct SessionRun {
         nextSequence = max(nextSequence, writes.base)
     }
 
-    /// Records the write at `nextSequence` as sent. Returns two sequence numbers, each 0 if there is none: the previous message, and
-    /// the predecessor without which the command is not applied.
+    /// Records the write at `nextSequenceToSend` as sent. Returns two sequence numbers, each 0 if there is none. `message` is that of the
+    /// write sent just before. `command` is that of the write which replicas have to apply before this one.
     ///
-    /// From feature level 4 on, every leader lets a command overtake those that it does not name, so the predecessor is the previous write
-    /// of the same connection. The steps of a transaction across shards name none at any level, since their coordinator awaits each answer.
+    /// From feature level 4 on, writes of different connections can overtake each other, so `command` is the previous write of the same
+    /// connection. For the steps of a two-phase commit it is always 0, since their coordinator awaits each answer.
     ///
-    /// `lastDeferred` is the connection's last write that waits in the log, or 0. It has left `writes`, but an ordered command still has to
-    /// follow it.
+    /// `lastDeferred` is the connection's last write that is in the log but not executed yet, or 0. It is no longer in `writes`, but this
+    /// write still must not overtake it.
     mutating func recordSend(_ write: PendingWrite, in writes: PendingRing<PendingWrite>, lastDeferred: UInt64, at level: FeatureLevel) -> (
         message: UInt64, command: UInt64
     ) {

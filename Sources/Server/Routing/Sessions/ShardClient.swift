@@ -6,21 +6,21 @@ import DecreeRows
 import DecreeShardState
 import DecreeSharding
 
-/// One node's client of one shard. It keeps a session, finds the leader, retries, and answers each command exactly once.
+/// Sends this node's commands to one shard. It keeps a session, finds the leader, retries, and answers each command exactly once.
 ///
-/// When an answer is overdue, or the leader changes, the client starts a new `SessionRun` from the lowest unanswered command. Commands that
-/// have already been applied are answered from the outcomes that the session keeps.
+/// When an answer is overdue, or the leader changes, the client resends all unanswered commands in order. Writes that have already been
+/// applied are not applied again: the shard answers them from the outcomes that it stores for the session.
 final class ShardClient {
     /// The delay before a retry after a refusal.
     private static let retryDelay = TimeSpan.milliseconds(10)
-    /// For how many request timeouts the oldest write may be kept alive by the leader's `waiting` messages. The leader ends a wait for
-    /// locks sooner, and with a definite error.
+    /// While the leader keeps reporting the oldest write as queued, that write's timeout is extended, by at most this many request
+    /// timeouts. The leader itself gives up on locked keys sooner, with an error that says that nothing happened.
     private static let waitTimeoutsMax: Int64 = 12
 
     private enum Session {
         /// No session exists. The next write opens one.
         case none
-        /// The session is being opened. Until then, only the `openSession` command is sent.
+        /// The `openSession` command is in flight. No other write is sent until it is answered.
         case opening(SessionID)
         case open(SessionID)
         /// The session has expired. Before it is replaced, the client waits up to `until` for the refusal of each write in flight, since a
@@ -44,7 +44,7 @@ final class ShardClient {
     private var leaderSearch: LeaderSearch
     /// A feature level that the shard is known to have reached.
     var featureLevel: FeatureLevel = .v1 { didSet { queries.acceptsAnswersInAnyOrder = featureLevel < .v4 } }
-    /// Called for deferred writes that have waited for longer than a request may.
+    /// Called with the writes that have waited in the shard's log for longer than the request timeout, so that they can be cancelled.
     var onOverdue: ([CommandID]) -> Void = { _ in }
     private let failures: ShardFailures
     private let requestTimeout: TimeSpan
@@ -57,17 +57,19 @@ final class ShardClient {
     /// Whether an idle session is renewed by keep-alive commands. If not, it expires, and the next write opens another one.
     var isKeptAlive: Bool = true
     private var writes = PendingRing<PendingWrite>()
-    /// A shared write is one element of `writes`, but holds several commands. This counts those beyond the first, for `writeCount`.
+    /// A batch of writes that share one log entry is a single element of `pendingWrites`. This counts each batch's writes beyond the first,
+    /// so that `unansweredWriteCount` includes them.
     private var extraSharedWriteCount = 0
     private var run = SessionRun(from: 1)
-    /// The send window: how many writes may be sent, counted from `run.firstActive`. A leader that refuses one write also refuses all that
-    /// were sent after it, and they have to be sent again. So a refusal halves the window, and each answer widens it by one.
+    /// The most writes that may be in flight, not counting those that the leader has reported as queued. A leader that refuses one write
+    /// also refuses all later ones, which then have to be sent again. So a refusal halves this window, and each answer widens it by one.
     private var sendWindow = UInt64.max
     private var lastSentAt = Instant.zero
-    /// When the oldest write was last answered. A write's timeout counts from here at the earliest, so that a backlog which is making
-    /// progress fails no write.
+    /// When an answer last removed the write at the front of `pendingWrites`. No write times out until a full request timeout after this,
+    /// so that writes do not fail in a backlog that is making progress.
     private var oldestAnsweredAt = Instant.zero
-    /// When the leader last said that the oldest write is waiting there. This restarts the timeout too.
+    /// When the leader last reported that the oldest write is still in its queue. No write times out until a full request timeout after
+    /// this.
     private var waitConfirmedAt = Instant.zero
     private var deferredWrites: DeferredWrites
     let queries: PendingQueries
@@ -77,7 +79,8 @@ final class ShardClient {
 
     typealias Completion = (ServiceReply) -> Void
 
-    /// `isLongPolling` extends the timeouts, for queries that the leader answers only after an event or after `ShardLimits.longPollTime`.
+    /// `isLongPolling` extends the timeouts, for queries that the leader answers only after an event or after
+    /// `ShardLimits.blockingCommandPollTimeout`.
     init(_ settings: ShardServer.Settings, _ timing: any TimingPort, isLongPolling: Bool, send: @escaping (ServiceMessage, NodeID) -> Void)
     {
         let pollTime = isLongPolling ? ShardLimits.longPollTime : .zero
@@ -106,7 +109,7 @@ final class ShardClient {
     private var keepAliveInterval: TimeSpan { limits.sessionTimeToLive / 3 }
     private var keepAliveAt: Instant { isKeptAlive && session.isOpen && writes.isEmpty ? lastSentAt + keepAliveInterval : .distantFuture }
 
-    // MARK: Commands
+    // MARK: Submitting commands
 
     func write(_ mutation: Mutation, of connection: ConnectionID, completion: @escaping Completion) {
         if let refusal = limits.refusal(of: .mutation(mutation)) { return completion(.failed(refusal)) }
@@ -141,7 +144,7 @@ final class ShardClient {
         _ = writes.append(PendingWrite(mutation: open, deadline: .distantFuture, completion: nil))
     }
 
-    // MARK: Sending
+    // MARK: Sending and resending to the leader
 
     func updateLeader(_ leader: NodeID?, isNotMember: Bool) {
         if leaderSearch.recordReplicaReport(leader, isNotMember: isNotMember) { leaderChanged() }
@@ -160,7 +163,8 @@ final class ShardClient {
         sendPendingWrites()
         queries.leader = leader
         queries.resendAll()
-        // An expired session is replaced only during a retry. It sends no write whose refusal could cause one, so schedule it here.
+        // An expired session is replaced only by the retry timer, which this function has just cleared. The session sends nothing, so no
+        // refusal would set the timer again.
         if case .expired = session { retryLater() }
     }
 
@@ -168,8 +172,8 @@ final class ShardClient {
         run.skipInactive(in: writes)
         guard run.nextSequence < writes.nextNumber, let leader, let id = session.id, retryAt == nil else { return }
         let now: Instant = timing.now
-        // The shard has to keep the outcome of every write that has passed an unanswered one, and keeps at most `Sessions.outcomesMax` for
-        // a session. So no write further ahead than that is sent.
+        // The shard stores the outcomes of all writes from the oldest unanswered one on, but at most `Sessions.outcomesMax` for a session.
+        // So send no write that is further ahead than that.
         let end: UInt64 = min(writes.nextNumber, writes.base + UInt64(Sessions.outcomesMax))
         while run.nextSequence < end, run.nextSequence < run.firstActive || run.nextSequence - run.firstActive < sendWindow {
             let number: UInt64 = run.nextSequence
@@ -196,7 +200,7 @@ final class ShardClient {
         }
     }
 
-    // MARK: Answers
+    // MARK: Handling answers and refusals
 
     func received(_ message: ServiceMessage, from sender: NodeID) {
         leaderSearch.received(message, from: sender, at: timing.now)
@@ -231,8 +235,8 @@ final class ShardClient {
         }
     }
 
-    /// Whether the command asks for a transaction's locks. For such a command only the leader's answer counts. This node's table may have
-    /// the lock sooner than the leader's, and the leader would then treat the prepare that follows as one that holds no locks.
+    /// Whether the command requests a transaction's locks. Only the leader's answer to such a request counts. This node's replica can grant
+    /// the locks before the leader does, and the leader would then treat the prepare that follows as one without locks.
     private func isLockRequest(_ id: CommandID) -> Bool {
         (deferredWrites[id] ?? (id.session == session.id ? writes[id.sequence] : nil))?.isLockRequest == true
     }
@@ -245,8 +249,9 @@ final class ShardClient {
             handleLostSession(at: sequence)
             retryLater()
         case .failed(.outOfOrder), .failed(.sessionFull):
-            // Send everything again: the next attempt tells a full session which outcomes it may forget. `openAttempts` is not decremented,
-            // since the leader and this node's own table may both report this failure, and it would then be decremented twice.
+            // Send everything again. That also makes space in a session whose store of outcomes is full, since each command tells the shard
+            // which outcomes it can drop. `unrefusedSendCount` is not decremented: both the leader and this node's replica can report this
+            // failure, which would count it twice.
             run.acceptedBelow = 0
             retryLater()
         case .failed(.deferred):
@@ -277,8 +282,8 @@ final class ShardClient {
         deferredWrites.recordOutcome(outcome, of: id, at: timing.now)?(.outcome(outcome))
     }
 
-    /// Asks the leader for the outcomes of the deferred writes, since the messages with them may have been lost. Also fails the writes that
-    /// the leader no longer confirms, and reports the overdue ones.
+    /// Asks the leader for the outcomes of the writes that wait in its log, since the messages with those outcomes can get lost. Also fails
+    /// the writes that the leader no longer reports as waiting, and asks to cancel those that have waited too long.
     private func pollDeferredOutcomes() {
         let (open, overdue, lost) = deferredWrites.review(at: timing.now)
         for completion in lost { completion(.failed(failures.indeterminate)) }
@@ -318,7 +323,7 @@ final class ShardClient {
             if write.completion != nil, write.openAttempts == 0 {
                 writes.remove(sequence)?.completion?(.failed(refusal == .busy ? failures.leaderBusy : failures.diskFull))
             }
-            // The leader also refuses the later writes of this run, since each names the one before it. So they have to be sent again.
+            // The leader also refuses all writes that were sent after this one, since it accepts writes only in order. So resend them.
             retryLater()
         case .notLeader(let hint): followLeaderHint(hint)
         }
@@ -334,9 +339,9 @@ final class ShardClient {
         }
     }
 
-    /// Handles a write that has found its session expired or unknown. In general the client can't tell which writes were applied before the
-    /// expiry. But if the write `sequence` has no other open attempt, it was not applied, and neither were the writes that follow it in the
-    /// log. Those are safe to retry in a new session.
+    /// Handles a write that was refused because its session is expired or unknown. In general, the client can't tell which writes were
+    /// applied before the expiry. But if this was the write's only unrefused send, it was not applied, and neither were the writes that
+    /// have to follow it. Those are safe to retry in a new session.
     private func handleLostSession(at sequence: UInt64) {
         guard let refused = writes[sequence], let id = session.id else { return }
         let mayBePassed: Bool = refused.predecessor != nil
@@ -380,8 +385,8 @@ final class ShardClient {
 
     /// Handles a `notLeader` refusal: switches to the node that it names, or else retries later.
     ///
-    /// While this node's replica is not a member, a run may go to the wrong node, which refuses each of its commands. Only the first of
-    /// these refusals starts a new run. If each did, the run would go back and forth forever, and into the log each time.
+    /// A node that does not lead refuses every command that it was sent. Only the first of those refusals changes the presumed leader and
+    /// resends the commands. If each did, the commands would bounce between nodes forever, and be appended to the log each time.
     private func followLeaderHint(_ hint: UInt16?) {
         guard let named = leaderSearch.redirection(to: hint) else { return retryLater() }
         if leaderSearch.switchLeader(named) { leaderChanged() }
@@ -397,28 +402,28 @@ final class ShardClient {
     /// The next moment at which `tick` has something to do.
     var deadline: Instant {
         var deadline = min(min(retryAt ?? .distantFuture, nextWriteTimeoutAt), min(deferredWrites.deadline, queries.deadline))
-        // `tick` ignores `overdueAt` while a retry is scheduled. It is left out then, since a deadline that stays in the past would wake
-        // the event loop endlessly.
+        // Leave `answerOverdueAt` out while a retry is scheduled. `tick` ignores it then, so it would stay in the past and wake the event
+        // loop endlessly.
         if retryAt == nil { deadline = min(deadline, overdueAt) }
         return min(deadline, keepAliveAt)
     }
 
-    /// When the answer to the oldest write or query that was sent is overdue.
+    /// When the oldest write or query in flight has gone unanswered for so long that everything is sent again.
     private var overdueAt: Instant {
         guard leader != nil else { return .distantFuture }
         let query: Instant? = queries.oldestSentAt.map { $0 + resendDelay }
         return min(min(overdueAt(writes.base), overdueAt(run.firstActive)), query ?? .distantFuture)
     }
 
-    /// Returns when the answer to this write is overdue. A large write gets more time, since a second copy would only slow the first one
-    /// down.
+    /// Returns when the write with this sequence number has gone unanswered for long enough to be resent. A large write gets more time,
+    /// since sending a second copy would only slow the first one down.
     private func overdueAt(_ number: UInt64) -> Instant {
         guard let write = writes[number], write.openAttempts > 0, number < run.nextSequence else { return .distantFuture }
         return write.sentAt + resendDelay * Int64(1 + write.byteCount / Settings.longEntryBytes)
     }
 
     /// When the next write times out. Only the oldest write with a deadline has to be checked, since deadlines ascend with the sequence
-    /// numbers. The commands that open and renew the session have none.
+    /// numbers. The commands that open and renew the session have no deadline.
     private var nextWriteTimeoutAt: Instant {
         guard let number = oldestWriteWithDeadline, let write = writes[number] else { return .distantFuture }
         return max(write.deadline, max(oldestAnsweredAt, waitConfirmedAt) + requestTimeout)
@@ -454,8 +459,8 @@ final class ShardClient {
         sendPendingWrites()
     }
 
-    /// Fails the writes that need disk space and are not in flight, after the leader has reported a full disk. It would refuse them one by
-    /// one, each at the cost of a retry. Procedures are spared, since they may turn out to need no space.
+    /// After the leader has reported a full disk, fails all writes that need disk space and are not in flight. The leader would refuse them
+    /// one by one, each at the cost of a retry. Scripts and transactions that the leader runs are spared, since they may need no space.
     private func refuseWritesThatNeedSpace() {
         for number in writes.unansweredNumbers {
             guard let write = writes[number], write.openAttempts == 0, write.procedure == nil, write.mutation.needsDiskSpace else {

@@ -1,6 +1,6 @@
 import DecreeReplica
 
-/// The errors that a `ShardClient` returns when it gets no outcome for a command.
+/// The errors that a `ShardClient` itself returns for a command, when the shard has refused it or has not answered.
 struct ShardFailures {
     let shardName: String
     /// The error when too many commands are waiting. It is built only once, because an overloaded shard returns it for every command.

@@ -2,7 +2,8 @@ import DecreePaxos
 import DecreeReplica
 import DecreeRows
 
-/// Subscribes to a shard's changed keys at another node's `ChangePublisher`, because this node does not apply the shard's log.
+/// Subscribes to another node's reports of which keys of a shard have changed. A node without its own copy of the shard needs them for
+/// client-side caching and keyspace notifications.
 struct ChangeSubscription {
     /// The subscription is renewed after this time.
     static let renewalInterval = TimeSpan.milliseconds(1000)
@@ -17,7 +18,8 @@ struct ChangeSubscription {
     }
 
     private let stalenessMax: TimeSpan
-    /// When clients have to empty their caches unless a peer reports before. Nil while the changes are not wanted.
+    /// When Redis clients with client-side caching have to be told to empty their caches, unless the publishing node is heard from first.
+    /// Nil while the subscription is off.
     private var cacheDeadline: CacheDeadline?
     private var node: NodeID?
     private var lastRenewedAt = Instant.zero
@@ -32,17 +34,18 @@ struct ChangeSubscription {
     mutating func setWanted(_ isWanted: Bool, at now: @autoclosure () -> Instant) {
         guard isWanted != self.isWanted else { return }
         self = ChangeSubscription(stalenessMax: stalenessMax)
-        // A healthy peer may send only one message in each interval, so the caches have to last for at least two.
+        // Even a healthy publisher sends as little as one message per renewal interval. So wait at least two intervals before telling
+        // clients to empty their caches.
         if isWanted { cacheDeadline = CacheDeadline(stalenessBound: max(stalenessMax, Self.renewalInterval * 2), at: now()) }
     }
 
     var deadline: Instant { cacheDeadline.map { min($0.instant, lastRenewedAt + Self.renewalInterval) } ?? .distantFuture }
 
-    /// Returns true if no peer has reported for so long that clients have to empty their caches.
+    /// Returns true if no change report has come for so long that Redis clients have to be told to empty their client-side caches.
     mutating func expireCaches(at now: Instant) -> Bool { cacheDeadline?.expire(at: now) ?? false }
 
-    /// Returns the node at which to subscribe or renew now, or nil if that is not due. `hasLost` is true if the previous publisher has
-    /// timed out, so that changes may have been missed. `peers` must not be empty.
+    /// If it is time to subscribe or to renew, returns the node to send that request to, and otherwise nil. `hasLost` is true if the
+    /// previous publisher has timed out, so that changes may have been missed. `peers` must not be empty.
     mutating func nodeToAsk(among peers: [NodeID], at now: Instant) -> (node: NodeID, hasLost: Bool)? {
         guard isWanted, now >= lastRenewedAt + Self.renewalInterval else { return nil }
         lastRenewedAt = now
@@ -57,12 +60,13 @@ struct ChangeSubscription {
         return (next, lastMessageNumber != nil)
     }
 
-    /// Handles a publisher's message, and returns what to tell the clients. `changes` is nil if any key may have changed. A message without
-    /// changes repeats the previous number, and any other has the next one, so a gap shows a loss.
+    /// Handles a publisher's message, and returns the changes to report to Redis clients. `changes` is nil if any key may have changed.
+    /// `number` rises by one with each message that has changes, and stays the same in an empty one, so a gap shows a lost message.
     mutating func received(_ number: UInt64, _ changes: KeyChanges?, from node: NodeID, at now: Instant) -> Update {
         guard isWanted, node == self.node else { return .none }
         cacheDeadline?.extend(from: now)
-        // Nil does not count as a sign of life: a stale peer sends only nil, and has to be replaced like a silent one.
+        // A message with nil `changes` does not reset the timeout. A publisher whose replica is out of date sends only such messages, and
+        // has to be replaced like one that sends nothing.
         if changes != nil { receivedAt = now }
         let isEmpty = changes.map { $0.changes.isEmpty && !$0.isFlushed } ?? false
         defer { self.lastMessageNumber = number }

@@ -1,13 +1,14 @@
 package import DecreeReplica
 
-/// The cached result of a lease check, which spares a connection a check for each read. It is valid only for requests that had arrived
-/// before the check. So the connection drops it when more requests arrive, and after any command that was not an inline read.
+/// The cached result of checking that this node holds a lease for reading a shard locally, so that a connection need not check for each
+/// read. It is valid only for requests that arrived before the check. So the connection drops it when more requests arrive, and after any
+/// command that was not a read answered directly under the lease.
 package struct CheckedLease {
-    /// The index of the router's executor for which the lease was checked.
+    /// The index in `Router.keyRangeExecutors` of the key range for which the lease was checked.
     let lane: Int
-    /// The ordinal of the shard whose lease was checked.
+    /// The shard whose lease was checked, as an index into the cluster's list of shards.
     package let shard: Int
-    /// The table that may be read under the lease. Nil if the lease does not hold.
+    /// The local replica's data, which may be read under the lease. Nil if this node has no valid lease.
     package let table: LeasedTable?
 
     package init(lane: Int, shard: Int, table: LeasedTable?) {

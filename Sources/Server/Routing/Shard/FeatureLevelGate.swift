@@ -4,17 +4,17 @@ import DecreeReplica
 import DecreeShardState
 import DecreeSharding
 
-/// Holds back the commands that need a higher feature level than the shard is known to have, and the later commands of their connections.
-/// An older leader would close the connection to this node at such a read, refuse such a write until it times out, or carry out only some
-/// commands of such a transaction.
+/// Holds back commands that need a higher feature level than the shard is known to have, and all later commands of their connections. A
+/// leader of an older release would mishandle them: it closes the connection at an unknown read, refuses an unknown write until that times
+/// out, and runs only part of a transaction with unknown commands.
 final class FeatureLevelGate {
     /// From where this node learns the shard's feature level.
     private enum LevelSource {
-        /// This node's replica reports the level. The first leader raises the level shortly after its election, so commands wait until
-        /// `settledAt` before they are refused. `isBeginning` is true while a new group is below its first level, which under a leader of
-        /// an earlier release lasts until all members have answered.
+        /// This node's replica reports the level. A leader raises the level shortly after its election, so commands that need more are held
+        /// until `holdCommandsUntil` before they are refused. `isGroupStarting` is true while a new group has not reached the level that
+        /// all its founding members support. Under a leader of an older release, that lasts until all members have answered it.
         case replica(settledAt: Instant, isBeginning: Bool)
-        /// This node has no replica, and has to ask the leader. The answer shows only whether the level is at least 4.
+        /// This node has no replica, and has to ask the leader for the level. A leader below level 4 does not say which level it has.
         case leader(isAsked: Bool)
     }
 
@@ -50,7 +50,8 @@ final class FeatureLevelGate {
         if heldCount == 1 { tick() }
     }
 
-    /// Takes the new status of this node's replica, or nil if there is no replica, and releases the commands that need not wait any longer.
+    /// Records the new status of this node's replica, which is nil if there is none. Then releases the held commands that need not wait any
+    /// longer.
     func updateGroupStatus(_ status: GroupStatus?) {
         let isFirstLeader = settledAt == .distantFuture && status?.leader != nil
         let moment = isFirstLeader ? timing.now + Self.levelRaiseTimeMax : settledAt
@@ -83,8 +84,8 @@ final class FeatureLevelGate {
         }
     }
 
-    /// Sends the held commands that the level allows, and fails the others. The failures come last, since a completion may submit its
-    /// connection's next command, which must not overtake the held ones.
+    /// Sends the held commands that the feature level allows, and fails the others. It sends first, since a failed command's completion may
+    /// submit its connection's next command, which must not overtake the held ones.
     private func releaseHeldCommands(failure: ServiceFailure?) {
         let all = exchange(&heldCommands, with: [])
         let refused = all.filter { !allows($0.command) }
@@ -93,8 +94,8 @@ final class FeatureLevelGate {
         for held in refused { held.completion(.failed(failure ?? refusal(of: held.command))) }
     }
 
-    /// Returns the error for a command that the level does not allow. A group that is still starting gets `beginning`, since a router takes
-    /// `below(.v3)` to mean that the cluster has older nodes, and would give up atomicity across shards.
+    /// Returns the error for a command that the feature level does not allow. While a new group is starting, that is `shardIsStarting`. The
+    /// router would take `featureLevelNotReached` to mean that the cluster has older nodes, and give up atomicity across shards.
     private func refusal(of command: Command) -> ServiceFailure {
         if case .replica(_, isBeginning: true) = source {
             .shardIsStarting

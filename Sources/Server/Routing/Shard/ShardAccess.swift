@@ -6,9 +6,9 @@ package import DecreeRows
 package import DecreeShardState
 import DecreeSharding
 
-/// The executor through which this node's clients reach one shard, whether or not the node has a replica of it. It owns the node's sessions
-/// with the shard, which last as long as the process. So commands keep their order and get their answers while a replica is added, closed
-/// or removed. Without a replica it asks the peers for the leader. Confined to one thread, like a `ShardServer`.
+/// The executor through which this node's commands reach one shard, whether or not the node has a replica of it. It owns the node's
+/// sessions with the shard, which outlive any replica. So commands keep their order and get their answers while a replica is added, closed
+/// or removed. Without a replica, it finds the leader by asking other nodes. Confined to one thread, like a `ShardServer`.
 package final class ShardAccess {
     package var settings: ShardServer.Settings { didSet { clients.updateSettings(settings) } }
     private let network: any NetworkPort
@@ -17,16 +17,17 @@ package final class ShardAccess {
     package private(set) var server: ShardServer?
     private let messagePath: MessagePath
     private var reportsChanges = false
-    /// Whether local reads go to the leader. That holds from the closing of a replica until the next one has caught up.
+    /// Whether reads that would use the local replica go to the leader instead. That holds from the closing of a replica until the next one
+    /// has caught up.
     private var forwardsLocalReads = false
-    /// The last slot that the replica had applied when it was closed to be opened again. Its events up to this slot are not reported twice.
-    /// Nil at all other times.
+    /// While a replica is closed in order to be reopened, the last slot that it had applied. Otherwise nil. The reopened replica skips the
+    /// keyspace events up to this slot, since they have been reported already.
     private var appliedSlotAtClose: Slot?
     private let clients: ShardClients
     private var timer = WakeTimer()
     /// The node that was last known to lead. Nil until this node learns of a leader.
     package private(set) var leader: NodeID?
-    /// Called with the changed keys, once `reportChanges` has turned that on. The argument is nil if any key may have changed.
+    /// Called with the keys that have changed, while change reports are turned on. The argument is nil if any key may have changed.
     package var onChanges: (KeyChanges?) -> Void = { _ in }
 
     package init(settings: ShardServer.Settings, network: any NetworkPort, timing: any TimingPort) {
@@ -43,10 +44,10 @@ package final class ShardAccess {
         clients.onChanges = { [unowned self] in onChanges($0) }
     }
 
-    // MARK: The replica
+    // MARK: Attaching and detaching this node's replica
 
-    /// Attaches the replica's server that `make` creates. From then on that server passes messages and timer ticks to the clients. `make`
-    /// returns nil if the node has no replica.
+    /// Attaches this node's replica, whose server `make` creates. `make` returns nil if the node has no replica. While attached, the server
+    /// delivers messages and timer ticks to `shardClients`.
     package func attach(_ make: (ClientPort.Factory) -> ShardServer?) {
         invariant(server == nil, "a node has one replica of a shard")
         server = make { _, _, send in
@@ -60,14 +61,15 @@ package final class ShardAccess {
         restartChangeReports()
     }
 
-    /// Closes the replica immediately. Unanswered commands are sent to the leader. `isReturning` says that it will be opened again.
+    /// Closes this node's replica immediately. Unanswered commands are sent to the leader again. `willReopen` says that the replica is
+    /// closed only temporarily.
     package func detach(isReturning: Bool) {
         guard let server = server.take() else { return }
         appliedSlotAtClose = isReturning ? server.report.appliedUpTo : nil
         messagePath.sendThroughServer = nil
         clients.followReplicaStatus(nil)
-        // A replica that is opened again reports the keyspace events of the entries that it has missed. So they are left out meanwhile, or
-        // clients would get them twice.
+        // If the replica will be reopened, it will report the keyspace events of the entries that it has missed. So drop the events that
+        // other nodes report meanwhile, or subscribers would get them twice.
         clients.onChanges = { [unowned self] in onChanges(isReturning ? $0?.withoutEvents : $0) }
         server.close()
         forwardsLocalReads = true
@@ -75,15 +77,15 @@ package final class ShardAccess {
         timing.requestIteration()
     }
 
-    /// Subscribes to changes again after a replica has come or gone. Changes in between are lost, so it reports that any key may have
-    /// changed.
+    /// Restarts the reports of changed keys after this node's replica was attached or detached. Changes during the switch are lost, so it
+    /// also reports that any key may have changed.
     private func restartChangeReports() {
         guard reportsChanges else { return }
         reportChanges(true)
         onChanges(nil)
     }
 
-    // MARK: Input without a replica
+    // MARK: Handling messages and timers while this node has no replica
 
     package func received(_ envelope: Envelope) {
         guard case .introduction(let message) = envelope.message, message.wantsAnswer else { return }
@@ -92,7 +94,7 @@ package final class ShardAccess {
 
     package func received(_ message: ServiceMessage, from node: NodeID) {
         let shard = settings.shard.id
-        // The refusal names no leader, or two nodes without a replica could redirect a client in a loop.
+        // The refusal gives no leader hint. With outdated hints, two nodes without a replica could redirect a sender to each other forever.
         let refusal = Refusal.notLeader(nil)
         switch message {
         case .propose(let session, let sequence, _, _):
@@ -126,20 +128,21 @@ package final class ShardAccess {
     package var load: ShardLoad { server?.load ?? ShardLoad(of: clients) }
 }
 
-/// Holds the function through which the clients send while a replica is attached. Their messages then go through its server, since that may
-/// be the receiver.
+/// Holds the send function of this node's replica server, or nil while there is no replica. Outgoing messages go through that server, since
+/// they may be addressed to the local replica itself.
 private final class MessagePath {
     var sendThroughServer: ((ServiceMessage, NodeID) -> Void)?
 }
 
 extension ShardAccess: CommandExecutor {
-    /// The shard's feature level, or 0 if it is unknown. Without a replica, a level below 4 counts as unknown, since only a leader of level
-    /// 4 or later keeps this node informed.
+    /// The shard's feature level, or 0 if it is unknown. Without a replica, a level below 4 counts as unknown, since leaders report their
+    /// level to other nodes only from level 4 on.
     package var featureLevel: UInt16 { server?.featureLevel ?? (clients.featureLevel >= .v4 ? clients.featureLevel.rawValue : 0) }
     package var hasTable: Bool { server?.hasTable ?? false }
     package var waits: [Wait] { server?.waits ?? clients.waits }
 
-    /// Without a replica, local reads go to the leader too. That is safe, since its answer is never older than a local one would be.
+    /// Executes the command. If this node has no replica, even a read with `isLocal` goes to the leader. That is safe, since the leader's
+    /// answer is never older than a local one would be.
     package func execute(_ command: Command, isLocal: Bool, connection: ConnectionID, completion: @escaping (ServiceReply) -> Void) {
         guard let server else {
             clients.execute(command, of: connection, completion: completion)

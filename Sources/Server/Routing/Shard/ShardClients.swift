@@ -5,21 +5,23 @@ package import DecreeRows
 package import DecreeShardState
 import DecreeSharding
 
-/// This node's `ShardClient`s of one shard. Kinds of command that must not hold each other up use separate clients, each with its own
-/// session and capacity. Most nodes need only `mainClient`, so the others are created on first use.
+/// The set of `ShardClient`s through which this node sends commands to one shard. Kinds of command that must not hold each other up use
+/// separate clients, each with its own session and its own limit on pending commands. Most nodes need only `mainClient`, so the others are
+/// created on first use.
 package final class ShardClients: ClientPort {
     /// The client for plain commands, and for scripts that are pipelined among them.
     private let mainClient: ShardClient
     private let writeGatherer: WriteGatherer
-    /// The client for pipelines of scripts. They are kept apart because a leader below feature level 4 holds up the whole session of a slow
-    /// script. Nil until first used.
+    /// The client for scripts that are not pipelined among plain commands. They have their own session because, below feature level 4, a
+    /// slow script holds up all later commands of its session. Nil until first used.
     private var procedureClient: ShardClient?
-    /// The client for locks and prepares, which may wait at the leader. Nil until first used.
+    /// The client for the lock and prepare requests of two-phase commits, which can block at the leader. Nil until first used.
     private var lockClient: ShardClient?
-    /// The client for commands that end other commands' waits, and so must never wait themselves: commits, aborts, cancellations and the
-    /// steps of a split. Nil until first used.
+    /// The client for commands that unblock other commands, and so must never queue behind them: commits, aborts, cancellations and the
+    /// steps of a shard split. Nil until first used.
     private var controlClient: ShardClient?
-    /// The client for the long polls of blocking commands such as `BLPOP`. It only reads, and so has no session. Nil until first used.
+    /// The client for the long polls of blocking commands such as `BLPOP`. It opens no session, since only writes need one. Nil until first
+    /// used.
     private var longPollClient: ShardClient?
     /// The clients other than `mainClient` that have been created so far.
     private var extraClients: [ShardClient] = []
@@ -66,8 +68,8 @@ package final class ShardClients: ClientPort {
         case .query(.read(let read)) where read is AwaitElements || read is StopAwaiting:
             client(&longPollClient, isLongPolling: true).query(.read(read), completion: completion)
         case .query(.keyCounts) where featureLevel < .v4:
-            // An older leader would close the connection at `keyCounts`. So ask for `databaseSizes` first: a newer leader reports its
-            // feature level on that occasion, and is then asked for `keyCounts`.
+            // A leader of an older release would close the connection on a `keyCounts` query. So send `databaseSizes` first. A newer leader
+            // reports its feature level along with that answer, and only then is it sent `keyCounts`.
             mainClient.query(.databaseSizes, of: connection) { [weak self] reply in
                 guard let self, featureLevel >= .v4, case .outcome = reply else { return completion(reply) }
                 mainClient.query(.keyCounts, of: connection, completion: completion)
@@ -85,7 +87,7 @@ package final class ShardClients: ClientPort {
         case .twoPhase(let step) where step.takesLocks: return client(&lockClient)
         case .twoPhase, .cancel, .transfer:
             let control: ShardClient = client(&controlClient)
-            // A transfer may be the last use of the control client, so it starts no keep-alives.
+            // After a step of a split or a merge, this client may never be used again. So let its session expire, instead of renewing it.
             if case .transfer = mutation { control.isKeptAlive = false } else { control.isKeptAlive = true }
             return control
         default: return mainClient
@@ -107,7 +109,7 @@ package final class ShardClients: ClientPort {
         return client
     }
 
-    /// Passes a message on to every client. Each ignores the answers to the others' commands.
+    /// Passes a message from another node on to every `ShardClient`. Each ignores answers to commands that it did not send.
     package func received(_ message: ServiceMessage, from node: NodeID) {
         if case .changes(let number, let changes) = message { return receivedChanges(number, changes, from: node) }
         if case .level(let level) = message { return raiseLevel(to: FeatureLevel(rawValue: level)) }

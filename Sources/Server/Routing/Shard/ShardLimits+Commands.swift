@@ -3,15 +3,16 @@ import DecreeRows
 import DecreeShardState
 
 extension ShardLimits {
-    /// Returns the error for a command whose encoding exceeds `encodedBytesMax`, or nil if it fits. The client's node checks this before it
-    /// sends the command.
+    /// Returns the error for a command whose encoding exceeds `encodedCommandBytesMax`, or nil if it fits. A node checks this before it
+    /// sends the command to the shard's leader.
     func refusal(of command: Command) -> ServiceFailure? {
         // `byteCount` is an estimate that is never far below the encoded size. So only large commands have to be encoded for the check.
         guard !admits(encodedByteCount: 2 * command.byteCount + 64) else { return nil }
         let (byteCount, noun): (Int, String)
         switch command {
         case .mutation(.changeLibraries(let change)):
-            // A later split has to copy the libraries in a `transfer` entry, so that larger form has to fit too.
+            // A later shard split copies each function library to the new shard in a `transfer` log entry, which is larger than this
+            // command. So check the size of that entry.
             let copy = Mutation.transfer(.libraries(attempt: .max, change))
             let entry = SessionCommand(session: .none, sequence: .max, answeredBelow: .max, previous: .max, mutation: copy, time: .max)
             byteCount = entry.bytes.count

@@ -7,7 +7,7 @@ import DecreeSharding
 /// Combines consecutive short writes into one log entry, if a connection sends them to a shard within one iteration of the event loop
 /// (docs/internals/shared-entries.md). The `ShardClient` gets them as one write, so a retry never groups them differently.
 final class WriteGatherer {
-    /// The key ranges that are moving to other shards, or have moved.
+    /// The key ranges that a split or a merge is moving out of this shard, or has moved out.
     var leavingRanges: [KeyRange] = []
     private let client: ShardClient
     private let bytesMax: Int
@@ -30,13 +30,13 @@ final class WriteGatherer {
         byteCount += write.byteCount
     }
 
-    /// Whether the write may join the gathered ones. Deletes do not mix with other writes, since a leader with a full disk refuses a whole
-    /// entry, and still has to accept deletes.
+    /// Whether the write can join the gathered writes in one log entry. Deletes are not mixed with other writes: a leader with a full disk
+    /// has to accept deletes and refuse the rest, and it can only refuse an entry as a whole.
     private func canShareEntry(_ write: AnyWrite, of connection: ConnectionID) -> Bool {
         guard let last = writes.last else { return true }
         guard connection == self.connection, write.operation.onlyRemoves == last.operation.onlyRemoves else { return false }
-        // Keys that move do not mix with keys that stay. A `KeyRoute` holds up all commands for moved keys until its writes are answered,
-        // and those must not wait for a lock on a key that stays.
+        // Do not mix keys that are moving to another shard with keys that stay. Later commands for the moving keys wait until this entry is
+        // answered (see `MovingKeysRoute`), so it must not be delayed by a lock on a key that stays.
         guard leavingRanges.allSatisfy({ $0.contains(write.firstKey) == $0.contains(last.firstKey) }) else { return false }
         return writes.count < min(SharedWrites.countMax, client.remainingWriteCapacity) && byteCount + write.byteCount <= bytesMax
     }
@@ -48,8 +48,8 @@ final class WriteGatherer {
         guard writes.count > 1 else {
             return client.write(.write(writes.removeLast()), of: connection, completion: completions.removeLast())
         }
-        // The leader normally applies `Corrections`. This node knows that the feature level is high enough, so it applies them itself, and
-        // the leader need not decode the writes.
+        // Switch the writes to the Redis-compatible behaviour of newer feature levels (`Corrections`). The leader normally does that, but
+        // would have to decode each write. It is safe here, since writes are gathered only at a level that is high enough.
         let shared = SharedWrites(writes.map { Corrections.applied(to: $0, atLevel: Corrections.neededLevel) })
         let completions = completions
         writes.removeAll(keepingCapacity: true)
