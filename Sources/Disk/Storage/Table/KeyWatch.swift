@@ -6,7 +6,8 @@ package import DecreeShardState
 /// Reports each change of one key while a tool replays a log. It observes the rows that the state machine writes, so it needs no knowledge
 /// of individual commands.
 package final class KeyWatch {
-    /// The log entry that first contained a command. A deferred command, or a transaction across shards, takes effect at a later entry.
+    /// The log entry in which a command first appeared. The command can take effect at a later entry: if it runs in steps, waits for locked
+    /// keys, or is a cross-shard transaction.
     package struct Origin {
         package let slot: Slot
         package let stamp: Stamp
@@ -24,16 +25,16 @@ package final class KeyWatch {
 
     package struct Change {
         package let origin: Origin
-        /// The slot at which the change took effect. For a deferred command it is later than the origin's slot.
+        /// The slot at which the change took effect. It is later than the slot of `originEntry` if the command had to wait or ran in steps.
         package let appliedAt: Slot
         package let mutation: Mutation
-        /// The shard's time at the change, in milliseconds since 1970.
+        /// The time of the change by the clock that expires this shard's keys, in milliseconds since 1970.
         package let time: UInt64
         package let elements: [ElementChange]
     }
 
-    /// The callback that receives a change and the rows after it. The change is nil for the state with which the replay begins. The rows
-    /// still show what has expired and has not been removed yet.
+    /// The callback that receives each change of the key, and the rows after that change. The change is nil for the key's initial state.
+    /// The rows still show what has expired and has not been removed yet.
     package typealias Report = (Change?, any ReadableRows) throws -> Void
 
     private let key: Key
@@ -43,11 +44,12 @@ package final class KeyWatch {
     private var isKeyServed = false
     private var hasRow = false
     private var hasReportedInitialState = false
-    /// The origins of deferred commands and of commits, by the slots under which their writes are reported.
+    /// The entries in which commands first appeared, for those that take effect later. A command that waits or runs in steps is listed
+    /// under its own slot, and a cross-shard transaction under the slot of its commit.
     private var originsBySlot: [Slot: Origin] = [:]
     private var prepareOrigins: [TransactionID: Origin] = [:]
-    /// The origin of the last flush of the key's database that runs in steps. The key disappears only at a later entry, and that change is
-    /// attributed to this origin.
+    /// The entry of the last `FLUSHDB` of the key's database that runs in steps. The key disappears only at a later entry, and that change
+    /// is attributed to this one.
     private var flushOrigin: Origin?
     /// What a command that runs in steps has changed of the key so far. It is reported as one change when the command completes.
     private var unfinishedChange: (slot: Slot, elements: [ElementChange])?
@@ -89,7 +91,8 @@ package final class KeyWatch {
     func didApply(_ mutation: Mutation, _ outcome: Outcome, _ machine: borrowing StateMachine, _ rows: inout OverlaidRows) throws {
         let isDeferred = if case .failed(.deferred) = outcome { true } else { false }
         if isDeferred { originsBySlot[currentEntry.slot] = originsBySlot[currentEntry.slot] ?? currentEntry }
-        // Skip a deferred command whose first step has already been recorded, or it would be reported as complete.
+        // Skip a command that goes on at later entries and whose first step is already recorded, or its change would be reported as
+        // complete.
         if !isDeferred || unfinishedChange == nil { try didWrite(mutation, at: currentEntry.slot, isLast: true, &rows) }
         if hasRow, isKeyServed, !rows.memory.flushedRows.isEmpty, try !hasRow(in: rows) {
             try reportChange(.write(Flush(database: DecreeRows.Database(of: key))), from: flushOrigin ?? currentEntry, [], rows)

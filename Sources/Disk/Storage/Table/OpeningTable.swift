@@ -12,7 +12,7 @@ struct OpeningTable: ~Copyable {
         throws(StorageError)
     {
         var file = try TableFile(path: path, checksums: checksums, environment: environment, expected: expected)
-        // Give the writer a cache now, since a start writes batches before the table gets its share of the node's cache budget.
+        // Size the page cache now, since startup writes batches before the table gets its share of the node's cache memory.
         try file.fitCache(byteCount: environment.batchPageBytes)
         applied = AppliedTable(
             path: path, checksums: checksums, file.state, try file.machine(), isRollingForward: true, environment: environment,
@@ -20,8 +20,8 @@ struct OpeningTable: ~Copyable {
         self.file = file
     }
 
-    /// Applies log entries again, and writes a batch whenever memory is full. The outcomes are dropped, since the clients belonged to an
-    /// earlier process.
+    /// Applies log entries again at startup, and writes the changes to the file whenever they fill a batch. The outcomes are dropped, since
+    /// the clients belonged to an earlier process.
     mutating func replay(_ entries: [SlottedEntry]) throws(StorageError) {
         var rest = entries[...]
         while !rest.isEmpty {
@@ -30,7 +30,7 @@ struct OpeningTable: ~Copyable {
         }
     }
 
-    /// Applies entries until memory is full, and returns how many it has applied.
+    /// Applies entries until their changes fill a batch, and returns how many it has applied.
     @discardableResult mutating func replayUntilFull(_ entries: ArraySlice<SlottedEntry>) throws(StorageError) -> Int {
         var outcomes: [AppliedCommand] = []
         var hashes: [TableHash] = []
@@ -47,7 +47,7 @@ struct OpeningTable: ~Copyable {
 }
 
 extension StorageError {
-    /// Turns the cause of a stall into an error, for a start that has stopped waiting for it.
+    /// Turns the cause of a blocked write into an error. Startup fails with it, whereas a running table would retry the write.
     fileprivate init(_ stallCause: StallCause, path: String) {
         switch stallCause {
         case .lock: self = .locked(path)

@@ -2,8 +2,8 @@ import DecreeReplica
 import DecreeSQLite
 import Synchronization
 
-/// Handles all damage to an open table, whichever thread finds it. It marks the table as suspect on the disk, so that the next opening
-/// checks or rebuilds it. Then it asks the node to reopen the replica.
+/// Handles all damage to an open table, whichever thread finds it. It creates a `SuspectTableMarker` file, so that the next opening checks
+/// or rebuilds the table. Then it asks the node to reopen the replica.
 final class TableDamageReporter: Sendable {
     private let ledger: LedgerStore
     private let fileSystem: any StorageFileSystem
@@ -18,24 +18,26 @@ final class TableDamageReporter: Sendable {
         table = Mutex((path, checksums))
     }
 
-    /// Directs later reports to the snapshot file that replaces the table.
+    /// Switches to the snapshot file that replaces the table, so that later damage is reported for that file.
     func replaceTable(_ path: String, _ checksums: PageChecksums) { table.withLock { $0 = (path, checksums) } }
 
     var path: String { table.withLock { $0.path } }
 
-    /// Reports the table as suspect if `decree verify` has left a suspect mark. A read error is ignored, since the next call tries again.
+    /// Reports suspected damage if `decree verify` has left a `SuspectTableMarker` file. An error in reading that file is ignored, since
+    /// the next call tries again.
     func checkForSuspectMark() {
         if let reason = try? SuspectMark(ofTable: path, fileSystem).reason() { reportSuspicion(reason) }
     }
 
-    /// Reports the table as suspect, so that the next opening checks all of its rows. The table is kept if it passes that check.
+    /// Reports that the table may be damaged, so that the next opening checks all of its rows. The table is kept if it passes that check.
     func reportSuspicion(_ reason: String) {
         let (path, checksums) = table.withLock { $0 }
         checksums.recordMismatch(reason)
         report(.damaged(path, reason))
     }
 
-    /// Handles an error that has ended the use of the table. Damage reopens the replica; any other error goes to `handlers.failed`.
+    /// Handles an error that has made the table unusable. Damage makes the node reopen the replica; any other error goes to
+    /// `handlers.onFailure`.
     func report(_ error: StorageError) {
         let (path, mismatch) = table.withLock { ($0.path, $0.checksums.mismatch) }
         guard error.kind == .damaged else { return handlers.onFailure(error) }
@@ -43,7 +45,8 @@ final class TableDamageReporter: Sendable {
         ledger.perform(
             { [fileSystem] (file) throws(StorageError) in
                 try SuspectMark(ofTable: path, fileSystem).set(mismatch ?? "a read has failed")
-                // The page checksums did not show this damage, so rebuild the table without a check, unless it is the group's only copy.
+                // If the page checksums have missed this damage, discard the table, so that it is rebuilt without a check. Keep it if it is
+                // the group's only copy.
                 if mismatch == nil, try !GroupRecord.read(file.connection).hasSingleMember { try file.abandonTable(fileSystem) }
             },
             then: { [handlers] _ in handlers.onCompletion(.tableDamaged(mismatch.map { "\(path): \($0)" } ?? error.description)) })

@@ -2,20 +2,23 @@ import DecreeSQLite
 
 /// Keeps a table's caches within its share of the node's memory.
 extension TableStore {
-    /// If the share shrinks by at least this much, free memory is returned to the system. Less is not worth a walk through the heap.
+    /// If the table's share of cache memory shrinks by at least this much, free memory is returned to the system. Less is not worth a walk
+    /// through the heap.
     private static let releasedBytesMin = 4 << 20
 
-    /// Records that the table is in use, and starts the periodic reviews of its cache share unless they are running.
+    /// Records that the table is in use. If it was idle, this starts the periodic recomputation of its share of the node's cache memory.
     func recordCacheUse() {
         guard let share = writer.share, share.recordUse() else { return }
         executor.enqueue { [self] in reviewCacheShare(share) }
     }
 
-    /// Recomputes the table's share from its file sizes, resizes the caches, and schedules the next review unless the table is idle.
+    /// Recomputes the table's share of the node's cache memory from the size of its files, and resizes its caches. It repeats periodically
+    /// until the table is idle.
     private func reviewCacheShare(_ share: CacheShare) {
         let before = share.bytesPerCache
         let goesOn = table.perform { (table) throws(StorageError) in
-            // Errors are ignored here, since only the share depends on the sizes. If the disk fails, the next read or write reports it.
+            // Ignore errors, since the file sizes only weight the table's share of cache memory. If the disk fails, the next read or write
+            // reports it.
             let sizes = [table.path, table.path + "-wal"].compactMap { try? environment.fileSystem.byteCount(of: $0) }
             let goesOn = share.rebalance(fileBytes: Int(clamping: sizes.reduce(0, +)))
             try table.fitCaches(byteCount: share.bytesPerCache, isIdle: !goesOn)

@@ -3,14 +3,14 @@ import DecreeSQLite
 
 /// The table's side of making and installing snapshots.
 extension TableStore {
-    /// Copies the table, with everything applied by now, to `path`, where no file may exist. It copies in steps, with other work between
+    /// Copies the table, with everything applied by now, to `path`, which must not exist yet. It copies in steps, with other work between
     /// them. A failure ends only the copy: the table stays in use.
     func makeSnapshot(at path: String, then: @escaping @Sendable (Result<TableCopy, SnapshotFailure>) -> Void) {
         writer.executor.enqueue { [self] in copySnapshotStep(.first, to: path, then) }
     }
 
-    /// Runs one step of the copy, and schedules the next. Before the last step it writes a fresh batch: the file may be seconds behind the
-    /// applied state, and peers would have forgotten their hashes for so old a slot.
+    /// Copies the next pages of a snapshot, and schedules the next step. Before the last step it has the newest changes written to the
+    /// file. The snapshot could otherwise be seconds old, and peers keep the hashes that verify it only for recent slots.
     private func copySnapshotStep(
         _ step: TableBackup.Step, to path: String, _ then: @escaping @Sendable (Result<TableCopy, SnapshotFailure>) -> Void
     ) {
@@ -29,14 +29,15 @@ extension TableStore {
         }
     }
 
-    /// Fails the table as damaged, so that it is rebuilt. This is for a table that differs from a quorum's.
+    /// Declares the table damaged, so that it is rebuilt. This is for a table whose hash differs from that of a quorum.
     func failAsDamaged(_ reason: String) {
         executor.enqueue { [self] in
             _ = table.perform { (table) throws(StorageError) -> Void in throw StorageError(.damaged, "\(table.path) \(reason)") }
         }
     }
 
-    /// Pauses the table until `switchOver` if it is behind the snapshot at `slot`. Work that arrives meanwhile waits in the backlog.
+    /// Pauses the table until `switchToSnapshotFile`, if it has not applied the snapshot's `slot` yet. Entries and reads that arrive
+    /// meanwhile are queued.
     func pause(for slot: Slot, then: @escaping @Sendable (_ isBehind: Bool) -> Void) {
         executor.enqueue { [self] in
             let isBehind = table.perform { (table) throws(StorageError) in
@@ -47,8 +48,8 @@ extension TableStore {
         }
     }
 
-    /// Replaces the table with the file at `path`, which the ledger already names, and closes the old file. It retries while a lock or a
-    /// full disk blocks it.
+    /// Replaces the table with the snapshot file at `path`, which the ledger already records as the current table, and closes the old file.
+    /// It retries while a file lock or a full disk blocks it.
     ///
     /// The table is paused, so it makes no more batches. If the writer still has a batch that waits for a lock or for disk space, that
     /// batch is dropped with the old file.

@@ -20,21 +20,21 @@ package final class TableStore: TablePort, LedgerDependent, Sendable {
     let damage: TableDamageReporter
     private let viewReader: ViewReader
     private let reportsChanges = Atomic(false)
-    /// Copies of the table's `keyCount` and `hasKeyRange`, which other threads read without its lock.
+    /// Copies of the table's `keyCount` and `hasAssignedKeyRange`, which other threads read without taking the table's lock.
     private let appliedKeyCount = Atomic<UInt64>(0)
     private let hasAppliedKeyRange: Atomic<Bool>
-    /// Whether a flush that `makeDurable` has started is in flight.
+    /// Whether a write to the file that `makeDurable` has forced is still in flight.
     private let isFlushing = Atomic(false)
 
     private let isLockReleaseScheduled = Atomic(false)
-    /// Set while the table's thread only polls for pages from the disk. It then holds the table's lock for mere microseconds, so an inline
-    /// read may retry that lock.
+    /// Set while the table's thread does nothing but poll for pages from the disk. It then holds the table's lock for mere microseconds, so
+    /// a read on the event loop that finds the lock taken tries it again.
     private let isPollingDisk = Atomic(false)
 
-    /// How long inline reads may keep their read transaction, and with it SQLite's locks on the file.
+    /// How long reads on the event loop keep their SQLite read transaction open for reuse, and with it their locks on the file.
     private static let lockReleaseDelay = TimeSpan.milliseconds(5)
-    /// How long an applied entry stays only in memory under light load. A crash loses nothing, since a start replays such entries from the
-    /// ledger.
+    /// The period of the timer that triggers batches: under light load, an applied entry stays only in memory for this long. A crash loses
+    /// nothing, since startup replays such entries from the ledger.
     private static let writeInterval = TimeSpan.milliseconds(100)
 
     init(
@@ -60,7 +60,7 @@ package final class TableStore: TablePort, LedgerDependent, Sendable {
                 FreeMemory.giveBackSoon()
             }
         }
-        // Apply and write what the start has left, even if no further work arrives.
+        // Apply the entries that startup has left queued, and write the replayed changes, even if no further work arrives.
         executor.enqueue { [self] in drainBacklog() }
     }
 
@@ -76,11 +76,11 @@ package final class TableStore: TablePort, LedgerDependent, Sendable {
     /// The path of the table's file. It changes when the table is rebuilt or replaced by a snapshot.
     package var path: String { damage.path }
 
-    /// What keeps the writer from writing its batch, or nil if it is not stalled.
+    /// What blocks the write of the current batch (a file lock, a reader or a full disk), or nil if nothing does.
     package var stall: StorageStall? { writer.stall }
 
     package func apply(_ entries: [SlottedEntry]) {
-        // Only commands count as use. Otherwise the no-ops of an election would give a thousand idle tables a share of the caches.
+        // Only commands count as use of the table. Otherwise the no-ops of elections would give cache memory to a thousand idle tables.
         if entries.contains(where: { if case .command = $0.entry.content { true } else { false } }) { recordCacheUse() }
         guard !entries.isEmpty, !applyInline(entries) else { return }
         executor.enqueue { [self] in
@@ -122,18 +122,19 @@ package final class TableStore: TablePort, LedgerDependent, Sendable {
             answer = withTableIfAvailable(read)
             return answer != nil
         }
-        // Record the use only after the read, since recording may enqueue a review of the cache share on the executor.
+        // Record the use only after the read, since recording may enqueue work on the executor (`rebalanceCacheMemory`).
         if isAnswered { recordCacheUse() }
         return answer
     }
 
-    /// Runs an inline read if the table's lock is free. If the read leaves a read transaction open, this schedules its end.
+    /// Runs `read` on the caller's thread if the table's lock is free. If the read leaves a SQLite read transaction open, this schedules
+    /// its end.
     private func withTableIfAvailable<Answer: Sendable>(_ read: (inout AppliedTable) -> Answer?) -> Answer? {
         var holdsLocks = false
         let answer: Answer? = table.performIfAvailable(mayRetry: isPollingDisk.load(ordering: .relaxed)) { table, isCrowded in
             defer { holdsLocks = table.holdsFileLocks }
-            // Under contention, look only at memory. Asking the disk for a page takes as long as a whole read, and the table's thread can
-            // do that while the event loop serves its sockets.
+            // If threads compete for the table's lock, look only at memory. Starting a disk read takes as long as a whole query, and the
+            // table's thread can do that while the event loop serves its sockets.
             return isCrowded ? table.withoutFileAccess(read) : read(&table)
         }
         if holdsLocks, !isLockReleaseScheduled.exchange(true, ordering: .relaxed) {
@@ -154,7 +155,7 @@ package final class TableStore: TablePort, LedgerDependent, Sendable {
 
     package func openView() { executor.enqueue { [self] in performOrQueue(.openView) } }
 
-    /// Answers on the caller's thread if all queries fit the inline budget, and no other work waits. Returns whether it has answered.
+    /// Answers the queries on the caller's thread if all of them are short, and no other work waits. Returns whether it has answered.
     private func answerAllInline(_ queries: [Query], at time: ReadTime) -> Bool {
         guard queries.count <= AppliedTable.inlineCountMax else { return false }
         return executor.readIfIdle {
@@ -183,7 +184,8 @@ package final class TableStore: TablePort, LedgerDependent, Sendable {
                 var after = TableFollowUp()
                 try apply(entries, isAnswered: true, &table, &after)
                 publishKeyRange(of: table)
-                // Leave a due batch to the executor: taking it may free the previous batch, which is too slow for the caller's thread.
+                // If a batch is due, let the table's thread form it. Forming it may free the previous batch, which is too slow for the
+                // caller's thread.
                 if table.isBatchDue { after.continuations.append { [self] in executor.enqueue { [self] in drainBacklog() } } }
                 after.needsIntervalTimer = table.beginIntervalIfNeeded()
                 return after
@@ -207,8 +209,8 @@ package final class TableStore: TablePort, LedgerDependent, Sendable {
         }
     }
 
-    /// Writes what is applied, and closes the file after all earlier work. Entries that still wait in the backlog are dropped without an
-    /// answer.
+    /// Writes the applied changes, and closes the file after all earlier calls. Entries that are queued and not applied yet are dropped
+    /// without an answer.
     package func close() {
         table.beginClosing()
         writer.share?.release()
@@ -226,7 +228,7 @@ package final class TableStore: TablePort, LedgerDependent, Sendable {
         }
     }
 
-    /// Calls `then` on the writer's executor, once everything that was applied before is in the file.
+    /// Has everything that is applied by now written to the file, and then calls `then` on the writer's executor.
     private func flush(then: @escaping @Sendable () -> Void) {
         executor.enqueue { [self] in
             runWithFollowUp { (table, _) throws(StorageError) in table.flush(then: then) }
@@ -235,8 +237,8 @@ package final class TableStore: TablePort, LedgerDependent, Sendable {
 
     package var byteCount: Int { writer.usedBytes.load(ordering: .relaxed) }
 
-    /// Fixes the slot of the snapshot that is being copied: takes a batch as soon as possible, and reports its slot. Calls `then` on the
-    /// writer's executor, between that batch and the next.
+    /// Has the newest changes written as soon as possible, for the snapshot that is being copied. The last slot of that batch becomes the
+    /// snapshot's slot. `then` gets it on the writer's executor, between that batch and the next.
     func takeSnapshotBatch(then: @escaping @Sendable (Slot) -> Void) {
         executor.enqueue { [self] in
             runWithFollowUp { (table, _) throws(StorageError) in table.onSnapshotBatch = then }
@@ -245,8 +247,8 @@ package final class TableStore: TablePort, LedgerDependent, Sendable {
 
     func checkIfMarkedSuspect() { damage.checkForSuspectMark() }
 
-    /// Writes and checkpoints the table while the disk is full, so that the ledger can compact its log and free space. The ledger repeats
-    /// this call, so only one flush is started at a time.
+    /// Writes and checkpoints the table while the disk is full, so that the ledger can compact its log and free space. The ledger calls
+    /// this repeatedly, so a call starts no new write while the previous one is in flight.
     func makeDurable() {
         writer.executor.enqueue { [writer] in writer.checkpointOnFullDisk() }
         guard !isFlushing.exchange(true, ordering: .relaxed) else { return }
@@ -256,24 +258,25 @@ package final class TableStore: TablePort, LedgerDependent, Sendable {
         }
     }
 
-    /// Performs `work` now, or appends it to the backlog if the table is blocked or earlier work waits. So everything is answered in order.
+    /// Performs `work` now, or queues it if the table is blocked or earlier work waits. This keeps all answers in order.
     func performOrQueue(_ work: TableWork) {
         runWithFollowUp { (table, after) throws(StorageError) in try perform(work, &table, &after) }
     }
 
-    /// Performs the work that has waited in the backlog, as far as the table can now.
+    /// Performs the queued entries and reads, until none are left or the table is blocked again.
     func drainBacklog() {
         guard !table.isClosing else { return }
         runWithFollowUp { (table, after) throws(StorageError) in try perform(table.backlog.takeAll(), &table, &after) }
     }
 
-    /// Runs `body` under the table's lock, and collects the events, batches and timers that result. Those run after the lock is released,
-    /// since a handler may submit more work immediately.
+    /// Runs `body` under the table's lock, and collects the events to send, the batch to write and the timers to start. They are handled
+    /// after the lock is released, since an event's handler may call the table again immediately.
     private func runWithFollowUp(_ body: (inout AppliedTable, inout TableFollowUp) throws(StorageError) -> Void) {
         executor.assertOwnedByCaller()
         let after = table.perform { (table) throws(StorageError) in
             var after = TableFollowUp()
-            // Report a changed time first, since a table that has just been opened or installed may have a clock offset.
+            // First report any jump of the clock by which keys expire. A table that was just opened or installed may have a `ClockOffset`
+            // that the replica does not know yet.
             if let change = table.takeTimeChange() { after.events.append(.expiry(change)) }
             try body(&table, &after)
             try table.releaseLocks()
@@ -289,7 +292,7 @@ package final class TableStore: TablePort, LedgerDependent, Sendable {
                 after.events.append(.snapshotSealed(slot))
                 after.continuations.append { [writer] in writer.executor.enqueue { seal(slot) } }
             }
-            // Taking the batch has emptied the changes in memory, so work that waited for capacity can continue.
+            // The changes in memory have just moved into a batch, so work that waited for free memory can continue.
             if !after.batches.isEmpty, !table.isBlocked {
                 try perform(table.backlog.takeAll(), &table, &after)
                 try table.releaseLocks()
@@ -318,7 +321,8 @@ package final class TableStore: TablePort, LedgerDependent, Sendable {
         if delay == .zero { executor.enqueue(work) } else { executor.enqueue(after: delay, work) }
     }
 
-    /// Hands a long read to the `ViewReader`. When it is done, this frees its view, and resumes the reads that waited for one.
+    /// Passes a long read to another thread (`LongReadRunner`). When the read is done, this releases its view of the rows, and resumes the
+    /// reads that waited because too many views were open.
     private func answer(_ read: LongReadViews.Read, from source: LongReadViews.Source) {
         viewReader.answer(read, from: source) { [self] error in
             executor.enqueue { [self] in
@@ -340,8 +344,8 @@ package final class TableStore: TablePort, LedgerDependent, Sendable {
         for event in after.events { handlers.onCompletion(event) }
         for batch in after.batches {
             writer.write(batch) { [self] in
-                // End the inline reads' transaction now. It sees the file as before the batch, and would keep the checkpoint that follows
-                // from emptying the write-ahead log.
+                // End the SQLite read transaction that reads on the event loop have left open. It sees the file as before the batch, and
+                // would keep the checkpoint that follows from emptying the write-ahead log.
                 releaseLocks()
                 executor.enqueue { [self] in didWriteBatch() }
             }
@@ -359,7 +363,7 @@ package final class TableStore: TablePort, LedgerDependent, Sendable {
         }
     }
 
-    /// Runs the timer of one batch interval in `looks` ticks. Each tick checks whether writes have paused, and the last one ends the
+    /// Runs one interval of the batch timer, divided into ticks. Each tick checks whether writes have paused, and the last one ends the
     /// interval.
     private func scheduleIntervalTicks(_ wait: BatchPace.Wait, looks: Int) {
         let whole = Self.writeInterval * Int64(wait.intervalCount)
@@ -411,19 +415,20 @@ package final class TableStore: TablePort, LedgerDependent, Sendable {
         }
     }
 
-    /// Returns how many of the queries it has answered.
+    /// Answers the queries in order, until one has to wait or the reads' time slice is used up. Returns how many it has answered.
     private func answer(
         _ queries: [Query], at time: ReadTime, _ table: inout AppliedTable, _ after: inout TableFollowUp
     ) throws(StorageError) -> Int {
-        // Report changed transaction parts first, since the replica has to know which transactions are open at this read.
+        // First report changes to the records of cross-shard transactions, since the replica has to know which of them are open at this
+        // read.
         if let parts = table.takePartChanges() { after.add(parts) }
         let answers = try table.answers(queries, at: time)
         if !answers.isEmpty { after.events.append(.answers(answers)) }
         return answers.count
     }
 
-    /// Ends the reads' time slice, and schedules the next if it was used up. Reads that arrive until then wait for that slice too:
-    /// otherwise hundreds of them, already queued on the executor, could run before the next entry.
+    /// Ends the reads' time slice, and schedules the next one if reads still wait. New reads then wait for that slice too. Otherwise
+    /// hundreds of them, already queued on the executor, could run before the next entry is applied.
     private func endReadSlice(_ applied: inout AppliedTable, _ after: inout TableFollowUp) {
         guard let delay = applied.endReadSlice() else { return }
         after.continuations.append { [self] in enqueueUnlessClosing(after: delay) { [self] in performOrQueue(.resumeWaitingReads) } }
@@ -441,7 +446,7 @@ package final class TableStore: TablePort, LedgerDependent, Sendable {
         var hashes: [TableHash] = []
         let count = try table.apply(rest, to: &outcomes, &hashes)
         if let expired = table.takeExpiredCounts(), isAnswered { environment.expiredTotals.add(expired) }
-        // Report a changed time before the outcomes, since the replica has to know the shard's time when it acts on them.
+        // Report any jump of the clock by which keys expire before the outcomes, since the replica needs the new time when it acts on them.
         if let change = table.takeTimeChange() { after.events.append(.expiry(change)) }
         let waiting = rest.dropFirst(count)
         if !waiting.isEmpty { table.backlog.append(isAnswered ? .apply(Array(waiting)) : .replay(Array(waiting))) }
@@ -453,19 +458,19 @@ package final class TableStore: TablePort, LedgerDependent, Sendable {
     }
 }
 
-/// One unit of work for a table. The table performs them in the order of their arrival.
+/// One request to a table, such as entries to apply or queries to answer. The table performs requests in the order of their arrival.
 enum TableWork: Sendable {
     case apply([SlottedEntry])
     /// Applies entries without reporting their outcomes.
     case replay([SlottedEntry])
     case read([Query], ReadTime)
-    /// Gives the `WaitingReads` their next time slice.
+    /// Continues answering the reads that had to wait (`WaitingReads`), for one more time slice.
     case resumeWaitingReads
     case dropReads(keeping: Int)
     case job(any TableJob)
     case openView
     case findExpired(UInt64, fromStart: Bool, onlyDebt: Bool)
-    /// Tells the replica that the entries left over from the start have been applied, up to this slot.
+    /// Tells the replica that the entries that startup had left unapplied are now applied, up to this slot.
     case reportRolledForward(to: Slot)
     /// Calls the closure once all earlier work is done.
     case callback(@Sendable () -> Void)
@@ -479,8 +484,9 @@ private struct TableFollowUp: Sendable {
     var needsIntervalTimer = false
     var continuations: [@Sendable () -> Void] = []
 
-    /// Inserts changed transaction parts ahead of the `applied` event that caused them. The leader has to know of a lock before the
-    /// coordinator gets its outcome, since the coordinator's prepare may follow immediately.
+    /// Inserts an event with changed records of cross-shard transactions, ahead of the `applied` event of the entries that changed them.
+    /// The leader has to know that a transaction has locked keys before it tells the coordinator so, since the coordinator's prepare
+    /// request may follow immediately.
     mutating func add(_ parts: TransactionRecordChanges) {
         let start: Int = events.lastIndex { if case .transactionRecordsChanged = $0 { true } else { false } } ?? 0
         events.insert(

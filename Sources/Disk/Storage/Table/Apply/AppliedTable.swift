@@ -6,25 +6,26 @@ import DecreeRows
 import DecreeSQLite
 import DecreeShardState
 
-/// What a batch writes into a table's file: rows, sessions and the applied slot, atomically.
+/// A batch: the changes of a run of applied entries, which one transaction writes into the table's file. It holds rows, sessions and the
+/// applied slot.
 struct TableBatch: Sendable {
     let rows: RowChanges
-    /// The batch before this one, which the writer's thread frees.
+    /// The changes of the previous batch, which are no longer needed. Freeing them is slow, so it is left to the writer's thread.
     let obsoleteChanges: ObsoleteChanges
     let machine: StateMachineTables.Changes
     let refusals: [RefusalTable.Row]
     let state: TableState
-    /// Whether the batch was taken because memory was full. The next one will then probably follow soon.
+    /// Whether the batch was formed because its changes had reached their size limit. The next one will then probably follow soon.
     let isFull: Bool
-    /// How many pages the elements of deleted collections may take in the write-ahead log. The other elements are deleted in later steps.
+    /// The most pages that this batch may change to delete the elements of removed collections. Later transactions delete the rest.
     let removalPagesMax: Int
 }
 
 /// A table with all entries applied: the state machine, and rows whose newest changes are only in memory (ADR 11). It applies entries,
-/// answers reads, and gathers its changes into a *batch*, which the writer puts into the file in one transaction. After a crash, the
-/// ledger's log supplies what the file lacks. Reads run in *time slices*, so that they take turns with entries.
+/// answers reads, and gathers its changes into a *batch*, which `TableWriter` puts into the file in one transaction. After a crash, the
+/// ledger's log supplies what the file lacks. Reads run in *time slices* of limited cost, so that they take turns with entries.
 struct AppliedTable: ~Copyable {
-    /// The applied state other than the rows.
+    /// Everything that applying entries changes, except the rows.
     struct Memory: Sendable {
         fileprivate(set) var state: TableState
         fileprivate(set) var machine: StateMachine
@@ -35,7 +36,7 @@ struct AppliedTable: ~Copyable {
         fileprivate var schedule: BatchSchedule
     }
 
-    /// The state that a start has replayed in memory, in a form that can be sent to the table's thread.
+    /// The state in memory after startup has replayed the log. It is `Sendable`, so that it can move to the table's thread.
     struct ReplayedState: Sendable {
         let memory: Memory
         fileprivate let rows: OverlaidRows.Memory
@@ -45,34 +46,34 @@ struct AppliedTable: ~Copyable {
     let path: String
     private var memory: Memory
     private var rows: OverlaidRows
-    /// The table's hash is computed at each slot that is a multiple of this, so that replicas can compare it.
+    /// The table's hash is computed at each slot that is a multiple of this, so that replicas can compare their tables.
     let hashEvery: UInt64
-    /// Whether a batch has been taken, and is not in the file yet.
+    /// Whether a batch has been handed to the writer, and is not in the file yet.
     private(set) var isBatchInFlight = false
     /// Callbacks that wait until everything applied up to a slot is in the file. They are called in order.
     private var pendingFlushes: [(slot: Slot, then: @Sendable () -> Void)] = []
-    /// The callback of a snapshot's copy that waits for its last batch. It gets that batch's slot.
+    /// Set while a snapshot that is being copied waits for one more batch with the newest changes. It is called with that batch's slot.
     var onSnapshotBatch: (@Sendable (Slot) -> Void)?
     private var expiryReports = ExpiryReporter()
     var backlog = TableBacklog()
-    /// The disk has been asked for the keys of all entries up to this slot, so they are not requested again.
+    /// Disk reads have been started for the rows of all entries up to this slot, so they are not started again.
     private var keysRequestedUpTo: Slot = .none
-    /// The same for the keys of the next job.
+    /// Whether disk reads have been started for the rows that the next `TableJob` needs, so that they are not started again.
     private var areJobKeysRequested = false
-    /// A buffer that `prefetchRows` reuses, to save an allocation for each call.
+    /// A buffer of key hashes that `prefetchIntoCPUCache` reuses, to save an allocation for each call.
     private var prefetchHashes: [UInt32] = []
     var waitingReads = WaitingReads()
     private let readWorkMax: Int
     private let fileSystem: any StorageFileSystem
     private(set) var recorder: ApplyRecorder
     private var reportedWantsStep: Bool = false
-    /// Set while a snapshot is about to replace this table. It then performs no work, and takes no batch.
+    /// Set while a snapshot is about to replace this table. The table then applies no entries, answers no reads, and forms no batch.
     var isPaused = false
 
     static let recentHashesMax = 64
 
-    /// `state` is what the file at `path` holds; the caller keeps that file open for writing. `isRollingForward` says that a start has the
-    /// table to itself, and replays the log.
+    /// Creates the table over the file at `path`, which holds `state` and which the caller keeps open for writing. `isRollingForward` means
+    /// that startup is about to replay the log into it, before it serves clients.
     init(
         path: String, checksums: PageChecksums, _ state: TableState, _ machine: StateMachine, isRollingForward: Bool = false,
         environment: StorageEnvironment,
@@ -90,7 +91,8 @@ struct AppliedTable: ~Copyable {
             hashEvery: hashEvery)
     }
 
-    /// Continues from what a start has applied over the same file. `rest` holds the remaining entries, which are applied first.
+    /// Continues from the state that startup has replayed over the same file. `rest` holds the entries that startup has left unapplied.
+    /// They are applied before any other work.
     init(
         path: String, checksums: PageChecksums, _ replayed: ReplayedState, rest: [SlottedEntry], isRollingForward: Bool = false,
         environment: StorageEnvironment,
@@ -118,13 +120,14 @@ struct AppliedTable: ~Copyable {
     mutating func fitCaches(byteCount: Int, isIdle: Bool) throws(StorageError) {
         try releaseLocks()
         try rows.fitCaches(byteCount: byteCount)
-        // The last batch normally stays in memory until the next is taken. An idle table frees it by taking an empty batch.
+        // The last batch normally stays in memory until the next one replaces it. To free it, an idle table replaces it with an empty
+        // batch.
         if isIdle, !isDirty, !isBatchInFlight, !isPaused { _ = rows.takeBatch() }
         if isIdle { memory.rowsHashes.trim(isIdle: true) }
     }
 
-    /// Closes the reading connection after the writer has closed the idle file in the state `written`. It does nothing if a snapshot has
-    /// replaced that file since.
+    /// Closes the reading connection too, after the writer has closed the file of an idle table. `written` is the state of the closed file.
+    /// Nothing happens if a snapshot has replaced that file since.
     func closeReader(at written: TableState) { if written.generation == memory.state.generation { rows.fileReader.close(at: written) } }
 
     var replayedState: ReplayedState {
@@ -136,26 +139,28 @@ struct AppliedTable: ~Copyable {
     var appliedStamp: Stamp { memory.state.stamp }
     var keyCount: UInt64 { rows.count }
     var deferred: DeferredCommands { memory.machine.deferred }
-    /// Whether the shard has been given its range of keys.
+    /// Whether an applied entry has recorded which range of keys this shard serves.
     var hasKeyRange: Bool { memory.machine.transfers.incoming != nil }
 
     /// Whether there are applied changes that are in no batch yet.
     var isDirty: Bool { memory.schedule.isDirty }
 
-    /// Whether the unwritten changes have reached their limit, so that no entry is applied until the next batch is taken.
+    /// Whether the changes for the next batch have reached their size limit. No entry is applied until they are handed to the writer.
     var isFull: Bool {
         memory.schedule.isFull(
             keyCount: rows.count, changedCount: rows.memory.changes.changedItemCount, valueBytes: rows.memory.changes.valueBytes,
             pagedBytes: rows.memory.changes.pagedBytes)
     }
 
-    /// Whether entries and queries have to wait in the backlog.
+    /// Whether entries and queries have to wait in the backlog: for a snapshot's installation, for the end of a yield of the thread
+    /// (`ThreadYield`), or for the writer to catch up.
     var isBlocked: Bool { isPaused || backlog.yield != nil || (isBatchInFlight && isFull) }
 
-    /// Whether new work can run immediately: the table is not blocked, and the backlog is empty.
+    /// Whether a new entry or query can run immediately: nothing blocks the table, and no earlier work is queued.
     var isReadyForWork: Bool { !isBlocked && backlog.isEmpty }
 
-    /// Whether `work` may run ahead of the backlog. Only reads may, and only while the table has yielded.
+    /// Whether `work` is allowed to run ahead of the queued work. Only reads are, and only while the table has yielded its thread, for
+    /// example to wait for the disk.
     func mayOvertakeBacklog(_ work: TableWork) -> Bool {
         guard backlog.yield != nil, !isPaused else { return false }
         return switch work {
@@ -182,8 +187,8 @@ struct AppliedTable: ~Copyable {
         recorder.isAnswering = isAnswered
     }
 
-    /// Returns whether the leader should propose a step: a deferred command needs one, and memory can hold its changes. Returns nil if that
-    /// has not changed since the last call.
+    /// Returns whether the leader should propose the next step of a long command. It should if such a command needs a step, and there is
+    /// memory for the step's changes. Returns nil if the answer is the same as at the last call.
     mutating func takeWantsStepChange() -> Bool? {
         let wants =
             memory.machine.deferred.wantsStep
@@ -191,19 +196,20 @@ struct AppliedTable: ~Copyable {
         return exchange(&reportedWantsStep, with: wants) == wants ? nil : wants
     }
 
-    /// Returns how this shard's records of transactions across shards have changed since the last call, or nil if they have not.
+    /// Returns how this shard's records of open cross-shard transactions have changed since the last call, or nil if they have not.
     func takePartChanges() -> TransactionRecordChanges? { recorder.takePartChanges(all: memory.machine.deferred.parts.all.map(\.open)) }
 
-    /// The most entries, commands or queries that are handled inline. For more, waking the table's thread is worth its cost.
+    /// The most entries, commands or queries that are handled inline, on the caller's thread. For more, waking the table's thread is worth
+    /// its cost.
     static let inlineCountMax = 16
     private static let inlineEntryBytesMax = 4096
     private static let inlineQueryBytesMax: Int = 2048
 
-    /// Whether applying the entries takes only microseconds, and needs no file.
+    /// Whether the caller's thread can apply the entries itself: no other work waits, and they take only microseconds and need no file.
     func fitsInline(_ entries: [SlottedEntry]) -> Bool { isReadyForWork && entries.allSatisfy { fitsInline($0.entry) } }
 
-    /// Answers one query on the caller's thread, with the same result as `answers`. Returns nil if other work has to come first, or if the
-    /// read exceeds the limits of `InlineView`.
+    /// Answers one query on the caller's thread, with the same result as `answerQueries`. Returns nil if other work has to come first, or
+    /// if the read would take too long or wait for the disk (`InlineReadView`).
     mutating func inlineAnswer(_ query: Query, at point: ReadPoint) -> Outcome? {
         guard hasReached(point) || mayOvertakeBacklog(query, at: point), !memory.machine.deferred.lock(query) else { return nil }
         let time: ReadTime = inShardTime(point.time)
@@ -221,14 +227,15 @@ struct AppliedTable: ~Copyable {
         return rows.lendString(of: key, until: time, to: body)
     }
 
-    /// Runs an inline read that may use only memory.
+    /// Runs `read` with file access turned off, so that a read on the caller's thread gives up if a row is not in memory.
     mutating func withoutFileAccess<Answer>(_ read: (inout AppliedTable) -> Answer) -> Answer {
         let pagesMax = exchange(&rows.inlinePagesMax, with: 0)
         defer { rows.inlinePagesMax = pagesMax }
         return read(&self)
     }
 
-    /// Whether a read transaction is open. Inline reads leave it open for the next ones, which saves each of them two system calls.
+    /// Whether a SQLite read transaction is open. Reads on the event loop leave it open for the next ones, which saves each of them two
+    /// system calls.
     var holdsFileLocks: Bool { rows.fileReader.holdsLocks }
 
     func releaseLocks() throws(StorageError) { try rows.fileReader.endReading() }
@@ -241,7 +248,8 @@ struct AppliedTable: ~Copyable {
         return Self.readInline(at: time.time, memory.machine, &rows) { read($0, $1) }
     }
 
-    /// This is static, so that `machine` and `rows` are borrowed as separate parameters, and neither is copied.
+    /// Runs `read` on the caller's thread. The function is static so that `machine` and `rows` are borrowed as separate parameters, and
+    /// neither is copied.
     private static func readInline(
         at time: UInt64, _ machine: borrowing StateMachine, _ rows: inout OverlaidRows,
         _ read: (InlineView, StateMachine) throws -> Outcome?
@@ -266,12 +274,13 @@ struct AppliedTable: ~Copyable {
         return rows.hasFlatStringInMemory(of: key)
     }
 
-    // MARK: Applying
+    // MARK: Loading rows ahead, applying entries and answering reads
 
-    /// How many upcoming keys are requested from the disk, or prefetched, together.
+    /// How many keys of upcoming commands are loaded together ahead of their use, from the disk or into the CPU cache.
     private static let lookAheadKeyCount = 128
 
-    /// Asks the disk for the rows that `work` and the entries behind it need. If some have not arrived, the table yields until they do.
+    /// Starts disk reads for the rows that `work` and the entries queued behind it need. If some rows are still missing, the table yields
+    /// its thread until they arrive.
     mutating func requestKeys(of work: TableWork, before works: ArraySlice<TableWork>) {
         guard !rows.memory.hasAllRows, !memory.state.incarnation.isWitness else { return }
         var missing: [HashedKey] = []
@@ -289,7 +298,8 @@ struct AppliedTable: ~Copyable {
             keysRequestedUpTo = entries.last?.slot ?? .none
             prefetchRows(of: entries[...])
             for slotted in entries { slotted.entry.forEachFirstKey { rows.requestFromDisk(Key($0), missing: &missing) } }
-            // Finding a command's other keys means decoding it again. That is worth it only if the table has to wait for the disk anyway.
+            // A command's keys after the first are found only by decoding it again. That is worth it only if the table has to wait for the
+            // disk anyway.
             if !missing.isEmpty {
                 missing += rows.requestFromDisk(entries.flatMap { $0.entry.keysAfterFirst.prefix(Self.lookAheadKeyCount) })
             }
@@ -298,7 +308,8 @@ struct AppliedTable: ~Copyable {
         if !missing.isEmpty { backlog.yield = TableBacklog.Yield(missingKeys: missing) }
     }
 
-    /// While earlier work waits for the disk, asks for the first rows of these entries too, so that the disk reads them in parallel.
+    /// Starts disk reads for these entries' rows if earlier work already waits for the disk, so that the reads run in parallel. It covers
+    /// only the first key of each command.
     mutating func requestKeys(ofLater entries: [SlottedEntry]) {
         if backlog.yield?.missingKeys.isEmpty == false { _ = rows.requestFromDisk(Self.nextKeys(of: entries[...])) }
     }
@@ -320,37 +331,39 @@ struct AppliedTable: ~Copyable {
         rows.memory.changes.prefetch(prefetchHashes)
     }
 
-    /// Returns the delay after which the caller has to call `pollDisk`, and marks that call as scheduled. Returns nil if the table has not
-    /// yielded, or if a call is already scheduled.
+    /// Returns the delay after which the caller has to call `pollForRequestedPages`, and marks that call as scheduled. Returns nil if the
+    /// table has not yielded its thread, or if a call is already scheduled.
     mutating func takePollDelay() -> TimeSpan? {
         guard let yield = backlog.yield, !yield.isPollScheduled else { return nil }
         backlog.yield?.isPollScheduled = true
         return yield.missingKeys.isEmpty ? .zero : yield.diskWait.delay
     }
 
-    /// Checks whether the requested pages have arrived. It ends the yield if they all have, or if they have taken too long.
+    /// Checks whether the disk has delivered the pages that the queued work waits for. The wait ends if all have arrived, or if they have
+    /// taken too long.
     mutating func pollDisk() {
         guard var yield = backlog.yield.take(), let last = yield.missingKeys.last else { return }
         rows.fileReader.beginReading()
-        // Probe only the last key, whose page was requested last. Once that has arrived, every key can descend one more page.
+        // Poll only the last key, whose page was requested last. Once that page has arrived, the look-up of every key can go one level
+        // deeper in the B-tree.
         guard yield.diskWait.recordAttempt(forPageAt: rows.tryLoadingRow(of: last)) else { return }
         if yield.diskWait.isFirstAttempt { yield.missingKeys.removeAll { rows.tryLoadingRow(of: $0) == nil } }
         yield.isPollScheduled = false
         if !yield.missingKeys.isEmpty { backlog.yield = yield }
     }
 
-    /// Loads the rows of the next entries into the cache, and blocks on the disk to do so. That suits replayed entries, for which no client
-    /// waits.
+    /// Loads the rows of the next entries into the row cache, and blocks on the disk to do so. Blocking is acceptable for replayed entries,
+    /// since no client waits for them.
     private func fetchAhead(_ entries: ArraySlice<SlottedEntry>) {
         guard rows.fileReader.checkRecentUse(), !rows.memory.hasAllRows, !memory.state.incarnation.isWitness else { return }
         rows.fileReader.beginReading()
-        // A replay does not read the surrounding pages too, or a start would take longer for a larger file.
+        // During a replay, don't read the neighbours of a missing page along with it, or startup would take longer for a larger file.
         rows.fileReader.nonblockingReads.readsAround = recorder.isAnswering
         defer { rows.fileReader.nonblockingReads.readsAround = true }
         rows.fetchAhead(Self.nextKeys(of: entries))
     }
 
-    /// Applies the next entries until memory is full, and returns how many it has applied.
+    /// Applies entries until the next batch has reached its size limit, and returns how many it has applied.
     mutating func apply(
         _ entries: ArraySlice<SlottedEntry>, to outcomes: inout [AppliedCommand], _ hashes: inout [TableHash]
     ) throws(StorageError) -> Int {
@@ -359,7 +372,8 @@ struct AppliedTable: ~Copyable {
         var fetchedCount = 0
         for slotted in entries {
             if isFull { break }
-            // Yield after a long read, so that a series of them delays neither the outcomes before them nor other clients' reads.
+            // Yield the thread after an entry with a long read-only transaction. A series of them would otherwise delay the outcomes of
+            // earlier entries, and other clients' reads.
             if exchange(&recorder.didApplyLongRead, with: false), count > 0 {
                 backlog.yield = TableBacklog.Yield()
                 break
@@ -392,23 +406,25 @@ struct AppliedTable: ~Copyable {
         return count
     }
 
-    /// Whether reads have used up their time slice, so that other work should come first.
+    /// Whether reads have used up their time slice (a budget of CPU cost), so that other work should come first.
     var isReadBudgetSpent: Bool { rows.effort.units >= 0 }
 
-    /// Gives reads a new budget of work. If they have waited for this slice, the budget also includes the work that entries have done
-    /// meanwhile, so that both get about equal time.
+    /// Starts a time slice for reads, by giving them a budget of CPU cost. If reads have waited for this slice, the budget grows by the
+    /// cost of the entries applied meanwhile, so that reads and entries get about equal time.
     mutating func beginReadSlice() {
         rows.effort.units = -readWorkMax - (waitingReads.isSlicePending ? rows.effort.units : 0)
         waitingReads.isSlicePending = false
         waitingReads.blocker = nil
     }
 
-    /// Returns how soon the reads need another time slice, or nil if they need none or wait for a long read.
+    /// Ends the reads' time slice, and returns the delay before their next one. Returns nil if no read waits, or if the first one has to
+    /// wait until a long read on another thread has finished.
     mutating func endReadSlice() -> TimeSpan? {
         waitingReads.isSlicePending = isReadBudgetSpent || waitingReads.blocker != nil
         rows.effort.units = 0
         guard waitingReads.blocker == .disk else { return waitingReads.isSlicePending && waitingReads.blocker == nil ? .zero : nil }
-        // Try the later reads too, and ignore the results. This makes the disk fetch their pages while the first read waits.
+        // Try the later queued reads too, and ignore the results. This makes the disk fetch their pages while the first read waits for its
+        // own.
         if waitingReads.diskWait.isFirstAttempt {
             let queries: [Query] = waitingReads.upcomingQueries
             var keys: [Key] = []
@@ -421,8 +437,8 @@ struct AppliedTable: ~Copyable {
         return waitingReads.diskWait.delay
     }
 
-    /// Answers the queries in order, as of everything applied. It returns fewer answers than queries if the time slice ends, or if a read
-    /// has to wait.
+    /// Answers the queries in order, from the state after all applied entries. It returns fewer answers than queries if the reads' time
+    /// slice is used up, or if a read has to wait, for example for the disk.
     mutating func answers(_ queries: [Query], at time: ReadTime) throws(StorageError) -> [Outcome] {
         var answers: [Outcome] = []
         answers.reserveCapacity(queries.count)
@@ -443,8 +459,8 @@ struct AppliedTable: ~Copyable {
         return answers
     }
 
-    /// Answers one query, or hands it to `LongReadViews` if it is too much work. Returns nil if the read has to wait for the disk or for a
-    /// free view.
+    /// Answers one query. A query that takes too long for this thread is passed to another one (`LongReadViews`), and answered with
+    /// `takesLong` for now. Returns nil if the query has to wait for the disk, or because too many long reads are running.
     private mutating func answer(_ query: Query, at time: ReadTime) throws -> Outcome? {
         if memory.machine.deferred.lock(query, for: time.wait) {
             return .failed(memory.machine.deferred.stall(query, for: time.wait) ? .undecided : .locked)
@@ -473,11 +489,11 @@ struct AppliedTable: ~Copyable {
         }
     }
 
-    /// A read that needs more work than this many time slices is abandoned, and starts again on another thread.
+    /// A client's read that costs more than this many time slices is abandoned on the table's thread, and starts again on another thread.
     private static let slicesPerReadMax: Int = 4
 
-    /// Opens a view of the current rows for another thread. An error only leaves the view nil: the file's next reader meets it again, and
-    /// reports it.
+    /// Opens a read-only view of the current rows, for use on another thread. If that fails, the event's view is nil. The error can be
+    /// dropped, since the next read of the file meets it again and reports it.
     func openView() -> StorageEvent { .viewOpened(try? TableView(rows.memory, over: rows.fileReader), memory.machine) }
 
     mutating func run(_ job: any TableJob) throws(StorageError) {
@@ -503,7 +519,7 @@ struct AppliedTable: ~Copyable {
         }
     }
 
-    // MARK: Expiry
+    // MARK: Key expiry, applying one command, and table hashes
 
     mutating func findExpired(at time: UInt64, fromStart: Bool, onlyDebt: Bool) throws(StorageError) -> TableExpiry {
         do {
@@ -589,8 +605,8 @@ struct AppliedTable: ~Copyable {
         memory.rowsHashes.requestHash(at: slot).map { TableHash(slot: slot, value: $0, isCopy: memory.state.isUnverifiedCopy) }
     }
 
-    /// Throws `damaged` if this table's hash differs from the quorum's `hash` for the same slot, so that the table stops answering. A match
-    /// confirms a table that was copied from a peer.
+    /// Compares this table's hash with the quorum's `hash` for the same slot. A mismatch throws `damaged`, so that the table stops
+    /// answering. A match marks a table that was copied from a peer as verified.
     private mutating func verifyHash(_ own: TableHash?, _ hash: UInt64) throws(StorageError) {
         guard let own else { return }
         guard own.value != hash else {
@@ -603,9 +619,10 @@ struct AppliedTable: ~Copyable {
         )
     }
 
-    // MARK: Writing
+    // MARK: Writing batches to the file
 
-    /// Whether the next batch should be taken now: the schedule says so, or memory is full, or a flush or a snapshot waits for it.
+    /// Whether the next batch should go to the writer now: it is time (`BatchSchedule`), the batch has reached its size limit, or a
+    /// snapshot or another caller waits for the changes to be in the file.
     var isBatchDue: Bool {
         guard isDirty, !isBatchInFlight, !isPaused else { return false }
         return isFull || !pendingFlushes.isEmpty || onSnapshotBatch != nil
@@ -615,7 +632,7 @@ struct AppliedTable: ~Copyable {
 
     mutating func takeBatchIfDue() -> TableBatch? { isBatchDue ? takeBatch() : nil }
 
-    /// Moves all unwritten changes into a batch. Only at closing may this happen while the previous batch is still in flight.
+    /// Moves all changes since the last batch into a new one. The previous batch has to be written by now, unless the table is closing.
     mutating func takeBatch() -> TableBatch {
         let wasFull = isFull
         completeHash()
@@ -639,7 +656,7 @@ struct AppliedTable: ~Copyable {
         memory.schedule.didWriteBatch()
     }
 
-    /// Begins a batch interval if one is needed and none is running. Returns true if it has; the caller then has to start the timer.
+    /// Marks the batch timer as running if it is needed and not running yet. Returns true in that case; the caller then has to start it.
     mutating func beginIntervalIfNeeded() -> Bool { memory.schedule.beginIntervalIfNeeded() }
 
     mutating func checkForPause() { memory.schedule.checkForPause() }
@@ -653,7 +670,8 @@ struct AppliedTable: ~Copyable {
         memory.schedule.fitToDisk(freeBytes: fileSystem.freeBytes(in: FileSystem.parentDirectory(of: path)))
     }
 
-    /// Takes over the pending work of the table that this one replaces. This table has no unwritten changes.
+    /// Takes over the queued work and the waiting callbacks of `other`, the table that this one replaces. This table has no unwritten
+    /// changes yet.
     mutating func takePendingWork(from other: inout AppliedTable) {
         for work in other.backlog.takeAll() { backlog.append(work) }
         waitingReads = other.waitingReads
@@ -670,7 +688,7 @@ struct AppliedTable: ~Copyable {
         fitBatchToDisk()
     }
 
-    /// Removes and returns the flushes that are complete.
+    /// Removes and returns the callbacks of `requestWriteToFile` whose changes are now in the file.
     mutating func takeCompletedFlushes() -> [@Sendable () -> Void] {
         guard !isBatchInFlight else { return [] }
         let done = pendingFlushes.prefix { !isDirty || $0.slot < firstUnwrittenSlot }.map(\.then)
@@ -678,7 +696,8 @@ struct AppliedTable: ~Copyable {
         return done
     }
 
-    /// The first slot that the file lacks. It is computed from the entries since the last batch, so that batch has to be written.
+    /// The first slot that the file lacks. It is valid only while no batch is in flight, since it counts back over the entries that were
+    /// applied after the last batch.
     private var firstUnwrittenSlot: Slot {
         invariant(!isBatchInFlight, "the file has all entries before those that the schedule counts")
         return Slot(memory.state.appliedUpTo.rawValue - UInt64(memory.schedule.entryCount) + 1)
@@ -686,7 +705,8 @@ struct AppliedTable: ~Copyable {
 }
 
 extension Entry {
-    /// The keys of a single command other than its first, which `forEachFirstKey` leaves out.
+    /// The keys of this entry's command except its first key, which `forFirstKeyOfEachCommand` supplies. Empty if the entry has several
+    /// commands.
     fileprivate var keysAfterFirst: ArraySlice<Key> {
         guard commandCount == 1, case .command(let bytes) = content else { return [] }
         return (try? SessionCommand(bytes: bytes))?.mutation.keys.all.dropFirst() ?? []

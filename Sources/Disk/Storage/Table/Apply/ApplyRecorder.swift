@@ -4,28 +4,31 @@ import DecreeReplica
 import DecreeRows
 import DecreeShardState
 
-/// Collects what the state machine reports while it applies an entry, beyond that entry's own outcome: late outcomes of deferred commands,
-/// long reads, refusals and changed transaction parts. Confined to the table's thread.
+/// Collects the side results of applying an entry: the outcomes of earlier commands that finish only now, long reads to start, refused
+/// commands, and changes to the records of cross-shard transactions. Confined to the table's thread.
 final class ApplyRecorder {
     private let node: NodeID
     let longReads = LongReadViews()
-    /// Whether clients wait for the outcomes. It is false while the log is replayed.
+    /// Whether clients wait for the outcomes of the entries that are being applied. It is false while the log is replayed.
     var isAnswering: Bool = false
     var didApplyLongRead = false
-    /// Outcomes and key changes of deferred commands, which come from a later entry than the command's own.
+    /// The outcomes and key changes of deferred commands. Such a command runs in steps or waits for locked keys, so it finishes at a later
+    /// entry than its own.
     private var lateOutcomes: [AppliedCommand] = []
-    /// For each write that runs in steps, by its slot: the last key whose keyspace events it has caused. This keeps a later step from
-    /// repeating them.
+    /// For each write that is applied in several steps, by the slot of its entry: the last key for which it has sent keyspace
+    /// notifications. This keeps a later step from sending them again.
     private var lastNotifiedKeys: [UInt64: Key] = [:]
 
     private var notices: [String] = []
     private var changedParts: [TransactionID: OpenTransaction?] = [:]
-    /// Set when the replica has to be sent all open transaction parts instead of the changes, because the table was opened or replaced.
+    /// Set when the next report to the replica has to list all open cross-shard transactions, and not only the changes. That is needed
+    /// after the table was opened or replaced.
     var mustReportAllParts: Bool = false
-    /// The commands that had no effect since the last batch. The next batch stores them for `decree sql`.
+    /// The commands that were refused, and so had no effect, since the last batch. The next batch stores them, so that `decree sql` can
+    /// show them.
     var refusals: [RefusalTable.Row] = []
 
-    /// Observers that only offline tools set.
+    /// Only offline tools that replay a log set these two: to trace one key's changes, and to learn of refused commands.
     var keyWatch: KeyWatch?
     var onRefusal: ((Slot, RefusedCommands) -> Void)?
 
@@ -50,8 +53,9 @@ final class ApplyRecorder {
         }
     }
 
-    /// Whether this replica has to compute the answer to a long read in the log. A node with a table answers its own reads. A read from a
-    /// node without one is recognized by its lower limit on the answer: the leader answers it, and this replica may be the leader.
+    /// Whether this replica has to compute the answer to a long read-only transaction in the log. It has to for a read from its own node.
+    /// It also has to for a read from a node that has no table of this shard: the leader answers such a read, and this replica may be the
+    /// leader. Such a read is recognized by its smaller `answerBytesMax`.
     private func mustAnswer(_ read: SessionCommand) -> Bool {
         read.session.node == node.rawValue || read.answerBytesMax ?? 0 < Outcome.bytesMax + Outcome.excessBytes
     }
@@ -62,8 +66,8 @@ final class ApplyRecorder {
         return exchange(&mustReportAllParts, with: false) ? TransactionRecordChanges(all: all()) : TransactionRecordChanges(changed)
     }
 
-    /// Queues a log message with the slot of a `FLUSHALL` or `FLUSHDB`, which an operator needs to restore the keys. It urges haste: a
-    /// node's own directory can't be restored to that slot once its log is compacted beyond its snapshots.
+    /// Queues a message for the operator with the slot of a `FLUSHALL` or `FLUSHDB`, which is needed to restore the keys. The message tells
+    /// the operator to act fast: a node's own directory can't be restored to that slot once its log is compacted beyond its snapshots.
     func recordFlushNotice(in shard: String, at slot: Slot, _ outcome: Outcome) {
         if case .failed(let failure) = outcome, failure != .deferred { return }
         guard isAnswering else { return }
@@ -73,7 +77,7 @@ final class ApplyRecorder {
                 + "compacts its log, and try its directory as --from. Failing that, they may be only in earlier backups")
     }
 
-    /// Removes and returns the queued messages for the node's log.
+    /// Removes and returns the queued messages for the operator, which go to the node's log output.
     func takeNotices() -> [String] { exchange(&notices, with: []) }
 
     func moveLateOutcomes(to outcomes: inout [AppliedCommand]) {

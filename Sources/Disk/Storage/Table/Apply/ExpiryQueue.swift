@@ -25,22 +25,22 @@ struct ExpiringRow: Comparable, Sendable {
 /// A priority queue of the rows that expire next, from which the leader picks the keys to delete. It holds a bounded number of rows, and
 /// loads the later ones from the file's index of expiry times.
 ///
-/// A row stays in the queue when its key changes. So whoever pops a row has to check that it still expires at that time.
+/// A row stays in the queue when its key is rewritten or removed. So whoever pops a row has to check that it still expires at that time.
 struct ExpiryQueue: Sendable {
-    /// The most rows that one load reads from the file.
+    /// The most rows that one refill of the queue reads from the file.
     static let loadedRowsMax = 4096
-    /// The most rows that one load takes, including those that are only in memory. It is higher because each load has to scan all rows in
-    /// memory, so fewer loads are cheaper.
+    /// The most rows that one refill adds to the queue, including unwritten rows from memory. It is above `fileRowsPerLoadMax` to make
+    /// refills rarer, since each has to scan all unwritten rows.
     static let mergedRowsMax: Int = 3 * loadedRowsMax
     private static let countMax = 4 * loadedRowsMax
 
     private var rows = Heap<ExpiringRow>()
-    /// Every row up to this position is in `rows`, or has been popped. Later rows have yet to be loaded.
+    /// Every expiring row up to this position is in `rows`, or has been popped. Later rows have yet to be loaded from the table.
     private(set) var loadedUpTo = ExpiringRow.Position.first
-    /// The latest expiry time among the rows that were handed out for deletion.
+    /// The latest expiry time among the rows that were popped for the leader to delete.
     var latestTakenExpiry: UInt64 = 0
-    /// The removals, in units of `ExpiryWork`, that writes have caused while expired keys wait. It is negative if a search has handed out
-    /// more than was owed.
+    /// How much removal of expired keys is owed, in units of `ExpiryWork`. Each write that sets a TTL adds to it while expired keys wait,
+    /// so that removal keeps up with the writes. It is negative if more was popped for removal than was owed.
     var debt: Int = 0
 
     /// The queue of a table without rows, which has nothing to load.
@@ -55,14 +55,16 @@ struct ExpiryQueue: Sendable {
         if rows.count > Self.countMax { trimToEarliest() }
     }
 
-    /// Adds to the debt for a TTL that a write has set at `time`, if expired keys are already waiting. `work` is the cost of its removal.
+    /// Adds to `owedRemovalWork` for a write that has set a TTL at `time`, but only if expired keys already wait for removal. `work` is the
+    /// cost of removing that key or field later.
     mutating func addDebt(_ work: Int, at time: UInt64) {
         if let first = rows.min, first.position.expiresAt <= time { debt += ExpiryWork.debtFactor * work }
     }
 
     mutating func popFirst() -> ExpiringRow? { rows.popMin() }
 
-    /// Adds `found`, the next rows after `loadedUpTo` in order. Fewer than `loadedRowsMax` means that the table has no more.
+    /// Adds `found`, the rows that follow `loadedUpTo`, in the order of expiry. Fewer than `fileRowsPerLoadMax` rows mean that the table
+    /// has no more expiring rows.
     mutating func addLoaded(_ found: [ExpiringRow]) {
         loadedUpTo = found.count < Self.loadedRowsMax ? .last : found[found.count - 1].position
         for row in found { rows.insert(row) }

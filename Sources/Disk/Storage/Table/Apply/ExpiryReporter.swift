@@ -2,25 +2,26 @@ import DecreeReplica
 import DecreeRows
 import DecreeShardState
 
-/// Builds the `TableExpiry` reports with which a table tells its replica which keys have expired, when the next will, and how the shard's
-/// time has changed. It remembers the last report, so that it reports only news.
+/// Builds the `TableExpiry` reports with which a table tells its replica which keys have expired, when the next will, and whether the clock
+/// by which keys expire has jumped. It remembers the last report, so that it reports only what has changed.
 struct ExpiryReporter {
-    /// The most skipped keys that are tracked one by one. Beyond that, the search starts over on all rows.
+    /// The limit on `lockedExpiredKeys`. Beyond it they are not tracked one by one, and the search for expired keys starts over on all
+    /// rows.
     private static let skippedKeysMax: Int = 4096
 
-    /// The next expiry time that the last report named, in the shard's time.
+    /// When the next key expires, according to the last report. It uses the same clock as the expiry times in the rows.
     private var reportedExpiry: UInt64?
     private var isDebtReported: Bool = false
     private var reportedOffset: ClockOffset = .zero
-    /// The key transfers at the time when a search first ignored expired keys that the shard did not serve. If the served ranges change,
-    /// the search has to start over.
+    /// The state of key transfers when a search first skipped expired keys because this shard did not serve them. If the served ranges
+    /// change, the search has to start over to find those keys again.
     private var transfersAtIgnoredKeys: KeyTransfers?
-    /// Expired keys that a removal has skipped, because they were in use. They are kept here to be reported again, since the `ExpiryQueue`
-    /// yields each key only once.
+    /// Expired keys that could not be removed, because a long command or a cross-shard transaction had locked them. They are kept here to
+    /// be reported again, since the `ExpiryQueue` returns each key only once.
     private var skippedKeys: [Key] = []
-    /// Whether an entry may have released some of the skipped keys since they were last checked.
+    /// Whether an applied entry may have unlocked some of `lockedExpiredKeys` since they were last checked.
     var mayHaveFreedKeys: Bool = false
-    /// Set when the shard's time has jumped forward, because keys have come from a shard whose time is later.
+    /// Set when the clock by which keys expire has jumped forward, because keys were moved here from a shard whose clock is ahead.
     var hasAdoptedTime: Bool = false
 
     /// Reports the keys that have expired at `time`. It leaves out keys that this shard does not serve: their rows may be outdated, and the
@@ -41,14 +42,15 @@ struct ExpiryReporter {
         return found
     }
 
-    /// Remembers which of these expired keys the removal that was just applied has skipped, because they were in use.
+    /// Remembers which of these expired keys are locked by a long command or a cross-shard transaction. The removal that was just applied
+    /// has skipped them, so they have to be reported again later.
     mutating func recordSkippedKeys(among keys: [Key], _ rows: OverlaidRows, _ machine: StateMachine) {
-        // Only a table that has searched, as a leader's does, tracks skipped keys. A new leader searches all rows anyway.
+        // Only a table with an expiry queue, such as the leader's, has to remember locked keys. A new leader searches all rows anyway.
         guard rows.memory.expiryQueue != nil, !machine.deferred.isIdle, skippedKeys.count <= Self.skippedKeysMax else { return }
         let used = keys.filter(machine.deferred.use)
         guard !used.isEmpty else { return }
-        // Avoid duplicates. Each step of a long command makes its key due again, and each duplicate would cost a log entry once the key is
-        // free.
+        // Avoid duplicates. Each step of a long command puts its key into the expiry queue again, and each duplicate would cost a log entry
+        // once the key is unlocked.
         let known = KeySet(skippedKeys)
         skippedKeys += used.filter { !known.contains($0) }
     }
@@ -60,7 +62,7 @@ struct ExpiryReporter {
         return freed
     }
 
-    /// Returns a new report if the leader has to search sooner than the last report said, and otherwise nil.
+    /// Returns a new report if the leader has to search for expired keys sooner than the last report said, and otherwise nil.
     mutating func takeEarlierExpiry(_ rows: inout OverlaidRows, _ machine: StateMachine) -> TableExpiry? {
         if let earlier = transfersAtIgnoredKeys, earlier.servedRanges != machine.transfers.servedRanges {
             return restartSearch(&rows, machine)
@@ -73,7 +75,8 @@ struct ExpiryReporter {
         return makeReport(next: next, expired: nil, rows, machine)
     }
 
-    /// Returns a report if the shard's time has jumped, by a clock reset or by keys from another shard, and otherwise nil.
+    /// Returns a report if the clock by which keys expire has jumped, and otherwise nil. A `ClockReset` sets that clock back, and keys that
+    /// move here from another shard can set it forward.
     mutating func takeTimeChange(_ rows: inout OverlaidRows, _ machine: StateMachine) -> TableExpiry? {
         guard hasAdoptedTime || machine.clockOffset != reportedOffset else { return nil }
         hasAdoptedTime = false
@@ -81,7 +84,7 @@ struct ExpiryReporter {
         return restartSearch(&rows, machine)
     }
 
-    /// Makes the leader search all rows again.
+    /// Discards the expiry queue, and returns a report that makes the leader search all rows for expired keys again.
     private mutating func restartSearch(_ rows: inout OverlaidRows, _ machine: StateMachine) -> TableExpiry {
         transfersAtIgnoredKeys = nil
         skippedKeys = []

@@ -3,22 +3,23 @@ import DecreeReplica
 import DecreeRows
 import DecreeShardState
 
-/// The queue of work that a table can't perform yet, in the order of arrival (docs/internals/reads.md).
+/// The queue of entries, reads and other requests that a table can't perform yet, in the order of arrival (docs/internals/reads.md).
 struct TableBacklog {
-    /// A pause in which the table releases its thread and its lock before the first queued work. Meanwhile, reads may overtake the backlog
-    /// if no queued entry changes their keys.
+    /// A pause before the first queued request, in which the table releases its thread and its lock, mostly to wait for the disk. Meanwhile
+    /// a new read can be answered ahead of the queue, if no queued entry changes its keys.
     struct Yield {
-        /// The keys whose pages the disk is still reading. If there are none, the table has yielded only to let other work run.
+        /// The keys whose pages the disk is still reading. If there are none, the table has paused only to let other work use its thread.
         var missingKeys: [HashedKey] = []
         var diskWait = DiskWait()
         var isPollScheduled = false
     }
 
     var yield: Yield?
-    /// Whether reads are queued. No later read may then overtake the backlog, since the table answers reads in order.
+    /// Whether the queue holds reads. If so, no later read is allowed to run ahead of the queue, since the table answers reads in order.
     private(set) var hasReads = false
     private var queuedWork: [TableWork] = []
-    /// The keys that the queued entries write. Like `lastSlot` and `lastTime`, it is complete only during a yield.
+    /// The keys that the queued entries write. Like the next two properties, it is kept up to date only while `threadYield` is set, since
+    /// only then can reads run ahead of the queue.
     private let writes = OpenWrites()
     private var lastSlot: Slot = .none
     private var lastTime: UInt64 = 0
@@ -47,8 +48,8 @@ struct TableBacklog {
         lastTime = 0
     }
 
-    /// Whether `query` may be answered before the backlog: the table at slot `applied` gives the same answer as it would afterwards, and
-    /// the backlog reaches `point`.
+    /// Whether `query` can be answered now, at slot `applied`, ahead of the queued entries. It can if those entries don't change its
+    /// answer, and if the slot that it has to see (`point`) is applied or among them.
     func mayOvertake(_ query: Query, at point: ReadPoint, applied: Slot) -> Bool {
         guard yield != nil, max(lastSlot, applied) >= point.slot, point.time.time >= lastTime else { return false }
         guard query.isOfClient, case .keys(let keys) = KeyScope(readBy: query) else { return false }

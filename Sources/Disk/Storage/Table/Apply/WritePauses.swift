@@ -1,6 +1,6 @@
-/// Detects short pauses in the writes. The table writes a batch at such a pause, so that a person's SQL query sees the preceding write. But
-/// a busy shard that is far from its peers pauses in each round trip. So only `batchesMax` pauses count, until a whole interval has passed
-/// without a write.
+/// Detects short pauses in the writes. The table writes a batch to its file at such a pause, so that a person's SQL query sees the
+/// preceding write. But a busy shard that is far from its peers pauses in each round trip. So only `pauseTriggeredBatchesMax` pauses
+/// trigger a batch, until a whole interval of the batch timer has passed without a write.
 struct WritePauses {
     private static let batchesMax = 4
 
@@ -9,7 +9,8 @@ struct WritePauses {
     private var hasWriteSinceCheck = false
     private(set) var hasWriteInInterval = false
 
-    /// Whether the timer has to keep running without writes, since only an idle interval resets the count of batches.
+    /// Whether the batch timer has to keep running although nothing is written. Only a timer interval without writes resets
+    /// `pauseTriggeredBatchCount`.
     var needsIdleInterval: Bool { batchCount > 0 }
 
     mutating func recordWrite() {

@@ -1,7 +1,7 @@
 import DecreeRows
 
-/// The cached elements of one collection. Some ranges of subkeys are cached completely, so within such a range an element that is not here
-/// does not exist.
+/// The cached elements of one collection. They are cached in whole ranges of subkeys (an element's key within its collection), so an
+/// element that is missing from a cached range does not exist.
 final class CachedElements {
     let collection: UInt64
     /// The cached ranges, as a map from upper bound to lower bound. Ranges neither overlap nor touch.
@@ -11,7 +11,7 @@ final class CachedElements {
     private var evictionCursor: Bytes = []
     private(set) var byteCount: Int = emptyOverheadBytes
     var isRecentlyUsed: Bool = false
-    /// This collection's position in the `clock` array of `ElementCache`.
+    /// This collection's position in `ElementCache.evictionRing`.
     var clockIndex: Int
 
     /// The estimated overhead of the maps and the allocator: for an empty collection, and for each element or range.
@@ -31,8 +31,8 @@ final class CachedElements {
     /// Returns the cached element: nil for a cache miss, and `.some(nil)` if the element is known not to exist.
     func element(at subkey: Bytes) -> Bytes?? { range(around: subkey) == nil ? nil : .some(elements[subkey] ?? nil) }
 
-    /// Returns the first `limit` elements of `wanted`, or nil for a cache miss. A partly cached range is a hit if its cached beginning has
-    /// `limit` elements.
+    /// Returns the first `limit` elements of `wanted`, or nil for a cache miss. If only the beginning of the range is cached, that is a hit
+    /// if it has `limit` elements.
     func elements(in wanted: ElementRange, limit: Int) -> [Element]? {
         guard let known = wanted.isReversed ? range(below: wanted.upper) : range(around: wanted.lower) else { return nil }
         let isWhole = wanted.isReversed ? !wanted.lower.precedes(known.lower) : !known.upper.precedes(wanted.upper)
@@ -59,11 +59,12 @@ final class CachedElements {
     func put(_ value: Bytes?, at subkey: Bytes) {
         guard let known = range(around: subkey) else { return }
         set(value, at: subkey)
-        // Drop a range that covered only the removed element. A queue would otherwise leave one behind for each element that it pops.
+        // Drop a cached range that covered only the removed element. A list that is used as a queue would otherwise leave one such range
+        // behind for each pop.
         if value == nil, known.lower == subkey, known.upper == subkey.appending(0) { remove(known) }
     }
 
-    /// Evicts the first elements of the next range, or the whole range if it is short.
+    /// Evicts up to `elementsPerEvictionMax` elements from the start of the cached range at `evictionCursor`.
     func evictSome() {
         guard let known = range(notBelow: evictionCursor) ?? range(notBelow: []) else { return }
         let evicted = elements.elements(in: known, limit: Self.evictedPerStepMax)

@@ -17,7 +17,7 @@ final class CachedRow: ManagedBuffer<CachedRow.Header, UInt8> {
         fileprivate(set) var hasRow: Bool = false
         /// The reference bit of the clock algorithm.
         var isRecentlyUsed: Bool = false
-        /// Whether the row was not admitted, and stays only briefly for the command that has read it.
+        /// Whether the cache has declined to keep this row (`RecentMisses`). It then stays only briefly, for the command that has read it.
         var isTransient: Bool = false
         fileprivate let keyBytes: UInt32
         fileprivate let shortValueBytes: UInt32
@@ -76,7 +76,7 @@ final class CachedRow: ManagedBuffer<CachedRow.Header, UInt8> {
     var hasLongValue: Bool { header.longValue != nil }
     var isPaged: Bool { header.longValue?.isPaged ?? false }
 
-    /// Passes the value that is stored after the key to `body`, without a copy. The row must not have a long value.
+    /// Passes the short value that is embedded after the key to `body`, without a copy. The value must not be stored separately.
     func withShortValue<Result>(_ body: (UnsafeRawBufferPointer) -> Result) -> Result {
         withUnsafeMutablePointerToElements {
             body(UnsafeRawBufferPointer(start: $0 + Int(header.keyBytes), count: Int(header.shortValueBytes)))
@@ -92,8 +92,8 @@ final class CachedRow: ManagedBuffer<CachedRow.Header, UInt8> {
             expiresAt: header.expiresAt, checksum: header.checksum)
     }
 
-    /// The key's state, if the header alone determines it. It is nil if the key has no row, or is a hash with an expiry time: only the
-    /// hash's value tells whether that time is the key's or a field's.
+    /// The key's type, expiry time and last change, if the header alone determines them. It is nil if the key does not exist, or is a hash
+    /// with an expiry time: only the hash's value tells whether that time is the key's or a field's.
     var stateFromHeader: KeyState? {
         guard header.hasRow, header.kind != .hash || header.expiresAt == nil else { return nil }
         return KeyState(modifiedSlot: header.modifiedSlot, expiresAt: header.expiresAt, kind: header.kind)

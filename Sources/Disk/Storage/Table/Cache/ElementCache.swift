@@ -3,7 +3,7 @@ import DecreeRows
 
 /// Caches the ranges of collection elements that were read recently. Writes update it too, so a cache hit needs no other look-up.
 ///
-/// It evicts by the clock algorithm over collections, and evicts a large collection in small steps.
+/// It evicts collections by the CLOCK algorithm, and evicts a large collection in small steps.
 final class ElementCache {
     private var byCollection: [UInt64: CachedElements] = [:]
     /// The collection of the last look-up. It saves dictionary look-ups, since a command mostly asks for one collection many times.
@@ -13,20 +13,21 @@ final class ElementCache {
     private(set) var byteCount: Int = 0
     private var bytesMax: Int
     private var recentMisses = RecentMisses()
-    /// The collection that has missed last, and how often it has missed again since. One command may read several pages of a collection,
-    /// and `recentMisses` must see them as one miss.
+    /// The collection of the last cache miss, and how many more misses it has had in a row. One command may read several ranges of a
+    /// collection, and `recentMisses` has to see them as one miss.
     private var lastMiss: (collection: UInt64, count: Int) = (0, 0)
 
-    /// A page with more elements is not cached. It belongs to a long scan, whose pages grow as it goes.
+    /// The result of a range read is not cached if it has more elements than this. Such a read belongs to a long scan, which reads more
+    /// elements each time.
     private static let pageElementsMax: Int = 512
-    /// How many elements are read ahead after a short range.
+    /// How many following elements are cached in advance after a read of a short range.
     static let readAheadCount: Int = 64
     /// Read-ahead happens only if the last element that was found is at most this large.
     private static let shortElementBytesMax: Int = 128
 
     init(bytesMax: Int) { self.bytesMax = bytesMax }
 
-    /// The size of the largest page or written value that is cached, so that a single one can't evict much.
+    /// The size limit for caching the result of one read, or one written value. It keeps a single one from evicting much of the cache.
     private var pageBytesMax: Int { min(bytesMax / 4, 1 << 20) }
 
     /// Returns the cached element: nil for a cache miss, and `.some(nil)` if the element is known not to exist.
@@ -43,15 +44,15 @@ final class ElementCache {
         return found
     }
 
-    /// Caches the result of a read, if the collection is admitted. `found` holds the first elements of `range`, at most `limit`. The range
-    /// must not be empty.
+    /// Caches the result of a range read, unless it is too large or the admission policy (`RecentMisses`) refuses the collection. `found`
+    /// holds the first elements of `range`, at most `limit`. The range must not be empty.
     func add(_ found: [Element], in range: ElementRange, of collection: UInt64, limit: Int) {
         guard found.count <= Self.pageElementsMax, find(collection) != nil || admit(collection) else { return }
         let pageBytes = found.reduce(CachedElements.byteCount(range.lower, range.upper)) {
             $0 + CachedElements.byteCount($1.subkey, $1.value)
         }
         guard pageBytes <= pageBytesMax else { return }
-        // More elements may follow a full page, so the range is then known only up to the last one found.
+        // If the read stopped at `limit`, more elements may follow. The range is then known only up to the last element found.
         let known = found.count < limit ? range : range.through(found[found.count - 1].subkey)
         updateAndEvict(find(collection) ?? insert(collection)) { $0.add(found, in: known) }
     }
@@ -86,7 +87,7 @@ final class ElementCache {
 
     func fit(bytesMax: Int) {
         self.bytesMax = bytesMax
-        // If nearly everything has to go, start over: evicting one by one would never shrink the dictionary's own storage.
+        // If nearly everything has to go, empty the cache: evicting one by one would never shrink the dictionary's own storage.
         if byteCount / 16 > bytesMax { removeAll() }
         while byteCount > bytesMax { advanceClockHand() }
     }
@@ -105,7 +106,8 @@ final class ElementCache {
 
     private func updateAndEvict(_ cached: CachedElements, _ body: (CachedElements) -> Void) {
         updateTrackingSize(cached, body)
-        // A collection that fills half of the cache evicts its own elements first, so that a scan in short pages spares the other half.
+        // A collection that fills more than half of the cache evicts its own elements first. So a scan of one large collection leaves the
+        // other half of the cache alone.
         while byteCount > bytesMax, !cached.isEmpty, cached.byteCount > bytesMax / 2 { updateTrackingSize(cached) { $0.evictSome() } }
         while byteCount > bytesMax { advanceClockHand() }
     }
@@ -136,7 +138,7 @@ final class ElementCache {
         byteCount -= cached.byteCount
     }
 
-    /// One step of the clock algorithm. The hand stays at an unused collection until all of it is evicted.
+    /// Performs one step of CLOCK eviction. The hand stays at an unused collection until all of its elements are evicted.
     private func advanceClockHand() {
         clockHand %= clock.count
         let cached = clock[clockHand]

@@ -1,10 +1,10 @@
-/// Remembers the row ids of evicted keys, by their hashes. With its id, reading a row takes one page of the file, and skips the index of
-/// keys. A hint takes 8 bytes, whereas the index takes 25 or more for a key. A hint may be lost, stale or another key's: that is harmless,
-/// since the reader compares the key.
+/// Remembers the row ids of keys that were evicted from the row cache, by their hashes. With its id, reading a row takes one page of the
+/// file, and skips the index of keys. A hint takes 8 bytes, whereas the index takes 25 or more for a key. A hint may be lost, stale or
+/// another key's: that is harmless, since the reader compares the key.
 struct RowIDHints {
     private struct Hint {
         var hash: UInt32 = 0
-        /// The low 32 bits of the row id, or 0 in an empty slot.
+        /// The low 32 bits of the row id, or 0 if this hint is unused.
         var id: UInt32 = 0
     }
 
@@ -40,7 +40,8 @@ struct RowIDHints {
         if exchange(&hints[slot(for: hint.hash)], with: hint).id == 0 { count += 1 }
     }
 
-    /// Returns the slot for this hash within its bucket: the one that has the hash, else an empty one, else one to overwrite.
+    /// Returns the index in `hints` for this hash. Within the hash's bucket it prefers the hint with the same hash, then an unused one, and
+    /// otherwise picks one to overwrite.
     private func slot(for hash: UInt32) -> Int {
         let first: Int = (Int(hash) * (hints.count / Self.hintsPerBucket)) >> 32 * Self.hintsPerBucket
         for slot in first..<first + Self.hintsPerBucket where hints[slot].hash == hash || hints[slot].id == 0 { return slot }

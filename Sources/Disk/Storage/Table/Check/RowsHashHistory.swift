@@ -9,13 +9,15 @@ struct RowsHashHistory: Sendable {
     static let slotsMax = 32_768
     private static let requestedHashesMax: Int = 16
 
-    /// The hash at each slot up to `lastSlot`, without the postponed checksums, which `unhashedHistory` adds on demand.
+    /// The hash of the rows at each slot up to `lastSlot`. It omits the long strings whose checksums were not computed yet at that slot;
+    /// `pendingChecksumHistory` supplies those on demand.
     private var hashes: Deque<UInt64>
     private var unhashedHistory: UnhashedHistory
-    /// The hashes that were most recently asked for. They are kept longer, since a finished snapshot or `decree trust` refers to one of
-    /// them later, when `hashes` may have dropped its slot.
+    /// The hashes that peers have most recently asked for. They are kept longer than those in `hashAtEachSlot`, since a finished snapshot
+    /// or `decree trust` refers to one of them later.
     private var requestedHashes: Deque<(slot: Slot, hash: UInt64)> = []
-    /// Slots that were asked for before they were applied. Their hashes are added to `requestedHashes`, since the peer will ask again.
+    /// Slots whose hashes a peer asked for before they were applied. Once applied, their hashes are kept in `recentlyRequestedHashes`,
+    /// since the peer will ask again.
     private var awaitedSlots: [Slot] = []
     private var lastSlot: Slot
 
@@ -34,20 +36,22 @@ struct RowsHashHistory: Sendable {
         lastSlot = slot
     }
 
-    /// Replaces the hash of the last slot, and records which rows' checksums it lacks. It may be called again for the same slot, once some
-    /// of those checksums have been added to `hash`.
+    /// Replaces the hash of the last slot, and records which rows it omits because their checksums are not computed yet. It can be called
+    /// again for the same slot, once some of those checksums have been added to `hash`.
     mutating func amendLastHash(_ hash: UInt64, _ changes: [UnhashedRows.Change]) {
         hashes[hashes.count - 1] = hash
         unhashedHistory.record(changes, at: lastSlot)
     }
 
-    /// Frees the old versions of strings that only forgotten slots need. An idle table frees all old versions.
+    /// Frees the old versions of long strings that are needed only for slots older than this history. With `isIdle` it frees all old
+    /// versions.
     mutating func trim(isIdle: Bool) {
         if isIdle { unhashedHistory.forgetPastVersions() }
         unhashedHistory.forget(before: Slot(lastSlot.rawValue + 1 - UInt64(hashes.count)))
     }
 
-    /// Returns the hash at `slot`, or nil if that is not applied yet or is forgotten. It remembers the request, since the peer asks twice.
+    /// Returns the hash at `slot`, or nil if that slot is not applied yet or is too old. It remembers the request, since a peer asks for
+    /// the same slot again later.
     mutating func requestHash(at slot: Slot) -> UInt64? {
         if let answer = requestedHashes.first(where: { $0.slot == slot }) { return answer.hash }
         if slot > lastSlot, !awaitedSlots.contains(slot) { awaitedSlots = awaitedSlots.suffix(Self.requestedHashesMax - 1) + [slot] }

@@ -3,7 +3,8 @@ import DecreeSQLite
 import DecreeShardState
 
 /// Checks a table for damage by reading all of it: SQLite's own structure, each row's checksum, and the counts and hashes in its state row.
-/// It decides whether a suspect table is kept, so it has to find every change that can alter an answer (docs/internals/page-sums.md).
+/// The result decides whether a table with suspected damage is kept, so the check has to find every change that can alter an answer
+/// (docs/internals/page-sums.md).
 enum TableCheck {
     private static let writeVersionOffset = 18
 
@@ -41,8 +42,8 @@ enum TableCheck {
         return problems + (try StateMachineTables.problems(in: connection)) + (try changedDefinitions(connection))
     }
 
-    /// Throws, with a remedy, if someone has changed the file's page size. That is not damage, but the page checksums need Decree's own
-    /// size.
+    /// Throws an error that explains the repair, if someone has changed the file's page size. That is not damage, but the page checksums
+    /// work only with Decree's own page size.
     static func requirePageSize(_ connection: borrowing Connection) throws(StorageError) {
         guard try connection.integer("PRAGMA page_size") != Int64(DatabaseKind.pageBytes) else { return }
         let remedy = "PRAGMA journal_mode = DELETE; PRAGMA page_size = \(DatabaseKind.pageBytes); VACUUM"
@@ -59,7 +60,8 @@ enum TableCheck {
             .map { "the definition of \($0.key) has changed" }.sorted()
     }
 
-    /// Reads all keys' rows. Returns `stated` with its counts and hash recomputed from them, and the ids of rows that fail their checksums.
+    /// Reads the rows of all keys, and recomputes the counts and the hash of the table's state from them. Returns `stated` with those
+    /// values, and the ids of rows that fail their checksums.
     static func recountRows(_ connection: borrowing Connection, _ stated: TableState) throws(StorageError) -> (
         state: TableState, damagedIDs: [UInt64]
     ) {
@@ -104,7 +106,8 @@ enum TableCheck {
         while try elements.step() {
             let collection = elements.unsigned(0)
             let next = (collection: elements.integer(0), place: elements.bytes(1))
-            // Check the order here, since older versions of SQLite don't. If pages were swapped, a search would miss their elements.
+            // Check the order of the elements, since the integrity check of older SQLite versions does not. If pages were swapped, a search
+            // would miss their elements.
             if let last = exchange(&previous, with: next) {
                 let isInOrder =
                     last.collection == next.collection

@@ -4,7 +4,8 @@ import DecreePaxos
 import DecreeRows
 import DequeModule
 
-/// The versions that the `UnhashedRows` had at recent slots. Their checksums are computed only if a peer asks for the hash at such a slot.
+/// Keeps the recent versions of long strings whose checksums were put off (`PendingChecksumRows`). Their checksums are computed only if a
+/// peer asks for the hash of the rows at a slot at which such a version was current.
 struct UnhashedHistory: Sendable {
     private enum Content: Sendable {
         case whole(PagedString)
@@ -29,17 +30,20 @@ struct UnhashedHistory: Sendable {
     /// The estimated overhead of the deque and the allocator for each version.
     private static let versionOverheadBytes: Int = 160
 
-    /// The limit on `byteCount`, beyond which the oldest versions are forgotten. Most of these bytes are shared with the row cache.
+    /// The limit on `byteCount`, beyond which the oldest versions are discarded. The versions share most of their memory with the row
+    /// cache.
     private let bytesMax: Int
     private var currentVersions: [UInt64: (row: UnhashedRows.Row, since: Slot)] = [:]
-    /// The replaced versions, in the order in which they were replaced. Only the last version of each row is stored whole.
+    /// The replaced versions, in the order in which they were replaced. Each row's newest one is stored whole, and its older ones as
+    /// differences.
     private var pastVersions: Deque<Version> = []
-    /// For each row id in `pastVersions`: the index of its last version, plus `forgottenCount`, so that removals at the front don't change
-    /// it.
+    /// For each row id, the index of its newest version in `pastVersions`. `discardedVersionCount` is added to each index, so that it stays
+    /// valid when versions are removed from the front.
     private var lastVersionIndexes: [UInt64: Int] = [:]
     private var forgottenCount: Int = 0
     private var byteCount: Int = 0
-    /// The slots whose hashes can't be computed any more, since a version was forgotten. The ranges ascend, and neither overlap nor touch.
+    /// The slots at which the hash of the rows can't be computed any more, because a version that it needs was discarded. The ranges
+    /// ascend, and neither overlap nor touch.
     private var lostSlots: Deque<Range<Slot>> = []
 
     init(bytesMax: Int) { self.bytesMax = bytesMax }
@@ -57,7 +61,8 @@ struct UnhashedHistory: Sendable {
         while byteCount > bytesMax { forgetOldestVersion() }
     }
 
-    /// Frees what only slots before `slot` need. `checksumSum` must not be called for such a slot afterwards.
+    /// Discards the versions that were replaced at or before `slot`. `totalOfPendingChecksums` must not be called for an earlier slot
+    /// afterwards.
     mutating func forget(before slot: Slot) {
         while !pastVersions.isEmpty, pastVersions[0].slots.upperBound <= slot { forgetOldestVersion() }
         while let lost = lostSlots.first, lost.upperBound <= slot { lostSlots.removeFirst() }
@@ -65,7 +70,7 @@ struct UnhashedHistory: Sendable {
 
     mutating func forgetPastVersions() { while !pastVersions.isEmpty { forgetOldestVersion() } }
 
-    /// Returns the sum of the checksums that were postponed at this slot, or nil if a version that it needs is forgotten.
+    /// Computes and adds up the checksums that were still put off at `slot`. Returns nil if a version that it needs was discarded.
     func checksumSum(at slot: Slot) -> UInt64? {
         guard !lostSlots.contains(where: { $0.contains(slot) }) else { return nil }
         var sum: UInt64 = currentVersions.values.reduce(0) { $1.since <= slot ? $0 &+ $1.row.checksum : $0 }

@@ -1,7 +1,7 @@
 import DecreeRows
 
-/// The rows whose checksums are postponed. Computing a checksum reads the whole value, which is too slow for a long string that changes in
-/// each slot (docs/internals/table.md, "Long strings").
+/// The rows whose checksums are put off until the next batch or table hash. Computing a checksum reads the whole value, which is too slow
+/// for a long string that changes in each slot (docs/internals/table.md, "Long strings").
 struct UnhashedRows: Sendable {
     struct Row: Sendable {
         let key: Key
@@ -12,7 +12,8 @@ struct UnhashedRows: Sendable {
         var checksum: UInt64 { string.checksum(seed: seed) }
     }
 
-    /// A row's new version. `row` is nil if that id is no longer postponed, because it has its checksum now or was removed.
+    /// A change to this set of rows. `row` is the new version, or nil if the row has left the set because it got its checksum or was
+    /// removed.
     typealias Change = (id: UInt64, row: Row?)
 
     private var byID: [UInt64: Row] = [:]

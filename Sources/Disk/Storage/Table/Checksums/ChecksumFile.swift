@@ -1,22 +1,23 @@
 import DecreeSQLite
 
-/// Writes a table's `-sums` file: a *base* with the checksums of all pages at one checkpoint, then a record for each later commit and
-/// checkpoint. By appending, a batch costs 8 bytes for each page that it writes, however large the table is.
+/// Writes the `-sums` file that holds a table's page checksums. Its first record has the checksums of all pages at one checkpoint. A record
+/// is appended for each later commit and checkpoint. So a batch costs only 8 bytes for each page that it writes, however large the table
+/// is.
 struct ChecksumFile: PageChecksumStore {
-    /// The file is rewritten with a new base once its later records exceed the size of the base by this much.
+    /// The file is rewritten as a single record of all page checksums once it exceeds twice the size of that record by this many bytes.
     private static let slackBytes = 64 << 10
-    /// A checkpoint's record is synced only if it covers more pages than this. If a crash loses the record, the next start merely reads
-    /// those pages, which for a few is cheaper than the sync.
+    /// The record of a checkpoint is synced only if the checkpoint has copied more pages than this. If a crash loses the record, the next
+    /// startup merely reads those pages again. For a few pages that is cheaper than the sync.
     private static let unsyncedPagesMax = 256
 
     private let tablePath: String
     private let fileSystem: any StorageFileSystem
     private var end: ChecksumRecord.Position
     private var preparedCommit: (end: ChecksumRecord.Position, frameCount: Int)?
-    /// The number of frames committed since the last checkpoint's record.
+    /// The number of write-ahead log frames that were committed since the last checkpoint was recorded.
     private var framesSinceCheckpoint: Int
 
-    /// Continues an existing file at `end`. Any bytes after that position will be overwritten.
+    /// Continues an existing file, and appends new records at the given position. Any bytes after that position will be overwritten.
     init(ofTable path: String, end: ChecksumRecord.Position, framesSinceCheckpoint: Int, _ fileSystem: any StorageFileSystem) {
         tablePath = path
         self.fileSystem = fileSystem
@@ -24,8 +25,8 @@ struct ChecksumFile: PageChecksumStore {
         self.framesSinceCheckpoint = framesSinceCheckpoint
     }
 
-    /// Creates the file with `checksums` as its base, and replaces any former one. It becomes durable with the table's next commit. That is
-    /// enough, since losing it costs only a check of the table.
+    /// Creates the file with the `checksums` of all pages, and replaces any former one. It is not synced until the table's next commit.
+    /// That is enough, since losing it costs only a check of all rows.
     init(ofTable path: String, _ checksums: [UInt32], _ fileSystem: any StorageFileSystem) throws(StorageError) {
         self.init(ofTable: path, end: ChecksumRecord.Position(), framesSinceCheckpoint: 0, fileSystem)
         if try fileSystem.byteCount(of: self.path) != nil { try fileSystem.delete(self.path) }

@@ -1,9 +1,9 @@
 import DecreeHashing
 import DecreeSQLite
 
-/// The contents of a table's `-sums` file, as a start reads them: the page checksums at the last checkpoint, and the commits that may have
-/// followed. A crash may have lost the last of these commits, and another program may have checkpointed the others. So the table can be in
-/// one of several states.
+/// The contents of a table's file of page checksums (`-sums`), as startup reads them: the checksums at the last checkpoint, and the commits
+/// that may have followed. A crash may have lost the last of these commits, and another program may have checkpointed the others. So the
+/// table can be in one of several states.
 struct ChecksumHistory {
     private struct Commit {
         let versions: [PageVersion]
@@ -11,7 +11,7 @@ struct ChecksumHistory {
         let end: ChecksumRecord.Position
     }
 
-    /// One state that the table can be in: the last checkpoint, followed by some or all of the later commits.
+    /// One state that the table can be in after a crash: the last checkpoint, followed by none, some or all of the later commits.
     struct State {
         let checksums: [UInt32]
         let end: ChecksumRecord.Position
@@ -22,7 +22,7 @@ struct ChecksumHistory {
     private var checkpointEnd = ChecksumRecord.Position()
     private var commits: [Commit] = []
 
-    /// Parses the file. Returns nil unless it has exactly one intact base record, at its beginning.
+    /// Parses the file. Returns nil unless it begins with an intact `allPages` record, and has no second one.
     init?(_ file: UnsafeRawBufferPointer) {
         guard case .base(let checksums)? = ChecksumRecord.decode(file, at: &checkpointEnd) else { return nil }
         checkpointChecksums = checksums
@@ -38,10 +38,12 @@ struct ChecksumHistory {
         }
     }
 
-    /// The pages that the commits since the last checkpoint have written. Only in these can the possible states differ.
+    /// The pages that the commits since the last checkpoint have written. Comparing these pages is enough to tell which of the commits have
+    /// survived.
     var pagesSinceCheckpoint: Set<UInt32> { Set(commits.lazy.flatMap(\.versions).map(\.page)) }
 
-    /// Returns the newest possible state that agrees with `found`, the table's actual checksums by page. Returns nil if none does.
+    /// Returns the state after the latest commit that agrees with `found`, the table's actual checksums by page number. The last checkpoint
+    /// counts too. Returns nil if no state agrees.
     func state(matching found: [UInt32: UInt32]) -> State? {
         var differing = Set(found.filter { !matchesCheckpoint(checksum: $0.value, page: Int($0.key)) }.keys)
         var commitCount = differing.allSatisfy { $0 > checkpointChecksums.count } ? 0 : nil

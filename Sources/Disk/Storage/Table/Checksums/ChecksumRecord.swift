@@ -1,27 +1,28 @@
 import DecreeHashing
 import DecreeSQLite
 
-/// One record of a table's `-sums` file. All numbers are little-endian:
+/// One record of a table's file of page checksums (`-sums`). All numbers are little-endian:
 ///
 ///     kind u32, page count u32, word count u32, words u32…, checksum u64
 ///
 /// Each record's checksum is seeded with that of the record before it, so a record is valid only at its own position in the file.
 enum ChecksumRecord {
-    /// Kind 1, the first record: the checksum of each page.
+    /// Record kind 1, which begins the file: the checksum of every page of the table.
     case base([UInt32])
-    /// Kind 3: the page number and checksum of each frame of a transaction. It is written before the commit, which may not have happened.
+    /// Record kind 3: the number and checksum of each page that a transaction writes. It is recorded before the commit, so a crash can
+    /// leave a record whose transaction was never committed.
     case commit([PageVersion], pageCount: Int)
-    /// Kind 4: all earlier commits are durable in the table's main file.
+    /// Record kind 4: a checkpoint has made all earlier commits durable in the table's main file.
     case checkpoint
 
-    /// The offset at which a record ends, with that record's checksum, which seeds the next one.
+    /// A position between two records: the byte offset, and the checksum of the preceding record, which seeds that of the next one.
     struct Position: Sendable {
         var offset = 0
         var checksum: UInt64 = 0
     }
 
-    /// The kind that release 0.6.0 gave to the base of a table that it had yet to check. Such checksums may have been computed from damaged
-    /// pages, so the file is treated as missing.
+    /// Release 0.6.0 wrote a first record of this kind if it had computed the checksums before checking the table's rows. They may come
+    /// from damaged pages, so such a file is treated as missing.
     static let uncheckedBaseKind: UInt8 = 2
 
     private static let headerWords = 3

@@ -1,7 +1,7 @@
 import DecreeSQLite
 
-/// The marker file `table-N.sqlite-suspect`. While it exists, the table must not be used before all of its rows are checked; its text says
-/// why. It is not synced: if a crash loses it, the damage is found again.
+/// The marker file `table-N.sqlite-suspect`, which says that the table may be damaged. While it exists, the table must not be used before
+/// all of its rows are checked. Its text gives the reason. It is not synced: if a crash loses it, the damage is found again.
 struct SuspectMark {
     private static let reasonBytesMax = 400
 
@@ -15,10 +15,10 @@ struct SuspectMark {
 
     private var path: String { tablePath + TableFiles.suspectSuffix }
 
-    /// Returns the reason that the mark gives, or nil if there is no mark.
+    /// Returns the reason that the marker file gives for suspecting damage, or nil if there is no such file.
     func reason() throws(StorageError) -> String? {
         guard try fileSystem.byteCount(of: path) != nil else { return nil }
-        // Ignore a read error: the text is only for the log, and a mark that another user has written may be unreadable.
+        // Ignore a read error: the text is only for a log message, and a marker file that another Unix user has written may be unreadable.
         let bytes = (try? fileSystem.read(path, at: 0, count: Self.reasonBytesMax))?.prefix { $0 >= UInt8(ascii: " ") } ?? []
         return bytes.isEmpty ? "it is marked as suspect" : String(decoding: bytes, as: UTF8.self)
     }
@@ -29,7 +29,8 @@ struct SuspectMark {
             try fileSystem.write(Array((reason + "\n").utf8), to: path, at: 0)
         } catch {
             guard error.kind == .full else { throw error }
-            // The disk is too full for the mark, so delete the checksums instead. That also makes the next opening check the table.
+            // The disk is too full for the marker file, so delete the file of page checksums instead. That also makes the next opening
+            // check the table.
             try fileSystem.delete(tablePath + TableFiles.checksumsSuffix)
         }
     }

@@ -32,15 +32,16 @@ struct TableChecksums {
         return PageChecksums(PageMap(checksums: checksums.stored), store: store)
     }
 
-    /// Returns the page checksums of an existing table, after a check of all rows if they are missing or in doubt. Throws `damaged` if that
-    /// check fails, and `interrupted` if the environment's supervisor ends it.
+    /// Returns the page checksums of an existing table. If they are missing or in doubt, it checks all rows and computes them again. Throws
+    /// `damaged` if that check fails, and `interrupted` if `environment.checkSupervisor` cancels it.
     func open(as expected: TableState, _ log: WriteAheadLog, noticed: (String) -> Void) throws(StorageError) -> PageChecksums {
         func renew(_ cause: RecomputeReason) throws(StorageError) -> PageChecksums {
             try self.checkAndRecompute(as: expected, log, cause, noticed)
         }
         if let reason = try SuspectMark(ofTable: path, files).reason() { return try renew(.suspicion(reason)) }
         var bytes: [UInt8] = []
-        // Rewrite the file while reading it. An earlier process may have ended at a failed sync, so its contents may not be on the disk.
+        // Write the file back while reading it. If an earlier process ended at a failed sync, the contents may be only in the kernel's
+        // cache, and not on the disk.
         _ = try files.rewriteInPlace(path + TableFiles.checksumsSuffix) { bytes += $0 }
         guard let history = bytes.withUnsafeBytes(ChecksumHistory.init) else {
             return try renew(bytes.first == ChecksumRecord.uncheckedBaseKind ? .unverifiedChecksums : .noChecksums)
@@ -85,7 +86,7 @@ struct TableChecksums {
     {
         let connection = try Database.connect(
             path, .readWrite, busyTimeout: Int32(Database.openBusyTimeoutMilliseconds), vfs: environment.vfs)
-        // Don't checkpoint at closing, so that a damaged table stays unchanged for a salvage.
+        // Don't checkpoint when this connection closes, so that a damaged table stays unchanged and its data can still be salvaged.
         try connection.skipCheckpointAtClosing()
         let version = try schemaVersion(connection, isSuspect: cause.suspicion != nil)
         let tableBytes = Int(try connection.integer("PRAGMA page_count") ?? 0) * Self.pageBytes
@@ -110,8 +111,8 @@ struct TableChecksums {
                 }
             }
             let pageCount = Int(try connection.integer("PRAGMA page_count") ?? 0)
-            // Keep only the frames that SQLite counts. While another program holds the log's index open, SQLite goes by that index, not by
-            // the file.
+            // Keep only as many frames of the write-ahead log as SQLite reports. The file can hold more: while another program keeps the
+            // WAL index open, SQLite trusts that index and not the file.
             frames = Array(frames.prefix(max(0, try connection.checkpoint(.passive).frames)))
             meter.begin(.sums)
             var checksums = try compute(connection).stored
@@ -121,25 +122,26 @@ struct TableChecksums {
         return try store(checksums.ofPages, checksums.frames)
     }
 
-    /// Upgrades a pre-release schema and drops objects that users have added, so that the check can run. Returns whether it has changed the
-    /// table.
+    /// Upgrades a pre-release schema, and drops indexes and other objects that users have added, so that the check of all rows can run.
+    /// Returns whether it has changed the table.
     private func prepareForCheck(_ connection: borrowing Connection, version: Int) throws(StorageError) -> Bool {
         // Upgrade a table from before the first release, since it lacks columns that the check reads.
         let isUnreleased = (1..<Schema.firstReleasedVersion).contains(version)
         if isUnreleased { try Schema.upgrade(connection, .table) }
-        // Drop users' additions. Their index may need a collation or a function that only their shell has, which the check would take for
-        // damage.
+        // Drop what users have added to the schema. A user's index may need a collation or a function that only their SQLite shell has, and
+        // the check would mistake that for damage.
         return try ManualSchemaAdditions.drop(connection) || isUnreleased
     }
 
     /// Returns the table's schema version. One bad bit in the header can make a table look like a file of another program or of a newer
-    /// release. So for a suspect table, this throws `damaged` if the rest of the file contradicts the header.
+    /// release. So if damage is already suspected, this throws `damaged` when the rest of the file contradicts the header.
     private func schemaVersion(_ connection: borrowing Connection, isSuspect: Bool) throws(StorageError) -> Int {
         do throws(StorageError) {
             return try Schema.check(connection, .table)
         } catch {
             guard isSuspect, error.kind == .foreign || error.kind == .newerVersion else { throw error }
-            // A migration without a checksum means damage, such as a zeroed sector, since every release records one.
+            // Every release records a checksum with each schema migration. So a migration without one means damage, such as a zeroed
+            // sector.
             let gaps = (try? connection.integer("SELECT count(*) FROM migrations WHERE ifnull(length(checksum), 0) = 0")) ?? 0
             if error.kind == .newerVersion, gaps > 0 {
                 throw StorageError(.damaged, "\(path) is damaged: its record of migrations has gaps")

@@ -11,7 +11,7 @@ struct TableScrub {
     /// again with the first.
     mutating func step(_ connection: borrowing Connection, _ checksums: PageChecksums) throws(StorageError) -> Bool {
         let (pageCount, pageBytes) = (checksums.pageCount, DatabaseKind.pageBytes)
-        // Take larger steps in a larger file, so that up to 128 GiB a pass takes no longer than one over 8 GiB.
+        // Check more pages per step in a larger file. A whole pass over up to 128 GiB then takes no longer than one over 8 GiB.
         let stepCount = min(1 + pageCount * pageBytes / (8 << 30), 16)
         let count = min(stepCount * Self.pagesPerStep, pageCount - checkedPages)
         if count > 0 {

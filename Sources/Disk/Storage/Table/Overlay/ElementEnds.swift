@@ -1,12 +1,13 @@
 import DecreeHashing
 package import DecreeRows
 
-/// Caches the first and last subkey of collections, to narrow range reads. Removed elements stay in the file and as tombstones in memory
-/// for a while. Without these bounds, each pop from a queue would have to skip all of them.
+/// Caches the first and last subkey (an element's key within its collection) of collections, to narrow range reads. Removed elements stay
+/// in the file and as tombstones in memory for a while. Without these bounds, each pop from a queue would have to skip all of them.
 ///
-/// Finding the ends costs two reads, so it happens only once in many removals.
+/// Finding a collection's bounds costs two reads, so they are refreshed only once per `removalsPerBoundsRefresh` removals.
 package struct ElementEnds: Sendable {
-    /// The elements of one collection whose subkeys begin with the same tag byte. Each section has its own ends.
+    /// The elements of one collection whose subkeys begin with the same byte, such as a sorted set's members or its scores. The first and
+    /// last subkey are cached for each section separately.
     package struct Section: CheaplyHashed, Sendable {
         let collection: UInt64
         let tag: UInt8
@@ -29,7 +30,7 @@ package struct ElementEnds: Sendable {
 
     package init() {}
 
-    /// Returns `range` without the stretches at either end that are known to have no elements.
+    /// Returns `range` trimmed to the cached first and last subkey, outside of which the collection has no elements.
     package func narrowed(_ range: ElementRange, of collection: UInt64) -> ElementRange {
         guard !ranges.isEmpty, let section = Section(range.lower, of: collection), let known = ranges[section] else { return range }
         var narrowed = range
@@ -39,14 +40,15 @@ package struct ElementEnds: Sendable {
         return narrowed
     }
 
-    /// Widens the known ends to include an element that is about to be inserted, so that range reads don't miss it.
+    /// Widens the cached bounds to include an element that is about to be inserted, so that range reads don't miss it.
     package mutating func willPut(_ place: [UInt8], of collection: UInt64) {
         guard !ranges.isEmpty, let section = Section(place, of: collection), let known = ranges[section] else { return }
         if place.precedes(known.lower) { ranges[section]?.lower = place }
         if !place.precedes(known.upper) { ranges[section]?.upper = place.appending(0) }
     }
 
-    /// Counts the removal of an element. Returns its section if that has had enough removals for its ends to be read again.
+    /// Counts the removal of an element. Returns the element's section if so many were removed from it that its first and last subkey
+    /// should be read again.
     package mutating func recordRemoval(_ place: [UInt8], of collection: UInt64) -> Section? {
         guard let section = Section(place, of: collection) else { return nil }
         let count = removalCounts[section, default: 0] + 1
@@ -54,7 +56,7 @@ package struct ElementEnds: Sendable {
         return count < Self.removalsPerRefresh ? nil : section
     }
 
-    /// Remembers to read the section's ends once the current command is done.
+    /// Remembers that the section's first and last subkey have to be read again once the current command is done.
     mutating func postpone(_ section: Section) { if !postponedSections.contains(section) { postponedSections.append(section) } }
 
     mutating func takePostponed() -> [Section] { exchange(&postponedSections, with: []) }
@@ -64,7 +66,7 @@ package struct ElementEnds: Sendable {
         ranges[section] = ends.map { ElementRange(from: $0.first, to: $0.last + [0]) }
     }
 
-    /// Forgets the ends and counts of all collections for which `isKept` returns false.
+    /// Drops the cached bounds and the removal counts of all collections for which `isKept` returns false.
     package mutating func keepCollections(where isKept: (UInt64) -> Bool) {
         postponedSections = []
         removalCounts = removalCounts.filter { isKept($0.key.collection) }

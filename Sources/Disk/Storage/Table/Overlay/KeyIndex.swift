@@ -74,7 +74,7 @@ package struct KeyIndex<Item> {
             index = (index + 1) & mask
         }
         buckets[gap] = Bucket()
-        // Shrink a sparse index, or the clock hand of `RowCache` would visit mostly empty buckets.
+        // Shrink a sparse index, or the eviction in `RowCache`, which sweeps the buckets, would visit mostly empty ones.
         if buckets.count > Self.bucketsMin, 16 * count < buckets.count { resize(to: buckets.count / 2) }
     }
 

@@ -3,8 +3,8 @@ import DecreeReplica
 import DecreeRows
 import DecreeSQLite
 
-/// Reads and writes collections. A collection has one row for its key, like a string, and its elements are looked up through the same
-/// layers: cache, changes, batch and file.
+/// Reads and writes collections. A collection has one row for its key, like a string. Its elements are looked up in the same order as rows:
+/// in the cache, in the changes since the last batch, in the last batch, and in the file.
 extension OverlaidRows {
     var nextCollection: UInt64 { memory.largestID + 1 }
     var countsWork: Bool { false }
@@ -25,7 +25,8 @@ extension OverlaidRows {
     mutating func put(_ key: [UInt8], _ collection: Collection, expiry: Expiry, slot: UInt64) throws {
         try put(key, .collection(collection), expiry, slot)
         for section in memory.elementEnds.takePostponed() {
-            // Skip the search where it would not help: a list's row stores its ends, and no command pops a hash's fields from one end.
+            // Don't look up the first and last subkey where they would not help. A list's row already stores them, and no command pops a
+            // hash's fields from one end.
             let isNeedless: Bool = collection.kind == .list || collection.kind == .hash && section.tag == MemberSubkey.tag
             if !isNeedless || section.collection != collection.id { try findEnds(of: section) }
         }
@@ -57,8 +58,8 @@ extension OverlaidRows {
         return found
     }
 
-    /// Returns the first element in a range of a collection's index. Unlike a write's other reads, this one fills the cache, since the next
-    /// write searches the same index.
+    /// Returns the first element in a range of a collection's internal index, such as a sorted set's index of ranks. Unlike the other reads
+    /// that a write makes, this one fills the cache, since the next write searches the same index.
     func indexElement(in range: ElementRange, of collection: UInt64) throws -> Element? {
         guard !isAnswering, !range.isEmpty else { return try elements(in: range, of: collection, limit: 1).first }
         let found: [Element] =
@@ -68,8 +69,8 @@ extension OverlaidRows {
         return found.first
     }
 
-    /// Reads and caches the first element of the range, and returns it. A backward search begins at a random position, so it also caches
-    /// the neighbours on both sides for later searches.
+    /// Reads, caches and returns the first element of a range in a collection's internal index. A backward search begins at a random
+    /// position, so it also caches the neighbours on both sides for later searches.
     private func readAndCacheIndex(in range: ElementRange, of collection: UInt64) throws -> [Element] {
         let layers: [SortedMap] = elementLayers(of: collection)
         func cache(_ range: ElementRange, limit: Int) throws -> [Element] {
@@ -84,7 +85,8 @@ extension OverlaidRows {
         return found
     }
 
-    /// How many index elements are read ahead on each side. Reading this many costs about twice as much as finding the first one.
+    /// How many neighbours on each side are cached with an element of a collection's internal index. Reading this many costs about twice as
+    /// much as finding the element itself.
     private static let indexReadAheadCount: Int = 8
 
     private func cachedElements(in range: ElementRange, of collection: UInt64, limit: Int) throws -> [Element] {
@@ -113,18 +115,18 @@ extension OverlaidRows {
         return isEntirelyInMemory(collection) ? .known(nil) : .miss
     }
 
-    /// Returns the elements for an inline read. Returns nil if they are not cached and the collection has many unwritten changes, since the
-    /// look-up might then have to skip many removed elements.
+    /// Returns the elements for a read on the event loop. Returns nil if they are not cached and the collection has many unwritten changes,
+    /// since skipping many removed elements could take too long there.
     func inlineElements(in range: ElementRange, of collection: UInt64, limit: Int) throws -> [Element]? {
         guard limit > 0, !range.isEmpty else { return [] }
         if let found = elementCache.elements(in: range, of: collection, limit: limit) { return found }
         return Self.haveFewChanges(elementLayers(of: collection)) ? try cachedElements(in: range, of: collection, limit: limit) : nil
     }
 
-    /// Whether the collection was created within the current changes or the last batch. Memory then has all of its elements.
+    /// Whether the collection was created in the last batch or after it. Memory then has all of its elements.
     private func isEntirelyInMemory(_ collection: UInt64) -> Bool { collection > memory.batch.largestIDBefore }
 
-    /// Returns the collection's changed elements in the current changes and in the last batch, newest first.
+    /// Returns the collection's element changes that are in memory: first those since the last batch, then those of the last batch.
     private func elementLayers(of collection: UInt64) -> [SortedMap] {
         var layers: [SortedMap] = []
         if let changes = memory.changes.elements[collection] { layers.append(changes) }
@@ -149,7 +151,8 @@ extension OverlaidRows {
         memory.changes.put(nil, at: place, of: collection)
         elementCache.put(nil, at: place, of: collection)
         if let section = memory.elementEnds.recordRemoval(place, of: collection) {
-            // Removed elements slow only range reads. If there was none, put off finding the ends until the command is done.
+            // Refresh the cached first and last subkey, so that range reads skip the removed elements. If no range has been read, that can
+            // wait until the command is done.
             if effort.hasReadRange { try findEnds(of: section) } else { memory.elementEnds.postpone(section) }
         }
     }

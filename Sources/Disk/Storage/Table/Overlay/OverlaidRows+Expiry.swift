@@ -4,15 +4,16 @@ import DecreeRows
 
 /// Finds the rows that expire next. Only the leader's table does this.
 extension OverlaidRows {
-    /// The earliest expiry time in the queue, or nil if the queue is empty or not loaded. The row may have changed since, and expire later.
+    /// The earliest expiry time in the expiry queue, or nil if the queue is empty or not loaded. It can be too early, since that row's TTL
+    /// may have changed since it was queued.
     var nextExpiry: UInt64? { memory.expiryQueue?.first?.position.expiresAt }
 
     var hasExpiryDebt: Bool { memory.expiryQueue?.debt ?? 0 > 0 }
 
-    /// Whether the queue proves that no row has expired at `time`. It returns false when in doubt.
+    /// Whether the expiry queue proves that no row has expired at `time`. It returns false when in doubt.
     func isNothingExpired(at time: UInt64) -> Bool {
-        // Rows that have left the queue stay in the table until the entry that deletes them is applied. Until then the queue proves
-        // nothing.
+        // A popped row stays in the table until the entry that deletes it is applied. Until then the queue can't prove that nothing has
+        // expired.
         guard let queue = memory.expiryQueue, queue.latestTakenExpiry <= memory.time else { return false }
         return queue.first.map { $0.position.expiresAt > time } ?? !queue.needsLoad
     }
@@ -24,8 +25,8 @@ extension OverlaidRows {
 
     mutating func discardExpiryQueue() { memory.expiryQueue = nil }
 
-    /// Pops keys that have expired at `time`, as many as the queue's debt plus `extraWork` pay for. It also returns how many fields of each
-    /// hash are due.
+    /// Pops keys that have expired at `time` from the expiry queue, for the leader to remove. It stops once their removal costs the queue's
+    /// `owedRemovalWork` plus `extraWork`. For each hash it also returns how many of its fields have expired.
     mutating func takeExpired(at time: UInt64, extraWork: Int) throws -> (keys: [Key], fieldCounts: [Key: Int]) {
         var queue = memory.expiryQueue ?? ExpiryQueue()
         memory.expiryQueue = nil
@@ -52,14 +53,14 @@ extension OverlaidRows {
             }
             _ = queue.popFirst()
         }
-        // A hash hands out a whole entry's worth of fields, which may exceed a small debt. Keep the excess as a credit while expired keys
-        // remain.
+        // A hash's expired fields are taken in large groups, which can cost more than was owed. While expired keys remain, keep that excess
+        // as a credit: a negative amount owed.
         queue.debt = workLeft > 0 ? 0 : min(queue.debt, extraWork == 0 ? workLeft : 0)
         memory.expiryQueue = queue
         return (keys, fieldCounts)
     }
 
-    /// Returns the rows that expire next after `place`, merged from the file and from the changes in memory.
+    /// Returns the rows that follow `place` in the order of expiry, merged from the file and from the changes in memory.
     private func loadExpiringRows(after place: ExpiringRow.Position) throws -> [ExpiringRow] {
         let limit = ExpiryQueue.loadedRowsMax
         let page = memory.hasAllRows ? [] : try fileReader.statementsForLookUp().expiring(after: place, limit: limit)
@@ -79,8 +80,8 @@ extension OverlaidRows {
         return Array(rows.prefix(ExpiryQueue.mergedRowsMax))
     }
 
-    /// Whether a queued row still has its id and its expiry time. A row that memory does not know is unchanged since it was read from the
-    /// file.
+    /// Whether a row from the expiry queue still has the same id and expiry time. If the key is not in memory, it has not changed since it
+    /// was read from the file.
     private func isCurrent(_ row: ExpiringRow) -> Bool {
         guard case .known(let current) = lookUpInMemory(HashedKey(row.key)) else { return true }
         return current?.id == row.position.id && current?.expiresAt == row.position.expiresAt

@@ -3,8 +3,8 @@ import DecreeRows
 import DecreeSQLite
 
 extension OverlaidRows {
-    /// Checks rows that a key transfer has missed, and throws `damaged` if the table contradicts itself about them. Unlike the transfer's
-    /// own reads, these have no entry between them, so expiry can't explain a difference.
+    /// Checks rows that a transfer of keys between shards has expected and not found. Throws `damaged` if the table contradicts itself
+    /// about them. The transfer can't tell that by itself, since keys may expire between its reads. No entry is applied during this check.
     func check(_ missing: MissingRows) throws {
         switch missing {
         case .keys(let names, let id, let count):

@@ -8,8 +8,8 @@ import DecreeShardState
 
 /// A table's rows with everything applied: changes in memory, laid over the rows of the file (ADR 11).
 ///
-/// Each look-up tries the cache, the current changes, the last batch, and the file, in this order. The changes and the batch are the
-/// *layers*. The batch stays a layer even after it is written, so it does not matter whether the file's reader sees it yet.
+/// Each look-up tries the cache, the changes since the last batch, the last batch, and the file, in this order. The last batch stays in
+/// memory even after it is written, so it does not matter whether the file's reader sees it yet.
 struct OverlaidRows: Rows {
     /// The state that exists only in memory: the unwritten changes, and the totals that include them.
     struct Memory: Sendable {
@@ -17,12 +17,12 @@ struct OverlaidRows: Rows {
         fileprivate(set) var otherDatabases: OtherDatabases
         fileprivate(set) var ttlCounts: TTLCounts
         fileprivate(set) var largestID: UInt64
-        /// The sum of all rows' checksums, except those of `unhashedRows`.
+        /// The sum of all rows' checksums, except those that are not computed yet (`pendingChecksumRows`).
         fileprivate(set) var rowsHash: UInt64
-        /// The rows whose checksums are not computed yet. All of them are among `changes`.
+        /// The rows whose checksums are not computed yet. All of them are in `changesSinceLastBatch`.
         var unhashedRows = UnhashedRows()
         var changes: RowChanges
-        /// The last batch that was taken, which precedes `changes`. All earlier changes are in the file.
+        /// The last batch that went to the writer. It may not be written yet, but all earlier changes are in the file.
         fileprivate(set) var batch: RowChanges
         /// Whether look-ups skip the file because memory has all rows: the table was empty until recently, or all earlier rows were
         /// removed. The file may still hold the removed rows.
@@ -54,14 +54,14 @@ struct OverlaidRows: Rows {
     let fileReader: FileReader
     let cache: RowCache
     let elementCache: ElementCache
-    /// Set while queries and jobs read. Only then is `elementCache` filled, since the elements that a write reads are mostly those that it
-    /// replaces.
+    /// Set while a query or a `TableJob` runs, as opposed to a write. Only then is `elementCache` filled, since a write mostly reads the
+    /// elements that it replaces.
     var isAnswering: Bool = false
     var inlinePagesMax: Int = 0
     let effort = TableEffort()
-    /// The expired keys and fields that were removed since the table last collected these counts.
+    /// How many expired keys and hash fields were removed since `AppliedTable` last collected these counts.
     var expiredCounts = ExpiredCounts()
-    /// The keys that were written or removed since the last `takeChanges`. It is nil while change tracking is off.
+    /// The keys that were written or removed since the last `takeTrackedChanges`. It is nil while change tracking is off.
     private var trackedKeys: [(key: [UInt8], isRemoved: Bool, isNew: Bool)]?
     private var hasTrackedFlush = false
     private var trackedElements: [ElementChange] = []
@@ -74,7 +74,7 @@ struct OverlaidRows: Rows {
     }
 
     /// Divides memory between the row cache and the element cache. Each is entitled to `byteCount`. What one leaves unused goes to the
-    /// other, except for a margin in which it can grow.
+    /// other, except for a margin that lets the first one grow again.
     mutating func fitCaches(byteCount: Int) throws(StorageError) {
         let rowsWant: Int = cache.byteCount + byteCount / 4
         let elementsWant: Int = elementCache.byteCount + byteCount / 4
@@ -83,7 +83,8 @@ struct OverlaidRows: Rows {
         let spare: Int = (2 * byteCount - rows - elements) / 2
         cache.fit(bytesMax: rows + spare)
         elementCache.fit(bytesMax: elements + spare)
-        // Hints spare reads of the index of keys, so they get most of the memory that SQLite's page cache would use for that index.
+        // Row id hints replace most reads of the index of keys, so they get most of the memory that SQLite's page cache would otherwise use
+        // for that index.
         cache.rowIDHints.fit(bytesMax: byteCount / 4 * 3)
         try fileReader.fitCache(byteCount: cache.rowIDHints.byteCount > 0 ? byteCount / 4 : byteCount)
     }
@@ -111,7 +112,7 @@ struct OverlaidRows: Rows {
         memory.recentlyCreatedKeys.mayContain(keys.map(HashedKey.init), after: id, through: largestID)
     }
 
-    /// Turns change tracking on or off.
+    /// Sets whether writes record which keys and elements they change, for `takeTrackedChanges`.
     mutating func setChangeTracking(_ isWanted: Bool) {
         guard isWanted != (trackedKeys != nil) else { return }
         trackedKeys = isWanted ? [] : nil
@@ -119,11 +120,12 @@ struct OverlaidRows: Rows {
         trackedElements = []
     }
 
-    /// Returns the changes and keyspace events of `mutation`, which was just applied, and resets the tracking. `notified` is a key whose
-    /// events an earlier step of the same command has already caused.
+    /// Returns the keys that `mutation` has just changed, with their keyspace events, and resets the tracking. `notified` is a key for
+    /// which an earlier step of the same long command has already sent events. It gets only a `del` event again.
     mutating func takeChanges(of mutation: Mutation, notified: Key? = nil) -> KeyChanges? {
         guard let tracked = trackedKeys, !tracked.isEmpty || hasTrackedFlush else {
-            // No key has changed, so any tracked elements belong to a long command's draft, which clients can't see yet.
+            // No key has changed. So any tracked elements belong to a collection that a long command is still building, and that clients
+            // can't see yet.
             trackedElements = []
             return nil
         }
@@ -140,8 +142,8 @@ struct OverlaidRows: Rows {
         return KeyChanges(changes, isFlushed: hasTrackedFlush, elements: trackedElements, cause: KeyChanges.Cause(mutation))
     }
 
-    /// Resets the tracking, like `takeChanges`. Returns the changed elements of all keys if the row of `key` was written or removed, and
-    /// otherwise nil.
+    /// Returns all tracked element changes, of any key, if the row of `key` was written or removed, and otherwise nil. It resets the
+    /// tracking either way.
     mutating func takeElements(ifChanged key: Key) -> [ElementChange]? {
         defer {
             trackedKeys?.removeAll(keepingCapacity: true)
@@ -151,7 +153,7 @@ struct OverlaidRows: Rows {
         return isChanged ? trackedElements : nil
     }
 
-    /// Computes the postponed checksums of `unhashedRows`, and adds them to the hash.
+    /// Computes the checksums that were put off (`pendingChecksumRows`), and adds them to `rowsHash`.
     mutating func completeHash() {
         for unhashed in memory.unhashedRows.removeAll() {
             let key = HashedKey(unhashed.key)
@@ -164,8 +166,8 @@ struct OverlaidRows: Rows {
         }
     }
 
-    /// Makes the current changes the new batch, and returns it with the previous batch, which look-ups no longer need. By now the previous
-    /// one has been written, or the table is closing.
+    /// Turns the changes since the last batch into a new batch. Returns it, and the previous batch for the caller to free. Look-ups no
+    /// longer need the previous one: it has been written by now, or the table is closing.
     mutating func takeBatch() -> (batch: RowChanges, obsolete: ObsoleteChanges) {
         invariant(!fileReader.holdsLocks, "the reader sees each batch that memory has dropped")
         let batch = memory.changes
@@ -177,8 +179,8 @@ struct OverlaidRows: Rows {
         return (batch, obsolete)
     }
 
-    /// Returns a copy of `memory` with only the changes of these keys, for a long read. Sharing all changes would make the table's next
-    /// write copy them all (copy-on-write).
+    /// Returns a copy of `memory` with only the changes of these keys, for a read on another thread. Sharing all changes with that read
+    /// would make the table's next write copy them all (copy-on-write).
     func memory(for keys: KeySet) throws -> Memory {
         var part = memory
         part.changes = RowChanges(after: memory.changes.largestIDBefore, clearsAllRows: memory.changes.clearsAllRows)
@@ -194,7 +196,7 @@ struct OverlaidRows: Rows {
         return part
     }
 
-    /// Looks the key up in memory: in the cache, and then in the layers.
+    /// Looks the key up without reading the file: in the row cache, and then in the changes that are held in memory.
     func lookUpInMemory(_ key: HashedKey) -> MemoryLookup<ResidentRow> { cache[key].map { .known($0.row) } ?? lookUpInLayers(key) }
 
     func lookUpInLayers(_ key: HashedKey) -> MemoryLookup<ResidentRow> {
@@ -202,8 +204,8 @@ struct OverlaidRows: Rows {
         return memory.hasAllRows ? .known(nil) : .miss
     }
 
-    /// Reads a key that memory does not know from the file, and caches the result. A row whose string exceeds `valueBytesMax` comes without
-    /// its value, and is not cached.
+    /// Reads the row of a key that is not in memory from the file, and caches the result. A row whose string exceeds `valueBytesMax` comes
+    /// without its value, and is not cached.
     func fetchFromFile(_ key: HashedKey, valueBytesMax: Int) throws -> FileRow? {
         let hint: UInt64? = cache.rowIDHints.id(of: key.hash, largestID: largestID)
         let found: FileRow? = try fileReader.statementsForLookUp().row(of: key.bytes, hint: hint, valueBytesMax: valueBytesMax)
@@ -211,8 +213,8 @@ struct OverlaidRows: Rows {
         return found
     }
 
-    /// Returns the header of the key's row, even if the key has expired or was flushed. For a query it also caches a short value. For a
-    /// write it does not, since the write replaces the value.
+    /// Returns the header of the key's row, even if the key has expired or is being removed by `FLUSHDB`. For a query it also reads and
+    /// caches a short value. For a write it does not, since the write replaces the value.
     func header(of key: HashedKey) throws -> RowHeader? {
         if let cached = cache[key] { return cached.rowHeader }
         if case .known(let row) = lookUpInLayers(key) { return row?.header }
@@ -220,8 +222,8 @@ struct OverlaidRows: Rows {
         return try fetchFromFile(key, valueBytesMax: isAnswering ? Self.shortValueBytesMax : 0)?.header
     }
 
-    /// Loads the rows of these keys into the cache, so that the disk reads their pages in parallel and not one command at a time. Errors
-    /// are ignored, since the commands themselves meet them again.
+    /// Loads the rows of these keys into the cache ahead of their commands, so that the disk reads their pages in parallel. Errors are
+    /// ignored, since the commands themselves meet them again.
     func fetchAhead(_ keys: [Key]) {
         var missing: [HashedKey] = keys.lazy.map(HashedKey.init).filter(needsFile)
         guard missing.count > 1, (try? fileReader.open()) != nil else { return }
@@ -232,15 +234,16 @@ struct OverlaidRows: Rows {
         }
     }
 
-    /// Asks the disk, without waiting, for the rows that memory lacks. Returns the keys whose pages have not arrived yet.
+    /// Starts disk reads for those rows that are not in memory, without waiting for them. Returns the keys whose pages have not arrived
+    /// yet.
     mutating func requestFromDisk(_ keys: [Key]) -> [HashedKey] {
         var missing: [HashedKey] = []
         for key in keys { requestFromDisk(key, missing: &missing) }
         return missing
     }
 
-    /// Asks the disk for one row, and appends its key to `missing` if its page has not arrived. It is `mutating` only so that the compiler
-    /// does not copy `self` for the call.
+    /// Starts the disk read for one row, and appends its key to `missing` if its page has not arrived. It is `mutating` only so that the
+    /// compiler does not copy `self` for the call.
     @inline(never) mutating func requestFromDisk(_ key: Key, missing: inout [HashedKey]) {
         let hashed = HashedKey(key)
         guard needsFile(hashed), (try? fileReader.open()) != nil else { return }
@@ -248,8 +251,8 @@ struct OverlaidRows: Rows {
         if tryLoadingRow(of: hashed) != nil { missing.append(hashed) }
     }
 
-    /// Tries to load the key without waiting for the disk. Returns the offset of the page that has not arrived yet, or nil if there is
-    /// none.
+    /// Tries to load the key's row into the cache without waiting for the disk. Returns the file offset of the page that it still waits
+    /// for, or nil if it waits for none.
     func tryLoadingRow(of key: HashedKey) -> Int64? {
         fileReader.forbidWaits(pagesMax: 2 * Self.treeDepthMax)
         loadIntoCache(key)
@@ -268,7 +271,7 @@ struct OverlaidRows: Rows {
 
     private static let treeDepthMax = 4
 
-    /// Whether memory holds the key as a string that is not paged, or knows that the key does not exist.
+    /// Whether memory alone shows that the key is absent or holds an ordinary string, as opposed to a collection or a long `PagedString`.
     func hasFlatStringInMemory(of key: [UInt8]) -> Bool {
         let key = HashedKey(key)
         if let cached = cache[key] { return cached.header.kind == nil && !cached.isPaged }
@@ -276,18 +279,18 @@ struct OverlaidRows: Rows {
         return row?.kind == nil && row?.value.isPaged != true
     }
 
-    /// Returns `row`, or nil if its key has expired or has been flushed.
+    /// Returns `row`, or nil if its key has expired or is being removed by `FLUSHDB`.
     func unlessGone(_ row: ResidentRow?, of key: Key) -> ResidentRow? {
         row.flatMap { isDue($0.keyExpiresAt, at: memory.time) || memory.flushedRows.contains($0.id, of: key) ? nil : $0 }
     }
 
     func isGone(_ row: RowHeader, of key: Key) -> Bool { memory.flushedRows.contains(row.id, of: key) || isDue(row.keyExpiresAt, at: time) }
 
-    /// Answers a query as of everything applied. The answer is `expiryPending` if it depends on an expiry that the log's time has not
-    /// reached.
+    /// Answers a query from the state after all applied entries. The answer is `expiryPending` if it depends on a key that has expired by
+    /// `time`, but not yet by the time of the last applied entry.
     func answer(_ query: Query, at time: ReadTime, _ machine: borrowing StateMachine) throws -> Outcome {
         if case .script(let read) = query {
-            // A script needs no comparison of two times as below, since it detects by itself whether it depends on an expiry.
+            // A script detects by itself whether it depends on an expiry. Other queries are run twice below to find that out.
             let (outcome, stepCount) = try read.run(self, machine, time.time)
             effort.add(scriptSteps: stepCount)
             return outcome
@@ -304,7 +307,7 @@ struct OverlaidRows: Rows {
         let key = HashedKey(key)
         guard var row = try stringRow(of: key) else { return nil }
         if case .flat(let bytes) = row.value { return bytes }
-        // Cache the joined pages, so that all readers of the whole string share one copy until the next change.
+        // Cache the long string as one array, so that all readers of the whole value share one copy until the next change.
         row.value = .flat(row.value.bytes)
         cache.put(row, at: key)
         return row.value.bytes
@@ -312,8 +315,8 @@ struct OverlaidRows: Rows {
 
     func string(of key: Key, reading byteCount: Int) throws -> StringValue? { try stringRow(of: HashedKey(key))?.value }
 
-    /// Returns the key's row, or nil if the key does not exist. Throws `TooMuchWork` if only the file has the row, and its string is longer
-    /// than `valueBytesMax`.
+    /// Returns the key's row, or nil if the key does not exist. Throws `TooMuchWork` if the row has to be read from the file and its string
+    /// is longer than `valueBytesMax`.
     func row(of key: HashedKey, valueBytesMax: Int = .max) throws -> ResidentRow? {
         if case .known(let row) = lookUpInMemory(key) { return unlessGone(row, of: key.bytes) }
         try effort.addRead(Work.lookUp)
@@ -407,8 +410,8 @@ struct OverlaidRows: Rows {
         }
     }
 
-    /// Returns the row's checksum, or 0 if it is postponed. It is postponed for a paged string that changes more than once in a batch,
-    /// since only then does that save work.
+    /// Returns the row's checksum, or 0 if computing it is put off (`PendingChecksumRows`). It is put off for a long string that has
+    /// already changed since the last batch, since that saves work only for repeated changes.
     private mutating func checksum(of value: StringValue, seed: UInt64, at key: HashedKey, id: UInt64) -> UInt64 {
         memory.unhashedRows.remove(id: id)
         switch value {
@@ -464,8 +467,8 @@ struct OverlaidRows: Rows {
         if memory.expiryQueue != nil { memory.expiryQueue = .ofEmptyTable }
     }
 
-    /// Records a change of `key` if tracking is on. It replaces a directly preceding change of the same key, so a key that is removed and
-    /// written again counts as written.
+    /// Records a change of `key` if change tracking is on. It replaces a directly preceding change of the same key, so a key that is
+    /// removed and written again counts as written.
     mutating func trackChange(_ key: [UInt8], isRemoved: Bool, isNew: Bool = false) {
         guard trackedKeys != nil else { return }
         let earlier = trackedKeys?.last?.key == key ? trackedKeys?.removeLast() : nil
@@ -476,21 +479,23 @@ struct OverlaidRows: Rows {
         if trackedKeys != nil { trackedElements.append(ElementChange(collection: collection, subkey: place)) }
     }
 
-    /// The changes that look-ups have to consider, newest first. The last batch is left out if all rows were removed after it.
+    /// The sets of changes in memory that look-ups have to consider, newest first. The last batch is left out if all rows were removed
+    /// after it.
     var layers: [RowChanges] { memory.changes.clearsAllRows ? [memory.changes] : [memory.changes, memory.batch] }
 
-    /// Returns up to `limit` keys with ids above `id`, ascending by id. It merges the file's keys with those created in memory, and returns
-    /// a key that both have only once.
+    /// Returns up to `limit` keys with ids above `id`, ascending by id. It merges the file's keys with those created in memory, without
+    /// duplicates.
     func keys(after id: UInt64, limit: Int) throws -> [(id: UInt64, key: [UInt8])] {
         var found: [(id: UInt64, key: [UInt8])] = []
         var position = id
         var pageLimit = limit
         while found.count < limit {
             let page = memory.hasAllRows ? [] : try fileReader.statementsForLookUp().keys(after: position, limit: pageLimit)
-            // After a full page, merge only up to its last id: the file may have more keys, which come before the higher ids in memory.
+            // If the query has hit its limit, merge only up to its last id. The file may have more keys, which come before the higher ids
+            // in memory.
             let end = page.count < pageLimit ? UInt64.max : page[page.count - 1].id
-            // Double the page size. Many of the file's rows may be deleted in memory, and a call for few keys would otherwise skip them one
-            // query at a time.
+            // Double the limit of the next query. Many of the file's rows may be deleted in memory, and with a small limit it would take
+            // many queries to skip them.
             pageLimit = max(pageLimit, min(2 * pageLimit, 1024))
             let layers = layers
             var positions = [0] + layers.map { $0.indexOfFirstCreatedRow(above: position) }
@@ -505,7 +510,8 @@ struct OverlaidRows: Rows {
         return found
     }
 
-    /// One step of the merge: returns the key with the lowest id among `page` and `layers`, and advances that source in `positions`.
+    /// Returns the next key with the lowest id among `page` (keys from the file) and the rows created in `layers`. `positions` holds a
+    /// cursor for each of these sources, and the one that supplied the key is advanced.
     private static func popLowestKey(
         _ page: [(id: UInt64, key: [UInt8])], _ layers: [RowChanges], _ positions: inout [Int]
     ) -> (id: UInt64, key: [UInt8])? {

@@ -11,7 +11,7 @@ struct ResidentRow: Sendable {
     let modifiedSlot: UInt64
     /// The `expires_at` column, in milliseconds since 1970, or nil without a TTL. For a hash it may be the expiry time of a field.
     let expiresAt: UInt64?
-    /// The row's checksum. It is 0 while the row is among the `UnhashedRows`.
+    /// The row's checksum. It is 0 while computing it is put off, which happens for long strings (`PendingChecksumRows`).
     var checksum: UInt64
 
     var keyExpiresAt: UInt64? { kind == nil ? expiresAt : RowContent.keyExpiry(expiresAt, kind, value.bytes) }
@@ -42,7 +42,8 @@ struct RowHeader: Hashable, Sendable {
 
     /// When the key itself expires. That can differ from `expiresAt`, which for a hash may be the expiry time of a field.
     var keyExpiresAt: UInt64? { RowContent.keyExpiry(expiresAt, kind, collectionHeader) }
-    /// The row's TTL, as `TTLCounts` counts it. The check for nil spares most rows a call into another module.
+    /// The row's TTL in the form that `TTLCounts` needs, or nil without one. Checking for nil here saves most rows a call into another
+    /// module.
     var ttl: RowTTL? { expiresAt == nil ? nil : RowTTL(expiresAt, kind, collectionHeader) }
     var state: KeyState { KeyState(modifiedSlot: modifiedSlot, expiresAt: keyExpiresAt, kind: kind) }
 }

@@ -23,7 +23,7 @@ struct RowChanges: Sendable {
     /// The estimated overhead of the maps and the allocator for each row or element.
     private static let entryOverheadBytes: Int = 96
     private var rowBytes = 0
-    /// The part of `valueBytes` that is in paged strings.
+    /// The part of `memoryBytes` that is in long strings (`PagedString`).
     private(set) var pagedBytes: Int = 0
     private var elementBytes = 0
     /// The number of changed elements in collections that the file already has. Elements of a new collection don't count, since they are
@@ -31,10 +31,10 @@ struct RowChanges: Sendable {
     private var storedElementCount = 0
     /// The changed elements, by collection id. A nil value marks a removed element.
     private(set) var elements: [UInt64: SortedMap] = [:]
-    /// The ids of removed collections that existed before these changes, so that the file has elements to delete.
+    /// The ids of the removed collections whose elements have to be deleted from the file: those that existed before these changes.
     private(set) var removedCollections: [UInt64] = []
-    /// The element changes of large collections that were removed. They are kept only so that the writer's thread frees them with the batch
-    /// (`ObsoleteChanges`).
+    /// The element changes of large collections that were removed. They are kept only because freeing them here would be slow. The writer's
+    /// thread frees them later, with the whole batch (`ObsoleteChanges`).
     private var droppedElementChanges: [SortedMap] = []
     /// Freeing or iterating over more elements than this would block the table's thread for too long.
     static let largeCollectionElements: Int = 4096
@@ -52,7 +52,8 @@ struct RowChanges: Sendable {
         self.clearsAllRows = clearsAllRows
     }
 
-    /// How many changed keys and elements may each lie on a different page of the file. It bounds the disk space that the batch needs.
+    /// The number of changed keys, plus the changed elements of collections that the file already has. Each of them can lie on a different
+    /// page, so this bounds the disk space that the batch needs.
     var changedItemCount: Int { byKey.keys.count + storedElementCount }
 
     subscript(_ key: HashedKey) -> RowChange? { byKey[key] }
@@ -116,8 +117,8 @@ struct RowChanges: Sendable {
         return low
     }
 
-    /// How many changes may touch an arbitrary page of an index, which sizes the writer's page cache. The other changes only overwrite
-    /// rows, in the order of their pages.
+    /// How many changes touch a page at a random position in an index. The writer sizes its page cache by this number. The other changes
+    /// only overwrite rows, in the order of their pages.
     var scatteredChangeCount: Int {
         let rowCount = byKey.values.count { $0.idInFile != $0.row?.id || $0.row?.expiresAt != nil }
         return elements.values.reduce(rowCount + removedTTLCount + removedCollections.count) { $0 + $1.count }
@@ -132,7 +133,7 @@ struct RowChanges: Sendable {
     /// neighbouring ids share pages.
     func forEachUpsert(_ body: (ResidentRow, _ insertedKey: Key?) throws(StorageError) -> Void) throws(StorageError) {
         let changes = byKey.values
-        // Sort pairs of id and position. That is much faster than sorting the rows, whose references would have to be counted.
+        // Sort pairs of id and position. That is much faster than sorting the rows themselves, which would cause reference counting.
         var order = changes.indices.compactMap { place in (changes[place].row?.id).map { (id: $0, place: place) } }
         order.sort { $0.id < $1.id }
         for (index, (id, place)) in order.enumerated() {
@@ -145,7 +146,8 @@ struct RowChanges: Sendable {
     }
 }
 
-/// Changes that a table does not need any more. Freeing them takes about as long as applying them did, so the writer's thread does it.
+/// The changes of a written batch, which the table does not need any more. Freeing them takes about as long as applying them did, so the
+/// writer's thread does it.
 final class ObsoleteChanges: Sendable {
     private let changes: Mutex<RowChanges?>
 

@@ -14,17 +14,18 @@ final class FileReader {
     private var checksSinceUse = 0
     private var reader: ReadStatements?
     private var cacheBytes = 16 << 20
-    /// The state of the file when it was last closed. Reopening checks that the file is not older.
+    /// The table's state when this reader last closed the file. On reopening, the file must not be older than that.
     private var stateAtClosing: TableState?
-    /// Whether look-ups share one read transaction, which is so between `beginReading` and `endReading`.
+    /// Whether look-ups share one read transaction, as they do between `beginSharedTransaction` and `endSharedTransaction`.
     private var sharesTransaction = false
-    /// How many pages look-ups may read in non-blocking mode. It is set only between `forbidWaits` and `allowWaits`.
+    /// The most pages that look-ups are allowed to read in non-blocking mode. It is nil outside of that mode.
     private var pagesMax: Int?
     let nonblockingReads = NonblockingReads()
-    /// Whether `nonblockingReads` has been started. That is put off until the first look-up, since most reads need no file.
+    /// Whether `nonblockingReads.begin` has been called. Non-blocking mode puts that off until its first look-up, since most reads need no
+    /// file.
     private var isNonblocking = false
 
-    /// The table's writer must have opened the file before, so that the file is complete.
+    /// Creates a reader, without opening the file yet. The table's writer must have opened the file before, so that the file is complete.
     init(path: String, vfs: String?, checksums: PageChecksums?) {
         self.checksums = checksums
         self.path = path
@@ -37,7 +38,8 @@ final class FileReader {
         try reader?.connection.limitCache(byteCount: byteCount)
     }
 
-    /// Counts one call, and returns whether the file has had a look-up within the last 16 calls.
+    /// Returns whether the file has had a look-up during the last 16 calls of this function. Callers use it to skip read-ahead while all
+    /// rows come from memory.
     func checkRecentUse() -> Bool {
         checksSinceUse += 1
         return checksSinceUse <= 16
@@ -51,8 +53,8 @@ final class FileReader {
         stateAtClosing = state
     }
 
-    /// Makes the look-ups until `endReading` share one read transaction. SQLite then takes the file's locks only once, and shows the file
-    /// as it is at the first look-up.
+    /// Makes all look-ups until `endSharedTransaction` share one read transaction. SQLite then takes the file's locks only once, and shows
+    /// the file as it is at the first look-up.
     func beginReading() { sharesTransaction = true }
 
     /// Starts a read transaction immediately, so that this reader sees the file as it is now for as long as it lives.
@@ -66,11 +68,11 @@ final class FileReader {
         if let reader, reader.connection.isInTransaction { try reader.commit.run() }
     }
 
-    /// Enters non-blocking mode. Until `allowWaits`, a look-up throws rather than wait for the disk or a lock, open the file, or read more
-    /// than `pagesMax` pages.
+    /// Enters non-blocking mode. Until `leaveNonblockingMode`, a look-up throws if it would have to wait for the disk or a lock, open the
+    /// file, or read more than `pagesMax` pages.
     func forbidWaits(pagesMax: Int) { self.pagesMax = pagesMax }
 
-    /// Leaves non-blocking mode. Returns why a look-up was refused in it, or nil if none was.
+    /// Leaves non-blocking mode. Returns why a look-up had to give up in that mode, or nil if none had to.
     @discardableResult func allowWaits() -> NonblockingReads.Refusal? {
         pagesMax = nil
         guard exchange(&isNonblocking, with: false) else { return nil }

@@ -1,21 +1,22 @@
 import DecreeCommands
 import DecreeRows
 
-/// A table's rows for one read on the event loop. A look-up throws if it would wait for the disk, if the read has used up its budget, or if
-/// the row expires between the log's time and the read's. The last rule makes an answer the same at both times, so it is never
-/// `expiryPending`.
+/// A table's rows for one *inline* read, which runs on the event loop and so has to be short. A look-up throws if it would wait for the
+/// disk, or if the read has used up its budget of bytes. It also throws if the row expires between the time of the last applied entry and
+/// the time of the read. So an answer is the same at both times, and never has to wait for an expiry to be logged.
 ///
 /// The view is valid only within `OverlaidRows.readInline`. It points to the rows, since a copy would retain each of their arrays.
 struct InlineView: ReadableRows {
     fileprivate struct CannotRunInline: Error {}
 
     fileprivate let rows: UnsafeMutablePointer<OverlaidRows>
-    /// How many more bytes the read may look at.
+    /// How many more bytes the read is allowed to look at before it has to leave the event loop.
     fileprivate let remainingBytes: UnsafeMutablePointer<Int>
     let time: UInt64
 
     fileprivate static let bytesMax: Int = 48 << 10
-    /// What each row and element costs of the budget in addition to its bytes. So a read sees fewer than 192 of them.
+    /// A fixed charge against the read's byte budget for each row and element, on top of its size. It limits a read to fewer than 192 of
+    /// them.
     private static let lookUpBytes: Int = 256
 
     var count: UInt64 { rows.pointee.count }
@@ -50,7 +51,8 @@ struct InlineView: ReadableRows {
     }
 
     func elements(in range: ElementRange, of collection: UInt64, limit: Int) throws -> [Element] {
-        // Read at most one element more than the budget allows. If this cuts the page short, `spend` throws, so no caller sees that page.
+        // Read at most one element more than the budget allows. If this lower limit truncates the result, `chargeToBudget` throws, so no
+        // caller sees a truncated result.
         let limit = min(limit, remainingBytes.pointee / Self.lookUpBytes + 1)
         guard let found = try rows.pointee.withoutCopy({ try $0.inlineElements(in: range, of: collection, limit: limit) }) else {
             throw CannotRunInline()
@@ -71,8 +73,8 @@ struct InlineView: ReadableRows {
 }
 
 extension OverlaidRows {
-    /// Runs `read` on an `InlineView`, and returns nil if it can't finish inline. It changes only caches, and is `mutating` only to get the
-    /// address of `self`.
+    /// Runs `read` on the caller's thread. Returns nil if the read has to be repeated on the table's thread, for example because it takes
+    /// too long. It changes only caches, and is `mutating` only to get the address of `self`.
     mutating func readInline<Answer>(at time: UInt64, _ read: (InlineView) throws -> Answer) -> Answer? {
         let time = time <= memory.time || isNothingExpired(at: time) ? memory.time : time
         var budget = InlineView.bytesMax
@@ -86,12 +88,12 @@ extension OverlaidRows {
         let isRefused: Bool = fileReader.allowWaits() != nil
         isAnswering = false
         effort.units = effortBefore
-        // Errors are dropped here. The table's thread repeats the read, meets them again, and reports them.
+        // The read's errors can be dropped: after nil, the table's thread repeats the read, meets them again, and reports them.
         return isRefused ? nil : answer
     }
 
-    /// Answers a `GET` inline, or returns nil if it can't. The value's length is not charged to the budget, since the answer shares its
-    /// bytes. A paged value is refused, since it would have to be copied.
+    /// Answers a `GET` on the caller's thread, or returns nil if it can't. The value's length is not charged to the read's byte budget,
+    /// since the answer shares the value's storage. A `PagedString` is refused, since its chunks would have to be copied.
     mutating func inlineString(of key: Key, until time: UInt64) -> Outcome? {
         readInline(at: time) { view in
             let row: ResidentRow? = try view.rows.pointee.withoutCopy { try $0.unexpiringRow(of: key, until: time) }
@@ -100,8 +102,8 @@ extension OverlaidRows {
         }
     }
 
-    /// Gives `body` access to the rows behind a pointer without a copy. It is `mutating` because the compiler would copy the pointee for a
-    /// non-mutating call.
+    /// Calls `body` with `self`, for callers that reach the rows through a pointer. It is `mutating` because the compiler would copy the
+    /// pointee for a non-mutating call.
     @inline(never) fileprivate mutating func withoutCopy<Value>(_ body: (inout OverlaidRows) throws -> Value) rethrows -> Value {
         try body(&self)
     }
@@ -131,8 +133,8 @@ extension OverlaidRows {
         return cache[key]
     }
 
-    /// Returns the key's row, or nil if the key does not exist. Throws if the key or one of its fields may expire between the log's time
-    /// and `time`.
+    /// Returns the key's row, or nil if the key does not exist. Throws if the key or one of its fields may expire between the time of the
+    /// last applied entry and `time`.
     fileprivate func unexpiringRow(of key: Key, until time: UInt64) throws -> ResidentRow? {
         guard let row = try row(of: HashedKey(key), valueBytesMax: InlineView.bytesMax) else { return nil }
         guard time <= memory.time || !isDue(row.expiresAt, at: time) else { throw InlineView.CannotRunInline() }

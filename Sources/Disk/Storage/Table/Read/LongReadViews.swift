@@ -8,8 +8,8 @@ import DecreeShardState
 import DequeModule
 import Synchronization
 
-/// A table's rows as they were at one moment, for use on another thread: a copy of the changes in memory, over a read transaction of its
-/// own.
+/// A table's rows as they were at one moment, for use on another thread. It combines a copy of the unwritten changes with a SQLite read
+/// transaction of its own.
 final class TableView: RowsView {
     private let rows: Mutex<OverlaidRows>
     let path: String
@@ -27,13 +27,14 @@ final class TableView: RowsView {
         rows = Mutex(OverlaidRows(memory, over: stored, cachedBytesMax: 0))
     }
 
-    /// Whether the changes in `later` can be laid over this view's read transaction. They can if the file is the same, and no batch has
-    /// been taken since the view was opened.
+    /// Whether this view's read transaction can also serve `later`, a newer state of the rows. It can if the file is the same, and no batch
+    /// has gone to the writer since the view was opened.
     func hasSameFileState(of later: borrowing OverlaidRows) -> Bool {
         (later.fileReader.path, later.memory.batchCount) == (path, batchCount)
     }
 
-    /// Runs `body` on the view's rows. If `memory` is given, it replaces the view's own changes for this read.
+    /// Runs `body` on the view's rows. If `memory` is given, this read sees its unwritten changes instead of those that the view has
+    /// copied.
     fileprivate func read(over memory: OverlaidRows.Memory?, _ body: (borrowing OverlaidRows) throws -> Outcome) throws -> Outcome {
         try rows.withLock { rows in
             guard let memory else { return try body(rows) }
@@ -52,16 +53,16 @@ final class TableView: RowsView {
     }
 }
 
-/// Assigns views to reads that are too long for the table's thread. Each read gets a view of the rows as of its position among the
-/// commands, so it keeps its order although another thread answers it. Confined to the table's thread.
+/// Gives each read that is too long for the table's thread a `TableView`, so that another thread can answer it. The view shows the rows as
+/// they were when the read's turn came, so the read keeps its order among the commands. Confined to the table's thread.
 final class LongReadViews {
     enum Read: Sendable {
         case query(number: UInt64, Query, ReadTime, StateMachine)
         case logged(LongRead)
     }
 
-    /// The state that one read sees. Reads with writes between them can share a view's read transaction: each then has the changes of its
-    /// own keys in `keyChanges`.
+    /// The rows that one long read sees. Reads at different slots can share one view of the file. Each of them then brings its own copy of
+    /// the unwritten changes to the keys that it reads.
     struct Source: Sendable {
         let view: TableView
         let keyChanges: OverlaidRows.Memory?
@@ -69,21 +70,26 @@ final class LongReadViews {
         func read(_ body: (borrowing OverlaidRows) throws -> Outcome) throws -> Outcome { try view.read(over: keyChanges, body) }
     }
 
-    /// The most views with a whole copy of the changes. Each holds memory, and keeps the write-ahead log from being reset.
+    /// The most views that each hold a copy of all unwritten changes. Each takes memory, and keeps the write-ahead log from being reset.
     private static let viewsMax: Int = 4
-    /// The limit on views when a read needs only the changes of its own keys. It is higher, since such views hold little memory.
+    /// The limit on open views for a read that copies only the unwritten changes of its own keys. It is above `viewsWithAllChangesMax`,
+    /// since such views take little memory.
     private static let partialViewsMax = 32
-    /// The most keys for which a query gets a partial copy of the changes, since the table's thread has to look up each of them.
+    /// A query gets a copy of only its own keys' unwritten changes if it has at most this many keys. The limit is low, since the table's
+    /// thread has to look up each key.
     private static let partialCopyKeysMax = 16
-    /// The most unfinished reads at which a query still gets a partial copy, since each may keep its own copy of a collection's changes.
+    /// No query gets a copy of its own keys' unwritten changes while this many long reads are unfinished. That bounds memory, since each
+    /// read may keep its own copy of a collection's changes.
     private static let partialCopyReadsMax = 256
 
-    /// The open views, oldest first, each with the number of its unfinished reads. Queries at the same applied `slot` share a view.
+    /// The open views, oldest first, each with the number of its unfinished reads. Queries that run at the same applied `slot` share a
+    /// view.
     private var views: Deque<(view: TableView, slot: Slot?, count: Int)> = []
     private var addedReads: [(Read, Source)] = []
     private var lastQueryNumber: UInt64 = 0
 
-    /// Assigns a view to a query. Returns false if too many views are open; the query then has to wait.
+    /// Gives a long query a view of the current rows, and queues it for another thread. Returns false if too many views are open; the query
+    /// then has to wait.
     func add(_ query: Query, at time: ReadTime, _ machine: StateMachine, over rows: borrowing OverlaidRows, slot: Slot) throws -> Bool {
         let read = Read.query(number: lastQueryNumber + 1, query, time, machine)
         if views.last?.slot != slot, views.count(where: { $0.slot != nil }) < Self.viewsMax {
@@ -103,9 +109,10 @@ final class LongReadViews {
         return add(.logged(read), part: try rows.memory(for: keys), over: rows)
     }
 
-    /// Returns the keys whose changes suffice to answer `query`, or nil if it can't use a partial copy.
+    /// Returns the keys that `query` reads, if a copy of only their unwritten changes can serve it. Returns nil if it needs all changes, or
+    /// if the limits on such copies are reached.
     private func keysForPartialCopy(of query: Query) -> KeySet? {
-        // A coordinator may read a collection that its key no longer refers to, so the key's changes would not be enough.
+        // A cross-shard transaction may read a collection that its key no longer refers to, so that key's changes would not be enough.
         if case .part = query { return nil }
         guard query.isOfClient, views.reduce(0, { $0 + $1.count }) < Self.partialCopyReadsMax else { return nil }
         guard query.keys.all.count <= Self.partialCopyKeysMax, case .keys(let keys) = KeyScope(readBy: query) else { return nil }
@@ -117,7 +124,7 @@ final class LongReadViews {
         let whole = rows.memory
         if part == nil || !hasFile {
             guard views.count < (part == nil ? Self.viewsMax : Self.partialViewsMax) else { return false }
-            // Treat a failure like too many views, since the process may merely be short of file descriptors.
+            // If the view can't be opened, return false as for too many views: the process may merely be short of file descriptors.
             guard let view = try? TableView(part ?? whole, over: rows.fileReader) else { return false }
             views.append((view, nil, 0))
         }
@@ -130,7 +137,7 @@ final class LongReadViews {
         addedReads.append((read, Source(view: views[views.count - 1].view, keyChanges: part)))
     }
 
-    /// Removes and returns the reads that were added since the last call. The caller must have them answered in this order.
+    /// Removes and returns the reads that have got a view since the last call. The caller has to answer them in this order.
     func takeAddedReads() -> [(Read, Source)] { addedReads.isEmpty ? [] : exchange(&addedReads, with: []) }
 
     func finishOldestRead() {

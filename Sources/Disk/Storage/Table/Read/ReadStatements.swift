@@ -49,8 +49,8 @@ final class ReadStatements {
         else { throw .damagedRow(id: 1, of: "state", in: connection.path) }
     }
 
-    /// Returns a key's row, and leaves out a string of more than `valueBytesMax`. A correct `hint` of its id saves the search in the index
-    /// of keys. A hint that finds nothing proves nothing, so the index is searched then.
+    /// Returns a key's row, without its value if that is a string of more than `valueBytesMax`. `hint` is the row's probable id, which
+    /// saves the search in the index of keys. It may be stale, so the index is searched if the hint finds no row.
     func row(of key: Key, hint: UInt64?, valueBytesMax: Int) throws(StorageError) -> FileRow? {
         if let hint {
             try selectByID.bind(hint, at: 3)
@@ -59,7 +59,8 @@ final class ReadStatements {
         return try Self.row(of: key, by: selectByKey, valueBytesMax)
     }
 
-    /// Runs one of the two look-ups. It verifies the checksum of each value that it returns, so that damaged bytes never reach a client.
+    /// Looks up a row with `selectByKey` or `selectByID`. It verifies the checksum of each value that it returns, so that damaged bytes
+    /// never reach a client.
     private static func row(of key: Key, by select: borrowing Statement, _ valueBytesMax: Int) throws(StorageError) -> FileRow? {
         try select.binding(key, at: 1) { () throws(StorageError) -> FileRow? in
             try select.bind(Int64(valueBytesMax), at: 2)
@@ -155,7 +156,8 @@ extension ReadStatements {
     /// The columns that a query has to select for `verifyChecksum`, in this order.
     static let checkedColumns = "id, key, kind, created_slot, modified_slot, checksum, value, expires_at"
 
-    /// Verifies the checksum of the current row of a query for `checkedColumns`. Returns that checksum, and the size of key and value.
+    /// Verifies the checksum of the statement's current row, which has to have `columnsToVerifyChecksum`. Returns that checksum, and the
+    /// combined size of key and value.
     static func verifyChecksum(_ row: borrowing Statement) throws(StorageError) -> (checksum: UInt64, byteCount: Int) {
         let key = row.bytes(1)
         return try row.withBytes(6) { (value) throws(StorageError) in

@@ -3,7 +3,8 @@ import DecreeSQLite
 import DecreeShardState
 import Synchronization
 
-/// Answers a table's long reads from their views, one after the other, on an executor of its own.
+/// Answers the reads that are too long for the table's thread, one after the other, on an executor of its own. Each read sees the rows
+/// through a `TableView`.
 final class ViewReader: Sendable {
     private let executor: any StorageExecutor
     private let handlers: StorageHandlers

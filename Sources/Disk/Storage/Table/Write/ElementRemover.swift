@@ -2,10 +2,11 @@ import DecreeInvariants
 import DecreeRows
 import DecreeSQLite
 
-/// Deletes the elements of removed collections, inside one transaction of the caller. It stops at a number of changed pages, since the
-/// transaction has to fit on a full disk. `removed_collections` names the collections whose elements are left for later transactions.
+/// Deletes the elements of removed collections, inside one transaction of the caller. It limits how many pages it changes, since the
+/// transaction has to fit on a nearly full disk. The SQL table `removed_collections` lists the collections whose elements are left for
+/// later transactions.
 struct ElementRemover {
-    /// How much more this transaction may change, in half pages.
+    /// How many more pages this transaction is allowed to change, counted in half pages.
     private var halfPagesLeft: Int64
 
     /// A removed collection with at most this many elements is deleted by the batch that removes it. A larger one is deleted in steps.
@@ -21,8 +22,9 @@ struct ElementRemover {
     /// least two. A long value costs six: it may lie anywhere, and SQLite balances three pages for it.
     private static func halfPages(elements: Int64, longValues: Int64) -> Int64 { elements + 6 * longValues }
 
-    /// Deletes the small collections that a batch removes. It also deletes twice as many bytes of large removed collections as the batch
-    /// adds, since the steps between batches alone would fall behind under a lasting load.
+    /// Deletes elements as part of a batch's transaction: first those of the small collections that the batch removes. Then it works on
+    /// large removed collections, and deletes twice as many bytes as the batch adds. Deleting only between batches would fall behind under
+    /// a lasting load.
     mutating func remove(before changes: RowChanges, _ connection: borrowing Connection) throws(StorageError) {
         try removeSmallCollections(changes.removedCollections, connection)
         var owed = 2 * changes.elements.values.reduce(0) { $0 + $1.byteCount + $1.count * Self.rowOverheadBytes }
@@ -31,7 +33,7 @@ struct ElementRemover {
         }
     }
 
-    /// Performs one step between two batches: deletes some elements of a large collection, or several small collections.
+    /// Deletes a limited number of elements while no batch is being written: part of one large removed collection, or several small ones.
     mutating func removeStep(_ connection: borrowing Connection) throws(StorageError) {
         invariant(connection.isInTransaction, "elements and their long values are deleted in one transaction")
         var byteCount = 0
@@ -41,13 +43,14 @@ struct ElementRemover {
         }
     }
 
-    /// Returns a collection whose elements wait to be deleted.
+    /// Returns the id of a removed collection whose elements are still in the file, or nil if there is none.
     static func nextRemovedCollection(_ connection: borrowing Connection) throws(StorageError) -> UInt64? {
         try connection.integer("SELECT collection FROM removed_collections LIMIT 1").map { UInt64(bitPattern: $0) }
     }
 
-    /// Deletes those of the collections that are small, and lists the others in `removed_collections`. It counts their rows in the file,
-    /// since a collection's own count omits a stream's pending entries, and elements that the same batch has removed earlier.
+    /// Deletes the elements of those collections that are small, and lists the others in `removed_collections` for later. It counts the
+    /// rows in the file to decide. A collection's own count can be lower: it omits a stream's pending entries, and elements that the same
+    /// batch has removed earlier.
     private mutating func removeSmallCollections(_ collections: [UInt64], _ connection: borrowing Connection) throws(StorageError) {
         guard !collections.isEmpty else { return }
         let count = try connection.prepare(

@@ -9,7 +9,8 @@ struct ElementWriter: ~Copyable {
     private let deleteLongValue: Statement
     private let selectHasLongValues: Statement
 
-    /// A longer value is stored in `long_values`. Together with its subkey, it might otherwise spill onto an overflow page.
+    /// The longest value that is stored in the element's own row. A longer one goes into `long_values`, since with its subkey it might
+    /// spill onto an overflow page.
     private static let inlineBytesMax: Int = 768
 
     init(_ connection: borrowing Connection) throws(StorageError) {
@@ -49,8 +50,8 @@ struct ElementWriter: ~Copyable {
             try put.bind(insertLongValue.binding(value, at: 1) { () throws(StorageError) in try insertLongValue.runInserting() }, at: 5)
         }
         let inline: Bytes = isLong ? [] : value
-        // Bind directly, since `binding` is generic and would reset the statement twice more. That is safe: `run` resets it even if it
-        // fails.
+        // Bind the parameters directly, since the generic helper `binding` would reset the statement twice more. That is safe, because
+        // `run` resets the statement even if it fails.
         try place.span.withUnsafeBytes { (placeBytes) throws(StorageError) in
             try inline.span.withUnsafeBytes { (valueBytes) throws(StorageError) in
                 try put.bind(placeBytes, at: 1)

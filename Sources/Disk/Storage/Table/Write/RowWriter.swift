@@ -2,7 +2,7 @@ import DecreeInvariants
 import DecreeRows
 import DecreeSQLite
 
-/// Writes changes into a table's `key_values` and its elements, inside a transaction of the caller.
+/// Writes a batch's changed rows into the SQL table `key_values`, and their elements too, inside a transaction of the caller.
 struct RowWriter: ~Copyable {
     private let insert: Statement
     private let update: Statement

@@ -25,19 +25,19 @@ struct TableBackup: ~Copyable {
 
     enum Progress: Sendable {
         case hasMore, needsLastBatch
-        /// The last batch is not written yet, because the writer is stalled. The step has to be repeated.
+        /// The snapshot needs the newest changes, but a lock, a reader or a full disk has blocked their batch. The step has to be repeated.
         case awaitsBatch
         case ended(Result<TableCopy, SnapshotFailure>)
     }
 
     let path: String
-    /// The page checksums of the copy. They detect damage to it until its hash has been computed.
+    /// The page checksums of the copy. They detect damage to it until the hash of the finished snapshot has been computed.
     let checksums: PageChecksums
     private let backup: Backup
     private let destination: Connection
 
-    /// A step copies 1 MiB, so that the writer's other work does not wait long. Only the last step is larger: it also copies what the last
-    /// batch has added.
+    /// One step copies 1 MiB, so that the writer's other work does not wait long. Only the last step can be larger: it also copies the
+    /// pages of the batch that was written just before it.
     static let pagesPerStep = 256
 
     /// Begins a copy to `path`, which must hold no data yet. The file there becomes a valid database only when the copy is complete.
@@ -54,7 +54,7 @@ struct TableBackup: ~Copyable {
 
     var copiedPages: Int { backup.copiedPages }
 
-    /// Copies the next pages. Returns true once the copy is complete, and equals the table as of its last commit.
+    /// Copies the next pages. Returns true once the copy is complete. It then equals the table as of its last commit.
     borrowing func step(pages: Int = pagesPerStep) throws(StorageError) -> Bool { try backup.step(pages: pages) }
 }
 
@@ -63,7 +63,8 @@ extension TableFile {
         Int(try connection.integer("PRAGMA page_count") ?? 0)
     }
 
-    /// Performs one step of a snapshot's copy. It runs between transactions, since SQLite does not copy while the source connection writes.
+    /// Copies the next pages of the table into a snapshot. It has to run between transactions, since SQLite does not copy while the source
+    /// connection writes.
     mutating func stepBackup(_ step: TableBackup.Step, to path: String, _ environment: StorageEnvironment) throws(StorageError)
         -> TableBackup.Progress
     {

@@ -1,10 +1,11 @@
 import DecreeSQLite
 
-/// Returns free pages to the file system, a few at a time, between two batches.
+/// Shrinks the table's file by giving its free pages back to the file system, in small steps between batches.
 extension TableFile {
-    /// How many free pages one step returns. It delays a batch no longer than a step of a snapshot's copy does.
+    /// How many free pages one step gives back to the file system. That delays a batch no longer than copying the next pages of a snapshot
+    /// does.
     private static let pagesPerStep = 256
-    /// A file with at most this many pages in use may return all of its free pages in one step.
+    /// A file can give back all of its free pages in one step only if at most this many of its pages are in use.
     private static let singleStepPagesMax: Int64 = 16_384
 
     private static let autoVacuumFull: Int64 = 1
@@ -12,15 +13,15 @@ extension TableFile {
 
     enum ShrinkingStep { case notNeeded, hasMore, last, waitsForReader }
 
-    /// Performs one step of shrinking: deletes elements of removed collections, or else returns free pages. With `isLowOnSpace` it returns
-    /// every free page. Otherwise it keeps some for new rows.
+    /// Performs one step of shrinking the file. It first deletes elements of removed collections, and then gives free pages back to the
+    /// file system. With `isLowOnSpace` it goes on until no free page is left. Otherwise it keeps some for new rows.
     mutating func shrink(isLowOnSpace: Bool) throws(StorageError) -> ShrinkingStep {
         guard pendingBatches.isEmpty else { return .notNeeded }
         if try hasElementsToRemove() {
             if let step = blockedStepResult { return step }
             return try removeSomeElements()
         }
-        // Restore the usual mode, in case an earlier process ended in the middle of `returnAllFreePages`.
+        // Restore incremental auto-vacuum, in case an earlier process ended in the middle of `releaseAllFreePages`.
         if try connection.integer("PRAGMA auto_vacuum") == Self.autoVacuumFull { try connection.execute(Self.incrementalVacuumPragma) }
         guard try hasManyFreePages(isLowOnSpace: isLowOnSpace) else { return .notNeeded }
         if let step = blockedStepResult { return step }
@@ -29,12 +30,12 @@ extension TableFile {
         return try hasManyFreePages(isLowOnSpace: isLowOnSpace) ? .hasMore : .last
     }
 
-    /// The result to return instead of taking a step, or nil if nothing prevents the step.
+    /// The result that `shrink` returns if the file must not be shrunk right now, or nil if nothing prevents that.
     private var blockedStepResult: ShrinkingStep? {
-        // Wait while a snapshot is being copied, since the copy would have to take each moved page again.
+        // Wait while a snapshot is being copied. Shrinking moves pages, and each moved page would have to be copied again.
         if backup != nil { return .hasMore }
-        // While a reader pins the write-ahead log, a step frees nothing. It only lengthens that log, and uses up scarce disk space that all
-        // shards need for their deletes.
+        // While a reader keeps the write-ahead log from being reset, shrinking frees nothing. It only lengthens that log, and uses up
+        // scarce disk space that all shards need for their deletes.
         return isWALPinned && walLimit.isSpaceShort(connection) ? .waitsForReader : nil
     }
 
@@ -57,13 +58,14 @@ extension TableFile {
         return used <= min(Self.singleStepPagesMax, free) && walLimit.hasFreeSpace(forFrames: used, connection)
     }
 
-    /// Returns all free pages in one commit, by switching briefly to `auto_vacuum = FULL`, which drops the free list as a whole.
-    /// Incremental steps would search that list for each page, which takes quadratic time.
+    /// Gives all free pages back to the file system in one commit, by switching briefly to `auto_vacuum = FULL`, which drops the free list
+    /// as a whole. Incremental steps would search that list for each page, which takes quadratic time.
     private borrowing func returnAllFreePages() throws(StorageError) {
         do throws(StorageError) {
             try connection.execute("PRAGMA auto_vacuum = FULL")
         } catch {
-            // After a stall, reset the mode: the connection keeps `FULL` although the commit has failed. Any other error ends the replica.
+            // If a lock or a full disk has failed the commit, restore the mode, since the connection keeps `FULL` anyway. Other errors need
+            // no cleanup, since they stop the replica.
             if StallCause(error) != nil { try connection.execute(Self.incrementalVacuumPragma) }
             throw error
         }

@@ -9,7 +9,7 @@ struct TableFile: ~Copyable {
     let path: String
     let connection: Connection
     let checksums: PageChecksums
-    /// The table's state, as of the last commit.
+    /// The contents of the file's `state` row, such as the applied slot, as of the last commit.
     private(set) var state: TableState
     private let rowWriter: RowWriter
     private let sessions: SessionTable
@@ -21,34 +21,36 @@ struct TableFile: ~Copyable {
     /// Whether the last checkpoint could not copy everything, because a reader still needs the older pages.
     private(set) var isWALPinned = false
     private var checkpointSchedule: CheckpointSchedule
-    /// A checkpoint truncates the write-ahead log only if it has at least this many frames. The disk's reserve is large enough for them.
+    /// A checkpoint truncates the write-ahead log only if it has at least this many frames. The disk space that the node keeps in reserve
+    /// is enough for a log of that length.
     let walFramesKept: Int
-    /// The file does not shrink while it has no more free pages than this.
+    /// The file is shrunk only if it has more free pages than this.
     let freePagesKept: Int
-    /// The running copy for a snapshot, if there is one.
+    /// The copy of this file into a snapshot, while one is in flight.
     var backup: TableBackup?
     private var scrub = TableScrub()
-    /// How many passes of the scrub in a row have found the table unchanged.
+    /// How many background checks of all pages (`TableScrub`) have ended in a row without a write since the one before.
     private var idleScrubPasses = 0
     private var scrubbedUpTo = Slot.none
-    /// The batches that have yet to be written, in order. They stay here while a lock, a reader or a full disk stalls the first.
+    /// The batches that have yet to be written, in order. They stay here while a file lock, a reader or a full disk blocks the first.
     var pendingBatches: [TableBatch] = []
     let walLimit: WALLimit
-    /// Whether the file may still have elements of removed collections. It starts as true, so that the file is asked once.
+    /// Whether the file may still have elements of removed collections. It starts as true, so that the file is checked for them once after
+    /// opening.
     var hasRemovedCollections = true
     private var wasLastBatchFull = false
     private var fileWatch: FileReplacementDetector
     private var cacheBytes = DatabaseKind.table.cacheBytes
 
-    /// Opens the table. Throws `foreign` if it belongs to another replica. Throws `damaged` if it is not the table that the ledger names;
-    /// the caller can then rebuild it.
+    /// Opens the table. Throws `foreign` if it belongs to another replica. Throws `damaged` if it is not the table that the ledger has
+    /// recorded (`expected`); the caller can then rebuild it.
     init(path: String, checksums: PageChecksums, environment: StorageEnvironment, expected: TableState) throws(StorageError) {
         let connection = try Database.open(path, .table, vfs: environment.pacedVFS, checksums: checksums)
         let state = try Self.state(connection, expected)
         try self.init(connection, state, checksums, environment: environment)
     }
 
-    /// What is kept of a table whose file is closed until its next use.
+    /// What is needed to reopen the file of an idle table, which stays closed until its next use.
     struct Closed: Sendable {
         let path: String
         let state: TableState
@@ -136,12 +138,12 @@ struct TableFile: ~Copyable {
         try connection.limitCache(byteCount: byteCount)
     }
 
-    /// Throws if the file or its write-ahead log was deleted or replaced while open. It runs between transactions, since it may make a
-    /// checkpoint.
+    /// Throws if the file or its write-ahead log was deleted or replaced while open. It has to run between transactions, since it may make
+    /// a checkpoint.
     mutating func checkFilesAreInPlace() throws(StorageError) { try fileWatch.checkNotReplaced(connection) }
 
-    /// Verifies the checksums of the next few pages. Returns the delay before the next step, in multiples of the usual interval. While the
-    /// table does not change, the delay between whole passes grows.
+    /// Verifies the checksums of the next few pages. Returns the delay before the next call, in multiples of `scrubIntervalMilliseconds`.
+    /// While the table does not change, the delay between two passes over the file grows.
     mutating func scrubSomePages() throws(StorageError) -> Int64 {
         guard try scrub.step(connection, checksums) else { return 1 }
         idleScrubPasses = scrubbedUpTo == committedUpTo ? idleScrubPasses + 1 : 0
@@ -150,8 +152,8 @@ struct TableFile: ~Copyable {
         return [1, 8, 64, 512][min(idleScrubPasses, 3)]
     }
 
-    /// Empties the write-ahead log if the table has been unchanged for `passes` scrub passes, and returns what is needed to reopen it.
-    /// Returns nil if the file has to stay open.
+    /// Prepares the file of an idle table for closing, by emptying its write-ahead log. Idle means unchanged during `passes` background
+    /// checks of all pages. Returns what is needed to reopen the file, or nil if it has to stay open.
     mutating func prepareClosing(after passes: Int) throws(StorageError) -> Closed? {
         guard idleScrubPasses >= passes, pendingBatches.isEmpty, backup == nil else { return nil }
         try checkFilesAreInPlace()
@@ -183,13 +185,13 @@ struct TableFile: ~Copyable {
         }
     }
 
-    /// Makes a checkpoint if one is due, or if `isWanted`. Returns the slot up to which the table is now durable, or nil if that has not
-    /// advanced.
+    /// Makes a checkpoint if one is due or forced. Returns the slot up to which the table is now durable, or nil if that has not advanced.
     mutating func checkpoint(isWanted: Bool = false) throws(StorageError) -> Slot? {
         let checkpoint: Checkpoint?
         lacksSpace = false
-        // In a large table, checkpoint right after a full batch. Memory holds only one further batch, so writes would stop during a long
-        // checkpoint of several. Batches gain from sharing a checkpoint only in a small table, where they write the same pages.
+        // In a large table, checkpoint right after a batch of the maximum size. One checkpoint for several such batches would take so long
+        // that the next batch fills up, and clients' writes stop. Sharing a checkpoint saves work only in a small table, where batches
+        // write the same pages.
         let frames = connection.framesInLog
         let isEarly = exchange(&wasLastBatchFull, with: false) && frames >= walFramesKept / 4 && checksums.pageCount >= 8 * frames
         do throws(StorageError) {
@@ -203,7 +205,7 @@ struct TableFile: ~Copyable {
         guard let checkpoint else { return nil }
         isWALPinned = !checkpoint.isComplete
         if isWALPinned { return nil }
-        // Record the checkpoint in the page checksums explicitly. If another program has copied the frames, they have not seen it.
+        // Tell the page checksums about the checkpoint. They can't notice it by themselves if another program has copied the frames.
         try checksums.settle()
         // Truncate a long write-ahead log, since the next opening reads all of it. If a reader prevents that, a later checkpoint does it.
         if checkpoint.frames >= walFramesKept {

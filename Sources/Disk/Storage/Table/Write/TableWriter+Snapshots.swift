@@ -6,7 +6,7 @@ import Synchronization
 
 /// The writer's side of snapshots: it copies the table's file, and replaces it with another one.
 extension TableWriter {
-    /// Performs one step of the copy to `path`. Returns nil if the file is closing or has failed.
+    /// Copies the next pages of the table into the snapshot at `path`. Returns nil if the table's file is closing or has failed.
     func copySnapshotStep(_ step: TableBackup.Step, to path: String) -> TableBackup.Progress? {
         executor.assertOwnedByCaller()
         guard !file.isClosing else { return nil }
@@ -23,14 +23,15 @@ extension TableWriter {
         }
     }
 
-    /// Frees disk space for the next batch by deleting snapshots if necessary, including the running copy. That copy is checked here
-    /// because it takes no step, and so makes no check of its own, while it waits for this batch.
+    /// Frees disk space for the next batch if necessary, by deleting snapshots. That includes a snapshot that is still being copied. Its
+    /// copying may be waiting for this very batch, and so can't notice the lack of space by itself.
     func freeSnapshotSpace(to file: inout TableFile) throws(StorageError) {
         if let path = file.backup?.path { _ = try claimSpace(forCopyAt: path, &file) }
         snapshotSpace.freeSpaceForWrites()
     }
 
-    /// Reserves disk space for the rest of the copy. If that does not fit, it deletes the copy and returns the shortage.
+    /// Reserves disk space for the rest of the snapshot that is being copied to `path`. If that does not fit, it deletes the unfinished
+    /// snapshot, and returns how much space is lacking.
     private func claimSpace(forCopyAt path: String, _ file: inout TableFile) throws(StorageError) -> DiskShortage? {
         let byteCount = UInt64(try file.pageCount() * DatabaseKind.pageBytes)
         let written: UInt64 = try environment.fileSystem.byteCount(of: path) ?? 0
@@ -42,7 +43,8 @@ extension TableWriter {
         return shortage
     }
 
-    /// Replaces the open file, and its state, with the file at `path`. It retries while a lock or a full disk blocks it.
+    /// Replaces the open file with the snapshot file at `path`, and passes the state that it reads there to `then`. It retries while a file
+    /// lock or a full disk blocks it.
     func switchOver(
         to path: String, checksums: PageChecksums, _ expected: TableState, then: @escaping @Sendable (TableState, StateMachine) -> Void
     ) {

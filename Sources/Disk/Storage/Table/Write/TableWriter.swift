@@ -3,11 +3,11 @@ import DecreeReplica
 import DecreeSQLite
 import Synchronization
 
-/// Writes a table's batches into its file, on its own executor, so that applying and reading go on meanwhile. Between batches it maintains
-/// the file: it makes checkpoints, copies snapshots, returns free pages (*shrinking*), and verifies page checksums (*scrubbing*). It closes
-/// the file of an idle table until its next use.
+/// Writes a table's batches of changes into its file, on its own executor, so that applying and reading go on meanwhile. Between batches it
+/// maintains the file: it makes checkpoints, copies snapshots, gives free pages back to the file system (*shrinking*), and verifies page
+/// checksums (*scrubbing*). It closes the file of an idle table until its next use.
 ///
-/// A lock, a reader or a full disk may *stall* a batch. Nothing was written then, and the writer waits and tries again.
+/// A file lock, a reader or a full disk can *stall* a batch. Nothing was written then, and the writer waits and tries again.
 final class TableWriter: Sendable {
     let executor: any StorageExecutor
     let handlers: StorageHandlers
@@ -15,14 +15,14 @@ final class TableWriter: Sendable {
     let file: GuardedFile<TableFile>
     let share: CacheShare?
     let snapshotSpace: SnapshotSpace
-    /// The path for which a snapshot's copy has last claimed disk space. It is kept outside of `file`, so that `close` can release the
-    /// claim even after the copy has ended or the file has failed.
+    /// The path of the last snapshot for which disk space was reserved. It is kept outside of `file`, so that `close` can release that
+    /// space even after the copying has ended or the file has failed.
     let claimedPath = Mutex<String?>(nil)
     private let nodeDirectory: String
     /// Called when the file of an idle table has been closed.
     private let didCloseIdleFile: @Sendable (TableState) -> Void
     /// A number from 0 to 999 that spreads the maintenance timers of different tables. If a thousand closed tables reopened at the same
-    /// moment, heartbeats would come too late for the leases.
+    /// moment, the load would delay heartbeats until leaders lose their leases.
     private let jitter: Int64
     private let stallReports = Mutex(StallReportSchedule())
     private let isCheckpointScheduled = Atomic(false)
@@ -34,16 +34,17 @@ final class TableWriter: Sendable {
     private let batchesSinceIdle = Mutex<Int?>(nil)
 
     private static let checkpointInterval = TimeSpan.milliseconds(5000)
-    /// The delay between two steps of shrinking, which leaves time for batches.
+    /// The delay between two steps of shrinking the file, which leaves time to write batches.
     private static let shrinkInterval = TimeSpan.milliseconds(20)
-    /// A start closes the table only if its write-ahead log is at most this long. A longer one shows that the table was in use when the
-    /// last process ended.
+    /// At startup, a table is closed as idle only if its write-ahead log is at most this long. A longer one shows that the table was in use
+    /// when the last process ended.
     private static let idleWALBytesMax: UInt64 = 256 << 10
     private static let largeBatchBytes = 16 << 20
-    /// The page cache that one scattered change needs: a page of each of the two indexes, and one of the rows.
+    /// The page cache that one change at a random position needs: a page each of the index of keys, the index of expiry times, and the
+    /// rows.
     private static let cacheBytesPerScatteredChange = 3 * DatabaseKind.pageBytes
-    /// A table that was idle is closed again if it gets at most `batchCount` batches within `time`. Otherwise one write to each of a
-    /// thousand shards would keep all their tables open.
+    /// An idle table that was reopened for a write is closed again if it gets at most `batchCount` batches within `time`. Otherwise one
+    /// write to each of a thousand shards would keep all their tables open.
     private static let shortUseLimit: (batchCount: Int, time: TimeSpan) = (3, .milliseconds(1000))
     private static let startupMaintenanceDelay = TimeSpan.milliseconds(40_000)
     static let retryInterval = TimeSpan.milliseconds(Int64(Database.busyTimeoutMilliseconds))
@@ -63,8 +64,8 @@ final class TableWriter: Sendable {
         jitter = Int64((file.state.incarnation.rawValue ^ UInt64(file.state.owner.shard.rawValue)) % 1000)
         let logPath = file.path + "-wal"
         self.file = GuardedFile(file, onFailure: failed)
-        // Close an idle table right away, and put off its maintenance. The next replica that opens can then reuse its memory, and the
-        // elections need not share the processors with maintenance.
+        // At startup, close an idle table right away, and put off shrinking and checking its file. The next replica that opens can then
+        // reuse its memory, and that maintenance takes no CPU time from the elections.
         if environment.limits.closesTableAtStart, (try? environment.fileSystem.byteCount(of: logPath)) ?? 0 <= Self.idleWALBytesMax,
             closeIfIdle(passes: 0)
         {
@@ -94,8 +95,8 @@ final class TableWriter: Sendable {
         }
     }
 
-    /// Returns free memory to the system when a small batch follows large ones. A bulk load, such as a split, leaves much free memory
-    /// behind, but reuses it for as long as it lasts.
+    /// Returns free memory to the system when a small batch follows large ones. A bulk load, such as the split of a shard, leaves much free
+    /// memory in the heap. Returning it earlier would be wasted, since the load keeps reusing it.
     private func releaseMemory(afterBatchOf byteCount: Int) {
         if byteCount >= Self.largeBatchBytes { hadLargeBatch.store(true, ordering: .relaxed) }
         if byteCount < Self.largeBatchBytes / 16, hadLargeBatch.exchange(false, ordering: .relaxed) { FreeMemory.giveBackSoon() }
@@ -155,8 +156,9 @@ final class TableWriter: Sendable {
         if let share { try file.fitCache(byteCount: share.bytesPerCache) }
     }
 
-    /// Sizes the page cache for a batch. Pages that the batch changes repeatedly have to stay in the cache, or SQLite would write them many
-    /// times. The cache is no larger than that, so that the other pages spill early, and their writes spread over the whole batch.
+    /// Sizes SQLite's page cache for a batch. Pages that the batch changes repeatedly have to stay in the cache, or SQLite would write them
+    /// many times. The cache is kept no larger than that. SQLite then writes the other pages early, which spreads the disk writes over the
+    /// whole transaction.
     private func fitCache(of file: inout TableFile, to changes: RowChanges) throws(StorageError) {
         guard let share else { return }
         let wanted = environment.limits.batchPageBytesMin + changes.scatteredChangeCount * Self.cacheBytesPerScatteredChange
@@ -183,8 +185,8 @@ final class TableWriter: Sendable {
         _ = diskSpace.recordDiskFull()
     }
 
-    /// Makes everything in the file durable although the disk is full. If the checkpoint lacks space, this releases the disk's reserve and
-    /// tries again.
+    /// Makes all committed batches durable although the disk is full. If the checkpoint lacks space, this frees the disk space that the
+    /// node keeps in reserve, and tries again.
     func checkpointOnFullDisk() {
         executor.assertOwnedByCaller()
         scheduleShrinking(isLowOnSpace: true)
@@ -195,35 +197,37 @@ final class TableWriter: Sendable {
         checkpoint(isWanted: true)
     }
 
-    /// Schedules a step of shrinking, unless one is scheduled. This happens after each batch, and after a start, since an earlier process
-    /// may have ended in the middle of shrinking. `isLowOnSpace` means that the disk is full.
+    /// Schedules one step of shrinking the file, unless one is scheduled. This happens after each batch. It also happens at startup, since
+    /// an earlier process may have ended in the middle of shrinking. `isLowOnSpace` means that the disk is full.
     private func scheduleShrinking(isLowOnSpace: Bool = false) {
         guard !isShrinkingScheduled.exchange(true, ordering: .relaxed) else { return }
         executor.enqueue(after: Self.shrinkInterval) { [weak self] in
             guard let self, !file.isClosing else { return }
             isShrinkingScheduled.store(false, ordering: .relaxed)
             let result = file.performAllowingStall { (file) throws(StorageError) in try file.shrink(isLowOnSpace: isLowOnSpace) }
-            // A step needs some free space before it can free any, so release the reserve. The next batch or `checkpointOnFullDisk` tries
-            // again.
+            // Shrinking needs some free space before it can free any, so free the disk space that the node keeps in reserve. The next batch
+            // or `checkpointOnFullDisk` starts shrinking again.
             if case .failure(let error)? = result, error.kind == .full { releaseDiskReserve() }
             guard case .success(let step)? = result, step != .notNeeded else { return }
-            // Force a checkpoint unless more steps follow, since the file shrinks only at a complete one. A complete checkpoint also shows
-            // that a reader has left.
+            // Force a checkpoint after the last step, since the file gets smaller only at a complete checkpoint. Force one while waiting
+            // for a reader too, since its success shows that the reader has left.
             checkpoint(isWanted: step != .hasMore || isLowOnSpace)
             if step == .last { FreeMemory.giveBackSoon() } else { scheduleShrinking(isLowOnSpace: isLowOnSpace) }
         }
     }
 
-    /// Makes a checkpoint if one is due or wanted, and reports how far the table is durable. If that is not everything, it schedules
-    /// another.
+    /// Makes a checkpoint if one is due or forced, and reports up to which slot the table is durable. If later commits are not durable yet,
+    /// it schedules another checkpoint.
     func checkpoint(isWanted: Bool = false) {
         executor.assertOwnedByCaller()
-        // On a full disk, checkpoint after every transaction, since the write-ahead logs of all tables have to fit into one reserve.
+        // On a full disk, checkpoint after every transaction, since the write-ahead logs of all tables have to fit into the disk space that
+        // the node had kept in reserve.
         let isWanted = isWanted || DiskSpace(directory: nodeDirectory, environment).isBelowReserve
         let after: (durable: Slot?, isBehind: Bool)? = file.perform { (file) throws(StorageError) in
             if isWanted { try file.checkFilesAreInPlace() }
             usedBytes.store(try file.usedBytes(), ordering: .relaxed)
-            // A pinned log also counts as behind: steps of shrinking advance no slot, but their frames have to be checkpointed too.
+            // Another checkpoint is also needed if a reader has blocked this one. Comparing slots can miss that, since shrinking the file
+            // writes frames without advancing the slot.
             return (try file.checkpoint(isWanted: isWanted), file.durableUpTo < file.committedUpTo || file.isWALPinned)
         }
         guard let after else { return }
@@ -231,8 +235,8 @@ final class TableWriter: Sendable {
         if after.isBehind { scheduleCheckpoint() }
     }
 
-    /// Schedules a checkpoint, unless one is scheduled. Otherwise a table with few writes would hold up the compaction of the ledger's log
-    /// for long.
+    /// Schedules a checkpoint, unless one is scheduled. The ledger can compact its log only up to the table's last checkpoint, and without
+    /// this timer a table with few writes would rarely make one.
     private func scheduleCheckpoint() {
         guard !isCheckpointScheduled.exchange(true, ordering: .relaxed) else { return }
         executor.enqueue(after: Self.checkpointInterval) { [weak self] in
@@ -251,13 +255,15 @@ final class TableWriter: Sendable {
                 return try file.scrubSomePages()
             }
             guard let pause else { return }
-            // If the idle file gets closed, wait about eight times longer, since the next pass has to open it again.
+            // If the table is idle and its file gets closed, wait about eight times longer, since the next check of its pages has to open
+            // the file again.
             scheduleScrub(
                 after: pause > 1 && closeIfIdle(passes: environment.limits.idleScrubPassesMax) ? 8 * pause * (1000 + jitter) / 1000 : pause)
         }
     }
 
-    /// Closes the file if it has been unchanged for `passes` scrub passes, and returns whether it has done so. The next use reopens it.
+    /// Closes the file if it has been unchanged during `passes` background checks of all pages, and returns whether it has done so. The
+    /// next use reopens it.
     private func closeIfIdle(passes: Int?) -> Bool {
         let diskSpace = DiskSpace(directory: nodeDirectory, environment)
         guard let passes, !diskSpace.isBelowReserve,
@@ -273,12 +279,13 @@ final class TableWriter: Sendable {
         return true
     }
 
-    /// Tries once to write the waiting batches, and closes the file. A batch that stalls is dropped, since its entries are still in the
-    /// ledger.
+    /// Tries once to write the waiting batches, and closes the file. A batch that can't be written right now is dropped, since its entries
+    /// are still in the ledger.
     func close() {
         file.beginClosing()
         executor.enqueue { [self] in
-            // Release the copy's disk space here, since the snapshot store may have closed before the copy made its last claim.
+            // Release the disk space that is reserved for a snapshot. The snapshot store can't be relied on for that, since it may have
+            // closed before the last reservation was made.
             if let path = claimedPath.withLock({ $0.take() }) { snapshotSpace.releaseClaim(path) }
             _ = file.perform { (file) throws(StorageError) in
                 file.backup = nil
