@@ -6,8 +6,8 @@ import DecreeShardState
 import DecreeSharding
 import DequeModule
 
-/// One node's replica of a shard. It feeds events to the Paxos `Group`, a pure state machine, and carries out the group's output: it writes
-/// the ledger, sends messages, and gives chosen entries to the table. One such event is a *step*, and an *iteration* is one turn of the
+/// One node's replica of a shard. It feeds inputs to the Paxos `Group`, a pure state machine, and carries out the group's output: it writes
+/// the ledger, sends messages, and gives chosen entries to the table. Handling one input is a *step*, and an *iteration* is one turn of the
 /// event loop. Input that arrives while the ledger syncs goes into the next write as one batch, so batching needs no timer. An iteration
 /// has no `await`.
 ///
@@ -22,13 +22,15 @@ import DequeModule
 /// `Backups` and `Administration` serve operators.
 final class Replica {
     private(set) var group: Group
-    /// The group's status after its last step. Asking the group itself would copy all of it.
+    /// A copy of the Paxos group's status, refreshed after each input. Reading it from `group` each time would copy the whole group.
     private(set) var status: GroupStatus
-    /// Caches `Group.readStatus`. Each step clears it, and the next read computes it again.
+    /// Caches `Group.readStatus`. Each input to the group clears it, and the next read computes it again.
     private var cachedReadStatus: ReadStatus?
-    /// Whether this replica only votes and keeps the log. The role comes from the ledger, even if the cluster file says otherwise.
+    /// Whether this replica only votes and keeps the log, without a table of keys. The role is stored in the ledger, which overrides the
+    /// cluster file.
     let isWitness: Bool
-    /// Whether the table starts without knowing which keys it serves: the shard has a key range, and was not restored from a backup.
+    /// Whether the table has to learn from the log which keys it serves. That is so if the shard has a key range, and the replica started
+    /// empty instead of from a backup.
     private let startsWithoutKeyRange: Bool
     private let shard: ShardDescription
     private let stalenessMax: TimeSpan
@@ -43,9 +45,9 @@ final class Replica {
     private(set) var horizon = ReadHorizon()
     /// Whether read leases were enabled at any time since this replica opened, so that a follower may have answered linearizable reads.
     private var mayHaveGrantedReadLeases: Bool
-    /// The terms that `readLease` was last given. They are kept so that only changes are published.
+    /// The lease as it was last published to the node's other event loops. It is kept so that only changes are published.
     private var publishedLeaseTerms: ReadLease.Terms?
-    /// The number of machine pauses that the group has been told of.
+    /// How many pauses of the machine, as by a hypervisor, this replica has already reported to its Paxos group.
     private var pauseCount: Int = 0
     private var electionGate: ElectionGate
     private(set) var recentElections = RecentElections()
@@ -63,7 +65,7 @@ final class Replica {
 
     private var pendingRequests: [ReplicaRequest] = []
     private var viewCompletions: [((any RowsView)?, StateMachine) -> Void] = []
-    /// When the table last applied a step of a long command.
+    /// When the table last applied a `Mutation.step`, the entry that continues a long command.
     private(set) var stepAppliedAt: Instant = .zero
     var onAnswer: (ReplicaAnswer) -> Void = { _ in }
 
@@ -99,7 +101,7 @@ final class Replica {
         }
     }
 
-    /// Stops the replica. It gives up its lease, and leaves the node's shared heartbeats and election counts.
+    /// Stops the replica. It gives up its lease, and deregisters from the node's shared heartbeats and from its `ElectionLimiter`.
     func close() {
         if status.isQuiescent { leases.remove(&group) }
         electionGate.close()
@@ -107,25 +109,25 @@ final class Replica {
         readLease.publish(nil)
     }
 
-    /// Removes and returns the requests for `ShardServer`, oldest first. Any step of the group may add some, so the server collects them
-    /// after each call that may step it.
+    /// Removes and returns the requests for `ShardServer`, oldest first. Any input to the Paxos group can add some, so the server collects
+    /// them after each call that can cause one.
     func takeRequests() -> [ReplicaRequest] { pendingRequests.isEmpty ? [] : exchange(&pendingRequests, with: []) }
 
     /// The refusal that redirects a client to the leader. If this replica is the leader, the refusal names no node: a client would not
     /// retry if it were redirected to the node that it has just asked.
     var notLeaderRefusal: Refusal { .notLeader(status.leads == nil ? status.leader?.rawValue : nil) }
 
-    /// Whether the group started empty, and its log does not say yet which keys it serves. The replica answers nothing meanwhile. The group
-    /// may replace a lost one, and would then report keys as absent that have moved to other shards.
+    /// Whether the group started empty, and its log does not say yet which keys it serves. The replica answers nothing meanwhile: if the
+    /// group replaces one whose data was lost, some keys may have moved to other shards, and it would wrongly report them as absent.
     var awaitsKeyRange: Bool { startsWithoutKeyRange && status.firstLevel >= .v7 && !table.hasKeyRange }
 
-    /// Whether this replica applies the log.
+    /// Whether this replica applies the log to a table of keys. Witnesses and non-members do not.
     var hasTable: Bool { status.isMember && !isWitness }
 
     /// The voters whose table hashes are compared. Witnesses are left out, since they have no table.
     var tableElectorate: Electorate? { group.configuration.map { Electorate($0.members.filter { !$0.isWitness }) } }
 
-    // MARK: Input
+    // MARK: Peers' messages, settings and leases
 
     func received(_ envelope: Envelope) {
         switch envelope.message {
@@ -140,8 +142,8 @@ final class Replica {
     /// Whether this node leads so many active groups that their heartbeats are a heavy load.
     private var hasManyActiveLeaders: Bool { electionGate.limiter.hasManyActiveLeaders(backoff: leases.backoff) }
 
-    /// Records a heartbeat's round trip. If a node with many active leaders gets replies too late to keep its lease, its own heartbeats may
-    /// be the load that delays them. So the delay is then reported to the node's back-off, which slows the heartbeats down.
+    /// Records a heartbeat's round trip. If this node leads many active groups, and replies come too late to keep the lease, its own
+    /// heartbeats may be the load that delays them. The delay then counts as overload, which makes the node send heartbeats less often.
     private func record(roundTrip: TimeSpan, to node: NodeID) {
         proposalPacing.recordRoundTrip(roundTrip, to: node)
         guard hasManyActiveLeaders, status.isReadable, !readStatus.leaseHolds(at: timing.now) else { return }
@@ -156,8 +158,8 @@ final class Replica {
         if isLeaderNew { step(.wakeWanted) }
     }
 
-    /// Brings a quiescent group's lease and staleness up to date. The node's shared heartbeats renew both without a step of the group, so
-    /// the group's own values are outdated until this runs.
+    /// Brings the lease and the staleness of an idle (quiescent) group up to date. The node's shared heartbeats renew both without telling
+    /// the group, so the group's own values are outdated until this runs.
     func updateLease() {
         guard status.isQuiescent else { return }
         leases.update(&group)
@@ -165,8 +167,8 @@ final class Replica {
         publishLease()
     }
 
-    /// Publishes the current lease to the node's other event loops, which answer reads under it. This runs after each change of the group
-    /// or its clock and before any message leaves, so that no loop reads under a lease that a message has given up.
+    /// Publishes the current lease to the node's other event loops, which use it to answer reads. This runs after each change of the group
+    /// or its clock, and before any message is sent. Otherwise another loop could still use a lease that a sent message has given up.
     private func publishLease() {
         var terms: ReadLease.Terms?
         let hasTime: Bool = status.leads == nil ? expiry.clockLead != nil : expiry.knowsTimeForReads(at: status.level)
@@ -186,16 +188,17 @@ final class Replica {
 
     var hasProposalCapacity: Bool { proposals.count < limits.proposalsMax }
 
-    /// Queues a client's command for the log. Refuses it unless this replica leads, and has queued the session's command `previous`. `call`
-    /// is set if the command is a procedure, which has to run before it is proposed.
+    /// Queues a client's command for the log. Refuses it unless this replica leads, and has already queued the command's predecessor in its
+    /// session, whose sequence number is `previous`. `call` is set for a procedure, such as a script, which has to run before it is
+    /// proposed.
     func propose(from origin: NodeID, session: SessionID, sequence: UInt64, previous: UInt64, command: [UInt8], call: ProcedureCall? = nil)
     {
         func refuse(_ refusal: Refusal) { onAnswer(.refused(origin, session, sequence, refusal)) }
         guard let ballot = status.leads else { return refuse(.notLeader(status.leader?.rawValue)) }
         expiry.recordClientRequest(at: timing.now)
         sessionOrder.resetIfBallotChanged(ballot)
-        // Ignore a retry of a command in flight: the first copy's outcome answers both. Otherwise retries would use up the open slots of a
-        // leader that can't reach its followers.
+        // Ignore a retry of a command in flight: the first copy's outcome answers both. Otherwise, at a leader that can't reach its
+        // followers, retries would use up the limited window of slots that are not chosen yet.
         if sessionOrder.isInFlight(sequence, of: session) { return }
         guard sessionOrder.mayPropose(after: previous, in: session), !awaitsKeyRange else { return refuse(.notLeader(nil)) }
         guard hasProposalCapacity else { return refuse(.busy) }
@@ -252,8 +255,9 @@ final class Replica {
             atMost: status.proposalCapacity, commandCapacity: isNear ? ProposalPacing.nearBatchCommandsMax : .max,
             byteCapacity: status.proposalByteCapacity)
         guard !commands.isEmpty else { return }
-        // `origins` are the nodes that may learn these slots early (docs/internals/distance.md). With a near quorum none is named: the
-        // leader's answer is just as fast, and the leader's reads then need not wait for those slots.
+        // `origins` are the nodes that count the votes for these slots themselves, instead of waiting for the leader's answer
+        // (docs/internals/distance.md). Name none if the quorum is nearby. The leader's answer is then just as fast, and its reads need not
+        // wait for slots that another node might already know to be chosen.
         step(.proposed(commands, stamp: timing.stamp, origins: isNear ? [] : proposals.batchOrigins))
     }
 
@@ -267,7 +271,7 @@ final class Replica {
         return proposalPacing.areNear(heard, atLeast: needed) && proposalPacing.areNear(holders, atLeast: holders.count)
     }
 
-    /// The round trip to the nearest peer if the quorum is far away, and nil if the quorum is near.
+    /// The round trip to the nearest peer, or nil if the quorum is nearby (`isQuorumLatencyLow`).
     private var farRoundTrip: TimeSpan? { isQuorumNear ? nil : proposalPacing.shortestRoundTrip }
 
     /// Tells the clients of these commands that this replica does not lead. The commands never got a slot, so a retry is safe.
@@ -294,22 +298,23 @@ final class Replica {
         add(read, to: pipeline)
     }
 
-    /// Whether the query is a later page of a `SCAN` that this leader's table can answer without waiting for open slots. A `SCAN` has to
-    /// show only the writes from before its first page. This table has those, unless a follower with a read lease has served that page.
+    /// Whether the query is a later page of a `SCAN`, and need not wait for slots that are not chosen yet. A `SCAN` only has to show the
+    /// writes from before its first page. This leader's table has those, unless a follower with a read lease served the first page, since
+    /// that follower may have been ahead.
     private func isScanContinuationOnSameTable(_ query: Query) -> Bool {
         if case .scan(after: 1..., _, _, _, _) = query { !isReadLeaseHolder && !mayHaveGrantedReadLeases } else { false }
     }
 
-    /// The table for linearizable reads that are answered inline, without the read queue. Nil unless the published lease holds. For a
-    /// quiescent group, the next read through the queue publishes a renewed lease.
+    /// The table for linearizable reads that bypass the read queue and run on the caller's thread. Nil unless the last published lease
+    /// still holds. An idle group publishes a renewed lease only when a read next goes through the queue.
     var leasedTable: LeasedTable? { readLease.check(for: table, timing) }
 
-    /// Whether this replica holds the leader's lease or a read lease, and knows the group's time.
+    /// Whether this replica holds the leader's lease or a read lease, and its clock for TTLs (`GroupClock`) is set.
     var holdsLeaseAndTime: Bool {
         guard !isClosed else { return false }
         checkForMachinePause()
         let now = timing.now
-        // Refresh the lease only if it seems to have run out: a refresh can only extend it, and costs more than a read.
+        // Refresh the lease only if it seems to have run out. Refreshing costs more than a read, and can't shorten the lease.
         if !readStatus.leaseHolds(at: now) { updateLease() }
         return readStatus.leaseHolds(at: now) && expiry.clockLead != nil
     }
@@ -319,7 +324,7 @@ final class Replica {
         add(Read(query: query, reader: .local(completion), arrivedAt: timing.now, waitsForLocks: waitsForLocks), to: nil)
     }
 
-    /// Reads this replica's table for a script. Keys expire by the log's time.
+    /// Reads this replica's table for a script. Keys expire as of the newest time in an applied entry, and not by a clock.
     func read(_ query: Query, waitingFor wait: DeferredCommands.Wait, completion: @escaping (ServiceReply) -> Void) {
         add(Read(query: query, reader: .local(completion), arrivedAt: timing.now, time: ReadTime(wait: wait)), to: nil)
     }
@@ -339,19 +344,20 @@ final class Replica {
         finishReads { record(.outcome(outcome), for: pipeline.startNext()) }
     }
 
-    /// Tries to answer a read inline, so that it does not queue behind other connections' reads, which may be waiting for the disk. Returns
-    /// nil if the table has no such reads, or can't answer inline.
+    /// If the table's thread is busy with other reads, which may be waiting for the disk, tries to answer this read on the current thread.
+    /// Returns nil if the table is not busy, or can't answer that way.
     private func answerInlineIfTableIsBusy(_ read: Read) -> Outcome? {
         guard reads.tableBusySince != nil, read.query.isOfClient, status.level >= .v4 else { return nil }
         return table.answerInline(read.query, at: ReadPoint(slot: tableFeed.handedUpTo, time: arrivalTime(of: read)))
     }
 
-    /// The time by which keys expire for this read: the group's time at its arrival, or the newest time in an open entry if that is later.
+    /// The time as of which keys expire for this read: the group clock at the read's arrival. If an entry that may already be chosen
+    /// carries a later time, that one is used.
     private func arrivalTime(of read: Read) -> ReadTime {
         ReadTime(time: max(expiry.time(at: read.arrivedAt) ?? 0, read.timeMin), requiresLoggedExpiry: true)
     }
 
-    /// Starts the reads that the table can answer, and sends the answers that are next in order.
+    /// Starts the pipeline's reads whose required slot the table has been given, and sends the finished answers in the order of the reads.
     private func advance(_ pipeline: ReadPipeline) {
         while let read = pipeline.nextToStart {
             if let ballot = read.ballot, ballot != status.readsUnder {
@@ -372,9 +378,9 @@ final class Replica {
         }
     }
 
-    /// Pauses the pipeline if its first read has failed for a passing reason, and returns whether that read will be repeated. A read of a
-    /// key that has just expired waits for the log's time to advance, which only a leader can cause. A local read need not wait for that,
-    /// so it is repeated immediately.
+    /// Pauses the pipeline if its first read has failed for a temporary reason, and returns whether that read will be retried. A
+    /// linearizable read of a key that has just expired waits until the leader has put the current time into the log. A read that may be
+    /// stale need not wait for that, and is retried immediately.
     private func pauseIfNeeded(_ pipeline: ReadPipeline, after failure: CommandFailure, of read: Read) -> Bool {
         switch failure {
         case .expiryPending where read.ballot == nil:
@@ -435,9 +441,9 @@ final class Replica {
         }
     }
 
-    /// Delivers a read's outcome if it is fresh enough. A local read needs a table within the staleness bound. For a leader's read, either
-    /// the lease still holds, or a quorum has to confirm the ballot after the read's arrival. A follower's read needs no further check: its
-    /// read lease was checked when the read arrived.
+    /// Delivers a read's outcome if it is fresh enough. A read that may be stale needs a table within the staleness bound. A linearizable
+    /// read at the leader needs the lease, or else waits until a quorum has confirmed the ballot after the read's arrival. A linearizable
+    /// read at a follower needs no further check, since its read lease was checked when it arrived.
     private func finish(_ read: Read, _ outcome: Outcome) {
         guard let ballot = read.ballot else {
             if isWithinStalenessBound {
@@ -471,12 +477,12 @@ final class Replica {
         return status
     }
 
-    /// Repeats the reads that have waited for the log's time. Each one expires keys as of its own arrival, and not as of now. Otherwise a
-    /// pipeline would wait again for each key that has expired meanwhile.
+    /// Retries the reads that have waited for a key's expiry to reach the log. Each one expires keys as of its own arrival, and not as of
+    /// now. Otherwise a pipeline would wait again for each key that has expired meanwhile.
     private func retryReadsAwaitingLogTime() { resume(exchange(&reads.awaitingLogTime, with: []), at: arrivalTime) }
 
-    /// Repeats the local reads that have met locked keys, since the locks may have ended. These reads need not be fresher than the table,
-    /// so they wait only for deferred commands that are already running.
+    /// Retries the reads that have found their keys locked, since the locks may have ended. These reads may be stale, so they wait only for
+    /// long commands that have begun, and not for commands that are still queued.
     private func retryLockedReads() {
         resume(exchange(&reads.awaitingLocks, with: [])) { _ in ReadTime(time: expiry.time ?? 0, wait: .runningWriters) }
     }
@@ -490,8 +496,8 @@ final class Replica {
     /// Whether the table is within the staleness bound for local reads.
     var isWithinStalenessBound: Bool { !awaitsKeyRange && readStatus.staleness(at: timing.now).map { $0 <= stalenessMax } ?? false }
 
-    /// Refreshes the lease, and runs `body`, which records the results of reads. Then asks a quorum to confirm leadership if one of those
-    /// reads needs that, and drops the reads that have waited too long.
+    /// Runs `body`, which records the results of reads, with an up-to-date lease. Afterwards it asks a quorum to confirm leadership if one
+    /// of those reads needs that, and drops the reads that are about to time out.
     private func finishReads(_ body: () -> Void) {
         updateLease()
         checkForMachinePause()
@@ -507,7 +513,7 @@ final class Replica {
         table.dropLongReads(through: number + UInt64(overdue.count))
     }
 
-    // MARK: Storage completions
+    // MARK: Events from the ledger and the table
 
     func completed(_ event: StorageEvent) {
         log.completed(event)
@@ -517,8 +523,8 @@ final class Replica {
             endIteration()
         case .ledgerEntries(let read, let rows):
             guard let request = log.takeRequest(of: read) else { return }
-            // The rows are gone although this replica has not asked to compact them. So the ledger has dropped them for lack of space,
-            // which the operator should know.
+            // The requested entries are gone although this replica has not compacted them. So the ledger has dropped them to keep the log
+            // within its size limit. Tell the operator.
             if rows.entries.isEmpty, request.from > log.compactedUpTo, rows.compactedUpTo >= request.from {
                 pendingRequests.append(.notice(.logTooLarge(for: request.peer, needs: request.from)))
             }
@@ -555,7 +561,8 @@ final class Replica {
 
     private func handleAppliedCommands(_ commands: [AppliedCommand], upTo slot: Slot) {
         stepPacing.tableApplied(commands, hasMore: slot < tableFeed.handedUpTo, timing)
-        // Read this before the step, which may complete a handover and so end the leadership.
+        // Note the leadership first: the `step` below can complete a handover, and this replica still has to answer these commands as
+        // leader.
         let isLeader = status.leads != nil
         step(.applied(upTo: slot))
         for command in commands {
@@ -569,7 +576,8 @@ final class Replica {
             case .changes: break
             case .deferredOutcome: onAnswer(.applied(command, isLeader: isLeader))
             case .entry where command.session == .none:
-                // An entry without a session is a leader's own, and has advanced the log's time. Reads may be waiting for that.
+                // An entry without a session comes from the leader itself, and carries a newer time. So it may have expired a key that a
+                // read waits for.
                 if command.outcome != .done { expiry.removalApplied() }
                 retryReadsAwaitingLogTime()
                 timing.requestIteration()
@@ -580,10 +588,11 @@ final class Replica {
         }
     }
 
-    // MARK: The end of an iteration
+    // MARK: The end of an event loop iteration
 
-    /// Whether a message has left work for `endIteration`. False if only a deadline has changed since `earlier`, as after most heartbeats.
-    /// Pending requests count as work, since they may set deadlines too. So the result is valid only before `takeRequests` removes them.
+    /// Whether a received message has left work for `endEventLoopIteration`. False if only a deadline has changed since the status
+    /// `earlier`, as after most heartbeats. Pending requests for `ShardServer` count as work, since they can set deadlines too. So check
+    /// this before `takeRequestsForShardServer` removes them.
     func needsIteration(since earlier: GroupStatus) -> Bool {
         status.differs(from: earlier) || !pendingRequests.isEmpty || !tableFeed.isEmpty || log.hasBatch || proposals.hasProposableCommand
             || reads.hasReadsAwaitingSlot
@@ -632,7 +641,7 @@ final class Replica {
         step(.pauseNoticed)
     }
 
-    /// Gives one input to the group, and carries out its output. Returns the notices of that step.
+    /// Gives one input to the Paxos group, and carries out its output. Returns the resulting notices, such as an election or a refusal.
     @discardableResult func step(_ input: Input) -> [Notice] {
         guard !isClosed else { return [] }
         if status.isQuiescent { leases.remove(&group) }
@@ -685,11 +694,11 @@ final class Replica {
         AwaitedCompletions(status, hasNextWrite: log.hasBatch || proposals.hasProposableCommand, isTableCurrent)
     }
 
-    /// Reads log rows for a peer that is behind. If a snapshot is cheaper, the peer is told that the rows have been compacted, so that it
-    /// asks for a snapshot.
+    /// Reads log entries for a peer that is behind. If a snapshot is cheaper, the peer is told that the entries have been compacted, so
+    /// that it asks for a snapshot.
     private func serveLogRequest(_ request: LogRequest) {
-        // Always send the log in a group with witnesses. If this replica failed, a peer that awaits a snapshot would not take the log from
-        // a witness, and a witness has no snapshot.
+        // In a group with witnesses, always send the log, even if a snapshot is cheaper. If this replica failed, the peer could be left
+        // with only a witness, which has the log but no snapshot. A peer that waits for a snapshot would then be stuck.
         guard !group.hasWitnesses else { return log.read(request) }
         switch log.catchUpCost.choice(from: request.from, through: status.chosenUpTo, tableBytes: table.byteCount) {
         case .log: log.read(request)

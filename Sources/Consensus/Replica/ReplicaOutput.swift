@@ -13,7 +13,7 @@ enum ReplicaRequest {
     case keysChanged(KeyChanges?)
 }
 
-/// A replica's answer to a shard's client, on this node or another.
+/// A replica's answer to a command or a read, on its way to the node that has sent it.
 enum ReplicaAnswer {
     case applied(AppliedCommand, isLeader: Bool)
     case refused(NodeID, SessionID, UInt64, Refusal)

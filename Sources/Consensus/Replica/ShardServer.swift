@@ -4,13 +4,14 @@ package import DecreeRows
 package import DecreeShardState
 import DecreeSharding
 
-/// One shard on one node. It owns the shard's `Replica` and the components around it, and the client that sends this node's commands to the
-/// shard's leader. Confined to one thread: all calls to it, and all its calls to its ports, are made there.
+/// One shard on one node. It owns the shard's `Replica`, the components around it, and the `ClientPort` that sends this node's commands to
+/// the shard's leader. It is confined to one thread, on which it also calls storage and the network.
 package final class ShardServer: CommandExecutor {
-    /// The smallest staleness bound that lets an idle leader send fewer heartbeats. With a tighter bound, followers need the full rate to
-    /// stay fresh.
+    /// An idle leader sends fewer heartbeats only if the configured staleness bound for reads is at least this. With a tighter bound,
+    /// followers need the full rate of heartbeats to stay within it.
     private static let idleStalenessBoundMin = TimeSpan.milliseconds(1000)
-    /// The most steps of a script that runs inline, about 50 µs. The limit is low because the event loop serves nobody else meanwhile.
+    /// The limit on a script's Lua instructions, roughly counted, while it runs on the event loop. This many take about 50 µs. The limit is
+    /// low because the event loop serves nobody else meanwhile.
     private static let inlineScriptStepsMax = 5000
 
     package private(set) var settings: Settings
@@ -19,8 +20,8 @@ package final class ShardServer: CommandExecutor {
     private let loopback: Loopback
     private let timing: any TimingPort
     private var timer = WakeTimer()
-    /// True while the client or the replica handles input. A command that arrives meanwhile comes from one of their completions, so
-    /// `execute` must not deliver local messages to them.
+    /// Guards against re-entrancy: true while `shardClient` or `replica` is running. A call of `execute` then comes from one of their
+    /// callbacks, so it must not deliver queued messages to them.
     private var isHandlingInput: Bool = false
     private let procedurePort: (any ProcedurePort)?
     private let proposals: ClientProposals
@@ -36,10 +37,10 @@ package final class ShardServer: CommandExecutor {
     private let tableHashes: TableHashExchange
     private let transactions: TransactionRecovery
 
-    /// Called with the group's notices, such as an election or the reason why the replica waits.
+    /// Called with what the Paxos group has to tell an operator, such as an election or the reason why the replica can't proceed.
     package var onNotice: (Notice) -> Void = { _ in }
 
-    /// Called with the keys that have changed, if `reportChanges` is on. The argument is nil if any key may have changed.
+    /// Called with the keys that have changed, if `setKeyChangeReporting` is on. The argument is nil if any key may have changed.
     package var onChanges: (KeyChanges?) -> Void {
         get { changes.onChanges }
         set { changes.onChanges = newValue }
@@ -48,23 +49,24 @@ package final class ShardServer: CommandExecutor {
     /// Looks up another shard by its ID: one that receives keys from this shard, or another participant of a transaction.
     package var shard: (ShardID) -> (any CommandExecutor)? = { _ in nil }
 
-    /// Called if this empty replica is a witness and has to replace a full member, or the reverse. The owner has to create the replica
+    /// Called if this empty replica is a witness but has to replace a full member, or the reverse. The node then has to create the replica
     /// again in the given role.
     package var onWrongRole: (_ isWitness: Bool) -> Void = { _ in }
-    /// Called if the group has replaced this replica. The owner has to set its directory aside and start an empty replica, which can join.
+    /// Called if the group has replaced this replica. The node then has to move its directory aside, and start an empty replica that can
+    /// join.
     package var onReplaced: () -> Void = {}
 
-    /// Called with the reason if the table is damaged. The owner has to close the replica and open it again, which checks or rebuilds the
-    /// table.
+    /// Called with the reason if the table is damaged. The node then has to close the replica and open it again, which checks or rebuilds
+    /// the table.
     package var onTableDamaged: (String) -> Void = { _ in }
 
     /// Called for problems with tables and snapshots that an operator should know of.
     package var onProblem: (ShardProblem) -> Void = { _ in }
 
-    /// `recovered`, `appliedUpTo` and `rolledUpTo` are what `Storage` found when it opened the replica's directory. Before it answers
-    /// anything, the table applies the ledger's rows up to `appliedUpTo`; it has already applied them up to `rolledUpTo`. No earlier
-    /// process of this node has run since `aloneSince`. `leases` are shared by the node's replicas, and `ordinal` is this shard's number in
-    /// them. Without `leases` the group never becomes quiescent.
+    /// `recovered`, `appliedUpTo` and `rolledUpTo` come from opening the replica's directory. The table replays the log up to `appliedUpTo`
+    /// before it answers anything, and has got as far as `rolledUpTo`. `aloneSince` is a moment by which all earlier processes of this node
+    /// had ended. `leases` is shared by the node's replicas, which it tells apart by `ordinal`. Without `leases`, the group keeps sending
+    /// its own heartbeats even while it is idle.
     package init(
         settings: Settings, recovered: LedgerState, appliedUpTo: Slot, rolledUpTo: Slot? = nil, aloneSince: Instant? = nil,
         ledger: any LedgerPort, table: any TablePort,
@@ -122,11 +124,11 @@ package final class ShardServer: CommandExecutor {
         operatorTasks.onGroupStepped = { [unowned self] in handleReplicaRequests() }
     }
 
-    /// The storage completions that must wake the event loop. The shard may receive the others later: before its next input, or at its next
+    /// The kinds of storage result that must wake the event loop. The other kinds can wait until the shard's next input or its next
     /// deadline.
     package var awaitedCompletions: AwaitedCompletions { replica.awaitedCompletions }
 
-    // MARK: Input
+    // MARK: Settings, messages, storage events and timers
 
     /// Adopts changed settings: the nodes, the placement of replicas, the shards that receive keys, or the read mode. Limits and timing
     /// must not change.
@@ -142,7 +144,8 @@ package final class ShardServer: CommandExecutor {
             firstMembers: next.firstMembers, otherNodes: next.nodesWithoutReplica, preferredLeader: next.shard.preferredLeader,
             reads: next.cluster.reads)
         if areReceiversNew {
-            // The new senders resume from the log, like those of a new leader.
+            // Replace the components that copy keys to other shards. The new ones resume each move from its state in the log, as after a
+            // change of leader.
             keySenders.updateLeadership(nil)
             keySenders = makeSenders()
         }
@@ -167,18 +170,19 @@ package final class ShardServer: CommandExecutor {
         }
     }
 
-    /// Tells the replica to which `nodes` this node now has streams in both directions. The owner calls this at each change.
+    /// Tells the replica which nodes are now connected to this one in both directions. The node calls this at each change.
     package func streamsChanged(with nodes: [NodeID]) {
         rangeClaim?.connectedNodes = nodes
         step(.streamsChanged(with: nodes))
     }
 
-    /// Tells the server that its settings now come from the map that the cluster has agreed on, and not only from this node's cluster file.
+    /// Tells the server that its settings now come from the configuration that the whole cluster has agreed on (the *map*), and no longer
+    /// only from this node's cluster file.
     package func mapIsKnown() { rangeClaim?.mapBecameKnown() }
 
     package func streamClosed(to node: NodeID) { if replica.status.leader == node { step(.streamClosed(node)) } }
 
-    /// Wakes a quiescent group, which then sends its own heartbeats again instead of relying on the node's shared ones.
+    /// Wakes an idle (quiescent) group, which then sends its own heartbeats again instead of relying on the node's shared ones.
     package func endQuiescence() { step(.wakeWanted) }
 
     private func step(_ input: Input) {
@@ -216,7 +220,8 @@ package final class ShardServer: CommandExecutor {
     package func completed(_ event: StorageEvent) {
         isHandlingInput = true
         defer { isHandlingInput = false }
-        // End the fetch before the group learns of the installed snapshot, since the group may immediately ask for another one.
+        // End the snapshot's download before the Paxos group learns that it is installed, since the group may immediately ask for another
+        // one.
         if case .snapshotInstalled = event { snapshots.endFetch() }
         replica.completed(event)
         handleReplicaRequests()
@@ -236,7 +241,8 @@ package final class ShardServer: CommandExecutor {
         case .tableHashed(let hash): tableHashes.tableWasHashed(hash)
         case .rowsHashed(let hash): tableHashes.sendRowsHash(hash)
         case .tableDurable(let slot): compactLog(durable: slot)
-        // Compact as soon as the disk is full. An idle table sends no further `tableDurable`, so the log would otherwise keep its tail.
+        // Compact as soon as the disk is full. An idle table sends no further `tableDurable`, so the log would otherwise keep the entries
+        // that it holds for lagging peers.
         case .freeSpaceChanged(let hasFreeSpace): if !hasFreeSpace { compactLog(durable: replica.log.durableUpTo) }
         case .ledgerCommitted, .ledgerEntries, .answers, .readsDropped, .longAnswer, .loggedReadAnswered, .stepWantedChanged,
             .expiry, .snapshotInstalled, .viewOpened:
@@ -285,7 +291,8 @@ package final class ShardServer: CommandExecutor {
         armTimer()
     }
 
-    /// Passes a raised feature level on to this node's client. A leader also tells the nodes that have no replica.
+    /// Passes a raised feature level on to `shardClient`, which holds back commands that need it. A leader also tells the nodes that have
+    /// no replica.
     private func publishFeatureLevel() {
         guard clients.featureLevel < replica.status.level else { return }
         clients.raiseLevel(to: replica.status.level)
@@ -310,14 +317,14 @@ package final class ShardServer: CommandExecutor {
         }
     }
 
-    /// Delivers the queued messages between this node's client and its own replica. They are queued so that neither is called while it is
-    /// still handling other input.
+    /// Delivers the messages that `shardClient` and this node's own replica have sent each other. They are queued so that neither is called
+    /// while it is still handling other input.
     private func deliverLocalMessages() {
         while let message = loopback.takeNextMessage() { received(message, from: settings.node) }
     }
 
     private func armTimer() {
-        // Find the earliest deadline one by one, since `min` of many arguments would allocate an array in each iteration.
+        // Find the earliest deadline one by one, since `min` of many arguments would allocate an array in each turn of the event loop.
         var deadline: Instant = replica.status.deadline
         func include(_ other: Instant?) { if let other, other < deadline { deadline = other } }
         include(replica.expiry.deadline(under: replica.status.leads))
@@ -334,16 +341,16 @@ package final class ShardServer: CommandExecutor {
         timer.arm(at: deadline, timing)
     }
 
-    // MARK: Commands
+    // MARK: Executing clients' commands
 
-    /// Whether local reads go to the leader, because this replica can't answer them. A witness has no table, a replica that fetches a
-    /// snapshot has an outdated one, and a non-member gets no heartbeats that bound its staleness. The leader's answer is always fresh
-    /// enough.
+    /// Whether reads that may be stale, as after `READONLY`, go to the leader because this replica can't answer them. A witness has no
+    /// table, a replica that fetches a snapshot has an outdated one, and a non-member gets no heartbeats that bound its staleness. The
+    /// leader's answer is always fresh enough.
     package var forwardsLocalReads: Bool {
         replica.isWitness || snapshots.isFetching || !replica.status.isMember && [.notMember, .bootstrapped].contains(replica.status.stage)
     }
 
-    /// Whether the table is known to be within the bound on staleness.
+    /// Whether the table is known to be within the staleness bound, so that it can answer reads after `READONLY`.
     package func checkFreshness() -> Bool {
         replica.updateLease()
         return replica.isWithinStalenessBound
@@ -357,23 +364,24 @@ package final class ShardServer: CommandExecutor {
         publishFeatureLevel()
         if case .query(let query) = command, isLocal, !forwardsLocalReads, replica.status.level >= .v4 || !command.awaitsFourthLevel {
             replica.readLocally(query, waitsForLocks: !query.isOfClient) { [weak self] reply in
-                // A read of locked keys goes to the leader, since the keys may never be free here. In the log it gets its turn among the
-                // deferred commands.
+                // If the keys are locked, send the read to the leader, since a retry here might always find them locked again. The leader
+                // puts the read into the log, where it queues for the locks like a write.
                 guard case .outcome(.failed(.locked)) = reply else { return completion(reply) }
                 self?.forwardLockedLocalRead(query, of: connection, completion: completion)
             }
         } else {
             clients.execute(command, of: connection, completion: completion)
         }
-        // Deliver a full batch now, so that the table's thread reads while the event loop takes other clients' requests.
+        // Once a full batch of requests is queued for this node's replica, deliver it. The table's thread can then read while the event
+        // loop takes further requests.
         if loopback.count >= ReadQueue.batchSize, !isHandlingInput { deliverLocalMessages() }
-        // The iteration sets the timer for the command's deadline, which applies even if the command could not be sent.
+        // The end of the iteration sets the timer for the command's timeout, which is needed even if the command could not be sent.
         timing.requestIteration()
     }
 
-    /// Sends a local read of locked keys to the leader. If the leader answers that the keys have moved to another shard, this replica is
-    /// only behind, and its lock will end. The router would ask this replica where the keys are, learn nothing new, and give up. So the
-    /// read then waits here until the lock ends.
+    /// Sends a read to the leader after it has found its keys locked in this replica's table. The leader may answer that the keys have
+    /// moved to another shard. Passing that answer on would fail the read, since the router asks this replica where the keys are now, and
+    /// it lags behind. So the read then waits here until the lock ends, by which time this replica knows of the move.
     private func forwardLockedLocalRead(_ query: Query, of connection: ConnectionID, completion: @escaping (ServiceReply) -> Void) {
         clients.execute(.query(query), of: connection) { [weak self] reply in
             guard case .outcome(.failed(.keysElsewhere)) = reply, let self, !replica.isClosed, !forwardsLocalReads else {
@@ -420,35 +428,38 @@ package final class ShardServer: CommandExecutor {
         }
     }
 
-    // MARK: Changed keys
+    // MARK: Reporting changed keys to clients
 
     package func reportChanges(_ isWanted: Bool) {
         changes.reportToClients(isWanted)
-        // The iteration sets the timer for invalidating clients' caches. A quiescent replica might otherwise not run one.
+        // The end of the iteration sets the timer that invalidates client-side caches if the table grows stale. An idle replica would not
+        // run an iteration by itself.
         timing.requestIteration()
     }
 
-    /// Suppresses keyspace notifications up to `slot`. An earlier server of this shard in this process has sent them, and this one may
-    /// apply the same entries again.
+    /// Suppresses keyspace notifications up to `slot`. The replica has been reopened and may apply those entries again, but this node's
+    /// clients have already got their notifications.
     package func suppressKeyspaceEvents(through slot: Slot) { if report.appliedUpTo < slot { changes.suppressesEventsUpTo = slot } }
 
-    // MARK: Moving keys
+    // MARK: Moving keys to other shards
 
     private func makeSenders() -> KeySenders {
         let host = KeySenders.Host(
             execute: { [unowned self] command, isLocal, completion in
-                // Turn on the table's change reports before a sender's first read, or the sender would miss writes after that read.
+                // Turn on the table's reports of changed keys before the first read of keys to copy. Otherwise the copy would miss writes
+                // that follow that read.
                 if isLocal { changes.updateReporting() }
                 execute(command, isLocal: isLocal, completion: completion)
             }, shard: { [unowned self] in shard($0) }, time: { [unowned self] in replica.expiry.shardTime ?? 0 },
-            // Wake all blocked clients, so that they follow their keys to the new shard. No change of a key would wake them here.
+            // Once keys have moved, wake all clients in commands such as `BLPOP`, so that they retry at the new shard. No write to those
+            // keys will wake them here.
             keysHaveLeft: { [weak self] in self?.queries.blockedClients?.keysChanged(nil) }, transactions: transactions,
             checkMissingRows: { [unowned self] in replica.table.checkForDamage($0) },
             hasLongScript: { [unowned self] in replica.proposals.waiting.runningScript?.overtime?.hasEarnedOneSecond == true })
         return KeySenders(settings, host, timing)
     }
 
-    // MARK: Administration
+    // MARK: Operators' tasks and shutdown
 
     package func administer(_ task: ShardTask, completion: @escaping (AdministrationReply) -> Void) {
         operatorTasks.perform(task, senders: keySenders, dispute: report.dispute, completion: completion)
@@ -469,7 +480,7 @@ package final class ShardServer: CommandExecutor {
         operatorTasks.close()
     }
 
-    // MARK: Status
+    // MARK: Status reports and metrics
 
     /// Identifies the group. It is the same on every member for as long as the group exists, and 0 before the group is bootstrapped.
     package var genesisChecksum: UInt64 { replica.group.genesisChecksum }

@@ -1,14 +1,18 @@
 import DecreePaxos
 
-/// Detects from peers' introductions that a member has come back with an empty directory, and decides how to replace it
-/// (docs/internals/membership.md, "Automatic replacement"). No retry needs a timer, since a non-member keeps repeating its introduction.
+/// Detects that a member has lost its data and come back with an empty directory, and decides how to replace it in the group
+/// (docs/internals/membership.md, "Automatic replacement"). It acts on introductions, the messages in which a replica says who it is. A
+/// non-member keeps repeating those, so no retry needs a timer.
 struct AutomaticReplacement {
     enum Action {
-        /// This replica leads, and should replace the node's lost member with its empty replica, as `decree replace` would.
+        /// This replica leads, and the given node has come back empty. Its new replica should replace its lost one, as with
+        /// `decree replace`.
         case replace(NodeID)
-        /// This empty replica has to be created again in the lost member's role. An outdated cluster file has given it the other role.
+        /// This empty replica is a witness but has to replace a full member, or the reverse, because its cluster file was outdated. It has
+        /// to be created again in the lost member's role.
         case changeRole(isWitness: Bool)
-        /// This replica's directory has to be set aside for an empty one, since the group has replaced the replica while it was away.
+        /// The group has replaced this replica while it was away. Its directory has to be moved aside, so that the node can start with an
+        /// empty one.
         case setAside
     }
 
@@ -20,15 +24,16 @@ struct AutomaticReplacement {
             return lost.incarnation.isWitness == group.identity.incarnation.isWitness
                 ? nil : .changeRole(isWitness: lost.incarnation.isWitness)
         }
-        // Conclude that this replica was replaced only if its own configuration names it. Otherwise it may be a newcomer whose snapshot is
-        // from before its admission.
+        // Conclude that this replica was replaced only if its stored configuration lists it as a member. If not, it may be a new replica
+        // that has installed a snapshot from before it joined.
         if group.stage == .notMember, message.stage == .bootstrapped, let own = group.configuration, envelope.configuration > own.number,
             own.member(group.identity.node)?.memberID == group.identity.memberID
         {
             let isReplaced = message.members.contains { $0.node == group.identity.node && $0.memberID != group.identity.memberID }
             return isReplaced ? .setAside : nil
         }
-        // Admit only an empty replica: a snapshot would overwrite the data of a former member or of a restored directory.
+        // Replace the member only with an empty replica. Joining installs a snapshot, which would overwrite the data of a former member or
+        // of a restored directory.
         let isEmpty: Bool = envelope.configuration == 0 && message.origin == .empty
         guard group.leads != nil, message.stage == .notMember, isEmpty, let lost = group.configuration?.member(envelope.from.node) else {
             return nil
@@ -37,11 +42,11 @@ struct AutomaticReplacement {
         return newcomer != lost.incarnation && newcomer.isWitness == lost.incarnation.isWitness ? .replace(lost.node) : nil
     }
 
-    /// Remembers the answer to a replacement, and returns true if the notice only repeats the last one. Otherwise a lasting refusal would
-    /// flood the server's log.
+    /// Returns true if the notice repeats the group's last answer to a request to replace a member, and remembers the answer. The caller
+    /// drops such notices, since a lasting refusal would flood the server's log.
     mutating func suppressIfRepeated(_ notice: Notice) -> Bool {
         guard case .replacement(let node, let answer) = notice else { return false }
-        // This refusal is no news: the newcomer goes on introducing itself while its own replacement is in flight.
+        // Suppress this expected refusal: the new replica keeps asking to join while the change that admits it is still in flight.
         if case .proposed? = lastAnswers[node], answer == .refused(.changeInFlight) { return true }
         return lastAnswers.updateValue(answer, forKey: node) == answer
     }

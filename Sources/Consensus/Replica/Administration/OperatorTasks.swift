@@ -2,7 +2,8 @@ import DecreePaxos
 
 /// Carries out what operators ask of one replica: backups, changes of members, moves of keys, repairs, and hand-overs of leadership.
 final class OperatorTasks {
-    /// Called after a task has stepped the group, so that the server carries out the replica's requests before the task goes on.
+    /// Called after a task has given an input to the Paxos group, so that `ShardServer` handles the resulting requests before the task goes
+    /// on.
     var onGroupStepped: () -> Void = {}
     private var handovers = Handovers()
     /// The completions of the tasks that have no answer yet, by task number. `close` answers those that are left.
@@ -34,8 +35,8 @@ final class OperatorTasks {
     var deadline: Instant { handovers.deadline }
     var handoverCount: Int { handovers.count }
 
-    /// Starts a task, and calls `answer` once with its result.
-    /// `dispute` says which replicas' tables differ, and only `trustTable` evaluates it.
+    /// Starts a task, and calls `answer` once with its result. `dispute` says which replicas' tables differ. Only the task
+    /// `trustTableOfNode` needs it, so it is evaluated lazily.
     func perform(
         _ task: ShardTask, senders: KeySenders, dispute: @autoclosure () -> TableDispute?,
         completion answer: @escaping (AdministrationReply) -> Void
@@ -74,7 +75,7 @@ final class OperatorTasks {
         handovers.add(until: timing.now + replica.group.settings.handoverTimeout, completion: completion)
     }
 
-    /// Completes all waiting handovers and fails all open tasks, since the replica is closing.
+    /// Answers everyone who still waits, since the replica is closing: callers of a leadership handover are released, and tasks fail.
     func close() {
         while let done = handovers.takeFinished(isLeader: false, at: timing.now) { done() }
         while let answer = openTasks.keys.min().flatMap({ openTasks.removeValue(forKey: $0) }) {
@@ -93,8 +94,8 @@ final class OperatorTasks {
 
     private func changeMembers(_ input: Input) -> AdministrationReply {
         guard replica.group.leads != nil else { return .notLeader(replica.group.leader) }
-        // Change no members until the log has the shard's range. Only the first members know that the group started empty, so a later
-        // member would lead and serve keys without a range.
+        // Refuse changes of members until the log records which keys the shard serves. Only the founding members know that this record is
+        // still missing, so a later member could become leader and serve keys without it.
         guard !replica.awaitsKeyRange else { return .notLeader(nil) }
         defer { onGroupStepped() }
         for notice in replica.step(input) {

@@ -4,9 +4,9 @@ package import DecreePaxos
 package struct ShardReport: Hashable, Sendable {
     package enum Role: String, Hashable, Sendable {
         case leader, follower
-        /// The group is bootstrapping; `awaitedMembers` names the members that are missing.
+        /// The group is still being formed. `membersAwaitedForBootstrap` names the members that are missing.
         case bootstrapping = "unborn"
-        /// The membership has another incarnation of this node, or none. This replica does not vote.
+        /// This replica is no member and does not vote: the configuration lacks this node, or lists it with another data directory.
         case notMember = "stranger"
     }
 
@@ -15,8 +15,8 @@ package struct ShardReport: Hashable, Sendable {
     package let promised: Ballot
     package let incarnation: Incarnation
     package let boot: Boot
-    /// The peer that remembers a newer state of this replica than its directory holds. Set only if the directory was put back to an older
-    /// copy.
+    /// Set if this replica's directory was rolled back to an older copy. It is the peer that detected this, because it remembers a newer
+    /// state of the replica.
     package let olderCopyReporter: NodeID?
     package let chosenUpTo: Slot
     package let horizon: Slot
@@ -24,55 +24,56 @@ package struct ShardReport: Hashable, Sendable {
     package let lastSlot: Slot
     /// The table's newest hash, to compare with another replica's at the same slot. Nil until the first one is computed.
     package let tableHash: TableHash?
-    /// Tables that differ while no hash has a quorum, as far as this replica knows.
+    /// Set if this replica knows that the replicas' tables differ, and that no quorum agrees on one table hash.
     package let dispute: TableDispute?
-    /// Identifies the group, and differs for a group that was restored from its backup. 0 before the bootstrap.
+    /// Identifies the group. A group that is restored from a backup gets a different value than the original. 0 before the bootstrap.
     package let genesisChecksum: UInt64
     package let configurationNumber: UInt64
     package let members: [Configuration.Member]
-    /// Whether an earlier configuration still governs some open slots, so that its quorum is needed too.
+    /// Whether a change of members has not fully taken effect: some slots that are not chosen yet still need the old members' quorum.
     package let isConfigurationPending: Bool
-    /// Whether the ledger has recorded that the newest configuration governs all open slots.
+    /// Whether the last change of members has fully taken effect, and the ledger has synced that, so that a restart would know it.
     package let isConfigurationStored: Bool
-    /// First members that have not made contact yet.
+    /// The founding members that have not made contact yet. The group can't be bootstrapped without them.
     package let awaitedMembers: [NodeID]
     package let bootstrapBlocker: BootstrapBlocker?
     /// The number of elections in the last two minutes. Nil unless the leader keeps changing.
     package let unstableElectionCount: Int?
-    /// How many times longer than usual the replica waits for its peers.
+    /// The factor by which this replica has lengthened its timeouts, because of overload or repeated failures. Normally 1.
     package let timeoutFactor: Int64
-    /// How long this leader still waits before it hands over to the preferred leader. Nil unless it has backed off.
+    /// How long this leader still waits before it hands leadership over to the preferred leader. Nil unless it is backing off from earlier
+    /// handovers.
     package let handoverDelay: TimeSpan?
-    /// The follower for which this leader slows writes down.
+    /// The lagging follower for whose sake this leader slows writes down, so that it can catch up.
     package let slowsWritesFor: NodeID?
     package let holdsLease: Bool
-    /// Whether this follower answers linearizable reads.
+    /// Whether this follower holds a valid read lease, which lets it answer linearizable reads itself.
     package let holdsReadLease: Bool
     /// The followers that this leader has granted read leases.
     package let readLeaseHolders: [NodeID]
-    /// How many reads of this node's connections have gone to a leader on another node.
+    /// How many of this node's client reads have been forwarded to a leader on another node.
     package let forwardedReadCount: Int
     package let isQuiescent: Bool
     package let isHandingOver: Bool
-    /// Whether the replica knows that the group has removed it, and no longer needs its files.
+    /// Whether the replica knows that the group has removed it, so that its files can be deleted.
     package let isDispensable: Bool
-    /// How far the table may be behind the leader, in time. Nil if no bound is known.
+    /// An upper bound on how old the table's data is, compared with the leader's. Nil if no bound is known.
     package let staleness: TimeSpan?
     /// The log has deleted its rows up to here, or soon will.
     package let compactedUpTo: Slot
     /// Whether this replica's own disk has free space.
     package let hasFreeSpace: Bool
-    /// How long a sync takes, if the disk is slow.
+    /// How long a sync of the ledger takes. Nil unless the disk counts as slow.
     package let slowSyncTime: TimeSpan?
     /// How long the ledger's pending sync has taken so far. Nil unless the ledger stalls.
     package let ledgerStall: TimeSpan?
-    /// How long the table has had entries or reads pending without progress. Nil unless that has reached `tableStallLimit`.
+    /// How long the table has had entries or reads pending without progress. Nil unless that has reached `tableStallThreshold`.
     package let tableStall: TimeSpan?
-    /// How long the leader of a group that started empty has waited to learn which keys it serves. Nil unless the replica awaits that.
+    /// How long this leader of a new, empty group has waited to learn which keys the shard serves. Nil if the replica knows that.
     package let keyRangeWaitTime: TimeSpan?
     /// The progress of the snapshot that this replica fetches. Nil if it awaits none.
     package let snapshotFetchProgress: SnapshotFetch.Progress?
-    /// The last snapshot that was made or offered here since the process started.
+    /// The last snapshot that this replica has made or offered to a peer since the process started.
     package let newestSnapshot: SnapshotOffer?
     /// The disk space that was recently lacking to make or receive a snapshot, if any.
     package let snapshotShortage: DiskShortage?
@@ -83,8 +84,8 @@ package struct ShardReport: Hashable, Sendable {
     /// The progress of this leader's moves of keys to other shards.
     package let keyMoves: [KeyMoveProgress]
     package let overdueTransactions: [OverdueTransaction]
-    /// How far the shard's time is ahead of this node's wall clock. Nil unless the table is recent, since an outdated one may have missed a
-    /// clock reset.
+    /// How far the clock by which keys expire is ahead of this node's wall clock. Nil unless the table is recent, since an outdated table
+    /// may not have applied a `DECREE RESETCLOCK` yet.
     package let clockLeadMilliseconds: Int64?
 
     /// A table without progress for this long is reported as stalled. The limit is high because the largest entries take a few seconds.
@@ -141,8 +142,8 @@ package struct ShardReport: Hashable, Sendable {
         ledgerStall = group.ledgerStall(at: now)
         let isAwaiting = group.awaitsSnapshot != nil
         snapshotFetchProgress = snapshots.progress ?? (isAwaiting ? SnapshotFetch.Progress.none : nil)
-        // Report no stall during the replay after a start or while a snapshot is fetched and installed, since both take long for a large
-        // table.
+        // Report no stall of the table while it replays the log after a start, or while a snapshot is fetched and installed. Both normally
+        // take long for a large table.
         let isServing: Bool = replica.status.isRolledForward && snapshotFetchProgress == nil
         let busyTime: TimeSpan = now - min(group.tableBusySince ?? now, replica.reads.tableBusySince ?? now)
         tableStall = isServing && busyTime >= Self.tableStallLimit ? busyTime : nil
@@ -156,18 +157,18 @@ package struct ShardReport: Hashable, Sendable {
     }
 }
 
-/// A problem with tables, snapshots or time that an operator should know of. The group's own notices are separate.
+/// A problem with tables, snapshots or clocks that an operator should know of. Problems of the Paxos group come as a `Notice` instead.
 package enum ShardProblem: Hashable, Sendable {
     /// A node's table differs from those of a quorum.
     case tableDiffers(NodeID, at: Slot)
-    /// Tables differ, and no hash has a quorum.
+    /// The replicas' tables differ, and no quorum agrees on one table hash.
     case tablesDisputed(TableDispute)
-    /// Other replicas had other rows at the slot of a snapshot of this replica's table.
+    /// A snapshot of this replica's table differs from the rows that other replicas had at the same slot.
     case snapshotContradicted(Slot, byQuorum: Bool)
     case snapshotRefused(Slot, String)
     case snapshotLacksSpace(DiskShortage)
-    /// A node needs a snapshot, and its program can't read those of this node.
+    /// The node needs a snapshot, but runs a release that is too old to read this node's snapshots.
     case tooOldForSnapshot(NodeID)
-    /// The shard's time is ahead of a quorum's wall clocks.
+    /// The clock by which the shard's keys expire is ahead of a quorum's wall clocks.
     case clockAhead(milliseconds: Int64)
 }

@@ -1,7 +1,7 @@
 package import DecreePaxos
 package import DecreeShardState
 
-/// An operator's request to one shard, with the names of shards and nodes resolved.
+/// An operator's request to one shard. Names of shards and nodes have already been resolved to IDs.
 package enum ShardTask: Hashable, Sendable {
     case makeSnapshot
     case checkSnapshot(slot: Slot)

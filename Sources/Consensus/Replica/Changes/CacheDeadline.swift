@@ -1,9 +1,9 @@
 package import DecreePaxos
 
-/// The moment at which clients have to empty their caches, because this node may have missed a shard's changes for too long
-/// (docs/internals/reads.md, "Staleness").
+/// The moment at which Redis clients must be told to empty their client-side caches, because this node has been out of date for too long
+/// and may have missed invalidations (docs/internals/reads.md, "Staleness").
 ///
-/// The deadline repeats for as long as the node stays out of date, since the leader may still answer reads, which fill the caches again.
+/// The deadline repeats while the node stays out of date, since the leader may still answer the clients' reads and so refill their caches.
 package struct CacheDeadline {
     private let stalenessBound: TimeSpan
     package private(set) var instant: Instant
@@ -16,7 +16,7 @@ package struct CacheDeadline {
     /// Postpones the deadline, given that clients have been told of all changes before `moment`.
     package mutating func extend(from moment: Instant) { instant = max(instant, moment + stalenessBound) }
 
-    /// Returns true if the deadline has passed, and then sets the next one. The caller has to invalidate all keys.
+    /// Returns true if the deadline has passed, and then sets the next one. The caller has to tell the clients to empty their caches.
     package mutating func expire(at now: Instant) -> Bool {
         guard now >= instant else { return false }
         extend(from: now)

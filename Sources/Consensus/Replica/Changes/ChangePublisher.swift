@@ -13,17 +13,20 @@ extension KeyChanges {
 /// table's change reports on only while someone needs them.
 final class ChangePublisher {
     private static let subscriptionTimeout: TimeSpan = .milliseconds(10_000)
-    /// The lower limit for `stalenessMax`. A healthy replica would exceed a shorter bound now and then, and empty the caches for nothing.
+    /// The least staleness at which client-side caches are emptied, even if `stalenessMax` is lower. A healthy replica would exceed a
+    /// shorter bound now and then, and the caches would be emptied for nothing.
     private static let stalenessBoundMin: TimeSpan = .milliseconds(1000)
 
     private let replica: Replica
     private let stalenessBound: TimeSpan
     private let table: any TablePort
     private let loopback: Loopback
-    /// The subscribed nodes. `number` is that of the last message to the node, by which it detects a gap. The subscription ends at `until`.
+    /// The subscribed nodes. `number` is the sequence number of the last message to the node, which lets it detect a lost message. The
+    /// subscription ends at `until`.
     private var subscribers: [NodeID: (number: UInt64, until: Instant)] = [:]
     private var isTableReporting: Bool = false
-    /// When caches have to be emptied unless the table proves fresh. Nil while no client and no node relies on this table's changes.
+    /// When client-side caches have to be emptied, unless the table is known to be up to date by then. Nil while no client and no
+    /// subscribed node relies on this table's changes.
     private var cacheDeadline: CacheDeadline?
 
     init(_ replica: Replica, stalenessMax: TimeSpan, table: any TablePort, loopback: Loopback) {
@@ -49,8 +52,8 @@ final class ChangePublisher {
 
     var deadline: Instant { cacheDeadline?.instant ?? .distantFuture }
 
-    /// Returns true if the table has been stale for so long that this node's clients have to empty their caches. In that case it also tells
-    /// the subscribers to empty theirs.
+    /// Returns true if the table has been stale for so long that this node's Redis clients have to empty their client-side caches. It then
+    /// also tells the subscribed nodes to have their clients do so.
     func expireCaches(hasClients: Bool, at now: Instant) -> Bool {
         cacheDeadline = hasClients || !subscribers.isEmpty ? cacheDeadline ?? CacheDeadline(stalenessBound: stalenessBound, at: now) : nil
         guard now >= deadline else { return false }

@@ -8,10 +8,11 @@ import DecreeShardState
 final class ChangeReporting {
     /// Passes changed keys to this node's clients. The argument is nil if any key may have changed.
     var onChanges: (KeyChanges?) -> Void = { _ in }
-    /// Whether the shard itself needs the changes, for blocked clients or for keys that move.
+    /// Whether the shard itself needs the changed keys: to wake clients in commands such as `BLPOP`, or to copy changes to another shard
+    /// during a split or merge.
     var isNeededByShard: () -> Bool = { false }
-    /// The last slot whose keyspace notifications this node's clients have already had, so that they are not sent again. Nil once it is
-    /// applied.
+    /// This node's clients already got the keyspace notifications up to this slot, before the replica was reopened. They are suppressed
+    /// while those slots are applied again, and then this becomes nil.
     var suppressesEventsUpTo: Slot?
     private var isWantedByClients: Bool = false
     private let publisher: ChangePublisher
@@ -33,8 +34,8 @@ final class ChangeReporting {
         updateReporting()
     }
 
-    /// Adds or renews another node's subscription. A new one is confirmed only after an empty read of the table, which shows that the table
-    /// has begun to report changes.
+    /// Adds or renews another node's subscription to changed keys. The table turns its change reports on asynchronously. So a new
+    /// subscription is confirmed only once an empty read, queued behind that switch, has been answered.
     func subscribe(_ node: NodeID, readingFrom shard: some CommandExecutor) {
         guard replica.hasTable else { return }
         let isNew: Bool = publisher.subscribe(node, firstNumber: timing.random(), at: timing.now)
@@ -43,8 +44,8 @@ final class ChangeReporting {
         shard.execute(.query(.read(CountExisting(keys: []))), isLocal: true) { [publisher] _ in publisher.confirmSubscription(of: node) }
     }
 
-    /// Turns the change reports of the table and of the peer on or off, as they are needed now. A change of `isNeededByShard` takes effect
-    /// only here.
+    /// Turns both sources of changed keys on or off as needed: the local table's reports, and the subscription at a peer.
+    /// `shardNeedsKeyChanges` is evaluated only here.
     func updateReporting() {
         clients.watchChanges(isWantedByClients && !replica.hasTable)
         publisher.updateTableReporting(isNeededLocally: isWantedByClients || isNeededByShard())

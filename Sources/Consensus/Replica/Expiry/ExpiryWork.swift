@@ -1,22 +1,24 @@
 package import DecreeRows
 
-/// Measures the work of removing expired keys and hash fields. One unit is the removal of one short key (docs/internals/expiry.md).
+/// Measures the cost of removing expired keys and hash fields. One unit is the removal of one short key (docs/internals/expiry.md).
 ///
-/// While expired keys await removal, each write that sets a TTL adds a *debt* of such units. The leader pays it with removals, which enter
-/// the log ahead of later writes. So clients can't create expiring keys faster than they are removed, however far away the quorum is.
+/// While expired keys await removal, each write that sets a TTL obliges the leader to remove some of them (the write's *debt*). Those
+/// removals enter the log ahead of later writes. So clients can't create expiring keys faster than they are removed, even if the round trip
+/// to the quorum is long.
 package enum ExpiryWork {
-    /// The most keys that one entry removes. This many delay other commands by a few milliseconds.
+    /// The most keys that one log entry removes. Applying such an entry delays other commands by a few milliseconds.
     package static let keysPerEntryMax: Int = 128
-    /// The most hash fields that one entry removes. This many fit into an entry's usual work limit.
+    /// The most hash fields that one log entry removes. This many can be applied in one go, within an entry's usual work limit.
     package static let fieldsPerEntryMax: Int = 300
     package static let unitsPerField: Int = 4
-    /// A write's debt is this multiple of the work of its own removal. It is above 1, so that a backlog shrinks.
+    /// While expired keys await removal, each write that sets a TTL makes the leader remove this many keys of the same cost. It is above 1,
+    /// so that the backlog shrinks.
     package static let debtFactor: Int = 2
     private static let keyBytesPerUnit: Int = 256
 
     package static func units(toRemove key: Key) -> Int { 1 + key.count / keyBytesPerUnit }
 
-    /// Divides expired keys among entries. A hash with many expired fields appears in several entries.
+    /// Divides expired keys among the log entries that will remove them. A hash with many expired fields appears in several entries.
     static func entries(of keys: [Key], fieldCounts: [Key: Int]) -> [[Key]] {
         var entries: [[Key]] = []
         var fieldBudget: Int = 0

@@ -4,16 +4,18 @@ import DecreeRows
 import DecreeShardState
 import DequeModule
 
-/// Keeps the group's time, and deletes expired keys through the log while this replica leads (docs/internals/expiry.md).
+/// Runs the replicas' shared clock for TTLs (`GroupClock`), and deletes expired keys through the log while this replica leads
+/// (docs/internals/expiry.md).
 ///
-/// The *group's time* runs on the leader's clock. The *log's time* is the newest time that an entry carries, and replicas apply entries by
-/// it alone. So the leader logs the time before any write or read that may depend on a key which has just expired. It also has the table
-/// *search* for expired keys, and proposes *removals*: entries that each delete a bounded number of them.
+/// Replicas read no clock when they apply entries. They expire keys by the newest time that an entry has carried, the *log's time*. So the
+/// leader puts the current time into the log before any write or read that may depend on a key which has just expired. It also has the
+/// table search for expired keys, and proposes entries that each remove a bounded number of them.
 final class KeyExpiry {
     private enum Search {
-        /// An ordinary search. It starts only while few earlier ones still have removals in flight.
+        /// An ordinary search for expired keys. It starts only if few earlier searches still await the deletion of their keys.
         case paced
-        /// A search for only as many keys as recent writes owe (`ExpiryWork`). It does not wait for removals in flight.
+        /// An extra search that keeps deletion ahead of the writes that set TTLs. It finds only as many expired keys as those writes call
+        /// for (`KeyRemovalCost`), and does not wait for earlier deletions.
         case debt
     }
 
@@ -22,27 +24,29 @@ final class KeyExpiry {
         var ballot: Ballot?
         /// When the next key expires, or somewhat earlier. 0 until the table has answered, and nil if no key has a TTL.
         var nextExpiry: UInt64? = 0
-        /// The newest time that a proposal carries.
+        /// The newest group clock time that this leader has written into a proposed command.
         var loggedTime: UInt64 = 0
-        /// The search that the table is running, if any.
+        /// The search for expired keys that the table is running, if any.
         var search: Search?
         var hasDebt: Bool = false
-        /// The voters as of the last correction of the time. `farRoundTrip` is from the same moment.
+        /// The voters whose wall clocks steer the group clock. This and `roundTripIfQuorumIsDistant` are refreshed each time that clock is
+        /// slewed.
         var electorate: Electorate?
         var farRoundTrip: TimeSpan?
-        /// The time of the last search.
+        /// The group clock's time as of which the last search has looked for expired keys.
         var searchedAt: UInt64 = 0
-        /// The next search also has to report the keys that earlier ones have reported.
+        /// Whether the next search has to report all expired keys. Normally the table leaves out those that it has already reported.
         var searchesFromStart: Bool = true
-        /// For each proposal with expired keys that is not applied yet: whether it is the last one of a paced search.
+        /// One flag for each proposed entry that removes expired keys and is not applied yet, oldest first. It is true for the last entry
+        /// of a rate-limited search, which ends that search.
         var removalsInFlight: Deque<Bool> = []
         var pacedSearchesInFlight: Int = 0
     }
 
-    /// How many paced searches may have removals in flight while no client is active. With active clients and a near quorum only one may,
-    /// so that their commands run between two removals.
+    /// A search for expired keys is in flight until the entries that delete its keys are applied. This is the limit on such searches while
+    /// no client is active. With active clients and a nearby quorum the limit is 1, so that their commands run between the deletions.
     private static let idleInFlightMax: Int = 8
-    /// With a far quorum, one paced search may have removals in flight for each span of this length in the round trip.
+    /// If the round trip to the quorum is long, the limit on searches in flight is that round trip divided by this.
     private static let roundTripPerSearch: TimeSpan = .milliseconds(5)
     private static let farInFlightMax: Int = 32
     private static let clientIdleAfter: TimeSpan = .milliseconds(50)
@@ -70,9 +74,9 @@ final class KeyExpiry {
         self.readLease = readLease
     }
 
-    // MARK: The group's time
+    // MARK: The replicas' shared clock for TTLs
 
-    /// The group's time in milliseconds since 1970, or nil while this replica does not know it.
+    /// The time on the replicas' shared clock for TTLs, in milliseconds since 1970. Nil until this replica has learned it.
     var time: UInt64? { time(at: timing.now) }
 
     func time(at now: Instant) -> UInt64? { clock.time(at: now) }
@@ -80,10 +84,10 @@ final class KeyExpiry {
     var clockLead: GroupClock.Lead? { clock.knownLead }
     var clockOffset: ClockOffset { clock.offset }
 
-    /// The time by which keys expire: the group's time, less the offset from clock resets.
+    /// The time by which keys expire: the group clock's time, less the total by which `DECREE RESETCLOCK` has set it back.
     var shardTime: UInt64? { time.map(clock.offset.shardTime) }
 
-    /// How far the shard's time is ahead of this node's wall clock.
+    /// How far the time by which keys expire is ahead of this node's wall clock.
     var leadMilliseconds: Int64? { shardTime.map { Int64(clamping: $0) - Int64(clamping: timing.stamp.rawValue) } }
 
     private func wallTime() -> GroupClock.WallTime {
@@ -100,8 +104,8 @@ final class KeyExpiry {
         onProblem(.clockAhead(milliseconds: lead))
     }
 
-    /// Returns the envelope with a clock reading: the group's time for a heartbeat, and this node's wall clock for a heartbeat reply or a
-    /// promise.
+    /// Returns the message with a clock reading added. A heartbeat gets the group clock's time, for the followers to adopt. A heartbeat
+    /// reply or a promise gets this node's wall clock, by which the leader steers the group clock.
     func addingClock(to envelope: Envelope) -> Envelope {
         let stamp: Stamp
         switch envelope.message {
@@ -129,7 +133,8 @@ final class KeyExpiry {
 
     func recordClientRequest(at now: Instant) { lastRequestAt = now }
 
-    /// The group's time at which the next search is due. Nil if no key has a TTL, or while a search or too many removals are in flight.
+    /// When the next search for expired keys is due, by the group clock. Nil if no key has a TTL, while a search runs, or while too many
+    /// earlier searches await the deletion of their keys.
     private var searchDueAt: UInt64? {
         guard ballotState.search == nil, ballotState.hasDebt || mayStartPacedSearch else { return nil }
         return ballotState.searchesFromStart ? 0 : ballotState.nextExpiry
@@ -139,20 +144,22 @@ final class KeyExpiry {
         guard ballotState.pacedSearchesInFlight > 0 else { return true }
         let nearCount: Int = timing.now - max(lastRequestAt, readLease.checkedAt) < Self.clientIdleAfter ? 1 : Self.idleInFlightMax
         if ballotState.pacedSearchesInFlight < nearCount { return true }
-        // Allow more only for a far quorum, and while no proposal is queued. Otherwise they would only pile up in the queue.
+        // Allow more searches only if the round trip to the quorum is long, and no proposal is queued. Otherwise their delete entries would
+        // only pile up in the proposal queue.
         guard let roundTrip = ballotState.farRoundTrip, proposals.count == 0 else { return false }
         return ballotState.pacedSearchesInFlight
             < min(Int(roundTrip.nanoseconds / Self.roundTripPerSearch.nanoseconds), Self.farInFlightMax)
     }
 
-    /// Corrects the leader's time and asks the table for expired keys, as far as either is due.
+    /// Does the leader's periodic work when it is due: slews the group clock towards the quorum's wall clocks, and asks the table for
+    /// expired keys.
     func tick(under ballot: Ballot, at level: FeatureLevel, farRoundTrip: @autoclosure () -> TimeSpan?, electorate: () -> Electorate?) {
         self.level = level
         let isNew = ballotState.ballot != ballot
         if isNew { ballotState = BallotState(ballot: ballot) }
         let now = timing.now
-        // Search from the start once the time is known again. Keys that the table has already reported may be left over: without a time the
-        // leader can't propose their removal, and the next time may be earlier.
+        // While the group clock is not set, the leader can't propose deletions, so keys that the table has already reported may be left
+        // over. The clock may also come back with an earlier time. So the next search has to report all expired keys again.
         if clock.time(at: now) == nil {
             ballotState.searchesFromStart = true
             ballotState.removalsInFlight = []
@@ -175,8 +182,8 @@ final class KeyExpiry {
     /// The next moment at which `tick` has something to do.
     func deadline(under ballot: Ballot?) -> Instant {
         guard ballot != nil, ballotState.ballot == ballot, let dueAt = searchDueAt else { return .distantFuture }
-        // Wake up for the next correction: after a machine pause the leader has to find the time again, and nothing else would wake a
-        // quiescent group.
+        // If the group clock is not set, as after a machine pause, wake up for the next attempt to set it. Nothing else would wake an idle
+        // group.
         if time == nil { return clock.correctionDueAt }
         return dueAt > 0 ? clock.instant(of: dueAt) : .distantFuture
     }
@@ -184,8 +191,8 @@ final class KeyExpiry {
     func received(_ report: TableExpiry, isLeader: Bool) {
         if report.clockOffset.milliseconds > clock.offset.milliseconds {
             clock.offset = report.clockOffset
-            // The offset has grown, so jump ahead to match it. After a restart, the leader may have set its time before its table applied
-            // the clock reset.
+            // The table has applied a `DECREE RESETCLOCK`, so the group clock has to run further ahead of the wall clocks. Jump there now,
+            // since a restarted leader may have set its clock before it knew of the reset.
             if isLeader, case .agreed(let wall) = wallTime() { clock.advance(toAtLeast: clock.offset.groupTime(of: wall), at: timing.now) }
         }
         let isLogAhead: Bool = report.time > time ?? .max
@@ -200,8 +207,8 @@ final class KeyExpiry {
     }
 
     private func propose(removals: [[Key]], isPaced: Bool) {
-        // Use no earlier time than the search did, although a correction may have set the clock back. Otherwise the entry would not delete
-        // the keys, and the table reports each key only once.
+        // Give the entries at least the time of the search, even if the clock has been slewed back since. With an earlier time they would
+        // not delete the keys, and the table would not report those keys again.
         guard let time = time.map({ max($0, ballotState.searchedAt) }) else { return }
         let count: Int = removals.reduce(0) { $0 + propose(removing: $1, at: time) }
         invariant(count > 0, "a search that finds keys leads to an entry")
@@ -215,9 +222,10 @@ final class KeyExpiry {
         invariant(ballotState.pacedSearchesInFlight >= 0, "each paced search ends once")
     }
 
-    // MARK: Logging the time
+    // MARK: Writing the clock's time into log entries
 
-    /// Adds the time to a command whose effect depends on it. Returns false if this leader does not know the time yet.
+    /// Writes the group clock's time into a command whose effect depends on it, such as one that sets a TTL. Returns false if this leader
+    /// has not learned the time yet.
     func addTime(to command: inout [UInt8], at level: FeatureLevel) -> Bool {
         guard level >= .v2 else { return true }
         let needsTime = SessionCommand.needsTime(command)
@@ -229,42 +237,42 @@ final class KeyExpiry {
         return true
     }
 
-    /// Writes the current time into a command that has waited, so that the wait does not use up its TTL. A clock reset keeps its time,
-    /// which has to match the wall time in it.
+    /// Writes the current time into a command that has waited, so that the wait does not use up its TTL. A `DECREE RESETCLOCK` keeps its
+    /// old time, which has to match the wall clock reading that it also carries.
     func renewTime(of command: inout [UInt8]) {
         if let time, !SessionCommand.isClockReset(command), ballotState.ballot != nil { write(time, into: &command) }
     }
 
-    /// Forgets which time has been logged, so that it is logged again when needed. This runs when a command begins to wait, since the time
-    /// in that command does not reach the log meanwhile.
+    /// Forgets the newest time that was written into a proposal, so that the time is proposed again when needed. This runs when a command
+    /// is held back, since the time in that command does not reach the log meanwhile.
     func forgetLoggedTime() { ballotState.loggedTime = 0 }
 
     private func write(_ time: UInt64, into command: inout [UInt8]) {
-        // Log the time first if a key has expired since the last logged time, because the command may depend on that key.
+        // If a key has expired since the last proposed time, first propose the current time, so that the command finds that key expired.
         if let next = ballotState.nextExpiry, ballotState.loggedTime < max(next, 1), next <= time { logTime(time) }
         guard SessionCommand.needsTime(command) else { return }
         SessionCommand.write(time: time, into: &command)
         ballotState.loggedTime = max(ballotState.loggedTime, time)
     }
 
-    /// Whether this replica knows enough about the time to answer reads: it knows the group's time, or no key can expire. The log's time is
-    /// no substitute, since a read at it could find a key that expired while all nodes were down. A new leader soon learns the group's
-    /// time.
+    /// Whether this replica can tell which keys have expired, as it must to answer reads: its group clock is set, or no key has a TTL. The
+    /// newest time in the log is no substitute, since by that time a key that expired while all nodes were down would still exist. A new
+    /// leader sets its clock soon.
     func knowsTimeForReads(at level: FeatureLevel) -> Bool { clock.isKnown || level < .v2 || ballotState.nextExpiry == nil }
 
-    /// Whether this replica knows enough about the time to answer this query. A read of rows for a transaction across shards always needs
-    /// the group's time, even if no key has a TTL yet: the coordinator counts new TTLs from it.
+    /// Whether this replica knows the time well enough to answer this query. A query that reads rows for a transaction across shards always
+    /// needs the group clock, even if no key has a TTL yet: the transaction's coordinator computes new expiry times from it.
     func knowsTime(for query: Query, at level: FeatureLevel) -> Bool {
         guard case .part(let part) = query, part.wantsRows else { return knowsTimeForReads(at: level) }
         return clock.isKnown
     }
 
-    /// Proposes an entry with the group's time, for a read that waits until the log has reached that time. This is needed even if a write
-    /// carries the time, since only the leader's own entry wakes the read.
+    /// Proposes an entry with the current time, for a read that waits until a key's expiry is in the log. This is needed even if a client's
+    /// write carries that time too, since only an entry of the leader itself makes the replica retry the read.
     func logTimeForRead() { if let time { logTime(time) } }
 
-    /// Writes the quorum's wall time into a clock reset, or 0 if the clocks disagree. Returns false until the leader knows the log's time,
-    /// and has recent readings of the wall clocks.
+    /// Writes the time of a quorum's wall clocks into a `DECREE RESETCLOCK` command, or 0 if they disagree. Returns false until the leader
+    /// has recent readings of those clocks, and its table has reported the newest time in the log.
     private func addWallTime(to command: inout [UInt8]) -> Bool {
         switch wallTime() {
         case .unknown: return false

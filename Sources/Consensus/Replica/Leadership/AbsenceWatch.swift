@@ -1,12 +1,12 @@
 package import DecreePaxos
 import Synchronization
 
-/// Adds up the time in which a node has not run at all, so that a starved node can hand its leaderships over. A late timer alone does not
-/// show that, since a node that works off a backlog is late too. Such a node should keep leading: its load would only follow to the next
-/// node. May be used on any thread.
+/// Adds up the time in which the node's process has not run at all, so that a node that is starved of processor time can hand its
+/// leaderships over. A late timer alone does not show starvation, since the timer of a busy node is late too. A busy node should keep
+/// leading, since its load would only move to the next leader. Thread-safe.
 package final class AbsenceWatch: Sendable {
-    /// Only a gap in activity that is longer than this counts as absence. It exceeds the interval of the node's timer, so an idle node is
-    /// never absent.
+    /// Only a gap in the node's activity that is longer than this counts as a stall. It exceeds the interval of the node's periodic timer,
+    /// so that an idle node does not seem stalled.
     private let gapMin: TimeSpan
     /// When the node was last active. Zero before the first activity.
     private let lastActiveAtNanoseconds = Atomic<Int64>(0)
@@ -15,7 +15,7 @@ package final class AbsenceWatch: Sendable {
     package init(timerInterval: TimeSpan) { gapMin = timerInterval * 3 / 2 }
 
     package func recordActivity(at now: Instant) {
-        // Skip the write if the last one is recent, since every step of every replica calls this.
+        // Skip the atomic write if the last one is recent. This is a hot path: every replica calls it for every Paxos input.
         guard now.nanoseconds - lastActiveAtNanoseconds.load(ordering: .relaxed) > gapMin.nanoseconds / 16 else { return }
         let former = lastActiveAtNanoseconds.exchange(now.nanoseconds, ordering: .relaxed)
         if former != 0, now.nanoseconds - former > gapMin.nanoseconds {
@@ -23,6 +23,6 @@ package final class AbsenceWatch: Sendable {
         }
     }
 
-    /// Returns how long the node has been absent since the last call.
+    /// Returns how long the node's process has been stalled since the last call.
     package func takeAbsence() -> TimeSpan { TimeSpan(nanoseconds: absenceNanoseconds.exchange(0, ordering: .relaxed)) }
 }

@@ -7,27 +7,29 @@ package final class ElectionLimiter {
     private let candidatesMax: Int
     private let awakeLeadersMax: Int
     package let candidates = SharedCount()
-    /// Counts the leaders that are not quiescent, and so send heartbeats of their own.
+    /// Counts the replicas that lead an active group. Only these send heartbeats of their own, since idle (quiescent) groups share the
+    /// node's.
     fileprivate let awakeLeaders = SharedCount()
-    /// Counts the new groups that this node leads, from their first election until they are quiescent.
+    /// Counts the replicas that lead a newly created group, from its first election until it falls idle.
     fileprivate let newGroupLeaders = SharedCount()
-    /// Counts the replicas that still have to write their chosen index to their ledgers.
+    /// Counts the replicas whose chosen index has advanced, and is not written to their ledgers yet.
     let ledgersLackingChosenIndex = SharedCount()
-    /// When each other node was last elected by any group.
+    /// When each node last won an election, in any group.
     private var electedAt: [NodeID: Instant] = [:]
 
     private static let newGroupsMax: Int = 16
-    /// A node that has won an election within this time is probably working through its groups. So a group that prefers that node waits for
-    /// it.
+    /// A node that has won an election this recently is probably campaigning in its groups one after another. So a group whose preferred
+    /// leader is that node waits for it, instead of electing another.
     private static let electionSeriesGapMax = TimeSpan.milliseconds(500)
-    /// A group waits no longer than this for its preferred leader.
+    /// A group without a leader waits at most this long for its preferred leader to campaign, before other replicas do.
     private static let preferredLeaderWaitMax = TimeSpan.milliseconds(20_000)
 
-    /// Until this moment, other nodes may still be opening their files after a start. So groups wait for their preferred leaders.
+    /// Until this moment, peers that started together with this node may still be opening their files. So replicas here do not campaign in
+    /// groups that prefer such a peer as leader.
     private var peerStartupEndsAt = Instant.zero
 
-    /// The earliest moment for this node's next handover. Handovers are spaced out, since each target becomes a candidate immediately,
-    /// whatever its own limit.
+    /// The earliest moment for this node's next handover of leadership. Handovers are spaced out, since the receiving replica campaigns
+    /// immediately, ignoring its node's limit on candidates.
     private var nextHandoverAt = Instant.zero
     private static let handoverInterval = TimeSpan.milliseconds(10)
 
@@ -36,35 +38,35 @@ package final class ElectionLimiter {
         self.awakeLeadersMax = awakeLeadersMax
     }
 
-    /// Records that this node took `span` to open its files. Nodes that start together need about as long, so the others get half of `span`
-    /// more.
+    /// Records that this node took `span` to open its files at startup. Peers that started together with it need about as long, so
+    /// elections wait another `span / 2` for them.
     package func recordStartup(within span: TimeSpan, at now: Instant) { peerStartupEndsAt = now + span / 2 }
 
     package func recordElection(_ node: NodeID, at now: Instant) { electedAt[node] = now }
 
-    /// Whether a replica may become a candidate now. Its group has had no leader since `since`. If the group prefers the peer `preferred`,
-    /// that peer gets time to campaign first: if this node won, it would soon have to hand over.
+    /// Whether a replica may become a candidate now. If its group prefers another node as leader, that peer gets time to campaign first: if
+    /// this node won, it would soon have to hand leadership over.
     package func mayCampaign(for preferred: NodeID?, since: Instant, at now: Instant) -> Bool {
         guard candidates.value < candidatesMax else { return false }
         guard let preferred, now - since < Self.preferredLeaderWaitMax else { return true }
         return now >= peerStartupEndsAt && electedAt[preferred].map { now - $0 >= Self.electionSeriesGapMax } ?? true
     }
 
-    /// Whether another new group may hold its first election. A new group has work to do after that, and the work of hundreds would delay
-    /// heartbeats and cause new elections. Candidates count only while a new group is at work, since they may belong to groups without a
-    /// majority, and never win.
+    /// Whether another newly created group may hold its first election. Each such group is busy for a while afterwards, and hundreds of
+    /// them together would delay heartbeats and cause further elections. Candidates count towards the limit too, but never block on their
+    /// own, since they may lack a majority and never win.
     fileprivate var hasCapacityForNewGroup: Bool {
         newGroupLeaders.value == 0 || newGroupLeaders.value + candidates.value < Self.newGroupsMax
     }
 
-    /// Whether so many leaders are awake that their heartbeats take much of a processor. The threshold is divided by `backoff`, since an
-    /// overloaded node has less processor time to spare.
+    /// Whether so many leaders send heartbeats of their own that this takes much of a processor. The threshold is divided by `backoff`, the
+    /// node's overload factor, since an overloaded node has less processor time to spare.
     func hasManyActiveLeaders(backoff: Int64) -> Bool { awakeLeaders.value * Int(backoff) > awakeLeadersMax }
 
     package func mayHandOver(at now: Instant) -> Bool { now >= nextHandoverAt }
 
-    /// Records that a handover begins, and sets the moment for the next. A starving node runs only in short bursts. So it may catch up on
-    /// the handovers that it has missed in between, up to as many as a peer may have candidates.
+    /// Records that a handover of leadership begins, and sets the earliest moment for the next. A node that is starved of processor time
+    /// runs only in short bursts, so it is allowed a burst of handovers too: up to a peer's limit on concurrent candidates.
     package func recordHandover(at now: Instant, backoff: Int64 = 1, isStarving: Bool = false) {
         let interval = Self.handoverInterval * backoff
         let missedMax = isStarving ? interval * Int64(candidatesMax - 1) : .zero
@@ -72,14 +74,14 @@ package final class ElectionLimiter {
     }
 }
 
-/// One replica's use of its node's `ElectionLimiter`.
+/// Registers one replica's state with the node's `ElectionLimiter`, and asks that limiter whether the replica may campaign.
 struct ElectionGate {
     private struct CountTokens {
         var candidate: SharedCount.Token?
         var awakeLeader: SharedCount.Token?
         var ledgerLackingChosenIndex: SharedCount.Token?
-        /// Counts the replica as the leader of a new group. This also ends at `endsAt`, since a group with steady writes never becomes
-        /// quiescent.
+        /// Counts the replica as the leader of a newly created group, until the group falls idle. The count ends at `endsAt` at the latest,
+        /// since a group with steady writes never falls idle.
         var newGroupLeader: (token: SharedCount.Token, endsAt: Instant)?
     }
 
@@ -114,6 +116,7 @@ struct ElectionGate {
         if leader != old.leader { limiter.recordElection(leader, at: lastHadLeaderAt) }
     }
 
-    /// Leaves all counts now, and not only in `deinit`: pending completions may keep a closed replica in memory for a while.
+    /// Removes this replica from the limiter's counts now. Deallocation would do that too, but pending callbacks may keep a closed replica
+    /// in memory for a while.
     mutating func close() { tokens = CountTokens() }
 }

@@ -6,22 +6,24 @@ import DecreePaxos
 struct PauseWatch {
     private struct Sample {
         let now: Instant
-        /// How far the wall clock is ahead of the clock that leases use, in nanoseconds.
+        /// How far the wall clock is ahead of the monotonic clock, by which leases are timed.
         let wallClockLeadNanoseconds: Int64
     }
 
     private var lastSample: Sample?
-    /// The shortest pause that is detected: the wall clock's resolution, and a margin. Grants outlast leases by about as much.
+    /// The shortest pause that is detected: the wall clock's resolution, and a margin. Followers honour a lease for about this much longer
+    /// than the leader uses it, which roughly covers shorter pauses.
     private static let pauseNanosecondsMin: Int64 = 5_000_000
-    /// How far the two clocks may drift apart without a pause, relative to the time between two samples.
+    /// The drift between the wall clock and the monotonic clock that is not taken for a pause, in thousandths of the time between two
+    /// samples.
     private static let driftPerMille: Int64 = 20
 
     mutating func detectPause(_ timing: any Clocks) -> Bool {
         var sample = Self.sample(timing)
         defer { lastSample = sample }
         guard let previous = lastSample else { return false }
-        // Sample again before reporting a pause. If this thread was preempted between the two clock readings, the lead only looks too
-        // large, and that hardly happens twice in a row.
+        // Sample again before reporting a pause. If this thread was preempted between reading the two clocks, the wall clock only seems to
+        // have jumped, and that hardly happens twice in a row.
         if hasWallClockJumped(sample, since: previous) { sample = Self.sample(timing) }
         return hasWallClockJumped(sample, since: previous)
     }

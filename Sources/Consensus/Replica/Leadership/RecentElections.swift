@@ -3,7 +3,7 @@ import DecreePaxos
 /// Tells whether a group's leader keeps changing, by the elections that one replica has seen.
 struct RecentElections {
     private static let window = TimeSpan.milliseconds(120_000)
-    /// This many elections within `window` count as trouble. A rolling restart causes fewer.
+    /// This many elections within `countingWindow` mean that the leadership is unstable. A rolling restart causes fewer.
     private static let unstableCountMin = 6
     /// The leadership counts as stable again once one leader has stayed for this long.
     private static let stableAfter = TimeSpan.milliseconds(30_000)

@@ -1,8 +1,8 @@
 package import DecreePaxos
 import Synchronization
 
-/// The leadership state that all replicas of a node share, on whichever threads they run. It has the leases of the quiescent groups
-/// (`NodeLeases`), the factors by which an overloaded node lengthens its timeouts, and the detection of machine pauses.
+/// The leadership state that all replicas of a node share across threads: the leases of idle (quiescent) groups, which one heartbeat per
+/// node renews (`NodeLeases`); the factors by which an overloaded node lengthens its timeouts; and the detection of machine pauses.
 package final class SharedLeases: Sendable {
     private struct State {
         var leases: NodeLeases
@@ -11,9 +11,9 @@ package final class SharedLeases: Sendable {
         var backoff = BackoffFactor.timeouts
         var starvation = BackoffFactor.timeouts
         var tickedAt: Instant?
-        /// The ordinals of the groups that have had a replica in this process.
+        /// The node-local numbers (ordinals) of the shards that have had a replica in this process.
         var groupOrdinals: Set<Int> = []
-        /// The longest delay that replicas have reported since the last tick.
+        /// The longest delay that replicas have passed to `recordOverloadDelay` since the last tick.
         var longestDelay = TimeSpan.zero
 
         mutating func checkForPause(_ clocks: any Clocks) {
@@ -23,22 +23,23 @@ package final class SharedLeases: Sendable {
         }
     }
 
-    /// How often `tick` is due.
+    /// How often the node has to call `tick`.
     package let tickInterval: TimeSpan
     package let absences: AbsenceWatch
     private let state: Mutex<State>
-    /// A copy of the current back-off factor, which every step of a replica can read without the lock.
+    /// A copy of the factor by which timeouts are lengthened. It is atomic so that replicas can read it for every input without the lock.
     private let backoffFactor = Atomic<Int64>(1)
     private let starvationFactor = Atomic<Int64>(1)
-    /// A node that does not run for longer than this is starving: with the usual timeouts, its groups would elect other leaders.
+    /// A node whose process does not run for longer than this counts as starved: with the usual timeouts, its groups would elect other
+    /// leaders.
     private let starvationThreshold: TimeSpan
-    /// The longest delay that the usual timeouts tolerate. Longer delays raise the back-off.
+    /// The longest scheduling or network delay that the usual timeouts tolerate. Longer delays make the node lengthen its timeouts.
     private let toleratedDelayMax: TimeSpan
-    /// A node with at most this many groups does not back off. So few elections are no load, and may move leadership to a node that is on
-    /// time.
+    /// A node with at most this many groups never lengthens its timeouts under overload. Elections in so few groups are cheap, and they can
+    /// move leadership to a node that is not overloaded.
     private let groupsWithoutBackoffMax: Int
 
-    /// `process` is a random number that no other start of this node has.
+    /// `process` identifies this run of the node: a random number that differs at each start.
     package init(process: UInt64, settings: Settings = Settings(), groupsWithoutBackoffMax: Int = 16) {
         self.groupsWithoutBackoffMax = groupsWithoutBackoffMax
         tickInterval = settings.heartbeatInterval
@@ -48,8 +49,8 @@ package final class SharedLeases: Sendable {
         state = Mutex(State(leases: NodeLeases(process: process, settings: settings)))
     }
 
-    /// Updates the back-off from this tick's lateness, and advances the quiescent groups' leases. The output names groups by their shards'
-    /// ordinals.
+    /// Renews the leases of idle (quiescent) groups, and lengthens the node's timeouts if this tick came late. The output identifies groups
+    /// by their shards' node-local numbers.
     package func tick(_ clocks: any Clocks) -> NodeLeases.Output {
         state.withLock { state in
             state.checkForPause(clocks)
@@ -69,13 +70,14 @@ package final class SharedLeases: Sendable {
         }
     }
 
-    /// How many times longer than usual this node's replicas wait, because it is overloaded.
+    /// The factor by which this node's replicas lengthen their timeouts, because the node is overloaded. Normally 1.
     package var backoff: Int64 { backoffFactor.load(ordering: .relaxed) }
 
-    /// A factor that is above 1 while this node repeatedly fails to run for longer than an election timeout.
+    /// Normally 1. It is higher while this node's process is repeatedly stalled for longer than an election timeout.
     package var starvation: Int64 { starvationFactor.load(ordering: .relaxed) }
 
-    /// Records a delay for the back-off that the node's own timer may not show: one on another event loop, or at its peers.
+    /// Records a sign of overload that the lateness of `tick` does not show: a delay on another event loop, or in peers' replies. The next
+    /// tick lengthens the timeouts accordingly.
     func record(delay: TimeSpan) { state.withLock { $0.longestDelay = max($0.longestDelay, delay) } }
 
     package func received(_ message: NodeMessage, from node: NodeID, _ clocks: any Clocks) -> NodeLeases.Output {
@@ -93,8 +95,8 @@ package final class SharedLeases: Sendable {
     func remove(_ group: inout Group) { state.withLock { $0.leases.remove(&group) } }
     func update(_ group: inout Group) { state.withLock { $0.leases.update(&group) } }
 
-    /// Checks the clocks, and returns how many pauses of the machine have been detected. The node counts them for all replicas, since a
-    /// quiescent replica reads the clocks too rarely to tell a pause from drift.
+    /// Checks the clocks, and returns how many pauses of the machine, as by a hypervisor, have been detected. The node counts them for all
+    /// replicas, since an idle replica reads the clocks too rarely to tell a pause from drift.
     func pauseCount(_ clocks: any Clocks) -> Int {
         state.withLock { state in
             state.checkForPause(clocks)

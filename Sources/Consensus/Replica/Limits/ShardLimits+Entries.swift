@@ -5,15 +5,17 @@ import DecreeShardState
 
 /// Limits on the size of log entries and of their answers (docs/internals/sizes.md).
 extension ShardLimits {
-    /// Writes limits on its answer's size and on its work into the command. If the `origin` node has a table, the answer may be larger:
-    /// that node gets it from its own table, so no message has to carry it.
+    /// Writes two limits into the command: on the size of its answer, and on the work that a replica spends on it in one go. If the sending
+    /// node, `origin`, has a table, the answer may be larger: that node computes it itself, so no message has to carry it.
     func addLimits(to command: inout [UInt8], of origin: NodeID, in configuration: Configuration?, at level: FeatureLevel) {
         let hasTable = configuration?.members.contains { $0.node == origin && !$0.isWitness } ?? false
-        // Reads that go through the log, as in a pipeline, may have answers as large as other reads. For a node without a table, the limit
-        // is one byte less than a table's: that tells the leader to compute a long answer, since the node can't.
+        // A read that goes through the log, as between a pipeline's writes, gets the same size limit as other reads. Subtracting one byte
+        // marks a read from a node without a table. The replicas then know that they have to compute the answer for that node, even if that
+        // takes long.
         let isRead: Bool = level >= .v5 && SessionCommand.isReadOnly(command)
         let bytesMax = hasTable ? Outcome.bytesMax + Outcome.excessBytes : isRead ? remoteAnswerBytesMax - 1 : remoteOutcomeBytesMax
-        // Give reads a low work limit. A read that exceeds it starts again on another thread, so every replica has wasted that much work.
+        // Give reads a low work limit, to waste little: a read that exceeds it is run again from the start on another thread, and every
+        // replica has then done the work up to the limit for nothing.
         let workMax = isRead && level >= .v6 ? stepWorkMax / 2 + 1 : entryWorkMax
         SessionCommand.add(
             answerBytesMax: UInt32(clamping: bytesMax), workMax: workMax, rules: EntryRules(level: level.rawValue), to: &command)
@@ -22,18 +24,18 @@ extension ShardLimits {
     /// Whether a command of this size can be sent and replicated. An entry that no message can carry would stop its shard.
     package func admits(encodedByteCount: Int) -> Bool { encodedByteCount <= encodedBytesMax }
 
-    /// Whether every replica can receive and decode this entry. The leader checks this itself, since the effects of scripts and the
-    /// proposals of older nodes have passed no such check at a client.
+    /// Whether every replica can receive and decode this entry. The sending node checks most commands, but the leader has to check again:
+    /// entries with a script's writes, and proposals from older releases, have not been checked.
     func admits(proposal: [UInt8], at level: FeatureLevel) -> Bool {
         admits(encodedByteCount: proposal.count)
             && (level >= .v3 || proposal.count <= Self.legacyEncodedBytesMax && !SessionCommand.hasLongKey(proposal))
     }
 
     /// Returns the commands that remove these expired keys, several if one would be too large. Without keys it returns one command, which
-    /// only logs the time.
+    /// only carries `time` into the log.
     func removalCommands(of keys: [[UInt8]], at time: UInt64, level: FeatureLevel) -> [[UInt8]] {
-        // Put the empty key before a long first key, which would need feature level 3. That is harmless, since the command removes only
-        // keys that have expired.
+        // Below feature level 3, the encoding limits the length of a command's first key. So put the empty key in front of a long one. That
+        // is harmless, since the command removes only keys that have expired.
         let isFirstLong = keys.first.map { $0.count > SessionCommand.keyBytesMax } ?? false
         let mutation = Mutation.removeExpired(keys: isFirstLong ? [[]] + keys : keys, skipsUsed: level >= .v4)
         let command = SessionCommand(

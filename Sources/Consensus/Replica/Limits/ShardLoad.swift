@@ -14,7 +14,7 @@ package struct ShardLoad: Hashable, Sendable {
     package var handovers: Int = 0
     /// Open requests of peers and operators for snapshots and their chunks.
     package var snapshots: Int = 0
-    /// Messages between this node's client and its own replica, in both directions.
+    /// Queued messages between this node's replica and the component that sends this node's commands (`ClientPort`), in both directions.
     package var loopback: Int = 0
     package var group: GroupLoad = .none
 
@@ -22,6 +22,6 @@ package struct ShardLoad: Hashable, Sendable {
 }
 
 extension ShardLoad {
-    /// The load of a node that has only a client of the shard.
+    /// The queue lengths on a node that has no replica of the shard, and only forwards commands to it.
     package init(of client: any ClientPort) { self.init(writes: client.writeCount, queries: client.queryCount) }
 }

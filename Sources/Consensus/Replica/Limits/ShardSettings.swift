@@ -10,14 +10,14 @@ extension ShardServer {
         package let cluster: ClusterSettings
         package let group: DecreePaxos.Settings
         package let limits: ShardLimits
-        /// The shards that get keys from this one.
+        /// The shards to which a split or merge moves keys from this one.
         package let receivers: [ShardDescription]
         /// The shard into which this one is being merged, with the keys that it gets. Nil unless there is such a merge.
         package let mergeTarget: ShardDescription?
-        /// The keys that the shard has before it is split. Nil for a group that serves any key.
+        /// The shard's key range before any split. Nil for a group that is not restricted to a range.
         package let initialKeyRange: KeyRange?
-        /// The cluster's past splits and merges, from which a group that replaces a lost one learns which keys have left. Nil for a group
-        /// that can't be such a replacement.
+        /// The cluster's past splits and merges. If a shard's data is lost and an empty group replaces it, that group learns from them
+        /// which keys have moved to other shards. Nil for a group that can't be such a replacement.
         package let history: ShardHistory?
 
         package init(
@@ -38,7 +38,7 @@ extension ShardServer {
             self.limits = limits
         }
 
-        /// The keys that the shard may serve, now or later.
+        /// The key ranges that this shard could be serving: its own, and those that it is still to pass on to other shards.
         package var possibleKeys: [KeyRange] { ([shard] + receivers).map(\.keys) }
 
         var firstMembers: [NodeID] { shard.nodes ?? nodes }
@@ -46,7 +46,7 @@ extension ShardServer {
         package var peers: [NodeID] {
             (firstMembers.filter { !shard.witnesses.contains($0) } + shard.witnesses + nodesWithoutReplica).filter { $0 != node }
         }
-        /// The nodes that should have no replica.
+        /// The nodes that, by the cluster's configuration, have no replica of this shard.
         var nodesWithoutReplica: [NodeID] { shard.nodes.map { members in nodes.filter { !members.contains($0) } } ?? [] }
     }
 }

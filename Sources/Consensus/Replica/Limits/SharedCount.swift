@@ -1,5 +1,5 @@
-/// Counts the replicas of an event loop that are in some state, such as being a candidate. A replica is counted while it holds a `Token`,
-/// so one that is deallocated can't stay in the count.
+/// Counts the replicas of an event loop that are in some state, such as being a candidate. A replica is counted while it holds a
+/// `Registration`, so one that is deallocated can't stay in the count.
 package final class SharedCount {
     package final class Token {
         private let count: SharedCount
@@ -16,7 +16,7 @@ package final class SharedCount {
 
     package func makeToken() -> Token { Token(in: self) }
 
-    /// Creates or releases a replica's token, so that it has one exactly if `isCounted`.
+    /// Creates or releases a replica's registration, so that the replica is counted exactly if `isCounted`.
     func update(_ token: inout Token?, isCounted: Bool) {
         if isCounted != (token != nil) { token = isCounted ? makeToken() : nil }
     }

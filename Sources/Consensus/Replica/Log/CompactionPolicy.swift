@@ -4,15 +4,14 @@ import DequeModule
 /// Decides how much of its log a replica deletes: all that its table holds durably, except for a tail from which peers can catch up without
 /// a snapshot.
 package struct CompactionPolicy {
-    /// How many slots below the chosen index are kept for any replica that may fall behind. An entry with several commands counts once for
-    /// each.
+    /// How many slots below the chosen index are kept for any replica that may fall behind. An entry with n commands counts as n slots.
     private let tailSlots: Int
-    /// The number of commands minus the number of entries that have been recorded. It grows with each entry that has several commands.
+    /// How many more commands than entries have been written to the log. The two differ because several commands can share one entry.
     private var extraCommandCount: UInt64 = 0
-    /// Recent slots whose batches had shared entries. `position` is the slot counted in commands: its number plus `extraCommandCount` at
-    /// that time.
+    /// The last slot of each recent write in which commands shared an entry. `position` is the number that the slot would have if each
+    /// command had its own slot.
     private var commandPositions: Deque<(slot: Slot, position: UInt64)> = []
-    /// A slot that is followed by at least `tailSlots` commands. The tail need not reach back any further.
+    /// A slot that is followed by at least `slotsKeptForCatchUp` commands. So the log up to here need not be kept for lagging replicas.
     private var slotBeforeFullTail = Slot.none
 
     package init(tailSlots: Int) { self.tailSlots = tailSlots }
@@ -28,9 +27,9 @@ package struct CompactionPolicy {
         }
     }
 
-    /// Returns the last slot that may be deleted. `needed` holds the first slots that known peers will soon want from this log: rows from
-    /// there on stay until storage finds the log too large. On a full disk, these peers get at most the tail, and no tail is kept for
-    /// others.
+    /// Returns the last slot that may be deleted. The log normally keeps its newest slots (the tail), and all slots from the lowest in
+    /// `needed` on, which lagging peers will soon ask for. Storage still drops those if the log exceeds its size limit. On a full disk,
+    /// only needed slots within the tail are kept.
     package func lastDeletableSlot(durable: Slot, chosen: Slot, needed: [Slot], hasFreeSpace: Bool = true) -> Slot {
         let beforeTail = max(chosen.earlier(by: tailSlots), min(slotBeforeFullTail, chosen))
         let wanted = needed.min().map { hasFreeSpace ? $0.previousSlot : max($0.previousSlot, beforeTail) } ?? chosen

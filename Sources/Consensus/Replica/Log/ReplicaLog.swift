@@ -4,7 +4,7 @@ import DecreePaxos
 /// A replica's use of its ledger. It merges the writes that arrive during a commit into the next one (group commit), reads entries for
 /// peers that catch up, and decides when old entries are deleted (compaction).
 final class ReplicaLog {
-    /// Compaction does not wait for a follower that has been silent for this long.
+    /// Compaction keeps no entries for a follower that has been silent for this long.
     private static let followerTimeout: TimeSpan = .milliseconds(30_000)
 
     private let ledger: any LedgerPort
@@ -12,8 +12,8 @@ final class ReplicaLog {
     private let readBytesMax: Int
     /// The writes that have arrived since the last commit began, merged into one.
     private var batch: LedgerWrite?
-    /// Whether `batch` is set. This is a separate flag because each iteration checks it, and comparing `batch` with nil would copy the
-    /// write.
+    /// Whether `pendingWrite` is set. This is a separate flag because each turn of the event loop checks it, and comparing `pendingWrite`
+    /// with nil would copy the write.
     private(set) var hasBatch: Bool = false
     private(set) var isCommitting: Bool = false
     private var peerReads: [UInt64: LogRequest] = [:]
@@ -44,16 +44,16 @@ final class ReplicaLog {
         hasBatch = true
     }
 
-    /// Commits the batch, unless a commit is in flight.
+    /// Commits the pending write to the ledger, unless a commit is in flight.
     func commit(afterFlushing network: any NetworkPort, _ timing: any TimingPort) {
         guard !isCommitting, hasBatch, let write = batch.take() else { return }
         hasBatch = false
         isCommitting = true
         compaction.record(write.entries)
-        // Wait for the thread's other shards, so that one flush sends the messages of all.
+        // Wait until the other shards on this thread have queued their messages too, so that one flush of the network sends them all.
         timing.afterIterations { [ledger] in
-            // Send first, so that the followers commit in parallel. The local commit may take the processor from this thread, and delay the
-            // messages.
+            // Send the entries first, so that the followers commit in parallel with this replica. If the commit began first, its thread
+            // could preempt this one and delay the messages.
             network.flush()
             ledger.commit(write)
         }
@@ -72,7 +72,7 @@ final class ReplicaLog {
         ledger.read(LedgerRead(token: lastToken, from: from, through: through, byteLimit: readBytesMax))
     }
 
-    /// Returns the request that a completed read belongs to.
+    /// Removes and returns the peer's request that a completed ledger read answers. Nil if the read was for this node itself.
     func takeRequest(of read: LedgerRead) -> LogRequest? { peerReads.removeValue(forKey: read.token) }
 
     func completed(_ event: StorageEvent) {
@@ -93,17 +93,18 @@ final class ReplicaLog {
         }
     }
 
-    /// Deletes the entries that nobody needs, now that the table is durable up to `slot`. Backups and the receivers of snapshots still need
-    /// the log from `neededSlots` on.
+    /// Deletes the entries that nobody needs, now that the table is durable up to `slot`. `neededSlots` are the first slots that backups,
+    /// and peers that are fetching a snapshot, will still ask for.
     func compact(durable slot: Slot, tableBytes: Int, neededSlots: [Slot], of group: Group, at now: Instant) {
         let followers = group.peerProgress.filter { peer in peer.heardAt.map { now <= $0 + Self.followerTimeout } ?? false }
-        // Keep the log after the lower of each follower's acknowledged and applied slots. A follower that waits for a snapshot has
-        // acknowledged nothing to a new leader, so it keeps the whole log.
+        // Keep the entries that any live follower has not both acknowledged and applied. A follower that waits for a snapshot has
+        // acknowledged nothing to a new leader, so the whole log is kept for it.
         let needed = followers.map { min($0.acknowledged, $0.appliedUpTo).next } + neededSlots
         let upTo = compaction.lastDeletableSlot(durable: slot, chosen: group.chosenUpTo, needed: needed, hasFreeSpace: hasFreeSpace)
         invariant(upTo <= min(slot, group.chosenUpTo), "the log keeps what the table's file lacks, and what is not chosen")
-        // Let the log grow to twice the table's size while a peer is behind. The log has to cover the time of a snapshot's transfer, which
-        // grows with the table. An even longer log would cost the peer more than another snapshot (`CatchUpCost`).
+        // While a peer is behind, raise the log's size limit by twice the table's size. The log has to keep all writes that arrive during a
+        // snapshot's transfer, and that takes longer for a larger table. An even longer log would take the peer longer than another
+        // snapshot (`CatchUpCost`).
         let isAnyBehind: Bool = needed.contains { $0 <= durableUpTo }
         ledger.extendLog(byBytes: isAnyBehind ? 2 * tableBytes : 0)
         durableUpTo = slot

@@ -27,7 +27,8 @@ package struct TableFeed {
     }
 
     package mutating func takeEntries() -> [SlottedEntry] {
-        // `advance` never goes back, since an installed snapshot may be ahead of these entries. The table then skips them.
+        // An installed snapshot may already be ahead of these entries. `givenToTableUpTo` then keeps its higher value, and the table skips
+        // them.
         if let last = entries.last { advance(to: last.slot) }
         defer { entries = [] }
         return entries

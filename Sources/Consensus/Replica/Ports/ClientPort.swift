@@ -3,24 +3,24 @@ package import DecreePaxos
 package import DecreeRows
 package import DecreeShardState
 
-/// One shard, as the clients of this node see it.
+/// Executes the commands of this node's clients on one shard, wherever that shard's replicas are.
 package protocol CommandExecutor: AnyObject {
     /// A feature level that the group is known to have reached; 0 if this node knows none.
     var featureLevel: UInt16 { get }
     /// Whether this node is known to apply the shard's log. If so, it gets its commands' outcomes from its own table, and not from the
     /// leader.
     var hasTable: Bool { get }
-    /// The commands that wait in this shard, as far as this node and this thread know.
+    /// The commands that are held up in this shard, for `DECREE WAITS`. It lists only those that this node knows of on this thread.
     var waits: [Wait] { get }
 
     /// Runs a command, and calls `completion` with its reply. The writes of one connection take effect in their order. With `isLocal`, a
     /// read may come from this node's table, with bounded staleness.
     func execute(_ command: Command, isLocal: Bool, connection: ConnectionID, completion: @escaping (ServiceReply) -> Void)
-    /// Returns the table for inline linearizable reads, or nil unless this node's replica holds a lease. The result is valid only for
-    /// requests that have arrived before the call.
+    /// Returns the table for linearizable reads on the caller's thread, or nil unless this node's replica holds a lease. The lease is
+    /// checked only now, so the result must not be used for requests that arrive later.
     func leasedTable() -> LeasedTable?
-    /// Runs a short script that only reads on this thread, and returns its linearizable answer. Returns nil, with no effect, if the script
-    /// can't be answered inline.
+    /// Runs a short read-only script on the caller's thread, and returns its linearizable answer. Returns nil, with no effect, if the
+    /// script has to take the usual path instead.
     func answerInline(_ procedure: Procedure) -> Outcome?
     func reportChanges(_ isWanted: Bool)
     func administer(_ task: ShardTask, completion: @escaping (AdministrationReply) -> Void)
@@ -36,18 +36,19 @@ extension CommandExecutor {
     package func answerInline(_ procedure: Procedure) -> Outcome? { nil }
 }
 
-/// This node's client of a shard: it sends commands to the leader, retries, and answers each one once. `Routing` implements it.
+/// The component that sends this node's commands to a shard's leader, retries them, and answers each one once. It is the shard's *client*,
+/// as opposed to a Redis client. The module `Routing` implements it.
 package protocol ClientPort: AnyObject {
-    /// Makes the client. Its last argument sends a message to any node, which may be this one.
+    /// Creates a `ClientPort`. The last argument is the function with which it sends a message to any node, including this one.
     typealias Factory = (ShardServer.Settings, any TimingPort, @escaping (ServiceMessage, NodeID) -> Void) -> any ClientPort
 
-    /// A level that the group is known to have reached.
+    /// The highest feature level that the shard's group is known to have reached.
     var featureLevel: FeatureLevel { get }
-    /// How many reads of this node's connections have gone to a leader on another node.
+    /// How many of this node's client reads have been forwarded to a leader on another node.
     var forwardedReadCount: Int { get }
-    /// This node's writes that wait in the log.
+    /// This node's writes that are in the log, but wait there for locked keys.
     var waits: [Wait] { get }
-    /// Called with the changed keys while `watchChanges` is on. The argument is nil if any key may have changed.
+    /// Called with the changed keys while `setKeyChangeSubscription` is on. The argument is nil if any key may have changed.
     var onChanges: (KeyChanges?) -> Void { get set }
     /// The next moment at which `tick` has something to do.
     var deadline: Instant { get }
@@ -60,8 +61,8 @@ package protocol ClientPort: AnyObject {
     /// Adopts changed settings: the peers, or the key ranges that move to other shards.
     func updateSettings(_ settings: ShardServer.Settings)
     func raiseLevel(to level: FeatureLevel)
-    /// Learns the leader and the read lease from the status of this node's replica. If the node has no replica, or one that is not a
-    /// member, the client also asks the peers.
+    /// Takes the current leader and the state of the read lease from the status of this node's replica. If the node has no replica, or one
+    /// that is not a member, it also asks the peers who leads.
     func followReplicaStatus(_ status: GroupStatus?)
     /// Sets whether the client subscribes to a peer's reports of changed keys. A node needs that if it does not apply the shard's log.
     func watchChanges(_ isWanted: Bool)

@@ -3,17 +3,17 @@ package import DecreePaxos
 package import DecreeRows
 package import DecreeShardState
 
-/// A table that can answer short reads inline, on the caller's thread. It refuses a read if it is busy or has not applied the `ReadPoint`'s
-/// slot, if the read would wait for the disk or take more than some microseconds, or if the answer would be `expiryPending`. A refused read
-/// has no effect.
+/// A table that can answer short reads inline, on the caller's thread. It refuses a read, with no effect, if it is busy or has not applied
+/// the required slot, if the read would wait for the disk or take more than some microseconds, or if the answer depends on a key whose
+/// expiry is not in the log yet.
 package protocol InlineTable: AnyObject {
     /// Returns the query's outcome, or nil if the table refuses to read inline.
     func answerInline(_ query: Query, at point: ReadPoint) -> Outcome?
     /// Calls `body` with the key's string value without copying it, or with nil if the key does not exist. The bytes are valid only during
-    /// the call. Returns false if the table refuses, or if the value is a collection or longer than `ReadPoint.lentBytesMax`.
+    /// the call. Returns false if the table refuses, or if the value is a collection or longer than `borrowedValueBytesMax`.
     func lendString(of key: Key, at point: ReadPoint, to body: (UnsafeRawBufferPointer?) -> Void) -> Bool
-    /// Runs `read` on the table's rows and returns its result, or nil if the table refuses. The rows throw once the work takes too long,
-    /// and are valid only during the call.
+    /// Runs `read` on the table's rows and returns its result, or nil if the table refuses. The rows are valid only during the call, and an
+    /// access to them throws once the read has taken too long.
     func readInline(at point: ReadPoint, _ read: (any ReadableRows, StateMachine) -> Outcome?) -> Outcome?
 }
 
@@ -23,12 +23,12 @@ extension InlineTable {
     package func readInline(at point: ReadPoint, _ read: (any ReadableRows, StateMachine) -> Outcome?) -> Outcome? { nil }
 }
 
-/// The state that an inline read has to see: a slot of the log, and the time by which keys expire.
+/// What a read on the caller's thread requires of the table: the slot that it must have applied, and the time as of which keys expire.
 package struct ReadPoint: Hashable, Sendable {
-    /// The longest string that `lendString` lends. The limit is low because the table stays locked while the caller uses the bytes.
+    /// The longest value that `withStringValue` passes on. The limit is low because the table stays locked while the caller uses the bytes.
     package static let lentBytesMax: Int = 1024
 
-    /// The table has to have applied this slot.
+    /// The table refuses the read unless it has applied this slot.
     package let slot: Slot
     package let time: ReadTime
 
@@ -38,12 +38,13 @@ package struct ReadPoint: Hashable, Sendable {
     }
 }
 
-/// How a read treats time: as of when keys expire, and which deferred commands it waits for.
+/// The timing of a read: the time as of which keys expire, and which unfinished commands it has to wait for.
 package struct ReadTime: Hashable, Sendable {
-    /// The group's time, in milliseconds since 1970. 0 if it is not known: keys then expire by the log's time.
+    /// The time on the replicas' shared clock for TTLs, in milliseconds since 1970. 0 if it is not known: keys then expire as of the newest
+    /// time in an applied entry.
     package let time: UInt64
-    /// If set, a read fails with `expiryPending` when its answer depends on a key that has expired by `time`, but not yet by the log's
-    /// time. Another leader might still find that key.
+    /// If set, a read fails with `expiryPending` when it meets a key that has expired by `groupClockMilliseconds`, but not by the newest
+    /// time in an applied entry. Reporting that key as gone would be unsafe, since a later leader with a slower clock could still find it.
     package let requiresLoggedExpiry: Bool
     package let wait: DeferredCommands.Wait
 

@@ -1,15 +1,18 @@
 package import DecreePaxos
 
-/// The ledger, which holds the promise and the log. A failed write or sync ends the process; it never comes back as an event.
+/// The ledger, the file that holds the acceptor's promise and the log. A failed write or sync ends the process, so no event reports a
+/// failure.
 package protocol LedgerPort: AnyObject {
-    /// Commits and syncs a write; answered by `ledgerCommitted`. At most one write is in flight at a time.
+    /// Commits and syncs a write. The event `ledgerCommitted` follows. At most one write is in flight at a time.
     func commit(_ write: LedgerWrite)
-    /// Reads rows `from` to at most `through`, without a gap and at most `byteLimit` bytes; answered by `ledgerEntries`.
+    /// Reads consecutive log entries from slot `from`, and stops at `through` or at `byteLimit` bytes. The event `ledgerEntriesRead`
+    /// follows.
     func read(_ request: LedgerRead)
-    /// Allows the ledger to delete its rows up to `upTo`. It does so along with later commits, or while it is idle: all in one go, but in
-    /// small steps while the log is too large. It may delete only rows that the table holds durably (`durableUpTo`). Never answered.
+    /// Lets the ledger discard its log entries up to `upTo`. It does so in one go, along with a later commit or while it is idle. While the
+    /// log exceeds its size limit it also discards later entries, in small steps, but only up to `durableUpTo`, which the table holds
+    /// durably. No event follows.
     func compact(upTo: Slot, durableUpTo: Slot)
-    /// Lets the log exceed its size limit by this many bytes, as long as the disk has ample free space. Never answered.
+    /// Lets the log exceed its size limit by this many bytes, as long as the disk has ample free space. No event follows.
     func extendLog(byBytes count: Int)
 }
 

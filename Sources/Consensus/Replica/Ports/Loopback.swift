@@ -2,7 +2,8 @@ import DecreePaxos
 import DecreeShardState
 import DequeModule
 
-/// Carries messages between a shard's client and its leader: over the network or, if both are on this node, through a queue.
+/// Carries commands and answers between the node that sends a command and the shard's leader. Messages to other nodes go over the network,
+/// and those to this node through a queue.
 final class Loopback {
     private let node: NodeID
     private let shard: ShardID

@@ -9,8 +9,8 @@ package enum ServiceReply: Hashable, Sendable {
 
     var outcome: Outcome? { if case .outcome(let outcome) = self { outcome } else { nil } }
 
-    /// This reply, adjusted for a read that went through the log. A read changes nothing even if it was applied, so `indeterminate` becomes
-    /// `unavailable`, which is safe to retry.
+    /// This reply, with `indeterminate` replaced by `unavailable`. This is for reads that went through the log: a read changes nothing even
+    /// if it was applied, so it is always safe to retry.
     package var adjustedForLoggedRead: ServiceReply {
         if case .failed(.indeterminate) = self {
             .failed(.unavailable("no answer to this read came from its shard; try again"))
@@ -19,8 +19,8 @@ package enum ServiceReply: Hashable, Sendable {
         }
     }
 
-    /// Decodes the answer to `Query.transfers`; nil if the query has failed. A group whose feature level is too low for that query has
-    /// never moved keys, so its refusal counts as an empty list.
+    /// Decodes the answer to `Query.transfers`, which lists a shard's moves of keys to or from other shards. Nil if the query has failed. A
+    /// group whose feature level is too low for that query has never moved keys, so its refusal counts as an empty list.
     package var transfers: KeyTransfers? {
         switch self {
         case .outcome(.values(let found)): KeyTransfers(found.compactMap { $0.flatMap { try? KeyTransfer(bytes: $0) } })
@@ -30,23 +30,23 @@ package enum ServiceReply: Hashable, Sendable {
     }
 }
 
-/// Why a command has no outcome. If `isDefinite` is true, the command has not been applied and never will be.
+/// Why a command has no outcome. Except for `indeterminate`, the command has not been applied and never will be.
 package enum ServiceFailure: Hashable, Sendable {
     /// No shard owns the key. The text names the shards and their ranges.
     case noShard(String)
     /// The keys of an atomic command lie in several shards.
     case crossShard(String)
-    /// Nothing happened: no leader was reached in time.
+    /// Nothing happened: no leader was reached before the request timed out.
     case unavailable(String)
-    /// The command may have been applied: a leader received it, and no answer came in time.
+    /// The command may have been applied: a leader received it, and no answer came before the request timed out.
     case indeterminate(String)
-    /// Nothing happened: a limit has been reached.
+    /// Nothing happened: a queue or another resource is at its limit. The client can try again.
     case busy(String)
     /// Nothing happened: the disks have no free space.
     case diskFull(String)
-    /// Nothing happened: the command, or the answer to a read, is larger than a message between nodes may be.
+    /// Nothing happened: the command, or the answer to a read, exceeds the size limit of a message between nodes.
     case tooLarge(String)
-    /// The table is older than a local read allows.
+    /// A read from this node's own table, as after `READONLY`, was refused because the table is older than the staleness bound.
     case stale(String)
 
     package var isDefinite: Bool {
@@ -93,7 +93,8 @@ extension ServiceFailure {
 }
 
 extension ServiceFailure {
-    /// The failure of a local read whose table exceeds the staleness bound. `age` is nil if the replica does not know how old its table is.
+    /// The failure of a read from this node's own table, if that is older than the staleness bound. `age` is nil if the table's age is
+    /// unknown.
     static func stale(_ shard: String, age: TimeSpan?, bound: TimeSpan) -> ServiceFailure {
         let state: String = age.map { "is \(Int($0.milliseconds)) ms old" } ?? "can't tell how old it is"
         return .stale("this datacenter's copy of \(shard) \(state); the bound is \(Int(bound.milliseconds)) ms: READWRITE asks the leader")

@@ -4,29 +4,30 @@ package import DecreeShardState
 /// A replica's snapshots: files that hold the table at one slot, made for peers or received from them. Work on these files is interleaved
 /// with the table's work in small steps, so that neither applying nor reading waits for long.
 package protocol SnapshotPort: AnyObject {
-    /// Offers the newest snapshot at `atLeast` or above. Makes one now if there is none, or if `isFresh`. Answered by `snapshotOffered`
-    /// once the snapshot is complete, with nil if none can be made (the table is below `atLeast`, or the disk lacks free space).
+    /// Provides the newest snapshot at slot `atLeast` or above. Makes one now if there is none, or if `mustBeNew` is set. The event
+    /// `snapshotReadyToSend` follows, with nil if none can be made: the table is below `atLeast`, or the disk lacks free space.
     func offer(atLeast: Slot, isFresh: Bool)
-    /// Reads a chunk of a snapshot that was offered; answered by `snapshotRead`, with nil if the snapshot has been deleted.
+    /// Reads a chunk of a local snapshot. The event `snapshotChunkRead` follows, with nil if the snapshot has been deleted.
     func read(_ request: ChunkRequest)
-    /// Stores a chunk of a peer's snapshot; answered by `snapshotStored`. The file is synced every few chunks. A chunk of a different
-    /// snapshot than the last one begins a new transfer.
+    /// Stores a chunk of a peer's snapshot. The event `snapshotBytesStored` follows. The file is synced every few chunks. A chunk of a
+    /// different snapshot than the last one begins a new transfer.
     func store(_ chunk: SnapshotChunk)
-    /// Verifies a snapshot that was received completely, makes it the table, and applies the ledger's rows after it up to `replayThrough`.
-    /// Answered by `snapshotInstalled`, or by `snapshotRefused` if the snapshot was invalid and has been deleted.
+    /// Verifies a completely received snapshot, replaces the table with it, and applies the later log entries up to `replayThrough`. The
+    /// event `snapshotInstalled` follows, or `snapshotRefused` if the snapshot was invalid and has been deleted.
     func install(slot: Slot, replayThrough: Slot)
-    /// Tells storage whether the rows of an offered snapshot match the other replicas' tables. Never answered.
+    /// Tells storage whether the rows of the local snapshot at `slot` match the other replicas' tables. No event follows.
     func recordJudgement(_ slot: Slot, _ judgement: SnapshotJudgement)
 }
 
 package enum SnapshotJudgement: Hashable, Sendable {
-    /// A quorum had the same rows at the snapshot's slot. The snapshot may replace this replica's own table.
+    /// A quorum had the same rows at the snapshot's slot. So the snapshot is trusted, and can be used to rebuild this replica's own table.
     case confirmedByQuorum
     /// Other replicas' tables contradict the snapshot, or each other, and no quorum agrees. The snapshot is deleted.
     case disputed
     /// A quorum had other rows. The snapshot is deleted, and the table that it was made from is discarded.
     case contradictedByQuorum
-    /// A backup has found damaged rows in the snapshot. The replica reads them itself, and if they are damaged, checks its table.
+    /// A backup tool has reported damaged rows in the snapshot. The replica reads the snapshot itself, and if it finds the damage too,
+    /// checks the table from which the snapshot was made.
     case damageSuspected
 }
 

@@ -3,65 +3,69 @@ package import DecreePaxos
 package import DecreeRows
 package import DecreeShardState
 
-/// A completion or a report from a replica's storage. The ports' calls return immediately, and their results come back to the replica's
-/// owner as these events, in the order of the calls within each port.
+/// A result or a report from a replica's storage. Calls to the ledger, the table and the snapshots return immediately. Their results come
+/// back as these events, in the order of the calls to each of the three.
 package enum StorageEvent: Sendable {
     case ledgerCommitted(SyncReceipt)
     case ledgerEntries(LedgerRead, LogRows)
     case applied(upTo: Slot, [AppliedCommand])
-    /// The table has computed one of its periodic hashes while it applied entries.
+    /// The table has reached one of the slots at which it hashes its rows, so that replicas can compare their tables.
     case tableHashed(TableHash)
-    /// Answers `hashRows`. The hash is nil if the slot has not been applied yet, or was applied too long ago.
+    /// Answers `TablePort.hashRows`. The hash is nil if the slot has not been applied yet, or is so old that its hash is no longer kept.
     case rowsHashed(TableHash?)
     case answers([Outcome])
-    /// The table has dropped this many of its oldest reads, which get no `answers`.
+    /// The table has dropped this many of its oldest pending reads, so no `readsAnswered` event will cover them.
     case readsDropped(Int)
-    /// The result of a read that the table has first answered with `takesLong`. These come in the order of the reads, numbered
-    /// consecutively. The outcome is nil if the read was dropped.
+    /// The result of a read that was too long for the table's thread, and was first answered with `takesLong`. These events come in the
+    /// order of the reads, numbered consecutively. The outcome is nil if the read was dropped.
     case longAnswer(number: UInt64, Outcome?)
-    /// The outcome of a long read that went through the log. It comes after the `applied` event for its entry.
+    /// The outcome of a read that was a log entry, and took so long that it finished on another thread. It comes after the `entriesApplied`
+    /// event for that entry.
     case loggedReadAnswered(AppliedCommand)
-    /// Whether the leader should propose a `Mutation.step`: the table has deferred commands, and capacity for their next step. The event
-    /// comes whenever the value changes.
+    /// Whether the table has unfinished long commands, and is ready to continue them. The leader then proposes a `Mutation.step`, the entry
+    /// that lets it do so. The event comes whenever the value changes.
     case stepWantedChanged(Bool)
     /// The table's records of transactions across shards have changed. The event comes before the answers to any later read.
     case transactionRecordsChanged(TransactionRecordChanges)
     case expiry(TableExpiry)
     case jobDone
-    /// Answers `openView`. The view is nil if the table's file can't be opened a second time.
+    /// Answers `openRowsView`. The view is nil if a second SQLite connection to the table's file can't be opened.
     indirect case viewOpened((any RowsView)?, StateMachine)
-    /// The table can't write its next batch until a reader of its file has finished. The event repeats while that lasts.
+    /// The table can't write its next batch until another SQLite connection has finished reading its file. The event repeats while that
+    /// lasts.
     case tableWaitsForReader
-    /// The table answers nothing more, for this reason. The replica has to be closed and opened again, which checks or rebuilds the table.
+    /// The table is damaged, as the text describes, and answers nothing more. The replica has to be closed and opened again, which checks
+    /// or rebuilds the table.
     case tableDamaged(String)
     /// A checkpoint has made the table durable up to this slot. A restart no longer needs the log up to there.
     case tableDurable(upTo: Slot)
-    /// The free disk space has fallen below the reserve, or is above it again.
+    /// The free disk space has fallen below the minimum that the node keeps in reserve, or has risen above it again.
     case freeSpaceChanged(hasFreeSpace: Bool)
-    /// The slot of the snapshot that is being made is now fixed: it is this one, which the table has just applied.
+    /// The snapshot that is being made will hold the table as of this slot, which the table has just applied. Until now its slot was
+    /// undecided.
     case snapshotSealed(Slot)
-    /// The disk lacks the space for a snapshot. For one that was to be made here, `snapshotOffered` follows with nil. For one from a peer,
-    /// the transfer waits and this event repeats.
+    /// The disk lacks the space for a snapshot. If the snapshot was to be made here, `snapshotReadyToSend` follows with nil. If it comes
+    /// from a peer, the transfer waits and this event repeats.
     case snapshotLacksSpace(DiskShortage)
     case snapshotOffered(SnapshotOffer?)
     case snapshotRead(ChunkRequest, SnapshotChunk?)
-    /// All bytes before `upTo` are stored, and an interrupted transfer of this snapshot continues there. After a restart it continues from
-    /// the last sync, which is at most 4 MiB earlier.
+    /// The snapshot that is being received is stored up to the byte offset `upTo`, where an interrupted transfer would resume. After a
+    /// restart it resumes from the last sync, which is at most 4 MiB earlier.
     case snapshotStored(slot: Slot, upTo: UInt64)
     case snapshotInstalled(InstalledSnapshot)
     /// A received snapshot was unusable, or its transfer was abandoned, and it has been deleted. The text is for an operator.
     case snapshotRefused(slot: Slot, String)
 }
 
-/// The outcome of an applied command. Entries that are not commands have none.
+/// The outcome of a command that the table has applied. Log entries that hold no command produce none.
 package struct AppliedCommand: Hashable, Sendable {
     package enum Kind: Sendable {
         case entry
-        /// The entry was a `Mutation.step`.
+        /// The entry was a `Mutation.step`, which lets the table continue its unfinished long commands.
         case step
-        /// A deferred command has finished, later than its own entry was applied.
+        /// A command that could not finish at its own slot, because it was long or its keys were locked, has now finished.
         case deferredOutcome
-        /// Not an outcome: it only carries the keys that a deferred command has changed.
+        /// No command has finished. The value only reports the keys that a command has changed after its own slot, such as a long command.
         case changes
     }
 
@@ -71,7 +75,7 @@ package struct AppliedCommand: Hashable, Sendable {
     package let session: SessionID
     package let sequence: UInt64
     package let outcome: Outcome
-    /// The keys that the command has changed. Nil if there are none, or if `reportChanges` is off.
+    /// The keys that the command has changed. Nil if there are none, or if `setKeyChangeReporting` is off.
     package let changes: KeyChanges?
 
     package init(session: SessionID, sequence: UInt64, outcome: Outcome, changes: KeyChanges? = nil, kind: Kind = .entry) {
@@ -88,17 +92,19 @@ package struct AppliedCommand: Hashable, Sendable {
     package init(_ changes: KeyChanges) { self.init(session: .none, sequence: 0, outcome: .done, changes: changes, kind: .changes) }
 }
 
-/// The table's report on expiring keys, from which the leader schedules their removal. All times are the group's time.
+/// The table's report on expiring keys, from which the leader schedules their removal. Its times are those of `GroupClock`, in milliseconds
+/// since 1970.
 package struct TableExpiry: Hashable, Sendable {
-    /// The log's time: the newest time in an applied entry.
+    /// The newest time that an applied entry has carried. The table expires keys as of this time.
     package let time: UInt64
     /// When the next key expires, or somewhat earlier. Nil if no key has a TTL.
     package let nextExpiry: UInt64?
-    /// The expired keys that `findExpired` has found. Nil if the table sends this report unasked.
+    /// The expired keys that `findExpiredKeys` has found. Nil if the table sends this report on its own, without a search.
     package let expiredKeys: [[UInt8]]?
     /// For the hashes among `expiredKeys`: how many of their fields are to be removed.
     package var fieldCounts: [Key: Int] = [:]
-    /// Whether recent writes of TTLs owe removals (`ExpiryWork`). The next search finds keys for those.
+    /// Whether recent writes have set TTLs while expired keys awaited removal. The next search then finds extra keys, so that removal keeps
+    /// up with those writes (`KeyRemovalCost`).
     package var hasDebt: Bool = false
     package var clockOffset: ClockOffset = .zero
 
@@ -109,11 +115,11 @@ package struct TableExpiry: Hashable, Sendable {
     }
 }
 
-/// The hash of a table at one slot. Replicas that differ there have diverged, or a disk has corrupted something.
+/// The hash of a table at one slot. If two replicas' hashes differ at the same slot, they have diverged, or a disk has corrupted data.
 package struct TableHash: Hashable, Sendable {
     package let slot: Slot
     package let value: UInt64
-    /// The table came from a peer, and no quorum has confirmed its hash since.
+    /// Whether the table was installed from a peer's snapshot, and no quorum has confirmed its hash since.
     package let isCopy: Bool
 
     package init(slot: Slot, value: UInt64, isCopy: Bool = false) {

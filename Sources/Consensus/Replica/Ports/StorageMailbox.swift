@@ -1,18 +1,18 @@
 import DecreePaxos
 import Synchronization
 
-/// Carries storage's completions from its threads to the event loop. Completions that arrive while the loop is busy are delivered together.
-/// A completion that no replica waits for does not wake the loop, which takes it when it next runs. An `ordinal` is a shard's number on
-/// this node.
+/// Carries results (completions) from the storage threads to the event loop. Those that arrive while the loop is busy are delivered
+/// together. A completion that no replica waits for does not wake the loop, and stays queued until the loop next runs. Shards are
+/// identified by their node-local numbers (ordinals).
 package final class StorageMailbox: Sendable {
     package typealias Completion = (ordinal: Int, event: StorageEvent)
 
     private struct State {
         var completions: [Completion] = []
-        /// The completions that each shard waits for, indexed by the shard's ordinal.
+        /// The kinds of completion that each shard waits for, indexed by the shard's node-local number.
         var awaited: [AwaitedCompletions] = []
         var notify: (@Sendable () -> Void)?
-        /// The event loop has been notified, and has not taken the completions since.
+        /// Whether the event loop has been woken, and has not taken the completions yet. It then need not be woken again.
         var isNotified = false
 
         func isAwaited(_ completion: Completion) -> Bool {
@@ -36,7 +36,7 @@ package final class StorageMailbox: Sendable {
         notify?()
     }
 
-    /// Calls `notify`, on any thread, when an awaited completion is ready to be taken.
+    /// From now on, calls `notify` when a completion arrives that a replica waits for. The call can come on any thread.
     package func open(_ notify: @escaping @Sendable () -> Void) {
         let isWaiting = state.withLock { state in
             state.notify = notify
@@ -71,8 +71,8 @@ package final class StorageMailbox: Sendable {
         }
     }
 
-    /// Sets the completions that a shard waits for. Returns true if one of them has already arrived: the caller then has to take it
-    /// immediately, since no notification may follow.
+    /// Sets which kinds of completion wake the event loop for this shard. Returns true if such a completion is already queued: the caller
+    /// then has to take it immediately, since no notification is certain to follow.
     package func setAwaited(_ awaited: AwaitedCompletions, of ordinal: Int) -> Bool {
         state.withLock { state in
             while state.awaited.count <= ordinal { state.awaited.append(.all) }
@@ -83,19 +83,19 @@ package final class StorageMailbox: Sendable {
     }
 }
 
-/// The storage completions that a replica waits for. Others do not wake the event loop.
+/// The kinds of storage result that a replica needs immediately, and that therefore wake the event loop.
 package struct AwaitedCompletions: Hashable, Sendable {
     private let includesLedgerCommits: Bool
     private let includesAppliedEntries: Bool
 
     package static let all = AwaitedCompletions(includesLedgerCommits: true, includesAppliedEntries: true)
 
-    /// A follower always waits for its own commit, since it acknowledges only after that. It waits for the table in three cases: while
-    /// clients may wait for the table, while the table replays the log after a start (the replica can't be a candidate before), and while
-    /// the table's backlog is at its limit.
+    /// A follower is always woken by its ledger's commit, since it acknowledges only after that. It is woken by applied entries in three
+    /// cases: while clients may be waiting for them, while the table replays the log after a start (the replica can't campaign until then),
+    /// and while the backlog of entries to apply is at its limit.
     ///
-    /// A leader always waits for the table, whose outcomes its clients get. It waits for its own commit only if that may choose or mark a
-    /// slot, or if the next apply or write has to wait for the commit.
+    /// A leader is always woken by applied entries, since its clients wait for the outcomes. It is woken by its ledger's commit only if its
+    /// own vote may be all that a slot lacks to be chosen, here or at a follower, or if the next apply or write has to wait for the commit.
     init(_ status: GroupStatus, hasNextWrite: Bool, _ isTableCurrent: Bool) {
         includesLedgerCommits = status.leads == nil || hasNextWrite || status.awaitsOwnWrite || !isTableCurrent
         includesAppliedEntries = status.isTableAwaited || !status.isRolledForward || status.hasApplyBacklog

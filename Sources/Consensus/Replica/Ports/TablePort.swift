@@ -7,35 +7,36 @@ package import DecreeShardState
 package protocol TablePort: InlineTable {
     /// The size of the table's data at its last checkpoint, which is about the size of a snapshot. 0 before the first checkpoint.
     var byteCount: Int { get }
-    /// Whether an applied entry has recorded which keys the shard serves. This turns true before the `applied` event for that entry
-    /// arrives.
+    /// Whether the table has applied the entry that records which keys the shard serves. This turns true before the `entriesApplied` event
+    /// for that entry arrives.
     var hasKeyRange: Bool { get }
-    /// Applies chosen entries; answered by `applied`.
+    /// Applies chosen entries. The event `entriesApplied` follows.
     func apply(_ entries: [SlottedEntry])
-    /// Runs the queries; answered by `answers`, in the same order. While reads wait behind a long one, the table may apply later entries
-    /// first.
+    /// Runs the queries. The event `readsAnswered` follows, with their outcomes in the same order. A read that waits behind a slow one may
+    /// also see entries that the table was given after it.
     func read(_ queries: [Query], at time: ReadTime)
-    /// Drops the oldest reads that have not begun, until at most `count` are left. Answered by `readsDropped`, if there were any.
+    /// Drops the oldest reads that have not begun, until at most `count` are left. The event `readsDropped` follows if any were dropped.
     func dropReads(keeping count: Int)
-    /// Lets the table skip the long reads up to this number. Each still gets its `longAnswer`, which has no outcome if it was skipped.
+    /// Lets the table skip the long reads, which it runs on other threads and numbers consecutively, up to this number. Each still gets its
+    /// `longReadAnswered` event, which has no outcome if the read was skipped.
     func dropLongReads(through number: UInt64)
-    /// Runs the job on the table's thread, in order with entries and reads; answered by `jobDone`.
+    /// Runs the job on the table's thread, in order with entries and reads. The event `tableJobDone` follows.
     func run(_ job: any TableJob)
-    /// Opens a `RowsView` that includes all entries given so far; answered by `viewOpened`.
+    /// Opens a read-only view of the rows that includes all entries given to the table so far. The event `rowsViewOpened` follows.
     func openView()
-    /// Searches for keys that have expired by `time`, so that the leader can propose their removal; answered by `expiry`. After the first
-    /// call, `expiry` also comes unasked when a key will expire earlier than last reported.
+    /// Searches for keys that have expired by `time`, so that the leader can propose their removal. The event `keyExpiryReported` follows.
+    /// After the first call, the table also sends that event on its own when a key will expire earlier than last reported.
     ///
-    /// Each key is reported once, unless `fromStart` is set. A new ballot needs that, since the previous leader may not have deleted its
-    /// keys. The search finds as many keys as recent writes owe (their debt, see `ExpiryWork`), and one entry's worth more unless
-    /// `onlyDebt` is set.
+    /// Each key is reported only once, unless `includingReported` is set. A new leader sets it, since the previous leader may not have
+    /// deleted the reported keys. The search finds enough keys to keep up with recent writes of TTLs (`KeyRemovalCost`). Unless
+    /// `onlyToKeepUp` is set, it adds as many as one log entry can remove.
     func findExpired(at time: UInt64, fromStart: Bool, onlyDebt: Bool)
-    /// Sets whether `applied` events list the keys that the commands have changed.
+    /// Sets whether `entriesApplied` events list the keys that the commands have changed.
     func reportChanges(_ isWanted: Bool)
-    /// Asks for the hash that the table's rows had at this slot; answered by `rowsHashed`, in the order of the calls.
+    /// Asks for the hash that the table's rows had at this slot. The event `requestedTableHashReady` follows, in the order of the calls.
     func hashRows(at slot: Slot)
-    /// Checks whether rows that a reader has missed were lost to damage. If so, the table reports `tableDamaged`, and answers no later
-    /// read.
+    /// Checks whether rows that should exist, but that a read did not find, were lost through damage to the file. If so, the table reports
+    /// `tableDamaged`, and answers no later read.
     func checkForDamage(_ missing: MissingRows)
 }
 
@@ -45,7 +46,7 @@ extension TablePort {
     package func dropReads(keeping count: Int) {}
     package func dropLongReads(through number: UInt64) {}
 
-    /// Reads as of the log's time.
+    /// Runs the queries without a clock: keys expire as of the newest time in an applied entry.
     package func read(_ queries: [Query]) { read(queries, at: ReadTime()) }
 }
 
@@ -54,8 +55,8 @@ package protocol TableJob: Sendable {
     /// The keys that the job will probably read. The table fetches them first.
     var keys: [Key] { get }
 
-    /// Does the work, and throws only the errors of `rows`. The job must not retain `rows`, or the table's next write would copy all that
-    /// the table has in memory.
+    /// Runs the job. It throws only the errors that reading `rows` throws. The job must not retain `rows`, since the table's next write
+    /// would then have to copy all its in-memory data (copy-on-write).
     func run(on rows: any ReadableRows, _ machine: StateMachine) throws
 }
 

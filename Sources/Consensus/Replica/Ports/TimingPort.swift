@@ -1,14 +1,14 @@
 package import DecreePaxos
 
-/// Time, random numbers and event loop iterations, supplied from outside.
+/// The event loop as a shard sees it: clocks, random numbers, a timer and end-of-iteration callbacks. A simulation can supply its own.
 package protocol TimingPort: Clocks {
     func random() -> UInt64
-    /// Asks for one call of `endIteration()` once the event loop has delivered all input that is ready now. Further requests before that
-    /// change nothing.
+    /// Asks for one call of the shard's `endEventLoopIteration()`, once the event loop has delivered all input that is ready now. Further
+    /// requests before that call change nothing.
     func requestIteration()
-    /// Runs `work` once the other shards of this thread have ended their iterations too.
+    /// Runs `work` at the end of this event loop iteration, after all shards on this thread have run their `endEventLoopIteration()`.
     func afterIterations(_ work: @escaping () -> Void)
-    /// Asks for one call of `woke()` at about `instant`. This replaces the previous request.
+    /// Asks for one call of the shard's `wakeTimerFired()` at about `instant`. This replaces the previous request.
     func wake(at instant: Instant)
 }
 
@@ -16,7 +16,7 @@ extension TimingPort {
     package func afterIterations(_ work: @escaping () -> Void) { work() }
 }
 
-/// A machine's monotonic clock (`now`) and wall clock (`stamp`).
+/// A machine's monotonic clock (`now`) and wall clock (`wallClockStamp`).
 package protocol Clocks: AnyObject {
     var now: Instant { get }
     /// The wall clock.

@@ -2,7 +2,7 @@ import DecreeHashing
 package import DecreePaxos
 package import DecreeRows
 
-/// A command that waits, as `DECREE WAITS` lists it (docs/internals/waiting.md).
+/// A command that is held up, and where and why it waits, as `DECREE WAITS` lists it (docs/internals/waiting.md).
 package struct Wait: Hashable, Sendable {
     package enum Place: String, Sendable {
         case connection, coordinator, leader, log
@@ -26,11 +26,11 @@ package struct Wait: Hashable, Sendable {
     package let reason: Reason
     package let age: TimeSpan
     package var shard: String?
-    /// The command's first key, as it is stored.
+    /// The command's first key in its stored form, which encodes its database number too.
     package var key: Key?
-    /// The node that has sent the command. Only waits at a leader have it.
+    /// The node that has sent the command. Set only if the command waits at the leader.
     package var node: NodeID?
-    /// The connection that has sent the command. Only waits at the client's own node have it.
+    /// The connection that has sent the command. Set only if this node is the one to which the client is connected.
     package var connection: ConnectionID?
 
     package init(_ place: Place, for reason: Reason, age: TimeSpan, key: Key?, connection: ConnectionID? = nil) {
@@ -48,10 +48,10 @@ package struct ConnectionID: CheaplyHashed, Sendable {
 
     package init(rawValue: UInt64) { self.rawValue = rawValue }
 
-    /// Stands for the node itself. Client IDs begin at 1.
+    /// A pseudo-connection for the commands that the node issues itself. The IDs of real clients begin at 1.
     package static let node = ConnectionID(rawValue: 0)
-    /// A pseudo-connection for the queries that go through the log because their keys were locked. They keep their order there, whichever
-    /// connections they came from.
+    /// A pseudo-connection for the reads that are sent through the log because their keys were locked. Sharing one ID keeps them in order,
+    /// whichever connections they came from.
     package static let loggedQueries = ConnectionID(rawValue: .max)
 
     package var hashedBits: UInt64 { rawValue }

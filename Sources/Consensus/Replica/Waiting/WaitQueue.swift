@@ -5,21 +5,24 @@ import DecreeShardState
 
 /// The commands that a leader has received and must not propose yet (docs/internals/waiting.md).
 ///
-/// A script that runs, or that has found its keys locked, *claims* its keys. Later commands that would change or lock them wait behind it.
-/// So do writes of keys whose copy to another shard has to catch up, and each command whose predecessor in its session waits. All other
-/// commands pass. A *budgeted* script runs on the table's thread within a budget of steps, and a *slow* one on a thread of its own.
+/// A script that runs, or that has found its keys locked, *claims* its keys: later commands that would change or lock them wait here until
+/// it is done. Writes also wait while a copy of their keys to another shard catches up, and so does each command whose predecessor in its
+/// session waits. A script first runs on the table's thread, within an instruction limit. If it exceeds that, it is *slow*, and runs again
+/// on a separate thread.
 ///
-/// Claims only ensure progress. Safety rests on the conditions of a script's effects, and a new leader knows nothing of this queue.
+/// Claims only keep scripts from being retried for ever. Safety does not need them: a script's writes are applied only if the rows that it
+/// has read are unchanged. A new leader knows nothing of this queue.
 final class WaitQueue {
     enum State: Equatable {
         /// The command waits for this reason, and leaves the queue as soon as the reason is gone.
         case blocked(Wait.Reason)
-        /// A slow script waits for the script thread. It claims no keys until it runs.
+        /// The script is too slow for the table's thread, and waits for the slow-script thread. It holds up no writes to its keys until it
+        /// runs.
         case awaitsThread
-        /// A script has found keys that are locked in the log, and waits for those locks to end.
+        /// The script has found its keys locked by a transaction across shards or a long command, and waits for those locks to end.
         case awaitsLocks
-        /// A script is about to try again, and keeps its claim. A budgeted script is back in the `ProposalQueue`, and a slow one waits for
-        /// its thread.
+        /// The script is about to run again, and still holds up writes to its keys. It is back in the `ProposalQueue`, or waits for the
+        /// slow-script thread.
         case retrying
         case running
 
@@ -40,22 +43,23 @@ final class WaitQueue {
         let summary: ProposalSummary
         let waitingSince: Instant
         fileprivate(set) var state: State
-        /// Whether the script has exceeded its budget on the table's thread, and so has to run on the thread for slow scripts.
+        /// Whether the script has exceeded its instruction limit on the table's thread, and so has to run on the thread for slow scripts.
         var isSlow: Bool = false
-        /// Whether the script claims all keys and stops the log's time while it runs. It does after a conflict that its ordinary claim
-        /// could not prevent, as when a key expires during its run.
+        /// Whether the script holds up all writes while it runs, and all entries that would expire keys. This is the fallback after a run
+        /// has failed although its own keys were protected, as when one of them expired meanwhile.
         var isExclusive: Bool = false
-        /// Whether the script may read from a `RowsView`. False once a view has failed: the script then reads through the table's thread,
-        /// which will hit any fault of the file too, and report it.
+        /// Whether the script may read the table's file directly, through a `RowsView`. False once that has failed. The script then reads
+        /// through the table's thread, which reports the fault if the file is damaged.
         var mayUseView = true
-        /// The time beyond its limit that the script's latest run has earned by working through stored data.
+        /// The extension of the time limit for the script's latest run. A run earns it by reading stored data, which an endless loop does
+        /// not do.
         var overtime: ScriptOvertime?
-        /// Whether the running script is past its time limit, and continues on earned overtime. The writes behind it do not give up waiting
-        /// meanwhile.
+        /// Whether the running script has passed its usual time limit, and continues on `timeLimitExtension`. The writes that wait behind
+        /// it do not time out meanwhile.
         var isInOvertime = false
         /// When the script first found its keys locked.
         fileprivate(set) var lockedSince: Instant?
-        /// When the command's node is next told that the command still waits, so that the node does not send it again.
+        /// When the node that sent the command is next told that it still waits, so that the node does not send it again.
         fileprivate var nextAnnouncementAt: Instant
 
         fileprivate init(_ proposal: Proposal, _ summary: ProposalSummary, _ state: State, at now: Instant) {
@@ -68,11 +72,11 @@ final class WaitQueue {
         }
     }
 
-    /// The union of the keys that scripts have claimed.
+    /// The keys that running or waiting scripts have reserved (claimed). Other commands that would change or lock them have to wait.
     private struct Claims {
         var keys = ReadWriteSet()
-        /// Whether all new locks have to wait, because a script that lists keys waits for every lock to end. Such a script does not hold
-        /// writes back meanwhile, since its wait for a long command may take minutes.
+        /// Whether all new locks have to wait. This is so while a script that uses the whole database, as with `KEYS`, waits for every
+        /// existing lock to end. Writes are not held up meanwhile, since a long command can keep that script waiting for minutes.
         var blocksAllNewLocks: Bool = false
 
         mutating func add(_ waiter: Waiter) {
@@ -84,31 +88,32 @@ final class WaitQueue {
         }
     }
 
-    /// Deadlines are checked this often.
+    /// How often the waiting commands are checked for timeouts.
     private static let tickInterval: TimeSpan = .milliseconds(50)
-    /// How often a node is told that its command still waits. This is well below the second of silence after which the node would send it
-    /// again.
+    /// How often a node is told that its command still waits. The node sends a command again after a second without news, so this is well
+    /// below that.
     private static let announcementInterval: TimeSpan = .milliseconds(400)
 
     private let timing: any TimingPort
-    /// How long a write waits for scripts at most. It goes ahead after that, so that it is answered within its client's timeout.
+    /// The longest that a write waits behind scripts that use its keys. It is then proposed anyway, so that it is answered before the
+    /// request times out.
     private let waitForScriptsMax: TimeSpan
     /// The waiting commands, oldest first.
     private(set) var waiters: [Waiter] = []
     /// The waiters by their IDs. The leader's own commands are missing here, since they have no session and so no ID.
     private var waitersByID: [CommandID: Waiter] = [:]
     private var claims = Claims()
-    /// The scripts that locks have held up, directly or behind other scripts. Until such a script has run, later locks on its keys have to
-    /// wait, even if the script has left this queue. Otherwise each script of a pipeline could run into a new transaction.
+    /// The scripts that locked keys have held up, directly or behind other scripts. New locks on such a script's keys have to wait until it
+    /// has run, even if it has left this queue. Otherwise new transactions could lock the keys again ahead of each script of a pipeline.
     private var scriptsDelayedByLocks: [CommandID: ProposalSummary] = [:]
     private(set) var runningScript: Waiter?
-    /// The key ranges whose writes wait, so that their copy to another shard can catch up.
+    /// The key ranges that a split or merge is copying to another shard, and whose writes wait so that the copy can catch up.
     private var throttledRanges: [KeyBounds] = []
     /// Whether a waiter may have become ready, so that `takeReady` has to check them all again.
     private var mayHaveReadyWaiters: Bool = false
     private(set) var byteCount: Int = 0
     private(set) var procedureCount: Int = 0
-    /// The next moment at which `takeTick` returns true.
+    /// When the waiting commands are next checked for timeouts (`takeDueTimeoutCheck`).
     private(set) var deadline: Instant = .distantFuture
 
     /// Tells whether a transaction already has locks in this shard. Its further requests must not wait for a script, since the script may
@@ -126,7 +131,7 @@ final class WaitQueue {
 
     subscript(id: CommandID) -> Waiter? { waitersByID.isEmpty ? nil : waitersByID[id] }
 
-    // MARK: Entering
+    // MARK: Deciding which commands have to wait
 
     /// Adds the proposal to this queue if it has to wait. Returns whether it does.
     func hold(_ proposal: inout Proposal) -> Bool {
@@ -137,21 +142,22 @@ final class WaitQueue {
         return true
     }
 
-    /// Adds an already queued proposal to this queue if its predecessor has begun to wait since. Returns whether the proposal has to wait.
+    /// Adds a proposal from the `ProposalQueue` to this queue if its predecessor in its session has meanwhile begun to wait. Returns
+    /// whether the proposal has to wait.
     func holdIfPredecessorWaits(_ proposal: inout Proposal) -> Bool {
         guard !waitersByID.isEmpty, hasWaitingPredecessor(proposal, proposal.summarize()) else { return false }
         guard let known = waitersByID[proposal.id] else {
             insert(&proposal, .blocked(.earlierCommand))
             return true
         }
-        // This script was about to retry after locks, but its predecessor has been sent again, and waits. `LogTail` has left both out, so
-        // the script has to wait behind its predecessor.
+        // This script was about to be retried, but its predecessor has been sent again and now waits. The table's thread has therefore
+        // skipped the script, which has to wait behind that predecessor.
         if known.state == .retrying, !known.isSlow { set(.blocked(.earlierCommand), of: known) }
         return true
     }
 
-    /// Makes a script wait in `state`, after an attempt to run it gave no result. The keys that the attempt has used, `met`, join its read
-    /// and write set.
+    /// Makes a script wait in `state`, after an attempt to run it could not finish. The keys that the attempt has used, `usedKeys`, are
+    /// added to the script's read and write set.
     func hold(script proposal: inout Proposal, _ state: State, met: ReadWriteSet) {
         let known: Waiter? = waitersByID[proposal.id]
         // Ignore a duplicate of the script that is running.
@@ -159,7 +165,7 @@ final class WaitQueue {
         let waiter: Waiter = known ?? insert(&proposal, state)
         waiter.summary.readWriteSet.formUnion(met)
         waiter.isSlow = waiter.isSlow || state == .awaitsThread
-        // A script that has waited for locks keeps its claim until it has the thread.
+        // A script that was already waiting, as for locks, keeps holding up writes to its keys while it waits for the slow-script thread.
         set(known != nil && state == .awaitsThread ? .retrying : state, of: waiter)
     }
 
@@ -189,7 +195,8 @@ final class WaitQueue {
     /// Returns why the proposal has to wait, or nil if it may be proposed.
     private func waitReason(of proposal: Proposal, _ summary: ProposalSummary) -> Wait.Reason? {
         if runningScript?.isExclusive == true, proposal.call != nil || SessionCommand.needsTime(proposal.command) { return .script }
-        // The leader's own commands wait only if they remove expired keys while a script lists keys: the list would change under it.
+        // A command of the leader itself has no session. It waits only if it removes expired keys while a running script uses the whole
+        // database, as with `KEYS`, since that would change what the script has read.
         guard proposal.session != .none else {
             return runningScript?.summary.readWriteSet.usesWholeDatabase == true && summary.readWriteSet != ReadWriteSet() ? .script : nil
         }
@@ -200,8 +207,8 @@ final class WaitQueue {
         return request.isLock && !hasLocks(request.id) && blocksNewLocks(summary.readWriteSet, since: summary.waitsSince) ? .script : nil
     }
 
-    /// Whether the command has waited for scripts as long as it has to. A write also waits through a script's overtime. A request for locks
-    /// does not, since its transaction holds up other shards.
+    /// Whether the command has waited behind scripts for `waitBehindScriptsMax`, and so goes ahead. A write keeps waiting while the running
+    /// script is on an extended time limit. A transaction's request for locks does not, since the transaction holds up other shards.
     private func hasWaitedLongEnough(_ summary: ProposalSummary) -> Bool {
         guard let since = summary.waitsSince, timing.now - since >= waitForScriptsMax else { return false }
         return summary.lockRequest != nil || runningScript?.isInOvertime != true
@@ -209,7 +216,8 @@ final class WaitQueue {
 
     private func isThrottled(_ key: Key) -> Bool { throttledRanges.contains { $0.contains(key) } }
 
-    /// Returns the keys of a budgeted script's entry if it conflicts with the running slow script, and nil otherwise.
+    /// Checks the entry of a script that ran on the table's thread against the script that is running on the slow-script thread. Returns
+    /// the entry's keys if the two conflict, and nil otherwise.
     func keysConflictingWithRunningScript(of entry: [UInt8]) -> ReadWriteSet? {
         guard let script = runningScript else { return nil }
         let used: ReadWriteSet = ProposalSummary(entry).readWriteSet
@@ -222,7 +230,7 @@ final class WaitQueue {
             || scriptsDelayedByLocks.values.contains { $0.waitsSince ?? .zero <= since ?? .distantFuture && $0.readWriteSet.overlaps(keys) }
     }
 
-    // MARK: Scripts
+    // MARK: Tracking waiting and running scripts
 
     func set(_ state: State, of waiter: Waiter) {
         invariant(state != .running || runningScript == nil, "one slow script runs at a time")
@@ -237,13 +245,14 @@ final class WaitQueue {
         if state.claimsKeys { claims.add(waiter) }
     }
 
-    /// Adds keys to the running script's claim.
+    /// Makes later writes to these keys wait for the running script too.
     func claim(_ readWriteSet: ReadWriteSet) {
         runningScript?.summary.readWriteSet.formUnion(readWriteSet)
         claims.keys.formUnion(readWriteSet)
     }
 
-    /// Removes a script that has got its entry or its answer. If the script was sent twice, `waiter` says which copy is meant.
+    /// Removes a script that is done: its writes are ready to be proposed, or it has been answered. If the script was sent twice, `waiter`
+    /// says which copy is meant.
     func remove(script id: CommandID, _ waiter: Waiter? = nil) {
         if !scriptsDelayedByLocks.isEmpty, scriptsDelayedByLocks.removeValue(forKey: id) != nil { mayHaveReadyWaiters = true }
         guard let waiter = waiter ?? self[id], let index = waiters.firstIndex(where: { $0 === waiter }) else { return }
@@ -258,9 +267,9 @@ final class WaitQueue {
         adjustTotals(for: waiter, by: -1)
     }
 
-    // MARK: Leaving
+    // MARK: Releasing waiting commands
 
-    /// Makes writes to these key ranges wait from now on. They replace the ranges of the last call.
+    /// Makes writes to these key ranges wait from now on, and releases those that waited for other ranges.
     func throttleWrites(_ ranges: [KeyBounds]) {
         guard ranges != throttledRanges else { return }
         throttledRanges = ranges
@@ -273,7 +282,7 @@ final class WaitQueue {
         while exchange(&mayHaveReadyWaiters, with: false) {
             claims = Claims()
             if let script = runningScript { claims.add(script) }
-            // A waiter yields only to the claims of earlier ones, and to the running script.
+            // Collect the scripts' claimed keys anew, oldest first. So a command waits only for older scripts, and for the running one.
             var staying: [Waiter] = []
             for waiter in waiters {
                 if case .blocked = waiter.state {
@@ -287,14 +296,16 @@ final class WaitQueue {
                 if waiter.state.claimsKeys { claims.add(waiter) }
                 staying.append(waiter)
             }
-            // Go round again if some have left: a command may stand before its predecessor in `waiters`, and be ready only now.
+            // Repeat if some commands were released. A command can stand before its session's predecessor in `waiters`, and so be ready
+            // only now.
             mayHaveReadyWaiters = staying.count < waiters.count && !staying.isEmpty
             waiters = staying
         }
         return ready
     }
 
-    /// Returns true once in each `tickInterval` while commands wait, and schedules the next tick. The caller then checks deadlines.
+    /// Returns true once in each `timeoutCheckInterval` while commands wait, and schedules the next check. The caller then checks for
+    /// timeouts.
     func takeTick() -> Bool {
         guard deadline != .distantFuture, timing.now >= deadline else { return false }
         deadline = waiters.isEmpty ? .distantFuture : timing.now + Self.tickInterval
@@ -302,7 +313,7 @@ final class WaitQueue {
         return true
     }
 
-    /// Returns the commands whose nodes are due to be told that they still wait, and schedules the next such notice.
+    /// Returns the commands whose sending nodes are due for a notice that the command still waits, and schedules the next such notices.
     func takeAnnouncements() -> [Proposal] {
         let now: Instant = timing.now
         let due: [Waiter] = waiters.filter { $0.nextAnnouncementAt <= now && $0.proposal.session != .none }
@@ -310,7 +321,8 @@ final class WaitQueue {
         return due.map(\.proposal)
     }
 
-    /// Empties the queue, and returns its proposals. Budgeted scripts that are retrying are left out, since `ProposalQueue` has them too.
+    /// Empties the queue, and returns its proposals. Scripts that are being retried on the table's thread are left out, since they are in
+    /// the `ProposalQueue` too, which returns them.
     func removeAll() -> [Proposal] {
         let removed: [Waiter] = exchange(&waiters, with: [])
         for waiter in removed { unregister(waiter) }

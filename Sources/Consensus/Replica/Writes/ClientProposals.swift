@@ -3,9 +3,9 @@ import DecreeRows
 import DecreeShardState
 import DecreeSharding
 
-/// Takes the writes and procedures that the clients of all nodes propose to this replica, and sends back their outcomes.
+/// Receives the writes and scripts that any node sends to this replica, passes them on to be proposed, and sends back their outcomes.
 final class ClientProposals {
-    /// Runs the procedures. It is created when the first one arrives, and is nil until then.
+    /// Runs procedures, such as scripts. It is nil until the first one arrives.
     private(set) var procedures: Procedures?
     private let node: NodeID
     private let requestTimeout: TimeSpan
@@ -28,10 +28,11 @@ final class ClientProposals {
         self.loopback = loopback
     }
 
-    // MARK: Proposals
+    // MARK: Receiving commands from the nodes
 
-    /// Passes a client's command on to the replica, or refuses it. With `holdsScripts`, a procedure is refused, and its node sends it again
-    /// later. `barredKeys` are about to move to another shard, and must get no new locks.
+    /// Passes a client's command on to the replica, or refuses it. If `refusesScripts` is true, a script is refused for now, and its node
+    /// sends it again later. A transaction's new locks on `keysAboutToMove` are refused, since those keys are about to move to another
+    /// shard.
     func receiveProposal(
         from origin: NodeID, session: SessionID, sequence: UInt64, previous: UInt64, command: [UInt8],
         holdsScripts: @autoclosure () -> Bool, barredKeys: @autoclosure () -> [KeyBounds]
@@ -51,7 +52,8 @@ final class ClientProposals {
         }
     }
 
-    /// Checks the deadlines of waiting commands, tells their nodes that they still wait, and lets those proceed whose wait has ended.
+    /// Checks the commands in the leader's wait queue for timeouts, tells their nodes that they still wait, and releases those that are
+    /// ready.
     func advanceWaits() {
         if replica.proposals.waiting.takeTick() {
             procedures?.checkDeadlines()
@@ -63,9 +65,9 @@ final class ClientProposals {
         procedures?.runNext()
     }
 
-    /// Whether to refuse a transaction's first locks in this shard, because a key move or a script waits for those keys. Otherwise a stream
-    /// of transactions could keep the keys locked for ever. From feature level 4 on, a lock request waits behind the script instead. A
-    /// prepare is still refused, since its wait would stall the transaction's other participants.
+    /// Whether to refuse the first locks that a transaction across shards wants here, because a key move or a script waits for those keys.
+    /// Otherwise a stream of transactions could keep the keys locked for ever. From feature level 4 on, a plain lock request queues behind
+    /// the script instead. A two-phase prepare is still refused, since its wait would stall the transaction's other shards.
     private func refusesLocks(of command: [UInt8], barredKeys: () -> [KeyBounds]) -> Bool {
         guard SessionCommand.takesLocks(command), replica.proposals.waiting.count > 0 || !barredKeys().isEmpty,
             case .twoPhase(let step)? = try? SessionCommand(bytes: command).mutation, step.id.flatMap(transactions.state) == nil
@@ -83,11 +85,11 @@ final class ClientProposals {
         return procedures
     }
 
-    // MARK: Outcomes
+    // MARK: Sending outcomes back to the nodes
 
     func sendOutcome(_ command: AppliedCommand, isLeader: Bool) {
         procedures?.commandWasApplied(command)
-        // A command of this node is answered with the outcome of its own table. Only the leader answers other nodes.
+        // Every replica applies the command, but only two answer it: the replica on the sending node, from its own table, and the leader.
         let origin = NodeID(rawValue: command.session.node)
         guard command.session != .none, isLeader || origin == node else { return }
         loopback.send(.outcome(session: command.session, sequence: command.sequence, command.outcome), to: origin)

@@ -2,8 +2,8 @@ package import DecreePaxos
 import DecreeShardState
 
 extension Entry {
-    /// The number of commands in this entry, or 1 if it is no command entry. Limits on work and memory count commands, since several may
-    /// share an entry.
+    /// The number of commands in this entry, or 1 for another kind of entry, such as a configuration. Several commands can share an entry,
+    /// so limits on processing time and memory count commands instead of entries.
     package var commandCount: Int { if case .command(let bytes) = content { SessionCommand.commandCount(in: bytes) } else { 1 } }
 }
 

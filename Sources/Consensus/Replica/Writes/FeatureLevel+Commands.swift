@@ -4,13 +4,13 @@ import DecreeRows
 package import DecreeShardState
 
 extension FeatureLevel {
-    /// The largest command that is allowed below feature level 3. Release 0.2.0 takes 8 MiB by an estimate that leaves out some fields, so
-    /// this limit has a margin for those.
+    /// The largest command that is allowed below feature level 3. Release 0.2.0 accepts commands of 8 MiB, but its count leaves out some
+    /// fields. The extra MiB covers those, so that every command which it accepts is still allowed.
     private static let legacyCommandBytesMax = 9 << 20
 
-    /// The lowest feature level at which every replica handles the command correctly. A key outside the first database needs level 2, since
-    /// release 0.1.0 does not count such keys. An escaped key, a long first key or a very large command needs level 3, since release 0.2.0
-    /// lists an escaped key with its escape, and can't read those entries.
+    /// The lowest feature level at which every replica handles the command correctly. A key outside database 0 needs level 2, since release
+    /// 0.1.0 does not count such keys. Level 3 is needed for a key that is stored with an escape suffix, which release 0.2.0 would show to
+    /// clients. It is also needed for a very large command or a very long first key, which that release can't decode.
     package init(neededFor command: Command) {
         let keys = command.keys.all
         self = FeatureLevel(rawValue: command.neededLevel)

@@ -9,13 +9,14 @@ struct Proposal {
     let session: SessionID
     let sequence: UInt64
     var command: [UInt8]
-    /// The procedure that has to run before this proposal can get a slot; nil for a plain command, and after the run. While it is set,
-    /// nothing behind it in the queue is proposed.
+    /// The procedure, such as a script, that has to run before this proposal can get a slot. Nil for a plain command, and after the run.
+    /// While it is set, nothing behind this proposal in the queue is proposed.
     var call: ProcedureCall?
-    /// The number by which `LogTail` knows this proposal, ascending in the log's order. 0 if `LogTail` has not been given the proposal.
+    /// The proposal's number in `LogTail`, which lets scripts see the effects of proposals that are not applied yet. The numbers ascend in
+    /// the log's order. 0 if the proposal has not been passed to `LogTail`.
     var number: UInt64 = 0
-    /// The decoded keys of the command, cached by `summarize`. It is usually nil, since a leader decodes commands only while some command
-    /// waits.
+    /// The command's decoded keys, cached by `summarize`. It is usually nil, since the leader needs the keys only to find conflicts while
+    /// some command is held back.
     var summary: ProposalSummary?
 
     var id: CommandID { CommandID(session: session, sequence: sequence) }
@@ -34,15 +35,17 @@ final class ProposalSummary {
     private(set) var previousSequence: UInt64 = 0
     private(set) var namedKeys: [Key] = []
     private(set) var locksWholeDatabase: Bool = false
-    /// The keys that the command reads and writes; empty if it can't change or lock a row. For a script, the set grows by the keys that its
-    /// runs use.
+    /// The keys that the command reads and writes. It is empty if the command can't change or lock a row. For a script it starts with the
+    /// declared keys, and each attempt to run the script adds the keys that it has used.
     var readWriteSet = ReadWriteSet()
-    /// Set if the command takes locks for a transaction across shards. `isLock` is true for a lock request, and false for a prepare.
+    /// Set if the command takes locks for a transaction across shards. `isLock` is true if it only locks, and false for a two-phase
+    /// prepare.
     private(set) var lockRequest: (id: TransactionID, isLock: Bool)?
-    /// The rows that a slow script's effects will write, so that the next script can read them before they are applied. A nil row is a
-    /// deleted key.
+    /// The rows that a script from the slow-script thread has written, so that the next script can read them before the table has applied
+    /// them. A nil row is a deleted key.
     var writtenRows: [Key: FoundRow?] = [:]
-    /// When the command first had to wait. If it has to wait again, this time keeps its position in the queue.
+    /// When the command first entered the wait queue, which is ordered by this time. So a command that has to wait again keeps its
+    /// position.
     var waitsSince: Instant?
 
     init(writingAllKeysAfter previous: UInt64) {

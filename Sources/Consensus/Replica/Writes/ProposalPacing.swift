@@ -2,15 +2,14 @@ package import DecreePaxos
 
 /// Decides when a leader proposes its queued commands, from the round trips to its peers.
 ///
-/// If a quorum is near, the leader has one batch in flight at a time. A round is so short there that batches would otherwise be small, and
-/// each batch costs every replica an event loop iteration, a commit and a message, whatever it holds. If the quorum is far away, that rule
-/// would make a command wait for another batch's round trip. So batches then follow one another as fast as the leader's own ledger takes
-/// them.
+/// If the round trip to a quorum is short, the leader keeps only one batch in flight. Batches would otherwise be tiny, and each one costs
+/// every replica an event loop iteration, a commit and a message. If the round trip is long, that rule would make a command wait for the
+/// previous batch's round trip. So batches then follow one another as fast as the leader's own ledger commits them.
 package struct ProposalPacing: Hashable {
-    /// A peer is near if its round trip is shorter than this.
+    /// A peer counts as nearby if its round trip is shorter than this.
     package static let nearRoundTripMax = TimeSpan.milliseconds(3)
-    /// The most commands in one batch while the quorum is near. More would save next to nothing, and would delay the messages of other
-    /// shards.
+    /// The most commands in one batch while the round trip to the quorum is short. Larger batches would hardly raise throughput, and would
+    /// delay the messages of other shards.
     package static let nearBatchCommandsMax = 512
     /// Each peer's shortest recent round trip. The shortest one measures the distance, since longer ones include time in queues.
     private var roundTrips: [RoundTrip] = []
@@ -21,7 +20,7 @@ package struct ProposalPacing: Hashable {
         var sampleCount = 0
     }
 
-    /// After this many samples the shortest round trip is measured again, so that a peer that has moved away is noticed.
+    /// After this many samples, a peer's shortest round trip is forgotten and measured again, so that a lasting rise in latency is noticed.
     private static let samplesMax = 200
 
     package init() {}
@@ -29,7 +28,7 @@ package struct ProposalPacing: Hashable {
     /// The round trip to the nearest peer, which is a lower bound for the round trip to a quorum.
     var shortestRoundTrip: TimeSpan { roundTrips.lazy.map(\.shortest).min() ?? .zero }
 
-    /// The part of a round trip that the distance to this peer does not explain.
+    /// How much of the round trip `span` was spent in queues: its excess over the shortest recent round trip to this peer.
     package func queueingTime(in span: TimeSpan, to node: NodeID) -> TimeSpan {
         span - (roundTrips.first { $0.node == node }?.shortest ?? span)
     }
@@ -44,7 +43,8 @@ package struct ProposalPacing: Hashable {
         roundTrips[index].sampleCount += 1
     }
 
-    /// Whether at least `count` of these peers are near. The caller passes only peers that have answered recently.
+    /// Whether at least `count` of these peers have a round trip below `nearbyPeerRoundTripMax`. The caller passes only peers that have
+    /// answered recently.
     package func areNear(_ peers: [NodeID], atLeast count: Int) -> Bool {
         roundTrips.count { $0.shortest < Self.nearRoundTripMax && peers.contains($0.node) } >= count
     }

@@ -12,7 +12,8 @@ final class ProposalQueue {
     enum Resolution {
         /// The procedure has run, and this entry with its effects replaces it.
         case entry([UInt8])
-        /// The procedure moves to `waiting`, and so do the commands that must follow it. `met` holds the keys that its run has used.
+        /// The procedure moves to the wait queue, and so do the commands that must follow it. `met` holds the keys that its attempted run
+        /// has used.
         case waits(WaitQueue.State, met: ReadWriteSet = ReadWriteSet())
         /// The procedure has not run, and stays in the queue.
         case unresolved
@@ -21,10 +22,10 @@ final class ProposalQueue {
     let waiting: WaitQueue
     /// The proposals that have slots, and whose entries the table has not been given yet.
     private var proposed: Deque<(slot: Slot, proposal: Proposal)> = []
-    /// The batch that `takeBatch` has returned last, until `assignSlots` moves it to `proposed`.
+    /// The batch that `takeBatch` has returned last, until `assignSlots` moves it to `proposalsWithSlots`.
     private var batchAwaitingSlots: [Proposal] = []
     private var queued: Deque<Proposal> = []
-    /// Writes the current time into a command whose wait has ended, before the command is queued.
+    /// Writes the current time into a command that leaves the wait queue, so that the wait does not use up its TTL.
     var renewTime: (inout [UInt8]) -> Void = { _ in }
     private var lastNumber: UInt64 = 0
     private var queuedByteCount: Int = 0
@@ -38,11 +39,11 @@ final class ProposalQueue {
     var byteCount: Int { queuedByteCount + waiting.byteCount }
     var procedureCount: Int { queuedProcedureCount + waiting.procedureCount }
 
-    /// Whether the first queued command can be proposed. Waiting commands and procedures that have not run do not count, since another
-    /// iteration of the event loop would not advance them.
+    /// Whether the first queued command can be proposed now. A procedure that has not run yet does not count, nor does a command in the
+    /// wait queue. Callers schedule an event loop iteration while this is true, and for those commands the loop would only spin.
     var hasProposableCommand: Bool { !queued.isEmpty && queued[0].call == nil }
 
-    /// Whether a `Mutation.step` for the deferred commands is queued.
+    /// Whether a `Mutation.step`, the entry that continues unfinished long commands, is queued.
     var hasQueuedStep: Bool {
         queued.contains {
             guard $0.session == .none, case .step? = try? SessionCommand(bytes: $0.command).mutation else { return false }
@@ -55,8 +56,8 @@ final class ProposalQueue {
         if !waiting.hold(&proposal) { append(proposal) }
     }
 
-    /// Adds a command of the leader itself, which has no session and is lost with the leadership. Unlike clients' writes, it never waits
-    /// for a split's copy, since reads may be waiting for the time that it logs.
+    /// Adds a command of the leader itself, which has no session and is dropped if the leadership ends. Unlike clients' writes, it is not
+    /// held back while a split copies keys, since reads may be waiting for it to put the current time into the log.
     func addLeaderCommand(_ command: [UInt8], of leader: NodeID) {
         add(Proposal(origin: leader, session: .none, sequence: 0, command: command))
     }
@@ -79,16 +80,16 @@ final class ProposalQueue {
         }
     }
 
-    /// Writes `time` into the last queued command if that is the leader's own and carries a time, which saves another entry. Returns
-    /// whether it did.
+    /// Overwrites the time in the last queued command, if that is the leader's own and carries one. This saves a separate entry for the new
+    /// time. Returns whether it did.
     func updateTimeOfLast(to time: UInt64) -> Bool {
         guard let last = queued.last, last.session == .none, SessionCommand.needsTime(last.command) else { return false }
         SessionCommand.write(time: time, into: &queued[queued.count - 1].command)
         return true
     }
 
-    /// Removes and returns the commands for the next batch. The last one may exceed `commandCapacity` and `byteCapacity`. The caller has to
-    /// propose them, and then to call `assignSlots`.
+    /// Removes and returns the commands for the next batch. It stops once `commandCapacity` or `byteCapacity` is reached, so the last
+    /// command can overshoot them. The caller has to propose the commands, and then call `assignSlots`.
     func takeBatch(atMost countMax: Int, commandCapacity: Int, byteCapacity: Int) -> [[UInt8]] {
         invariant(batchAwaitingSlots.isEmpty, "the last batch has got its slots")
         var commands: [[UInt8]] = []
@@ -107,7 +108,7 @@ final class ProposalQueue {
         return commands
     }
 
-    /// The nodes whose clients wait for the commands that were taken last.
+    /// The nodes that have sent the commands of the batch that `takeBatch` has returned last.
     var batchOrigins: [NodeID] {
         var nodes: [NodeID] = []
         for proposal in batchAwaitingSlots where !nodes.contains(proposal.origin) { nodes.append(proposal.origin) }
@@ -131,13 +132,15 @@ final class ProposalQueue {
         return exchange(&queued, with: []) + waiting.removeAll()
     }
 
-    // MARK: Budgeted scripts
+    // MARK: Scripts that run on the table's thread
 
-    /// The `LogTail` number of the oldest proposal. Nil if there is no proposal, or if `LogTail` has not been given it.
+    /// The oldest proposal's number in `LogTail`, which shows scripts the effects of unapplied proposals. Nil if there is no proposal, or
+    /// if the oldest has not been passed to `LogTail`.
     var firstLogTailNumber: UInt64? { (proposed.first?.proposal.number ?? queued.first?.number).flatMap { $0 == 0 ? nil : $0 } }
 
-    /// Numbers and returns the proposals that `LogTail` has not been given, up to the last of the first `proceduresMax` procedures. With
-    /// `all`, `LogTail` starts empty, so proposals that already have a number are included.
+    /// Numbers and returns the proposals to pass to `LogTail`, which shows scripts the effects of unapplied proposals. It stops at the last
+    /// queued procedure, or after `proceduresMax` of them. Proposals that were passed before are left out, unless `renumberingAll` is set
+    /// because `LogTail` starts empty.
     func numberForLogTail(all: Bool, proceduresMax: Int) -> [Proposal] {
         guard let last = queued.indices.lazy.filter({ self.queued[$0].call != nil }).prefix(proceduresMax).max() else { return [] }
         var numbered: [Proposal] = []
@@ -153,8 +156,8 @@ final class ProposalQueue {
         return numbered
     }
 
-    /// Asks `resolution` what happens to each queued procedure, in order, and rebuilds the queue accordingly. `LogTail` has processed the
-    /// proposals only up to the number `reached`, so later ones lose their numbers.
+    /// Rebuilds the queue after the table's thread has tried to run its procedures. `resolution` returns the result for each one, in order.
+    /// That thread got only as far as the proposal numbered `processedUpTo`, so later ones lose their numbers and are passed to it again.
     func resolveProcedures(reached: UInt64, _ resolution: (Proposal, ProcedureCall) -> Resolution) {
         guard let start = queued.firstIndex(where: { $0.call != nil }) else { return }
         let rest: [Proposal] = Array(queued[start...])
@@ -178,8 +181,9 @@ final class ProposalQueue {
         admitWaiters()
     }
 
-    /// Moves other sessions' commands ahead of the procedures that the last job had no time for. Those procedures still run next. A lock
-    /// request does not overtake a script that has already waited, since a stream of transactions could then keep the script from running.
+    /// Lets other sessions' commands overtake the procedures that the table's thread has not reached in its last run. Those procedures
+    /// still run next. A lock request does not overtake a script that has already waited, since a stream of transactions could then keep
+    /// the script from running.
     private func moveCommandsAheadOfProcedures(from start: Int) {
         guard let first = queued[start...].firstIndex(where: { $0.call != nil }), queued[first].number == 0 else { return }
         var passing: [Proposal] = []
@@ -194,7 +198,8 @@ final class ProposalQueue {
         if !passing.isEmpty { queued.replaceSubrange(first..., with: passing + passed) }
     }
 
-    /// Lets the scripts that have found their keys locked try again. They keep their claims on those keys meanwhile.
+    /// Retries the scripts that have found their keys locked. Until they have run, later writes and locks on those keys still wait for
+    /// them.
     func retryLockedScripts() {
         for waiter in waiting.waiters where waiter.state == .awaitsLocks {
             waiting.set(.retrying, of: waiter)
@@ -202,9 +207,10 @@ final class ProposalQueue {
         }
     }
 
-    // MARK: Slow scripts
+    // MARK: Scripts that run on the slow-script thread
 
-    /// Whether a queued budgeted script has already waited, and should run before this slow script, which would take its turn.
+    /// Whether a queued script has waited before, and is due to run on the table's thread ahead of `waiter`. The slow script `waiter`
+    /// should then not start yet, since it would make that script wait again.
     func hasScript(before waiter: WaitQueue.Waiter) -> Bool {
         queuedProcedureCount > 0
             && queued.contains { proposal in
@@ -226,13 +232,13 @@ final class ProposalQueue {
         return nil
     }
 
-    /// Whether the table has yet to be given a command that `lastWriter` has returned.
+    /// Whether a proposal that `newestConflictingProposal` has returned is still here, so that the table has not been given it yet.
     func contains(_ writer: ProposalSummary) -> Bool {
         proposed.contains { $0.proposal.summary === writer } || queued.contains { $0.summary === writer }
     }
 
-    /// Replaces a waiting script with the entry `command`, and queues that. The entry of a script that has run goes ahead of the budgeted
-    /// scripts that have not, since those may need its keys. Returns whether it went ahead of any.
+    /// Replaces a waiting script with `command`, the log entry for its result, and queues that. If the script has run, the entry goes ahead
+    /// of the queued scripts that have not, since those may need its keys. Returns whether it went ahead of any.
     func finishScript(_ waiter: WaitQueue.Waiter, with command: [UInt8], _ summary: ProposalSummary?) -> Bool {
         var proposal = Proposal(
             origin: waiter.proposal.origin, session: waiter.proposal.session, sequence: waiter.proposal.sequence, command: command)

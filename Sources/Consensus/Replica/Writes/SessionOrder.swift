@@ -8,16 +8,16 @@ struct SessionOrder {
     private struct Progress {
         var lastProposed: UInt64 = 0
         var lastApplied: UInt64 = 0
-        /// The sequence numbers of commands that have had to wait, and are not applied yet. Later commands overtake them, so `lastProposed`
-        /// and `lastApplied` do not tell whether they are in flight.
+        /// The sequence numbers of commands that were held in the wait queue, and are not applied yet. Later commands overtake them, so
+        /// `lastProposedSequence` and `lastAppliedSequence` do not tell whether they are in flight.
         var overtakenSequences: Set<UInt64> = []
     }
 
     private var ballot: Ballot?
     private var sessions: [Progress] = []
     private var positions: [SessionID: Int] = [:]
-    /// Caches the last lookup in `positions`. Consecutive commands mostly have the same session, and each command looks it up several
-    /// times.
+    /// Caches the last lookup in `progressIndexBySession`. Consecutive commands mostly have the same session, and each command looks it up
+    /// several times.
     private var lastLookup: (session: SessionID, position: Int)?
 
     init(ballot: Ballot? = nil) { self.ballot = ballot }
@@ -27,8 +27,8 @@ struct SessionOrder {
         return lastLookup?.position
     }
 
-    /// Forgets all sessions if the ballot has changed. This precedes the checks of each command, since proposals of an earlier ballot may
-    /// be lost.
+    /// Forgets all sessions if the ballot has changed. Proposals of an earlier ballot may have been lost, so their retries must not be
+    /// taken for duplicates.
     mutating func resetIfBallotChanged(_ ballot: Ballot) { if self.ballot != ballot { self = SessionOrder(ballot: ballot) } }
 
     /// Whether the command has been proposed and not applied yet.
@@ -38,8 +38,8 @@ struct SessionOrder {
             || sessions[index].overtakenSequences.contains(sequence)
     }
 
-    /// Whether the command that names `previous` as its predecessor may be proposed now. It may if it has none (0), or if the predecessor
-    /// was proposed last or is still in flight.
+    /// Whether a command may be proposed now, given the sequence number of its predecessor in the session (0 if it has none). The
+    /// predecessor has to be the command that was proposed last, or still be in flight.
     mutating func mayPropose(after previous: UInt64, in session: SessionID) -> Bool {
         guard previous != 0, let index = position(of: session) else { return previous == 0 }
         return sessions[index].lastProposed == previous || isInFlight(previous, of: session)

@@ -1,20 +1,20 @@
 package import DecreePaxos
 
-/// Adapts the work limit of each `Mutation.step` to the speed of the table and of the log.
+/// Adapts the size of the steps in which a long command is applied (`Mutation.step`) to the speed of the table and of replication.
 ///
-/// Each step costs a round of the log. With a slow disk or a fast processor, a fixed limit would leave the table idle most of the time
-/// while keys stay locked. So a step may keep the table busy for `targetStepTime`, or for as long as the table waits between steps if that
-/// is longer. Other commands wait that long for the log anyway.
+/// Each step is a log entry, and so costs a Paxos round. With a slow disk or a fast processor, steps of a fixed size would leave the table
+/// idle most of the time while keys stay locked. So a step is sized to take `targetStepDuration`, or as long as the table waits between
+/// steps if that is longer. Other commands have to wait that long for replication anyway.
 package struct StepWork {
     private static let targetStepTime: TimeSpan = .milliseconds(12)
     private static let factorMax: Int = 16
-    /// The limit is adjusted after this many steps, or once the table has been busy for this many times `targetStepTime`.
+    /// The size of a step is adjusted after this many steps, or once the table has been busy for this many times `targetStepDuration`.
     private static let stepsPerSample: Int64 = 64
 
     private let baseWorkLimit: UInt16
     private var factor: Int = 1
     private var sample: (since: Instant, stepCount: Int64, busyTime: TimeSpan)?
-    /// Since when the table has been applying entries. Nil while it has applied all that it was given.
+    /// When the table's current stretch of applying entries began. Nil while it has applied all that it was given.
     private var busySince: Instant?
 
     package init(baseWorkLimit: UInt16) { self.baseWorkLimit = baseWorkLimit }
@@ -26,8 +26,8 @@ package struct StepWork {
         if sample == nil { sample = (now, 0, .zero) }
     }
 
-    /// Measures the table's busy time, and halves or doubles the limit at the end of a sample. Time for other entries counts as busy too,
-    /// since a table that is busy with them has no time for larger steps.
+    /// Adds up the table's busy time. After enough steps, it halves the size of a step if they took too long, and doubles it if they took
+    /// at most half the target. Time spent on other entries counts too, since a table that is busy with them has no time for larger steps.
     package mutating func tableApplied(stepCount: Int, hasMore: Bool, at now: Instant) {
         guard let since = busySince, var next = sample else { return }
         busySince = hasMore ? now : nil
@@ -44,6 +44,6 @@ package struct StepWork {
         sample = (now, 0, .zero)
     }
 
-    /// Returns to the base limit, since the next deferred command may take longer for the same amount of work.
+    /// Returns to the base size of a step, since the next long command may take more time for each unit of work.
     package mutating func reset() { self = StepWork(baseWorkLimit: baseWorkLimit) }
 }
