@@ -98,10 +98,10 @@ final class MeasuredReplica {
         let executor = InlineExecutor()
         var limits = StorageLimits()
         // What is applied goes into the file within a run, in batches as under load.
-        limits.unwrittenEntriesMax = 4096
+        limits.entriesPerBatchMax = 4096
         return try ReplicaDirectory(nodeDirectory: nodeDirectory, owner: owner).open(
             ledgerExecutor: executor, tableExecutor: executor, writerExecutor: executor, snapshotExecutor: executor, handlers: handlers,
-            environment: .operatingSystem(limits: limits), random: { 0xABC })
+            environment: .onRealFileSystem(limits: limits), random: { 0xABC })
     }
 
     private static func close(_ replica: OpenReplica) {
@@ -113,7 +113,7 @@ final class MeasuredReplica {
     /// Counts are of what went well.
     private static let handlers = StorageHandlers(
         onCompletion: { event in
-            guard case .answers(let answers) = event else { return }
+            guard case .readsAnswered(let answers) = event else { return }
             for answer in answers {
                 switch answer {
                 case .value(.some): break
@@ -121,5 +121,5 @@ final class MeasuredReplica {
                 default: fatalError("a key lacks its value or its fields: \(answer)")
                 }
             }
-        }, onFailure: { fatalError("\($0)") }, onStall: { fatalError("\($0)") }, onNotice: { fatalError($0) })
+        }, onFailure: { fatalError("\($0)") }, onStall: { fatalError("\($0)") }, onOperatorNotice: { fatalError($0) })
 }

@@ -31,7 +31,7 @@ private func measure(_ name: String, _ text: String, writeCount: Int, _ results:
         let replica = try MeasuredReplica()
         replica.fill()
         let engine = ScriptEngine(cluster: Sample.cluster, wallClockMicroseconds: { 0 })
-        let port = engine.port(for: Sample.cluster.shards.map(\.keys), on: EmbeddedEventLoop()).budgetedPort
+        let port = engine.port(for: Sample.cluster.shards.map(\.keys), on: EmbeddedEventLoop()).tableThreadEngine
         let jobs: [ScriptJob] = (0..<4096).map(keys).map { keys in
             let request = CopiedArguments([Bytes("EVALSHA".utf8), source.hash, Bytes("\(keys.count)".utf8)] + keys + [Sample.value])
             return ScriptJob(Procedure(requests: [request], sources: [source], keys: keys), port)
@@ -39,8 +39,8 @@ private func measure(_ name: String, _ text: String, writeCount: Int, _ results:
         func run(_ job: ScriptJob) -> Int? {
             replica.table.run(job)
             guard let result = job.result.withLock({ $0.take() }) else { return nil }
-            if !result.effects.isReadOnly { replica.table.apply(replica.entries(1) { _ in .transaction(result.transaction) }) }
-            return result.effects.commands.count
+            if !result.writesAndReply.isReadOnly { replica.table.apply(replica.entries(1) { _ in .transaction(result.transactionForLog) }) }
+            return result.writesAndReply.commands.count
         }
         // The first runs compile the script, and fill the queue.
         for job in jobs.prefix(warmUpCount) { _ = run(job) }
@@ -61,7 +61,7 @@ private final class ScriptJob: TableJob {
         self.port = port
     }
 
-    var keys: [Key] { procedure.keys }
+    var keysToPrefetch: [Key] { procedure.keys }
 
     func run(on rows: any ReadableRows, _ machine: StateMachine) {
         let found: ProcedureResult? = port?.run(

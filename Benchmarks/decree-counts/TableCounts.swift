@@ -38,7 +38,7 @@ private func countReplayOfReads() throws -> (counts: Counts, commands: Int) {
     let replica = try MeasuredReplica()
     let key = Array("long".utf8)
     replica.fill { $0 == 2 ? .write(SetString(key: key, value: [UInt8](repeating: 0, count: 2 << 20))) : nil }
-    let commands = StorageLimits().replayEntriesMax + 1024
+    let commands = StorageLimits().logReplayChunkEntriesMax + 1024
     replica.ledger.commit(replica.write(of: replica.entries(commands) { _ in .write(SetString(key: key, condition: .ifEqual([1]))) }))
     replica.ledger.commit(replica.write(of: replica.entries(1)))
     return (try Counts.of { try replica.reopen() }, commands)

@@ -14,7 +14,7 @@ import Testing
     /// The replica writes its batch when it closes.
     private func write(_ entries: [SlottedEntry], on machine: Machine) throws {
         var limits = StorageLimits()
-        limits.batchPageBytesMin = 32 << 10
+        limits.batchPageCacheBytesMin = 32 << 10
         let environment = StorageEnvironment(
             vfs: machine.vfs.name, fileSystem: machine.environment.fileSystem, limits: limits, cacheBudget: CacheBudget(byteCount: 64 << 20)
         )

@@ -13,17 +13,17 @@ import Testing
     private let machine: Machine
     private let executor = InlineExecutor()
     private let reports = Recorder()
-    private let budget = WriteBudget(memoryLimit: nil)
+    private let budget = WriteMemoryBudget(memoryLimit: nil)
     private let tablePath = "/node/shard1/table-000001.sqlite"
 
     init() throws { machine = try Machine(seed: 0) }
 
     private func open(reserve: UInt64 = 2 << 20, replicaCount: Int = 1, shard: String = "shard1") throws -> OpenReplica {
         var limits = StorageLimits()
-        limits.setReserve(reserve)
+        limits.setDiskReserve(reserve)
         var environment = StorageEnvironment(vfs: machine.vfs.name, fileSystem: machine.environment.fileSystem, limits: limits)
-        environment.writeBudget = budget
-        budget.divide(among: replicaCount)
+        environment.writeMemoryBudget = budget
+        budget.divide(amongReplicas: replicaCount)
         return try ReplicaDirectory(nodeDirectory: "/node", owner: Replicas.owner(shard: shard)).open(
             ledgerExecutor: executor, tableExecutor: executor, writerExecutor: executor, snapshotExecutor: executor,
             handlers: reports.handlers, environment: environment, random: { 0xABC })
@@ -98,7 +98,7 @@ import Testing
         let fill = (0..<1100).map { "HSET hash \($0) " + String(repeating: "x", count: 700) }
         try run(fill: fill, deletes: ["DEL hash"])
         machine.disk.setCapacity(bytes: machine.disk.usedBytes + 3 << 20)
-        #expect(machine.environment.fileSystem.reserveSpace("/node/RESERVE", byteCount: 2 << 20))
+        #expect(machine.environment.fileSystem.preallocateFile("/node/RESERVE", byteCount: 2 << 20))
         let replica = try open()
         machine.disk.setCapacity(bytes: machine.disk.usedBytes)
         for _ in 0..<100 { executor.runDelayed() }
@@ -124,7 +124,7 @@ import Testing
 
     /// While a reader stays, steps only lengthen the write-ahead log. They would take the room that other shards need for their deletes.
     @Test(arguments: [true, false]) func besideAReaderShrinkingLeavesTheReserveAlone(isOfElements: Bool) throws {
-        #expect(machine.environment.fileSystem.reserveSpace("/node/RESERVE", byteCount: 2 << 20))
+        #expect(machine.environment.fileSystem.preallocateFile("/node/RESERVE", byteCount: 2 << 20))
         let replica = try openBeforeShrinking(isOfElements: isOfElements)
         defer { replica.close() }
         let reader = try Connection(path: tablePath, access: .readOnly, busyTimeout: 0, vfs: machine.vfs.name)

@@ -42,9 +42,9 @@ import Testing
 
     private func transfer(from source: Node, to receiver: Node) throws {
         try source.run { replica in
-            replica.snapshots.offer(atLeast: Self.last, isFresh: true)
+            replica.snapshots.findOrMakeSnapshot(atLeast: Self.last, mustBeNew: true)
             for offset in stride(from: 0, to: source.reports.seen.offers.last??.byteCount ?? 0, by: SnapshotChunk.bytesMax) {
-                replica.snapshots.read(ChunkRequest(token: 1, slot: Self.last, offset: offset))
+                replica.snapshots.read(SnapshotChunkRequest(requestID: 1, snapshotSlot: Self.last, offset: offset))
             }
         }
         try receiver.run { replica in
@@ -64,7 +64,7 @@ import Testing
             try write("b", from: 22, at: source)
             try transfer(from: source, to: receiver)
             for node in [source, receiver] {
-                try node.run { if $0.appliedUpTo == Self.last { $0.table.read(Self.keys.map { .get(key: bytes($0)) }) } }
+                try node.run { if $0.slotAfterBackgroundReplay == Self.last { $0.table.read(Self.keys.map { .get(key: bytes($0)) }) } }
                 let seen = node.reports.seen
                 #expect(seen.answers.allSatisfy { $0 == .value(bytes(Self.value("b"))) }, "write \(number)")
                 #expect(seen.failures.count == seen.damages.count, "write \(number): \(seen.failures)")

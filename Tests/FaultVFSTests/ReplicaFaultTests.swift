@@ -132,7 +132,7 @@ import Testing
         #expect(run.machine.disk.flip(bit: 3, ofByte: offset, in: ReplicaRun.ledgerPath))
         let reports = Recorder()
         let replica = try run.open(reports)
-        replica.ledger.read(LedgerRead(token: 1, from: Slot(1), through: Slot(9), byteLimit: .max))
+        replica.ledger.read(LedgerReadRequest(requestID: 1, from: Slot(1), through: Slot(9), byteLimit: .max))
         #expect(reports.seen.entries.map(\.count) == [2])
         #expect(reports.seen.failures.isEmpty)
         #expect(reports.seen.notices.count == 1)

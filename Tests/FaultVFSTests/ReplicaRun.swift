@@ -36,10 +36,10 @@ struct ReplicaRun {
     /// Limits that compact the log a few rows at a time.
     private var environment: StorageEnvironment {
         var limits = StorageLimits()
-        limits.compactionStepSlots = 2...3
-        limits.logSegmentSlots = 4
-        limits.unwrittenEntriesMax = 4
-        limits.reserveBytes = 100_000
+        limits.slotsPerCompactionStep = 2...3
+        limits.slotsPerLogSegment = 4
+        limits.entriesPerBatchMax = 4
+        limits.diskReserveBytes = 100_000
         return StorageEnvironment(vfs: machine.environment.vfs, fileSystem: machine.environment.fileSystem, limits: limits)
     }
 
@@ -65,7 +65,7 @@ struct ReplicaRun {
         isStalled = false
         do throws(StorageError) {
             var replica = try open(reports)
-            var appliedUpTo = replica.appliedUpTo
+            var appliedUpTo = replica.slotAfterBackgroundReplay
             while nextStep < script.steps.count {
                 let step = script.steps[nextStep]
                 nextStep += 1
@@ -90,7 +90,7 @@ struct ReplicaRun {
                     if isTableDurable { durableUpTo = max(durableUpTo, appliedUpTo) }
                     reports = Recorder()
                     replica = try open(reports)
-                    appliedUpTo = replica.appliedUpTo
+                    appliedUpTo = replica.slotAfterBackgroundReplay
                 }
                 if let failure = reports.seen.failures.first {
                     try checkSilence(replica, reports, failure)
@@ -160,29 +160,32 @@ struct ReplicaRun {
     }
 
     private mutating func ledgerViolation(_ replica: OpenReplica, _ reports: Recorder, _ lost: Int) -> String? {
-        let compacted = replica.state.compactedUpTo
+        let compacted = replica.ledgerState.compactedUpTo
         guard compacted >= compactedUpTo, compacted <= givenUpTo else {
             return "the log begins behind \(compacted): it has begun behind \(compactedUpTo), and \(givenUpTo) is all that may go"
         }
         compactedUpTo = compacted
-        replica.ledger.read(LedgerRead(token: 1, from: compacted.next, through: Slot(1_000_000), byteLimit: .max))
+        replica.ledger.read(LedgerReadRequest(requestID: 1, from: compacted.next, through: Slot(1_000_000), byteLimit: .max))
         guard let entries = reports.seen.entries.last else { return "the log can't be read: \(reports.seen.failures)" }
         let found = (max(0, acknowledged - lost)...issued).first {
             script.ledgers[$0].entries.drop { $0.slot <= compacted }.elementsEqual(entries)
-                && script.ledgers[$0].promise == replica.state.promise
+                && script.ledgers[$0].promise == replica.ledgerState.promise
         }
         guard let found else {
-            return "promise \(replica.state.promise) and \(entries.count) rows are those of no write from \(acknowledged) to \(issued)"
+            return
+                "promise \(replica.ledgerState.promise) and \(entries.count) rows are those of no write from \(acknowledged) to \(issued)"
         }
         // The next process relies on what was found, and may tell others about it. So these writes must not be lost any more.
         acknowledged = found
         issued = found
         nextStep = script.steps.firstIndex { if case .write(let write) = $0 { write.number > found } else { false } } ?? script.steps.count
         let ledger = script.ledgers[found]
-        guard replica.state.chosenUpTo >= ledger.chosenUpTo, replica.appliedUpTo == replica.state.chosenUpTo,
-            Int(replica.appliedUpTo.rawValue) <= ledger.entries.count
-        else { return "chosen \(replica.state.chosenUpTo) and applied \(replica.appliedUpTo) do not fit write \(found)" }
-        guard replica.state.entries == Array(ledger.entries[Int(replica.appliedUpTo.rawValue)...]) else {
+        guard replica.ledgerState.chosenUpTo >= ledger.chosenUpTo, replica.slotAfterBackgroundReplay == replica.ledgerState.chosenUpTo,
+            Int(replica.slotAfterBackgroundReplay.rawValue) <= ledger.entries.count
+        else {
+            return "chosen \(replica.ledgerState.chosenUpTo) and applied \(replica.slotAfterBackgroundReplay) do not fit write \(found)"
+        }
+        guard replica.ledgerState.entries == Array(ledger.entries[Int(replica.slotAfterBackgroundReplay.rawValue)...]) else {
             return "the core would not start from write \(found)"
         }
         return nil
@@ -192,9 +195,9 @@ struct ReplicaRun {
         let queries = [Query.count] + script.keys.map { Query.get(key: $0) }
         replica.table.read(queries)
         do {
-            let reference = try script.ledgers[acknowledged].reference(through: replica.appliedUpTo)
+            let reference = try script.ledgers[acknowledged].reference(through: replica.slotAfterBackgroundReplay)
             let expected = try queries.map { try reference.answer($0) }
-            return reports.seen.answers == expected ? nil : "the table is not the reference's at slot \(replica.appliedUpTo)"
+            return reports.seen.answers == expected ? nil : "the table is not the reference's at slot \(replica.slotAfterBackgroundReplay)"
         } catch {
             return "\(error)"
         }

@@ -20,8 +20,8 @@ import Testing
 
     private func open(_ change: (inout StorageLimits) -> Void = { _ in }) throws(StorageError) -> OpenReplica {
         var limits = StorageLimits()
-        limits.reserveBytes = UInt64(Self.reserveBytes)
-        limits.compactionStepSlots = 1...1000
+        limits.diskReserveBytes = UInt64(Self.reserveBytes)
+        limits.slotsPerCompactionStep = 1...1000
         change(&limits)
         let owner = ReplicaOwner(
             cluster: "demo", nodeName: "dc1", node: NodeID(rawValue: 1), shardName: "shard1", shard: ShardID(rawValue: 7))
@@ -108,7 +108,7 @@ import Testing
         replica.ledger.commit(LedgerWrite(number: 1, entries: [entry(1)], chosenUpTo: Slot(1)))
         setFree(20_000)
         replica.ledger.commit(LedgerWrite(number: 2, entries: (2...9).map { entry($0) }))
-        replica.ledger.read(LedgerRead(token: 1, from: Slot(1), through: Slot(9), byteLimit: .max))
+        replica.ledger.read(LedgerReadRequest(requestID: 1, from: Slot(1), through: Slot(9), byteLimit: .max))
         for _ in 1...3 { executor.runDelayed() }
         #expect(reports.seen.receipts == [1])
         #expect(reports.seen.stalls.map(\.stallCause) == [.diskFull, .diskFull, .diskFull], "after 250, 500 and 1,000 milliseconds")
@@ -118,7 +118,7 @@ import Testing
         #expect(reports.seen.receipts == [1, 2])
         #expect(reports.seen.entries.map(\.count) == [9], "answered in its order")
         replica.close()
-        #expect(try open().state.entries.count == 8)
+        #expect(try open().ledgerState.entries.count == 8)
     }
 
     /// A compaction helps at once, because later writes reuse the freed pages.
@@ -131,7 +131,7 @@ import Testing
         setFree(0)
         replica.ledger.commit(LedgerWrite(number: 2, entries: [entry(21)]))
         #expect(reports.seen.room == [false])
-        replica.ledger.read(LedgerRead(token: 1, from: Slot(1), through: Slot(9), byteLimit: .max))
+        replica.ledger.read(LedgerReadRequest(requestID: 1, from: Slot(1), through: Slot(9), byteLimit: .max))
         #expect(reports.seen.receipts == [1, 2])
         #expect(reports.seen.entries == [[]], "the rows went with the write, in the room that the reserve gave")
         replica.close()
@@ -175,7 +175,7 @@ import Testing
         replica.close()
         replica = try open()
         setFree(30_000)
-        replica.snapshots.offer(atLeast: Slot(1), isFresh: true)
+        replica.snapshots.findOrMakeSnapshot(atLeast: Slot(1), mustBeNew: true)
         #expect(reports.seen.offers == [nil])
         #expect(reports.seen.shortages.count == 1)
         #expect(reports.seen.failures.isEmpty)
@@ -202,7 +202,7 @@ import Testing
     }
 
     @Test func withoutRoomPagesGoBackWhenNobodyWaits() throws {
-        let replica = try open { $0.ledgerCheckpointFrames = 4 }
+        let replica = try open { $0.ledgerFramesPerCheckpoint = 4 }
         setFree(1_000_000)
         executor.runDelayed()
         replica.ledger.commit(LedgerWrite(number: 1, entries: (1...20).map { entry($0) }, chosenUpTo: Slot(20)))
@@ -226,7 +226,7 @@ import Testing
         setFree(0)
         let second = try open()
         #expect(reserve == 0)
-        #expect(second.state.chosenUpTo == Slot(1))
+        #expect(second.ledgerState.chosenUpTo == Slot(1))
         setFree(50_000)
         executor.runDelayed()
         #expect(reports.seen.room == [false])

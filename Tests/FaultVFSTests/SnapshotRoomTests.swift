@@ -22,8 +22,8 @@ struct SnapshotRoomTests {
 
     private func open(_ shard: String = "a", freeInodes: UInt64? = nil) throws -> OpenReplica {
         var limits = StorageLimits()
-        limits.reserveBytes = UInt64(Self.reserve)
-        limits.compactionStepSlots = 1...1000
+        limits.diskReserveBytes = UInt64(Self.reserve)
+        limits.slotsPerCompactionStep = 1...1000
         var files = SimulatedFiles(process: machine.vfs.process)
         files.freeInodeCount = freeInodes
         var environment = StorageEnvironment(vfs: machine.vfs.name, fileSystem: files, limits: limits)
@@ -85,15 +85,15 @@ struct SnapshotRoomTests {
     }
 
     @discardableResult private func make(_ replica: OpenReplica) -> SnapshotOffer? {
-        replica.snapshots.offer(atLeast: .none, isFresh: true)
+        replica.snapshots.findOrMakeSnapshot(atLeast: .none, mustBeNew: true)
         guard let offer = reports.seen.offers.last ?? nil else { return nil }
-        replica.snapshots.recordJudgement(offer.slot, .confirmedByQuorum)
+        replica.snapshots.recordVerificationResult(offer.slot, .confirmedByQuorum)
         return offer
     }
 
     private func readEnd(of offer: SnapshotOffer?, _ replica: OpenReplica) throws {
         let offer = try #require(offer)
-        replica.snapshots.read(ChunkRequest(token: 1, slot: offer.slot, offset: offer.byteCount - 1))
+        replica.snapshots.read(SnapshotChunkRequest(requestID: 1, snapshotSlot: offer.slot, offset: offer.byteCount - 1))
     }
 
     private func chunk(at offset: UInt64, of byteCount: UInt64 = 1_000_000) -> SnapshotChunk {
@@ -106,7 +106,7 @@ struct SnapshotRoomTests {
         setFree(2 * Self.reserve)
         #expect(make(replica) == nil)
         #expect(files() == [])
-        let lacking = Int(try #require(reports.seen.shortages.last).bytes)
+        let lacking = Int(try #require(reports.seen.shortages.last).missingBytes)
         setFree(2 * Self.reserve + lacking - 1)
         #expect(make(replica) == nil)
         setFree(2 * Self.reserve + lacking)
@@ -126,7 +126,7 @@ struct SnapshotRoomTests {
         defer { for replica in [first, second] { replica.close() } }
         setFree(2 * Self.reserve + 700_000)
         let offer = make(first)
-        first.snapshots.read(ChunkRequest(token: 1, slot: Slot(4), offset: 0))
+        first.snapshots.read(SnapshotChunkRequest(requestID: 1, snapshotSlot: Slot(4), offset: 0))
         #expect(make(second) == nil)
         try readEnd(of: offer, first)
         #expect(make(second) != nil)
@@ -227,7 +227,7 @@ struct SnapshotRoomTests {
         replica.close()
         try machine.vfs.process.delete("/node/a/table-000001.sqlite")
         replica = try open()
-        try #require(replica.appliedUpTo == .none)
+        try #require(replica.slotAfterBackgroundReplay == .none)
         setFree(0)
         runTimers(40)
         #expect(files() == ["4.sqlite"])
@@ -238,7 +238,7 @@ struct SnapshotRoomTests {
         defer { replica.close() }
         setFree(2 * Self.reserve + 900_000)
         replica.snapshots.store(chunk(at: 0))
-        #expect(reports.seen.shortages == [DiskShortage(bytes: 100_000)])
+        #expect(reports.seen.shortages == [DiskShortage(missingBytes: 100_000)])
         #expect(files() == [])
         setFree(2 * Self.reserve + 1_000_000)
         runTimers()

@@ -16,8 +16,8 @@ import Testing
 
     private func open(_ machine: Machine, _ reports: Recorder) throws -> OpenReplica {
         var limits = StorageLimits()
-        limits.unwrittenEntriesMax = Self.keys.count
-        limits.tableCheckpointFrames = 600
+        limits.entriesPerBatchMax = Self.keys.count
+        limits.tableFramesPerCheckpoint = 600
         machine.vfs.pacing = FileLayer.Pacing()
         let executor = InlineExecutor()
         return try ReplicaDirectory(nodeDirectory: "/node", owner: Replicas.owner()).open(

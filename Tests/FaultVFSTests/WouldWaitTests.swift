@@ -43,7 +43,7 @@ import Testing
 
     deinit { replica.close() }
 
-    private func inline(_ line: String) -> Outcome? { table.answerInline(.request(line), at: ReadPoint()) }
+    private func inline(_ line: String) -> Outcome? { table.answerInline(.request(line), at: InlineReadRequirements()) }
 
     @Test(arguments: ["GET key900", "GET key900x", "EXISTS key900", "HGETALL hash", "HGET hash a", "MGET key2 key900"])
     func anInlineReadTakesOnlyWhatTheKernelHas(line: String) throws {
@@ -64,7 +64,7 @@ import Testing
         table.apply([set(2004, "key2", "new")])
         thread.runDelayed()
         #expect(recorder.seen.outcomes.isEmpty)
-        let points = [2004, 2005].map { ReadPoint(slot: Slot($0)) }
+        let points = [2004, 2005].map { InlineReadRequirements(requiredAppliedSlot: Slot($0)) }
         #expect(points.map { table.answerInline(.request("GET key3"), at: $0) } == [cached, nil])
         #expect(inline("GET key2") == nil)
         thread.allowsReads.store(mayBeInline, ordering: .relaxed)
@@ -109,7 +109,7 @@ import Testing
             if exchange(&isFlooded, with: true) { return .pending(offset: offset) }
             let done = DispatchSemaphore(value: 0)
             Thread.detachNewThread {
-                for _ in 0..<70 { _ = table.answerInline(.request("GET key500"), at: ReadPoint()) }
+                for _ in 0..<70 { _ = table.answerInline(.request("GET key500"), at: InlineReadRequirements()) }
                 done.signal()
             }
             done.wait()

@@ -12,7 +12,7 @@ import Testing
 
     init() throws {
         var limits = GatewayLimits()
-        limits.workInFlightMax = 100
+        limits.workUnitsPerShardMax = 100
         first = try TestClient(limits: limits)
         // Small replies lower the estimate of their size, which would otherwise be the limit.
         try first.send(lines("SET a 1", times: 200))

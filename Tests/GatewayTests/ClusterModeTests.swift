@@ -24,13 +24,14 @@ import Testing
     }
 
     private func reach(_ peers: UInt16...) {
-        let seen = SentinelObservation(
-            cluster: cluster, ownNode: cluster.nodes[0], reachedPeers: Set(peers.map { NodeID(rawValue: $0) }), hasMajority: !peers.isEmpty,
+        let seen = ReachabilitySample(
+            cluster: cluster, ownNode: cluster.nodes[0], reachablePeers: Set(peers.map { NodeID(rawValue: $0) }),
+            reachesMajority: !peers.isEmpty,
             unreachableShardCount: 0,
-            isStopping: false)
+            isNodeShuttingDown: false)
         for _ in 0..<15 {
-            client.channel.embeddedEventLoop.advanceTime(by: SentinelObservation.interval)
-            client.gateway.sentinelClients.observe(seen)
+            client.channel.embeddedEventLoop.advanceTime(by: ReachabilitySample.samplingInterval)
+            client.gateway.sentinelEmulation.handleReachabilitySample(seen)
         }
     }
 
@@ -118,7 +119,7 @@ import Testing
         _ = try [subscriber.ask("SUBSCRIBE", "c"), client.ask("READONLY")]
         #expect(try client.ask("PUBSUB", "NUMSUB", "c").hasSuffix(":0\r\n"))
         _ = try [client.ask("DBSIZE"), ask("SLOTS"), client.ask("DBSIZE"), client.ask("READONLY"), client.ask("DBSIZE")]
-        #expect(client.service.requests == [true, false, false].map { ServiceRequest.count(isLocal: $0) })
+        #expect(client.service.requests == [true, false, false].map { ServiceRequest.totalKeyCount(isLocal: $0) })
         #expect(try client.ask("PUBSUB", "NUMSUB", "c").hasSuffix(":1\r\n"))
     }
 }

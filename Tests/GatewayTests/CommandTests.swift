@@ -200,7 +200,7 @@ private let exchanges: [Exchange] = [
         }
         #expect(
             client.service.requests == [
-                .localQuery(.get(key: key)), .count(isLocal: true), .scan(cursor: 0, count: 10, pattern: nil, isLocal: true),
+                .localReplicaQuery(.get(key: key)), .totalKeyCount(isLocal: true), .scan(cursor: 0, count: 10, pattern: nil, isLocal: true),
                 .randomKey(isLocal: true),
                 .command(.mutation(.write(SetString(key: key, value: Array("1".utf8))))),
                 .command(.query(.get(key: key))),
@@ -219,14 +219,14 @@ private let exchanges: [Exchange] = [
 
     @Test func failuresHaveTheirOwnCodes() throws {
         let failures: [(ServiceReply, String)] = [
-            (.failed(.noShard("no shard owns a")), "-NOSHARD no shard owns a\r\n"),
-            (.failed(.crossShard("two shards")), "-CROSSSHARD two shards\r\n"),
+            (.failed(.noShardForKey("no shard owns a")), "-NOSHARD no shard owns a\r\n"),
+            (.failed(.keysSpanShards("two shards")), "-CROSSSHARD two shards\r\n"),
             (.failed(.unavailable("no\r\nleader")), "-UNAVAILABLE no  leader\r\n"),
             (.failed(.indeterminate("no answer")), "-INDETERMINATE no answer\r\n"),
             (.failed(.busy("full")), "-BUSY full\r\n"),
             (.failed(.diskFull("make room")), "-DISKFULL make room\r\n"),
             (.failed(.tooLarge("less")), "-ERR less\r\n"),
-            (.failed(.stale("7 s")), "-STALE 7 s\r\n"),
+            (.failed(.replicaTooStale("7 s")), "-STALE 7 s\r\n"),
             (.outcome(.failed(.notAnInteger)), "-ERR value is not an integer or out of range\r\n"),
             (.outcome(.failed(.overflow)), "-ERR increment or decrement would overflow\r\n"),
             (.outcome(.failed(.valueTooLarge)), "-ERR string exceeds maximum allowed size (value-bytes)\r\n"),
@@ -243,8 +243,8 @@ private let exchanges: [Exchange] = [
     @Test func operatorsAnswersKeepTheirForm() throws {
         let client = try TestClient()
         let replies: [(AdministrationReply, String)] = [
-            (.snapshot(SnapshotOffer(slot: Slot(9), byteCount: 4096, hash: .max)), "*3\r\n:9\r\n:4096\r\n$16\r\nffffffffffffffff\r\n"),
-            (.bytes([0x61, 0x0D]), "$2\r\na\r\r\n"), (.bytes([]), "$0\r\n\r\n"),
+            (.snapshot(SnapshotOffer(slot: Slot(9), byteCount: 4096, fileHash: .max)), "*3\r\n:9\r\n:4096\r\n$16\r\nffffffffffffffff\r\n"),
+            (.encodedResult([0x61, 0x0D]), "$2\r\na\r\r\n"), (.encodedResult([]), "$0\r\n\r\n"),
             (.refused("NOTLEADER shard1 is led by dc2: ask there"), "-NOTLEADER shard1 is led by dc2: ask there\r\n"),
             (.notLeader(nil), "-NOTLEADER this node does not lead the shard\r\n"),
         ]
@@ -256,12 +256,12 @@ private let exchanges: [Exchange] = [
         #expect(try client.ask("DECREE", "REPLACE", "shard1", "dc2").hasPrefix("-NOTLEADER"))
         #expect(client.service.administered.last == .replaceMember(shard: "shard1", node: "dc2"))
         #expect(try client.ask("DECREE", "TRUST", "shard1", "dc2").hasPrefix("-NOTLEADER"))
-        #expect(client.service.administered.last == .trustTable(shard: "shard1", node: "dc2"))
+        #expect(client.service.administered.last == .declareTableAuthoritative(shard: "shard1", node: "dc2"))
     }
 
     @Test func keysGoesThroughAllPagesAndHasABound() throws {
         var limits = GatewayLimits()
-        limits.keysReplyMax = 2500
+        limits.keysCommandResultsMax = 2500
         let client = try TestClient(limits: limits)
         for index in 0..<2500 { try client.send(request("SET", "k\(index)", "v")) }
         _ = try client.received()

@@ -12,7 +12,7 @@ import Testing
         defer { close(client) }
         let channel = try await ClientBootstrap(group: MultiThreadedEventLoopGroup.singleton).withConnectedSocket(ends[0]).get()
         let counts: [Int?] = try await channel.eventLoop.submit {
-            var sender = DirectSender(channel)
+            var sender = DirectSocketWriter(channel)
             let (short, long) = (ByteBuffer(string: "+OK"), ByteBuffer(repeating: 0, count: 16 << 20))
             let first = sender?.send(short)
             _ = sender?.send(long)

@@ -14,8 +14,8 @@ import Testing
         let loops = LoopSet([eventLoop])
         return GatewayServer(
             Gateway(
-                loop: Loop(0, of: loops), shared: SharedGateway(loops: loops, settings: ClusterSettings()), service: ScriptedService(),
-                address: Address(host: "127.0.0.1", port: port), version: "0.1.0", wallClockMicroseconds: { 0 }))
+                loop: Loop(0, of: loops), shared: SharedGatewayState(loops: loops, settings: ClusterSettings()), service: ScriptedService(),
+                clientPortAddress: Address(host: "127.0.0.1", port: port), version: "0.1.0", wallClockMicroseconds: { 0 }))
     }
 
     private func node(port: Int, socket: UnixSocket? = nil) -> NodeDescription {
@@ -65,7 +65,7 @@ import Testing
             let bound = NIOLoopBound(server, eventLoop: eventLoop)
             return server.listen(as: node(port: 0)).map { bound }
         }.get()
-        let port = try await eventLoop.submit { bound.value.gateway.address.port }.get()
+        let port = try await eventLoop.submit { bound.value.gateway.clientPortAddress.port }.get()
         #expect(port != 0)
 
         // The replies are larger than a socket's buffer, and all different. None may overtake the rest of a reply that had to wait.
@@ -88,7 +88,7 @@ import Testing
         let change = request([Array("SET".utf8), [0], [UInt8](repeating: 9, count: 20_000), Array("GET".utf8)])
         #expect(try await countReplyBytes(to: change, times: 1000, port: port) > 999 * 20_000)
 
-        let failure = await #expect(throws: GatewayError.self) {
+        let failure = await #expect(throws: GatewayListenError.self) {
             try await eventLoop.flatSubmit { makeServer(on: eventLoop, port: port).listen(as: node(port: port)) }.get()
         }
         #expect(failure?.description == "client port 127.0.0.1:\(port) is in use by another process")
@@ -113,7 +113,7 @@ import Testing
         try "kept".write(toFile: folder + "/file", atomically: false, encoding: .utf8)
         try await listen(0, at: "stale")
         for (name, cause) in [("stale", "another process listens"), ("file", "no socket"), ("no/folder", "No such file")] {
-            let failure = await #expect(throws: GatewayError.self) { try await listen(1, at: name) }
+            let failure = await #expect(throws: GatewayListenError.self) { try await listen(1, at: name) }
             #expect(failure?.description.contains(cause) == true)
         }
         var status = stat()
@@ -136,7 +136,7 @@ import Testing
             let bound = NIOLoopBound(server, eventLoop: eventLoop)
             return server.listen(as: node(port: 0)).map { bound }
         }.get()
-        let port = try await eventLoop.submit { bound.value.gateway.address.port }.get()
+        let port = try await eventLoop.submit { bound.value.gateway.clientPortAddress.port }.get()
         let client = try await ClientBootstrap(group: .singletonMultiThreadedEventLoopGroup).connect(host: "127.0.0.1", port: port).get()
         let ports = [port, try #require(client.localAddress?.port)].map { ":" + hexadecimal($0) }
         // The kernel lists each socket's timer. Type 2 is keepalive, in hundredths of a second.

@@ -12,9 +12,9 @@ import Testing
     /// reading.
     private static var limits: GatewayLimits {
         var limits = GatewayLimits()
-        limits.outputBytesMax = 600_000
-        limits.waitingRequestBytesMax = 400_000
-        limits.channelBufferBytes = 1000
+        limits.totalUnsentReplyBytesMax = 600_000
+        limits.totalBufferedRequestBytesMax = 400_000
+        limits.channelWriteBufferBytes = 1000
         return limits
     }
 
@@ -68,23 +68,23 @@ import Testing
 
     @Test func requestsThatHaveWaitedAreTakenInTurns() throws {
         var limits = GatewayLimits()
-        limits.outputBytesMax = 60_000
-        limits.channelBufferBytes = 1000
+        limits.totalUnsentReplyBytesMax = 60_000
+        limits.channelWriteBufferBytes = 1000
         let client = try TestClient(limits: limits)
         client.setWritable(false)
         for _ in 0..<20 { try client.send(String(repeating: "PING\r\n", count: 1000)) }
-        let before = client.gateway.counters.commands
+        let before = client.gateway.counters.commandsProcessed
         #expect(before < 4000)
         client.setWritable(true)
-        #expect(client.gateway.counters.commands <= before + UInt64(limits.outstandingMax), "others have their turn")
+        #expect(client.gateway.counters.commandsProcessed <= before + UInt64(limits.unansweredPerClientMax), "others have their turn")
         client.channel.embeddedEventLoop.advanceTime(by: .milliseconds(20))
-        #expect(client.gateway.counters.commands == 20_000)
+        #expect(client.gateway.counters.commandsProcessed == 20_000)
         #expect(try client.receivedBytes().count == 20_000 * 7)
     }
 
     @Test func manyClientsThatWaitForLargeRepliesAreAllAnswered() throws {
         var limits = GatewayLimits()
-        limits.outputBytesMax = 12 << 20
+        limits.totalUnsentReplyBytesMax = 12 << 20
         let first = try TestClient(limits: limits)
         #expect(try first.ask("SET", "a", String(repeating: "v", count: 100_000)) == "+OK\r\n")
         let clients = try [first] + (0..<15).map { _ in try TestClient(beside: first) }
@@ -104,7 +104,7 @@ import Testing
 
     @Test func theBoundHoldsHoweverManyClientsComeOneAfterTheOther() throws {
         var limits = Self.limits
-        limits.outputBytesMax = 3_000_000
+        limits.totalUnsentReplyBytesMax = 3_000_000
         let first = try TestClient(limits: limits)
         #expect(try first.ask("SET", "a", Self.value) == "+OK\r\n")
         for _ in 0..<40 {
@@ -151,7 +151,7 @@ import Testing
         }
         loop.advanceTime(by: .seconds(61))
         #expect([first, second].filter(\.isConnected).count == 1, "one is closed, and the other can go on")
-        #expect(first.gateway.counters.stalledConnections == 1)
+        #expect(first.gateway.counters.disconnectsForUnreadReplies == 1)
     }
 
     @Test func aClientThatWasHeldBackOnceIsNotClosedLater() throws {

@@ -162,7 +162,7 @@ import Testing
             #expect(reply.isEmpty || reply.suffix(2) == [13, 10], "seed \(seed)")
             if client.isConnected { try client.channel.close().wait() }
         }
-        #expect(model.gateway.connectedClients == 1)
+        #expect(model.gateway.connectedClientCount == 1)
         #expect(try model.ask("PING") == "+PONG\r\n", "seed \(seed)")
     }
 }

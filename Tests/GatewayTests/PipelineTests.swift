@@ -56,7 +56,7 @@ import Testing
 
     @Test func outstandingCommandsHaveABoundAndTheRestIsTakenLater() throws {
         var limits = GatewayLimits()
-        limits.outstandingMax = 10
+        limits.unansweredPerClientMax = 10
         let client = try TestClient(limits: limits)
         client.service.answersAtOnce = false
         try client.send((0..<25).flatMap { request("SET", "k\($0)", "v") })
@@ -74,7 +74,7 @@ import Testing
 
     @Test func largeRepliesNarrowTheWindowAndNoReplyIsLost() throws {
         var limits = GatewayLimits()
-        limits.outputBytesMax = 8 << 20
+        limits.totalUnsentReplyBytesMax = 8 << 20
         let client = try TestClient(limits: limits)
         let value = String(repeating: "v", count: 1 << 20)
         #expect(try client.ask("SET", "a", value) == "+OK\r\n")
@@ -92,7 +92,7 @@ import Testing
 
     @Test func aQueryWhoseReplyDoesNotFitIsToldSo() throws {
         var limits = GatewayLimits()
-        limits.outputBytesMax = 1 << 20
+        limits.totalUnsentReplyBytesMax = 1 << 20
         let client = try TestClient(limits: limits)
         _ = try client.ask("SET", "a", String(repeating: "v", count: 600_000))
         #expect(try client.ask("MGET", "a", "a").hasPrefix("-ERR a reply of 1200"))
@@ -124,7 +124,7 @@ import Testing
         client.channel.read()
         #expect(try client.received() == "-BUSY full\r\n-BUSY full\r\n")
         #expect(reads.count == 0, "held back")
-        client.channel.embeddedEventLoop.advanceTime(by: client.gateway.limits.throttleTimeAfterRefusal)
+        client.channel.embeddedEventLoop.advanceTime(by: client.gateway.limits.throttleTimeAfterBusyReplies)
         #expect(reads.count == 1, "and asked for again, once")
     }
 
@@ -148,13 +148,13 @@ import Testing
         #expect(client.isConnected, "it took something meanwhile")
         client.channel.embeddedEventLoop.advanceTime(by: .seconds(2))
         #expect(!client.isConnected)
-        #expect(client.gateway.counters.stalledConnections == 1)
+        #expect(client.gateway.counters.disconnectsForUnreadReplies == 1)
     }
 
     @Test func aClientWithTooMuchOutputIsClosed() throws {
         var limits = GatewayLimits()
-        limits.outputBytesMax = 21_000
-        limits.channelBufferBytes = 1000
+        limits.totalUnsentReplyBytesMax = 21_000
+        limits.channelWriteBufferBytes = 1000
         let client = try TestClient(limits: limits, settings: Self.smallValues)
         let value = String(repeating: "v", count: 9000)
         _ = try client.ask("SET", "a", value)
@@ -175,7 +175,7 @@ import Testing
         client.service.answer()
         client.channel.embeddedEventLoop.run()
         #expect(!client.isConnected)
-        #expect(client.gateway.counters.stalledConnections == 1)
+        #expect(client.gateway.counters.disconnectsForUnreadReplies == 1)
     }
 
     private static var smallValues: ClusterSettings {
@@ -189,7 +189,7 @@ import Testing
         client.service.answersAtOnce = false
         try client.send("GET a\r\nKEYS *\r\n")
         try client.channel.close().wait()
-        #expect(client.gateway.connectedClients == 0)
+        #expect(client.gateway.connectedClientCount == 0)
         client.service.answerAllBackwards()
         #expect(client.service.waitingCount == 0)
     }
@@ -214,7 +214,7 @@ import Testing
         let second = try TestClient(beside: first)
         #expect(try second.received() == "-ERR max number of clients reached\r\n")
         #expect(!second.isConnected)
-        #expect(first.gateway.connectedClients == 1)
+        #expect(first.gateway.connectedClientCount == 1)
         try first.channel.close().wait()
         #expect(try TestClient(beside: first).ask("PING") == "+PONG\r\n")
     }

@@ -59,7 +59,7 @@ import Testing
     ])
     func aScriptCanAskForItsUsersRights(command: String, reply: String) throws {
         let shard = try ScriptShard()
-        shard.engine.use(try Users(text: "user a on nopass ~a +@all -del")) { _, _ in Issue.record("a question is no denial") }
+        shard.engine.setACLUsers(try Users(text: "user a on nopass ~a +@all -del")) { _, _ in Issue.record("a question is no denial") }
         let requests = [["EVAL", "return redis.acl_check_cmd(\(command))", "0"].map { Array($0.utf8) }]
         #expect(
             try shard.reply(try shard.run(Procedure(requests: requests.map(CopiedArguments.init), keys: [], user: Array("a".utf8))))

@@ -32,21 +32,21 @@ private final class JobsView: RowsView {
 private final class RowsInMemory: ProcedureRows {
     let table: [[UInt8]: FoundRow]
     let featureLevel: UInt16
-    let threadSwitchesBeforeView: Int
-    let overtime: ScriptOvertime? = ScriptOvertime(limit: .milliseconds(350))
+    let readsBeforeOpeningTableView: Int
+    let timeLimitExtension: ScriptTimeLimitExtension? = ScriptTimeLimitExtension(limit: .milliseconds(350))
 
-    init(_ table: [[UInt8]: FoundRow], threadSwitchesBeforeView: Int, level: FeatureLevel = .newest) {
+    init(_ table: [[UInt8]: FoundRow], readsBeforeOpeningTableView: Int, level: FeatureLevel = .newest) {
         self.table = table
         featureLevel = level.rawValue
-        self.threadSwitchesBeforeView = threadSwitchesBeforeView
+        self.readsBeforeOpeningTableView = readsBeforeOpeningTableView
     }
 
-    func openView(completion: @escaping (ScriptView?) -> Void) {
-        completion(ScriptView(JobsView(), StateMachine(), collections: [:]))
+    func openTableView(completion: @escaping (ScriptTableView?) -> Void) {
+        completion(ScriptTableView(JobsView(), StateMachine(), collections: [:]))
     }
 
-    func find(_ keys: [[UInt8]], completion: @escaping ([FetchedRow]?) -> Void) {
-        completion(keys.map { FetchedRow(row: table[$0], time: 0) })
+    func fetchRows(_ keys: [[UInt8]], completion: @escaping ([FetchedRow]?) -> Void) {
+        completion(keys.map { FetchedRow(row: table[$0], expiryClockMilliseconds: 0) })
     }
 
     func answer(_ query: Query, completion: @escaping (Outcome?) -> Void) {
@@ -119,7 +119,7 @@ struct ScriptShard {
                 Array("a".utf8): FoundRow(content: .string(Array("5".utf8)), expiresAt: nil),
                 Array("text".utf8): FoundRow(content: .string(Array("words".utf8)), expiresAt: 3_000),
             ]
-            let rows = RowsInMemory(table, threadSwitchesBeforeView: threadSwitchesBeforeView, level: level)
+            let rows = RowsInMemory(table, readsBeforeOpeningTableView: threadSwitchesBeforeView, level: level)
             engine.port(for: [shard.keys], on: eventLoop).run(procedure, at: 1_000, rows: rows) { promise.succeed($0) }
         }
         return try #require(try promise.futureResult.wait())
@@ -133,7 +133,7 @@ struct ScriptShard {
 
     func reply(_ result: ProcedureResult) throws -> String {
         // Without messages, the reply follows after one byte.
-        String(decoding: try #require(result.transaction.reply).dropFirst(), as: UTF8.self)
+        String(decoding: try #require(result.transactionForLog.reply).dropFirst(), as: UTF8.self)
     }
 }
 
@@ -164,8 +164,8 @@ struct ScriptShard {
         shard.threadSwitchesBeforeView = 1
         let (reply, result) = try shard.evaluate("redis.call('GET', 'job') return redis.call('DEL', 'logs', 'job', 'job')")
         #expect(reply == ":1\r\n")
-        #expect(Set(result.effects.commands.flatMap(\.keys.all)) == [Array("job".utf8)])
-        #expect(result.transaction.expected.map(\.key) == [Array("job".utf8), Array("logs".utf8)])
+        #expect(Set(result.writesAndReply.commands.flatMap(\.keys.all)) == [Array("job".utf8)])
+        #expect(result.transactionForLog.expected.map(\.key) == [Array("job".utf8), Array("logs".utf8)])
     }
 
     /// As Redis 7 answers.
@@ -221,7 +221,7 @@ struct ScriptShard {
         let shard = try ScriptShard(thread: TickingThread(tick: .milliseconds(1)))
         let (reply, result) = try shard.evaluate("redis.call('INCR', 'a') " + ending)
         #expect(reply.contains(error))
-        #expect(result.effects.commands.count == (keepsWrite ? 1 : 0))
+        #expect(result.writesAndReply.commands.count == (keepsWrite ? 1 : 0))
     }
 
     @Test(arguments: [("", "-UNAVAILABLE"), ("redis.call('INCR', 'a')", "-ERR"), ("redis.call('PUBLISH', 'c', 'm')", "-ERR")])
@@ -286,9 +286,9 @@ struct ScriptShard {
         let row = { (key: String, value: String?, expiry: UInt64?) in
             ExpectedRow(key: Array(key.utf8), content: value.map { .string(Array($0.utf8)) }, expiresAt: expiry)
         }
-        #expect(result.transaction.expected == [row("a", "5", nil), row("b", nil, nil), row("text", "words", 3_000)])
+        #expect(result.transactionForLog.expected == [row("a", "5", nil), row("b", nil, nil), row("text", "words", 3_000)])
         #expect(
-            result.transaction.commands == [
+            result.transactionForLog.commands == [
                 .mutation(
                     .write(
                         SetString(
@@ -306,7 +306,7 @@ struct ScriptShard {
         let shard = try ScriptShard(requestTimeout: timeout)
         let (reply, result) = try shard.evaluate("redis.call('SET', 'a', 1) " + script)
         #expect(reply.hasPrefix("-ERR \(reason)") && reply.hasSuffix("nothing was written\r\n"), "\(reply)")
-        #expect(result.transaction.commands.isEmpty && result.writtenRows.isEmpty)
+        #expect(result.transactionForLog.commands.isEmpty && result.writtenRows.isEmpty)
         #expect(try shard.evaluate("return 1").reply == ":1\r\n")
     }
 
@@ -329,16 +329,16 @@ struct ScriptShard {
     ])
     func onTheTablesThreadAScriptHasABudget(script: String, isDone: Bool) throws {
         let shard = try ScriptShard(thread: TickingThread(tick: .zero))
-        let port = try #require(shard.engine.port(for: [shard.shard.keys], on: shard.eventLoop).budgetedPort)
+        let port = try #require(shard.engine.port(for: [shard.shard.keys], on: shard.eventLoop).tableThreadEngine)
         let procedure = Procedure(requests: [CopiedArguments(["EVAL", script, "0"].map { Array($0.utf8) })], keys: [])
         let result = port.run(
             procedure, rows: BudgetedRows(over: MemoryRows(), StateMachine(), at: 1_000, level: .newest, stepsMax: 10_000))
-        #expect((result?.isStopped == false) == isDone)
+        #expect((result?.wasInterrupted == false) == isDone)
     }
 
     @Test func timeCountsAgainstTheBudget() throws {
         let shard = try ScriptShard(thread: TickingThread(tick: .milliseconds(1)))
-        let port = try #require(shard.engine.port(for: [shard.shard.keys], on: shard.eventLoop).budgetedPort)
+        let port = try #require(shard.engine.port(for: [shard.shard.keys], on: shard.eventLoop).tableThreadEngine)
         func isDone(_ script: String, stepsMax: Int) -> Bool {
             let procedure = Procedure(requests: [CopiedArguments(["EVAL", script, "0"].map { Array($0.utf8) })], keys: [])
             return port.run(
@@ -352,7 +352,7 @@ struct ScriptShard {
 
     @Test(arguments: [(25, false), (1000, true)]) func aSlowMachineHasMoreTimeForAStep(nanoseconds: Int64, isDone: Bool) throws {
         let shard = try ScriptShard(thread: TickingThread(tick: .milliseconds(1), clockReadTime: .nanoseconds(nanoseconds)))
-        let port = try #require(shard.engine.port(for: [shard.shard.keys], on: shard.eventLoop).budgetedPort)
+        let port = try #require(shard.engine.port(for: [shard.shard.keys], on: shard.eventLoop).tableThreadEngine)
         let request = CopiedArguments(["EVAL", "return redis.call('PING')", "0"].map { Array($0.utf8) })
         let result = port.run(
             Procedure(requests: [request], keys: []),
@@ -366,15 +366,15 @@ struct ScriptShard {
         let port = shard.engine.port(for: [shard.shard.keys], on: shard.eventLoop)
         let text = Array("return 1".utf8)
         let hash = SHA1.hexadecimal(text)
-        #expect(port.text(of: Procedure.Source(hash: hash, text: text)) == text)
-        #expect(port.text(of: Procedure.Source(hash: hash, text: nil)) == text)
+        #expect(port.scriptText(of: Procedure.Source(hash: hash, text: text)) == text)
+        #expect(port.scriptText(of: Procedure.Source(hash: hash, text: nil)) == text)
         #expect(shard.engine.cache.insert(text).isNew)
     }
 
     @Test func aScriptCanDoNoMoreThanItsUser() throws {
         let shard = try ScriptShard()
         let denied = Mutex<[String]>([])
-        shard.engine.use(try Users(text: "user a on nopass ~a +@all -del")) { _, user in denied.withLock { $0.append(user) } }
+        shard.engine.setACLUsers(try Users(text: "user a on nopass ~a +@all -del")) { _, user in denied.withLock { $0.append(user) } }
         func reply(_ script: String, by user: String) throws -> String {
             let requests = [["EVAL", "return redis.pcall(\(script))", "0"].map { Array($0.utf8) }]
             return try shard.reply(try shard.run(Procedure(requests: requests.map(CopiedArguments.init), keys: [], user: Array(user.utf8))))
@@ -388,7 +388,7 @@ struct ScriptShard {
 
     @Test func aScriptKeepsToTheFirstArgumentsOfItsUser() throws {
         let shard = try ScriptShard()
-        shard.engine.use(try Users(text: "user a on nopass ~* +eval +select|1 +get|a")) { _, _ in }
+        shard.engine.setACLUsers(try Users(text: "user a on nopass ~* +eval +select|1 +get|a")) { _, _ in }
         for (call, expected) in [("'SELECT', 1", "+OK"), ("'SELECT', 2", "-NOPERM"), ("'GET', 'a'", "$1"), ("'GET', 'text'", "-NOPERM")] {
             let requests = [["EVAL", "return redis.pcall(\(call))", "0"].map { Array($0.utf8) }]
             #expect(
@@ -411,7 +411,7 @@ struct ScriptShard {
         }
         let done = try result(watched: 7)
         #expect(try shard.reply(done) == "*5\r\n+OK\r\n:2\r\n-NOSCRIPT No matching script. Please use EVAL.\r\n$1\r\n2\r\n+PONG\r\n")
-        #expect(done.transaction.commands.count == 2)
+        #expect(done.transactionForLog.commands.count == 2)
         #expect(try shard.reply(try result(watched: 6)) == "*-1\r\n")
     }
 }
@@ -437,7 +437,7 @@ struct ScriptShard {
         client.service.answersAtOnce = false
         try client.send(pipeline.split(separator: ";").flatMap { request($0.split(separator: " ").map(String.init)) })
         _ = try client.received()
-        client.service.replies = [.outcome(.value(try ScriptShard().run(try procedure(client)).transaction.reply))]
+        client.service.replies = [.outcome(.value(try ScriptShard().run(try procedure(client)).transactionForLog.reply))]
         client.service.answer()
         return try client.received()
     }

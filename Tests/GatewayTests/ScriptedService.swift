@@ -38,16 +38,20 @@ final class ScriptedService: CommandService, InlineTable {
     private(set) var leaseCheckCount = 0
     private(set) var lentCount = 0
 
-    func checkLease(of key: Key, _ checked: inout CheckedLease?) {
+    func checkReadLease(of key: Key, _ checked: inout CachedLeaseCheck?) {
         guard checked == nil else { return }
         leaseCheckCount += 1
-        checked = CheckedLease(lane: 0, shard: 0, table: hasLease ? LeasedTable(table: self, point: ReadPoint(), level: .newest) : nil)
+        checked = CachedLeaseCheck(
+            routerExecutorIndex: 0, shardOrdinal: 0,
+            readableTable: hasLease ? LeasedTable(table: self, readPoint: InlineReadRequirements(), featureLevel: .newest) : nil)
     }
 
-    func answerInline(_ query: Query, at point: ReadPoint) -> Outcome? { outcome(of: query) }
+    func answerInline(_ query: Query, at point: InlineReadRequirements) -> Outcome? { outcome(of: query) }
 
-    func lendString(of key: Key, at point: ReadPoint, to body: (UnsafeRawBufferPointer?) -> Void) -> Bool {
-        guard case .value(let value) = outcome(of: .get(key: key)), value?.count ?? 0 <= ReadPoint.lentBytesMax else { return false }
+    func withStringValue(of key: Key, at point: InlineReadRequirements, to body: (UnsafeRawBufferPointer?) -> Void) -> Bool {
+        guard case .value(let value) = outcome(of: .get(key: key)), value?.count ?? 0 <= InlineReadRequirements.borrowedValueBytesMax else {
+            return false
+        }
         lentCount += 1
         if let value { value.withUnsafeBytes(body) } else { body(nil) }
         return true
@@ -77,18 +81,18 @@ final class ScriptedService: CommandService, InlineTable {
 
     /// Whether each first letter of a key has a shard of its own.
     var hasShardForEachLetter = false
-    func placement(of keys: [[UInt8]]) -> KeyPlacement {
+    func shardPlacement(of keys: [[UInt8]]) -> KeyPlacement {
         hasShardForEachLetter && Set(keys.map(\.first)).count > 1 ? .severalShards : .oneShard
     }
     var knownLevel: UInt16 = .max
     func featureLevel(of key: [UInt8]?) -> UInt16 { knownLevel }
     var isWitness = false
-    func hasTable(for key: [UInt8]) -> Bool { !isWitness }
+    func hasLocalTable(for key: [UInt8]) -> Bool { !isWitness }
     var shardCount = 1
-    let guaranteedReplicaCount = 1
+    let followersWithEachWriteMin = 1
 
     private(set) var reportsChanges = false
-    func reportChanges(_ isWanted: Bool) { reportsChanges = isWanted }
+    func setKeyChangeReporting(_ isWanted: Bool) { reportsChanges = isWanted }
 
     func statusJSON(completion: @escaping (String) -> Void) { completion(#"{"node":"n1"}"#) }
 
@@ -99,13 +103,13 @@ final class ScriptedService: CommandService, InlineTable {
     private func reply(to request: ServiceRequest) -> ServiceReply {
         if !replies.isEmpty { return replies.removeFirst() }
         switch request {
-        case .command(.query(let query)), .localQuery(let query): return .outcome(outcome(of: query))
+        case .command(.query(let query)), .localReplicaQuery(let query): return .outcome(outcome(of: query))
         case .command(.mutation(let mutation)): return .outcome(outcome(of: mutation))
-        case .needsOtherShard: return .failed(.crossShard("the script uses a key of another shard"))
+        case .crossShardProcedure: return .failed(.keysSpanShards("the script uses a key of another shard"))
         case .scan(let cursor, let count, let pattern, _, let kind, let database):
             return .outcome(page(after: Int(cursor), count, pattern, kind, in: database))
-        case .count(_, let database): return .outcome(.integer(sizes[Int(database.number)]))
-        case .keyCounts: return .outcome(outcome(of: .keyCounts))
+        case .totalKeyCount(_, let database): return .outcome(.integer(sizes[Int(database.number)]))
+        case .keyspaceStatistics: return .outcome(outcome(of: .keyCounts))
         case .randomKey(_, let database):
             return .outcome(.value(table.rows.rows.first { Database(of: $0.key) == database }.map { Database.name(of: $0.key) }))
         }

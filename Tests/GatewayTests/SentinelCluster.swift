@@ -64,12 +64,12 @@ final class SentinelCluster {
         dead.remove(number)
         let loops = LoopSet([eventLoop])
         gateways[number] = Gateway(
-            loop: Loop(0, of: loops), shared: SharedGateway(loops: loops, settings: cluster.settings), service: ScriptedService(),
-            address: cluster.nodes[number - 1].client, version: "0",
+            loop: Loop(0, of: loops), shared: SharedGatewayState(loops: loops, settings: cluster.settings), service: ScriptedService(),
+            clientPortAddress: cluster.nodes[number - 1].client, version: "0",
             wallClockMicroseconds: { [eventLoop] in eventLoop.now.uptimeNanoseconds / 1000 },
             broadcast: { [weak self] in self?.underway.append((number, $0)) })
         observe(at: number, peers: [])
-        for gateway in gateways.values { gateway.sentinelClients.scheduleFullStateBroadcast() }
+        for gateway in gateways.values { gateway.sentinelEmulation.scheduleFullStateBroadcast() }
     }
 
     func isolate(_ side: Int...) {
@@ -79,7 +79,7 @@ final class SentinelCluster {
     func tick(_ count: Int = 1) {
         for _ in 0..<count {
             for number in numbers where !dead.contains(number) { observe(at: number, peers: peers(of: number)) }
-            pass(SentinelObservation.interval)
+            pass(ReachabilitySample.samplingInterval)
         }
     }
 
@@ -100,11 +100,11 @@ final class SentinelCluster {
     private func peers(of number: Int) -> [Int] { numbers.filter { $0 != number && !dead.contains($0) && !cuts.contains([$0, number]) } }
 
     private func observe(at number: Int, peers: [Int]) {
-        gateways[number]?.sentinelClients.observe(
-            SentinelObservation(
-                cluster: cluster, ownNode: cluster.nodes[number - 1], reachedPeers: Set(peers.map { cluster.nodes[$0 - 1].id }),
-                hasMajority: 2 * (peers.count + 1) > numbers.count, unreachableShardCount: gaps[number] ?? 0,
-                isStopping: stopping.contains(number)))
+        gateways[number]?.sentinelEmulation.handleReachabilitySample(
+            ReachabilitySample(
+                cluster: cluster, ownNode: cluster.nodes[number - 1], reachablePeers: Set(peers.map { cluster.nodes[$0 - 1].id }),
+                reachesMajority: 2 * (peers.count + 1) > numbers.count, unreachableShardCount: gaps[number] ?? 0,
+                isNodeShuttingDown: stopping.contains(number)))
     }
 
     private func pass(_ time: TimeAmount) {

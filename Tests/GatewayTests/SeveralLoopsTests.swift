@@ -13,7 +13,7 @@ import Testing
     private func clients(limits: GatewayLimits = GatewayLimits(), behindBytes: Int = 1 << 20) throws -> (TestClient, TestClient) {
         let eventLoop = EmbeddedEventLoop()
         let loops = LoopSet([eventLoop, eventLoop], behindBytes: behindBytes)
-        let shared = SharedGateway(loops: loops, settings: ClusterSettings(), limits: limits)
+        let shared = SharedGatewayState(loops: loops, settings: ClusterSettings(), limits: limits)
         return (try TestClient(Loop(0, of: loops), shared, on: eventLoop), try TestClient(Loop(1, of: loops), shared, on: eventLoop))
     }
 

@@ -89,13 +89,13 @@ import Testing
         _ = try client.ask("PING")
         client.service.replies = [.failed(.busy("full"))]
         _ = try client.ask("GET", "a")
-        var report: GatewayReport?
-        client.gateway.report { report = $0 }
-        let times = try #require(report).times
+        var report: GatewayStatistics?
+        client.gateway.collectStatistics { report = $0 }
+        let times = try #require(report).latencyMetrics
         #expect(times.histogram(.write, shard: 0).quantile(1) == 0.005)
         #expect(times.histogram(.read, shard: 0).quantile(1) == 0.05)
         #expect(times.histogram(.read, shard: nil).count == 1, "it was refused before a shard had it")
         #expect(times.histogram(.other, shard: nil).count == 1)
-        #expect(times.keyCommandHistogram.count == 3 && times.failureCounts[FailureReason.busy.rawValue] == 1)
+        #expect(times.readWriteAndScriptHistogram.count == 3 && times.failureCountsByReason[FailureReason.busy.rawValue] == 1)
     }
 }

@@ -122,7 +122,7 @@ import Testing
 
     @Test func aSubscriberThatTakesNothingIsToldAndCutOff() throws {
         var limits = GatewayLimits()
-        limits.subscriberBytesMax = 100_000
+        limits.subscriberBacklogBytesMax = 100_000
         let publisher = try TestClient(limits: limits)
         let client = try TestClient(beside: publisher)
         _ = try client.ask("SUBSCRIBE", "a")

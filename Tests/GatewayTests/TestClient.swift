@@ -19,15 +19,16 @@ final class TestClient {
         let loops = LoopSet([eventLoop])
         var limits = limits
         // Otherwise the gateway raises a small limit until the longest value fits.
-        if limits.commandBytesMax != GatewayLimits().commandBytesMax { limits.largestCommandBytes = limits.commandBytesMax }
-        try self.init(Loop(0, of: loops), SharedGateway(loops: loops, settings: settings, limits: limits, worker: worker), on: eventLoop)
+        if limits.commandBytesMax != GatewayLimits().commandBytesMax { limits.commandBytesHardMax = limits.commandBytesMax }
+        try self.init(
+            Loop(0, of: loops), SharedGatewayState(loops: loops, settings: settings, limits: limits, worker: worker), on: eventLoop)
     }
 
     /// Makes the gateway of one loop, and connects to it.
-    init(_ loop: Loop, _ shared: SharedGateway, on eventLoop: EmbeddedEventLoop) throws {
+    init(_ loop: Loop, _ shared: SharedGatewayState, on eventLoop: EmbeddedEventLoop) throws {
         let service = ScriptedService()
         gateway = Gateway(
-            loop: loop, shared: shared, service: service, address: Address(host: "127.0.0.1", port: 7001),
+            loop: loop, shared: shared, service: service, clientPortAddress: Address(host: "127.0.0.1", port: 7001),
             version: "0.1.0", wallClockMicroseconds: { 1_700_000_000_000_042 })
         self.service = service
         channel = try Self.connect(to: gateway, on: eventLoop)

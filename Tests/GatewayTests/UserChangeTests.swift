@@ -8,7 +8,7 @@ import Testing
 @Suite("Users as Redis and Valkey have them") struct UserChangeTests {
     @Test func rulesMayNameCommandsThatOnlyOtherServersHave() throws {
         _ = try Users(text: "user app on sanitize-payload ~* resetchannels alldbs +@all -debug -config|rewrite -@json -ft.search")
-        #expect(throws: UsersProblem.self) { try Users(text: "user app off -debgu") }
+        #expect(throws: UsersFileError.self) { try Users(text: "user app off -debgu") }
     }
 
     @Test func aUserStaysInItsDatabases() throws {
@@ -27,7 +27,7 @@ import Testing
     func aNewSubcommandNeedsNewNodes(rule: String, isNew: Bool) throws {
         var changes = UserChanges()
         _ = try changes.apply(.set(name: "u", rules: [rule]), files: .unrestricted)
-        #expect(changes.ruleNeedingFeatureLevel4(for: "u") == (isNew ? rule : nil))
+        #expect(changes.ruleUnknownToOlderNodes(for: "u") == (isNew ? rule : nil))
     }
 
     @Test(arguments: [
@@ -38,7 +38,7 @@ import Testing
     func aRuleMayAllowOneFirstArgument(rules: String, allowed: String) throws {
         var changes = UserChanges()
         _ = try changes.apply(.set(name: "default", rules: ["-@all"] + rules.split(separator: " ").map(String.init)), files: .unrestricted)
-        #expect((changes.ruleNeedingFeatureLevel4(for: "default") == nil) == allowed.isEmpty)
+        #expect((changes.ruleUnknownToOlderNodes(for: "default") == nil) == allowed.isEmpty)
         for users in [changes.applied(to: .unrestricted), try Users(text: "user default on nopass \(rules)")] {
             let client = try TestClient()
             client.gateway.setUsers(users)
@@ -74,7 +74,7 @@ import Testing
         }
         #expect(try listed(after: .set(name: "old", rules: ["+set", "(~b*", "+get)"])).contains("~a* resetchannels -@all +get +set (~b* "))
         #expect(try !listed(after: .delete(names: ["old"])).contains("user old"))
-        #expect(try listed(after: .reload).contains("-@all +get\r\n"))
+        #expect(try listed(after: .reloadFromFiles).contains("-@all +get\r\n"))
         let refused: [UsersRequest] = [
             .delete(names: ["default"]), .set(name: "a on", rules: []), .set(name: "a", rules: ["~x ~*"]),
             .set(name: "a", rules: ["~x\nuser"]),
@@ -96,7 +96,7 @@ import Testing
 
     @Test func aNewNodeServesNoKeyBeforeItKnowsItsUsers() throws {
         let client = try TestClient()
-        client.gateway.awaitUsers()
+        client.gateway.holdCommandsUntilUsersLoad()
         #expect(try client.ask("PING") == "+PONG\r\n" && client.ask("GET", "a") == "")
         client.channel.embeddedEventLoop.advanceTime(by: .seconds(6))
         #expect(try client.received().hasPrefix("-UNAVAILABLE") && client.ask("SET", "a", "1") == "")
@@ -108,6 +108,6 @@ import Testing
         let client = try TestClient()
         #expect(try client.ask("ACL", "SETUSER", "a", ">") == "+OK\r\n")
         let hash = "#e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855"
-        #expect(client.service.administered == [.node(.users(.set(name: "a", rules: [hash])))])
+        #expect(client.service.administered == [.nodeWide(.changeUsers(.set(name: "a", rules: [hash])))])
     }
 }

@@ -48,8 +48,8 @@ private let wrongPassword = "-WRONGPASS invalid username-password pair or user i
         ("user a #12", 1, "user a: rule 1: a password's hash has 64 digits, 0 to 9 and a to f: SHA-256"),
     ])
     func whatIsWrongIsSaid(text: String, line: Int, problem: String) throws {
-        let error = try #require(throws: UsersProblem.self) { try Users(text: text) }
-        #expect(error.line == line && error.text == problem)
+        let error = try #require(throws: UsersFileError.self) { try Users(text: text) }
+        #expect(error.lineNumber == line && error.message == problem)
     }
 
     @Test func nobodyGetsInWithoutAPassword() throws {
@@ -70,7 +70,7 @@ private let wrongPassword = "-WRONGPASS invalid username-password pair or user i
         #expect(try client.ask("RESET") == "+RESET\r\n")
         #expect(try client.ask("GET", "a") == needed)
         #expect(try client.ask("HELLO", "3", "AUTH", "alice", "pw").hasPrefix("%7\r\n"))
-        #expect(client.gateway.counters.refusedAuthentications == 3)
+        #expect(client.gateway.counters.failedAuthentications == 3)
     }
 
     /// Whoever has not said who he is gets room for that, and for no more.

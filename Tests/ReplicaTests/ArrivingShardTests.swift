@@ -43,8 +43,8 @@ import Testing
 
         func value(_ key: String) -> String? { table.table.rows.row(of: bytes(key)).map { String(decoding: $0.value, as: UTF8.self) } }
 
-        func reportChanges(_ isWanted: Bool) {}
-        func administer(_ task: ShardTask, completion: @escaping (AdministrationReply) -> Void) {}
+        func setKeyChangeReporting(_ isWanted: Bool) {}
+        func administer(_ task: ShardOperatorTask, completion: @escaping (AdministrationReply) -> Void) {}
     }
 
     private final class Describer: NodeDescriber {
@@ -85,7 +85,7 @@ import Testing
     }
 
     private func takeUpMap(highFrom source: String = "middle") throws {
-        router.switchMap(
+        router.switchClusterMap(
             try Self.cluster([("low", "..m", nil), ("middle", "m..t", "low"), ("high", "t..", source)]), shards: [low, middle, high])
     }
 
@@ -141,7 +141,7 @@ import Testing
                     id: shard.id, name: "low", keys: shard.keys, preferredLeader: nil, target: middle.id, isRemoved: isRemoved)
         }
         let merged = ClusterDescription(name: "demo", nodes: split.nodes, shards: shards, settings: split.settings)
-        router.switchMap(merged, shards: (isRemoved ? [] : [low]) + [middle, high])
+        router.switchClusterMap(merged, shards: (isRemoved ? [] : [low]) + [middle, high])
     }
 
     @Test func aCountFindsTheKeysThatMoveWhileItRuns() throws {
@@ -149,14 +149,14 @@ import Testing
         try run()
         try takeUpMap()
         world.replies = []
-        send(.count(isLocal: false))
+        send(.totalKeyCount(isLocal: false))
         for shard in [middle, high] { try shard.answer() }
         try handOver(from: "m", low, middle)()
         for shard in [low, low, high] { try shard.answer() }
         try handOver(from: "t", middle, high)()
         try run()
         #expect(world.replies == [.outcome(.integer(1))])
-        send(.count(isLocal: false))
+        send(.totalKeyCount(isLocal: false))
         try run(rounds: 2)
         #expect(world.replies.count == 2, "once the keys have arrived, all shards are asked at once")
     }
@@ -174,7 +174,7 @@ import Testing
     }
 
     @Test func aNewMapDuringAHandOverLeavesNoCommandUnanswered() throws {
-        router.switchMap(try Self.cluster([("low", "..m", nil), ("middle", "m..", "low")]), shards: [low, middle])
+        router.switchClusterMap(try Self.cluster([("low", "..m", nil), ("middle", "m..", "low")]), shards: [low, middle])
         let open = try handOver(from: "m", low, middle)
         append("1", to: "n")
         // Both have said that they lack the key, and the route pauses.
@@ -183,7 +183,7 @@ import Testing
         let merged = ShardDescription(
             id: middle.id, name: "middle", keys: split.shards[1].keys, preferredLeader: nil, source: low.id, target: high.id)
         let shards = [split.shards[0], merged, split.shards[2]]
-        router.switchMap(
+        router.switchClusterMap(
             ClusterDescription(name: "demo", nodes: split.nodes, shards: shards, settings: split.settings), shards: [low, middle, high])
         append("2", to: "n")
         try open()
@@ -251,7 +251,7 @@ import Testing
         try handOver(from: "m", to: "t", low, middle)()
         // A script names its first key, and then reads another one.
         let script = Transaction(conditions: [], commands: [.query(.get(key: bytes("n")))])
-        router.directExecutor(low.id)?.execute(.query(.transaction(script)), isLocal: false) { [world] in world.replies.append($0) }
+        router.nonRedirectingExecutor(low.id)?.execute(.query(.transaction(script)), isLocal: false) { [world] in world.replies.append($0) }
         try run()
         #expect(world.replies == [.outcome(.failed(.keysElsewhere))])
         let finish = try handOver(from: "a", to: "b", low, Shard("other"))
@@ -259,7 +259,7 @@ import Testing
         // It concerns all shards, and this router has no coordinator.
         let text =
             "the transaction has a command for all keys: an atomic command can use several shards once every node runs decree 0.3.0 or newer"
-        #expect(try reply(to: .command(.mutation(.transaction(flush)))) == .failed(.crossShard(text)))
+        #expect(try reply(to: .command(.mutation(.transaction(flush)))) == .failed(.keysSpanShards(text)))
         try finish()
         #expect(try get("x") == found("old"))
         #expect(high.table.table.appliedUpTo == 1, "it has only its session")
@@ -274,7 +274,7 @@ import Testing
         (low.isDown, middle.isDown) = (true, true)
         world.now = world.now + .milliseconds(1_000)
         #expect(try get("x") == found("kept"))
-        #expect(try reply(to: .localQuery(.get(key: bytes("x")))) == found("kept"))
+        #expect(try reply(to: .localReplicaQuery(.get(key: bytes("x")))) == found("kept"))
     }
 
     @Test func aSplitThatHasNotBegunNeedsNoNewShard() throws {
@@ -298,13 +298,14 @@ import Testing
         try takeUpMap()
         middle.local = middle.table
         try handOver(from: "m", low, middle)()
-        let cursor = try #require(ScanCursor(ordinal: 1, afterRowID: 0)).rawValue
+        let cursor = try #require(ScanCursor(shardOrdinal: 1, afterRowID: 0)).rawValue
         #expect(
-            try reply(to: isScan ? .scan(cursor: cursor, count: 1, pattern: nil, isLocal: true) : .localQuery(.get(key: bytes("m")))) == nil
+            try reply(to: isScan ? .scan(cursor: cursor, count: 1, pattern: nil, isLocal: true) : .localReplicaQuery(.get(key: bytes("m"))))
+                == nil
         )
         middle.local = nil
         try run()
-        let next = try #require(ScanCursor(ordinal: 2, afterRowID: 0)).rawValue
+        let next = try #require(ScanCursor(shardOrdinal: 2, afterRowID: 0)).rawValue
         #expect(world.replies == [isScan ? .outcome(.page(next: next, keys: [bytes("m")])) : found("kept")])
     }
 
@@ -361,16 +362,16 @@ import Testing
 
     @Test func aNodeWithAnOldMapDoesNotPassOverMovedKeys() throws {
         for key in ["a", "m"] { try low.table.run(.write(Append(key: bytes(key), value: [1]))) }
-        #expect(try reply(to: .count(isLocal: false)) == .outcome(.integer(2)))
+        #expect(try reply(to: .totalKeyCount(isLocal: false)) == .outcome(.integer(2)))
         try handOver(from: "m", low, middle)()
         let cause = "keys of shard low have moved to a shard that this node does not know yet"
         #expect(try reply(to: .scan(cursor: 0, count: 9, pattern: nil, isLocal: false)) == .failed(.unavailable("\(cause): try again")))
-        #expect(try reply(to: .count(isLocal: false)) == .failed(.unavailable("\(cause): try again")))
+        #expect(try reply(to: .totalKeyCount(isLocal: false)) == .failed(.unavailable("\(cause): try again")))
         let partly = ServiceReply.failed(.indeterminate("\(cause), so the command has reached only the others: try again"))
         #expect(try reply(to: .command(.mutation(.write(Flush())))) == partly)
         #expect(
             try reply(to: .command(.mutation(.transaction(Transaction(conditions: [], commands: [.mutation(.write(Flush()))]))))) == partly)
         try takeUpMap()
-        #expect(try reply(to: .count(isLocal: false)) == .outcome(.integer(1)))
+        #expect(try reply(to: .totalKeyCount(isLocal: false)) == .outcome(.integer(1)))
     }
 }

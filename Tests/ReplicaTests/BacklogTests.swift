@@ -25,7 +25,7 @@ import Testing
             }
         }
         clients.updateLeader(leader, isNotMember: false)
-        for _ in 2...11 { clients.execute(.mutation(set("k", "1")), of: .node) { replies.append($0) } }
+        for _ in 2...11 { clients.execute(.mutation(set("k", "1")), of: .nodeInternal) { replies.append($0) } }
         answer(1, .done)
         for sequence: UInt64 in 2...11 where areDeferred { answer(sequence, .failed(.deferred)) }
         for sequence: UInt64 in 2...10 {
@@ -45,14 +45,14 @@ import Testing
         }
         func write(on connection: ConnectionID, answered outcome: Outcome? = nil) throws -> SessionCommand {
             clients.execute(.mutation(set("k", "1")), of: connection) { _ in }
-            clients.flush()
+            clients.flushBatchedWrites()
             let last = try #require(sent.last)
             if let outcome { clients.received(.outcome(session: last.session, sequence: last.sequence, outcome), from: leader) }
             return last
         }
-        clients.raiseLevel(to: .newest)
+        clients.raiseFeatureLevel(to: .newest)
         clients.updateLeader(leader, isNotMember: false)
-        _ = try write(on: .node, answered: .done)
+        _ = try write(on: .nodeInternal, answered: .done)
         let waiting = try write(on: connection, answered: .failed(.deferred))
         #expect(try write(on: ConnectionID(rawValue: 6)).orderedPredecessor == nil)
         #expect(try write(on: connection).orderedPredecessor == waiting.id)

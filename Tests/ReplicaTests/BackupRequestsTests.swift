@@ -9,7 +9,7 @@ import Testing
 @Suite struct BackupRequestsTests {
     private func shardWithShortLog() throws -> LoneShard {
         var limits = ShardLimits()
-        limits.logTailSlots = 1
+        limits.logSlotsKeptForCatchUp = 1
         let shard = try LoneShard(limits: limits)
         shard.run()
         return shard
@@ -19,7 +19,7 @@ import Testing
     private func writeAndCompact(_ shard: LoneShard) -> Slot {
         for _ in 0..<2 { _ = shard.ask(.write(SetString(key: [1], value: [2]))) }
         shard.tell(.tableDurable(upTo: shard.server.report.chosenUpTo))
-        return shard.server.report.compactedUpTo
+        return shard.server.report.logCompactedUpTo
     }
 
     @Test func theLogBehindASnapshotStaysUntilTheBackupFallsSilent() throws {
@@ -29,7 +29,7 @@ import Testing
         #expect(shard.administer(.makeSnapshot) == nil)
         shard.run(for: .milliseconds(60_000))
         #expect(writeAndCompact(shard) == slot, "the snapshot is still being made")
-        shard.tell(.snapshotOffered(SnapshotOffer(slot: slot, byteCount: 1, hash: 1)))
+        shard.tell(.snapshotReadyToSend(SnapshotOffer(slot: slot, byteCount: 1, fileHash: 1)))
         #expect(writeAndCompact(shard) == slot)
         shard.run(for: .milliseconds(20_000))
         _ = shard.administer(.readLog(from: slot.advanced(by: 2)))
@@ -42,8 +42,8 @@ import Testing
     @Test func theEndComesFromALeaderAfterARead() throws {
         let shard = try shardWithShortLog()
         let end = shard.server.report.chosenUpTo
-        #expect(shard.administer(.findLogEnd) == .count(Int(end.rawValue)))
-        #expect(shard.administer(.readLog(from: end.next)) == .bytes(LogPage([], availableUpTo: end).bytes))
+        #expect(shard.administer(.findLogEnd) == .integerResult(Int(end.rawValue)))
+        #expect(shard.administer(.readLog(from: end.next)) == .encodedResult(LogPage([], lastAvailableSlot: end).bytes))
         shard.holdsReads = true
         #expect(shard.administer(.findLogEnd) == nil)
         let follower = try LoneShard(nodes: 3)
@@ -53,7 +53,7 @@ import Testing
     @Test func requestsThatWaitHaveABound() throws {
         let shard = try shardWithShortLog()
         shard.holdsReads = true
-        for task in [ShardTask.findLogEnd, .readLog(from: Slot(1))] {
+        for task in [ShardOperatorTask.findLogEnd, .readLog(from: Slot(1))] {
             for _ in 0..<8 { #expect(shard.administer(task) == nil) }
             guard case .refused(let text)? = shard.administer(task) else { return #expect(Bool(false), "\(task) is taken") }
             #expect(text.hasPrefix("BUSY"))

@@ -85,7 +85,7 @@ import Testing
         }
         shard.run(for: .milliseconds(0))
         shard.removeServer()
-        #expect(shard.clients.queryCount == 0)
+        #expect(shard.clients.unansweredQueryCount == 0)
     }
 
     @Test func aClientThatLeavesAtOnceIsStillNew() throws {
@@ -134,7 +134,7 @@ import Testing
         clients.wait(1, for: "q")
         clients.shard.whileApplying = {
             clients.arrive(2, for: ["q"])
-            clients.shard.server.endIteration()
+            clients.shard.server.endEventLoopIteration()
         }
         clients.run("RPUSH q 1")
         #expect(clients.told == [1])
@@ -223,7 +223,7 @@ import Testing
         clients.shard.holdsReads = true
         clients.run("RPUSH q 1")
         clients.shard.holdsReads = false
-        clients.shard.server.completed(.readsDropped(1))
+        clients.shard.server.handleStorageEvent(.readsDropped(1))
         clients.shard.run(for: .milliseconds(100))
         #expect(clients.told == [1])
     }

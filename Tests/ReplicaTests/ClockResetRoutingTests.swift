@@ -17,8 +17,8 @@ private final class ResetCounter: StandInShard, NodeDescriber {
         resetCount += 1
         completion(.outcome(.integer(0)))
     }
-    func reportChanges(_ isWanted: Bool) {}
-    func administer(_ task: ShardTask, completion: @escaping (AdministrationReply) -> Void) {}
+    func setKeyChangeReporting(_ isWanted: Bool) {}
+    func administer(_ task: ShardOperatorTask, completion: @escaping (AdministrationReply) -> Void) {}
     func statusJSON(completion: @escaping (String) -> Void) {}
     func info(completion: @escaping ([(section: String, fields: [(String, String)])]) -> Void) {}
 }
@@ -35,7 +35,7 @@ private final class ResetCounter: StandInShard, NodeDescriber {
         let router = Router(
             cluster: ClusterDescription(name: "demo", nodes: [], shards: shards, settings: ClusterSettings()), shards: [source, receiver],
             nodeDescriber: source, random: { 3 }, clock: RouterClock(wallMilliseconds: { 0 }, now: { .zero }, runAfter: { _, _ in }))
-        router.administer(.resetClocks) { _ in }
+        router.administer(.resetShardClocks) { _ in }
         #expect(receiver.resetCount == (hasBegun ? 0 : 1))
     }
 }

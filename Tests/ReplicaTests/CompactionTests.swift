@@ -4,7 +4,7 @@ import Testing
 
 @Suite("How much of the log is kept")
 struct CompactionTests {
-    let policy = CompactionPolicy(tailSlots: 100)
+    let policy = CompactionPolicy(slotsKeptForCatchUp: 100)
 
     @Test func aTailStays() {
         #expect(policy.lastDeletableSlot(durable: Slot(5_000), chosen: Slot(5_000), needed: []) == Slot(4_900))
@@ -36,18 +36,18 @@ struct CompactionTests {
     }
 
     @Test func aPeerIsSentWhatCostsLess() {
-        var cost = CatchUpCost()
-        func choice(_ lacked: UInt64, from slot: UInt64 = 1) -> CatchUpCost.Choice {
-            cost.choice(from: Slot(slot), through: Slot(slot + lacked - 1))
+        var cost = CatchUpCostModel()
+        func choice(_ lacked: UInt64, from slot: UInt64 = 1) -> CatchUpCostModel.Method {
+            cost.cheaperMethod(from: Slot(slot), through: Slot(slot + lacked - 1))
         }
         #expect(choice(1 << 60) == .log, "nothing is known of the rows")
-        cost.recordRowSizes([row(bytes: 1_000), row(bytes: 1_000)])
+        cost.recordEntrySizes([row(bytes: 1_000), row(bytes: 1_000)])
         #expect(choice(1_000) == .log, "little is always sent as it is")
-        #expect(choice(1_000_000) == .logUntilSizeIsKnown)
-        cost.recordSnapshot(SnapshotOffer(slot: Slot(9), byteCount: 100 << 20, hash: 1))
+        #expect(choice(1_000_000) == .logUntilSnapshotSizeIsKnown)
+        cost.recordSnapshot(SnapshotOffer(slot: Slot(9), byteCount: 100 << 20, fileHash: 1))
         #expect(choice(1_000_000) == .snapshot)
         #expect(choice(150_000) == .log, "twice as much as a snapshot is still worth the log")
         #expect(choice(1 << 60) == .snapshot)
-        #expect(choice(1_000_000, from: 10) == .logUntilSizeIsKnown, "that snapshot ends before what is lacked")
+        #expect(choice(1_000_000, from: 10) == .logUntilSnapshotSizeIsKnown, "that snapshot ends before what is lacked")
     }
 }

@@ -30,8 +30,8 @@ import Testing
             pending.append((.zero, { completion(reply) }))
         }
 
-        func reportChanges(_ isWanted: Bool) {}
-        func administer(_ task: ShardTask, completion: @escaping (AdministrationReply) -> Void) {}
+        func setKeyChangeReporting(_ isWanted: Bool) {}
+        func administer(_ task: ShardOperatorTask, completion: @escaping (AdministrationReply) -> Void) {}
         func run(_ command: Command, rows: any ProcedureRows, completion: @escaping (CrossShardResult?) -> Void) {}
         func statusJSON(completion: @escaping (String) -> Void) {}
         func info(completion: @escaping ([(section: String, fields: [(String, String)])]) -> Void) {}

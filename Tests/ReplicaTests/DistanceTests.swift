@@ -27,7 +27,7 @@ private final class Datacenters {
         world.network.jitter = 30_000...30_000
         for machine in world.machines {
             machine.start()
-            machine.life?.server.streamsChanged(with: world.nodes.filter { $0 != machine.node })
+            machine.life?.server.connectedPeersChanged(with: world.nodes.filter { $0 != machine.node })
         }
         pass(6000)
         #expect(world.leader?.node == NodeID(rawValue: 1))
@@ -238,7 +238,7 @@ struct DistanceTests {
 
     @Test func aReadAtOnceNeedsTheChosenEntriesWhileOthersAreOpen() {
         let cluster = Datacenters(.lease)
-        let read = { cluster.world[1].life?.server.leasedTable()?.answer(.request("GET k")) }
+        let read = { cluster.world[1].life?.server.tableForLeaseReads()?.answer(.request("GET k")) }
         #expect(read() == .value(Array("old".utf8)))
         cluster.world[1].tableDelay = 200_000...200_000
         cluster.wait(cluster.write("SET k new", at: 3))

@@ -3,34 +3,36 @@ import DecreeReplica
 import Testing
 
 @Suite struct ElectionLimiterTests {
-    private let limiter = ElectionLimiter(candidatesMax: 2)
+    private let limiter = ElectionLimiter(concurrentCandidatesMax: 2)
     private let other = NodeID(rawValue: 2)
 
     private func at(_ milliseconds: Int64) -> Instant { .zero + .milliseconds(milliseconds) }
 
     @Test func fewStandAtOnce() {
-        var places: [SharedCount.Token] = []
+        var places: [ReplicaCounter.Registration] = []
         for _ in 0..<2 {
-            #expect(limiter.mayCampaign(for: nil, since: .zero, at: at(1)))
-            places.append(limiter.candidates.makeToken())
+            #expect(limiter.mayCampaign(preferredPeer: nil, leaderlessSince: .zero, at: at(1)))
+            places.append(limiter.candidates.register())
         }
-        #expect(!limiter.mayCampaign(for: nil, since: .zero, at: at(1)))
+        #expect(!limiter.mayCampaign(preferredPeer: nil, leaderlessSince: .zero, at: at(1)))
         places.removeLast()
-        #expect(limiter.mayCampaign(for: nil, since: .zero, at: at(1)))
+        #expect(limiter.mayCampaign(preferredPeer: nil, leaderlessSince: .zero, at: at(1)))
     }
 
     /// Leadership would have to move there soon.
     @Test func otherNodesLeaveElectionsToTheOneThatIsPreferred() {
-        limiter.recordStartup(within: .milliseconds(1000), at: at(1000))
-        #expect(!limiter.mayCampaign(for: other, since: at(1000), at: at(1499)), "it may still be opening its files")
-        #expect(limiter.mayCampaign(for: nil, since: at(1000), at: at(1001)))
-        #expect(limiter.mayCampaign(for: other, since: at(1000), at: at(1500)))
+        limiter.recordNodeStartup(took: .milliseconds(1000), at: at(1000))
+        #expect(!limiter.mayCampaign(preferredPeer: other, leaderlessSince: at(1000), at: at(1499)), "it may still be opening its files")
+        #expect(limiter.mayCampaign(preferredPeer: nil, leaderlessSince: at(1000), at: at(1001)))
+        #expect(limiter.mayCampaign(preferredPeer: other, leaderlessSince: at(1000), at: at(1500)))
         for time: Int64 in stride(from: 1500, to: 22_000, by: 300) {
-            limiter.recordElection(other, at: at(time))
+            limiter.recordElectionWinner(other, at: at(time))
             #expect(
-                limiter.mayCampaign(for: other, since: at(1000), at: at(time + 299)) == (time + 299 >= 21_000), "it does not come for ever")
+                limiter.mayCampaign(preferredPeer: other, leaderlessSince: at(1000), at: at(time + 299)) == (time + 299 >= 21_000),
+                "it does not come for ever")
         }
-        #expect(limiter.mayCampaign(for: other, since: at(22_000), at: at(23_000)), "it has not been elected for a while")
+        #expect(
+            limiter.mayCampaign(preferredPeer: other, leaderlessSince: at(22_000), at: at(23_000)), "it has not been elected for a while")
     }
 
     /// These groups never become quiescent, and each has a clock of its own.
@@ -46,7 +48,7 @@ import Testing
 
     @Test func candidatesThatCannotWinLeaveRoomForANewGroup() throws {
         let limiter = ElectionLimiter()
-        let places = (0..<31).map { _ in limiter.candidates.makeToken() }
+        let places = (0..<31).map { _ in limiter.candidates.register() }
         defer { withExtendedLifetime(places) {} }
         let shard = try LoneShard(elections: limiter)
         shard.run()
@@ -56,48 +58,48 @@ import Testing
     @Test(arguments: [16, 17]) func onlyANodeWithManyGroupsBacksOff(groupCount: Int) throws {
         let clock = try LoneShard()
         let leases = SharedLeases(process: 1)
-        for ordinal in 0..<groupCount { _ = leases.ticket(ofShard: ordinal) }
+        for ordinal in 0..<groupCount { _ = leases.heartbeatTicket(ofShard: ordinal) }
         for _ in 0..<5 {
             clock.now = clock.now + .milliseconds(1000)
             _ = leases.tick(clock)
         }
-        #expect(leases.backoff == (groupCount > 16 ? 8 : 1))
-        #expect(leases.starvation == (groupCount > 16 ? 8 : 1))
+        #expect(leases.timeoutBackoffFactor == (groupCount > 16 ? 8 : 1))
+        #expect(leases.processorStarvationFactor == (groupCount > 16 ? 8 : 1))
     }
 
     /// A node that a quota stops for 90 ms at a time starves. One that takes a step every 10 ms is only busy.
     @Test(arguments: [(10, 1), (90, 8)] as [(Int64, Int64)]) func aLateNodeStarvesOnlyIfItDoesNotRun(gap: Int64, starvation: Int64) throws {
         let clock = try LoneShard()
-        let leases = SharedLeases(process: 1, groupsWithoutBackoffMax: 0)
-        _ = leases.ticket(ofShard: 0)
+        let leases = SharedLeases(process: 1, groupCountWithoutBackoffMax: 0)
+        _ = leases.heartbeatTicket(ofShard: 0)
         for _ in 0..<6 {
             for _ in 0..<900 / gap {
                 clock.now = clock.now + .milliseconds(gap)
-                leases.absences.recordActivity(at: clock.now)
+                leases.nodeStallMeter.recordActivity(at: clock.now)
             }
             _ = leases.tick(clock)
         }
-        #expect(leases.backoff == 8)
-        #expect(leases.starvation == starvation)
+        #expect(leases.timeoutBackoffFactor == 8)
+        #expect(leases.processorStarvationFactor == starvation)
     }
 
     @Test func distanceIsNoDelay() {
         var pacing = ProposalPacing()
         pacing.recordRoundTrip(.milliseconds(320), to: other)
-        #expect(pacing.queueingTime(in: .milliseconds(330), to: other) == .milliseconds(10))
+        #expect(pacing.queueingDelay(inRoundTrip: .milliseconds(330), to: other) == .milliseconds(10))
     }
 
     @Test func handoversBeginOneAfterTheOther() {
         let limiter = ElectionLimiter()
         limiter.recordHandover(at: at(100))
-        #expect(!limiter.mayHandOver(at: at(109)) && limiter.mayHandOver(at: at(110)))
+        #expect(!limiter.mayHandOverLeadership(at: at(109)) && limiter.mayHandOverLeadership(at: at(110)))
     }
 
     @Test func aStarvingNodeBeginsTheHandoversThatItHasMissed() {
         let limiter = ElectionLimiter()
         limiter.recordHandover(at: at(10_000), backoff: 8)
         var count = 0
-        while limiter.mayHandOver(at: at(11_600)) {
+        while limiter.mayHandOverLeadership(at: at(11_600)) {
             limiter.recordHandover(at: at(11_600), backoff: 8, isStarving: true)
             count += 1
         }

@@ -19,8 +19,8 @@ import Testing
             if command.operation is StopAwaiting { stopCount += 1 }
         }
 
-        func reportChanges(_ isWanted: Bool) {}
-        func administer(_ task: ShardTask, completion: @escaping (AdministrationReply) -> Void) {}
+        func setKeyChangeReporting(_ isWanted: Bool) {}
+        func administer(_ task: ShardOperatorTask, completion: @escaping (AdministrationReply) -> Void) {}
         func statusJSON(completion: @escaping (String) -> Void) {}
         func info(completion: @escaping ([(section: String, fields: [(String, String)])]) -> Void) {}
     }

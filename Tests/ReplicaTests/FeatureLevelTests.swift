@@ -65,7 +65,7 @@ import Testing
         var reply: ServiceReply?
         server.execute(.query(.part(PartRead())), isLocal: false) { reply = $0 }
         world.run(for: .milliseconds(500))
-        #expect(server.report.level == .newest)
+        #expect(server.report.featureLevel == .newest)
         guard case .outcome? = reply else {
             Issue.record("the reply is \(String(describing: reply))")
             return
@@ -79,9 +79,9 @@ import Testing
         shard.server.execute(.query(.count), isLocal: true) { replies.append($0) }
         shard.server.execute(.query(.transfers), isLocal: false) { replies.append($0) }
         shard.server.close()
-        shard.clients.followReplicaStatus(nil)
+        shard.clients.learnLeaderFromStatus(nil)
         shard.server.execute(.query(.count), isLocal: false) { replies.append($0) }
-        #expect(shard.clients.queryCount == 1)
+        #expect(shard.clients.unansweredQueryCount == 1)
         #expect(replies == Array(repeating: .failed(.replicaRemoved), count: 2))
     }
 
@@ -90,9 +90,9 @@ import Testing
         shard.run()
         var replies: [ServiceReply] = []
         shard.server.execute(.mutation(.request("SETRANGE ? 0 ?", [key], [key])), isLocal: false) { replies.append($0) }
-        #expect(shard.server.load.awaitingLevel == 1)
+        #expect(shard.server.queueLengths.commandsAwaitingFeatureLevel == 1)
         shard.run(for: .milliseconds(6_000))
-        #expect(shard.server.load.awaitingLevel == 0)
+        #expect(shard.server.queueLengths.commandsAwaitingFeatureLevel == 0)
         #expect(replies == [.failed(.unavailable("no leader was reached in time: nothing happened"))])
     }
 }

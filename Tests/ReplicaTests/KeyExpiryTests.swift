@@ -20,7 +20,7 @@ import Testing
         // The next heartbeat takes this for a pause of the machine. The iteration after it would find the time again.
         shard.wallClockLead = .milliseconds(60_000)
         shard.now = shard.now + .milliseconds(1_000)
-        shard.server.endIteration()
+        shard.server.endEventLoopIteration()
         try #require(leaderTime == nil)
         finishSearch()
         #expect(removalTimes.isEmpty)
@@ -48,8 +48,8 @@ import Testing
 
     /// The group's time. Nil while the leader does not know it.
     private var leaderTime: UInt64? {
-        guard let lead = shard.server.report.clockLeadMilliseconds else { return nil }
-        return UInt64(Int64(shard.stamp.rawValue) + lead)
+        guard let lead = shard.server.report.millisecondsAheadOfWallClock else { return nil }
+        return UInt64(Int64(shard.wallClockStamp.rawValue) + lead)
     }
 
     /// The times of the applied entries that remove the key.
@@ -63,17 +63,20 @@ import Testing
     /// Lets time pass, with no iteration before its end.
     private func jump(by span: TimeSpan) {
         shard.now = shard.now + span
-        shard.requestIteration()
+        shard.scheduleEndOfIteration()
         shard.run(for: .zero)
     }
 
     /// Reports that a key is due, and returns the time of the search that follows.
     @discardableResult private func beginSearch() throws -> UInt64 {
-        shard.server.completed(.expiry(TableExpiry(time: 0, nextExpiry: 1, expiredKeys: nil)))
+        shard.server.handleStorageEvent(
+            .keyExpiryReported(KeyExpiryReport(newestAppliedEntryTime: 0, nextKeyExpiryTime: 1, expiredKeys: nil)))
         shard.run(for: .zero)
         let time: UInt64? = shard.heldSearches?.last?.time
         return try #require(time)
     }
 
-    private func finishSearch() { shard.tell(.expiry(TableExpiry(time: 0, nextExpiry: nil, expiredKeys: [key]))) }
+    private func finishSearch() {
+        shard.tell(.keyExpiryReported(KeyExpiryReport(newestAppliedEntryTime: 0, nextKeyExpiryTime: nil, expiredKeys: [key])))
+    }
 }

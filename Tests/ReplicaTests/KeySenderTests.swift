@@ -213,7 +213,7 @@ struct KeySenderTests {
         try write()
         move.sender.start()
         let isFinished = try move.run(steps: 3_000) {
-            if !move.sender.holdsWrites, move.source.table.machine.transfers.serves(Self.key) { try write() }
+            if !move.sender.delaysClientWrites, move.source.table.machine.transfers.serves(Self.key) { try write() }
             return move.sender.stage == .finished
         }
         #expect(isFinished)
@@ -244,8 +244,8 @@ struct KeySenderTests {
         move.sender.start()
         let isFinished = move.run {
             move.now = move.now + .milliseconds(100)
-            if move.sender.hasWriteHoldExpired { move.sender.endWriteHold() }
-            if !move.sender.holdsWrites, move.source.table.machine.transfers.serves(Self.key) {
+            if move.sender.hasClientWriteDelayExpired { move.sender.endClientWriteDelay() }
+            if !move.sender.delaysClientWrites, move.source.table.machine.transfers.serves(Self.key) {
                 move.sender.keysChanged(KeyChanges(pairs.map { KeyChange(key: $0.key, events: []) }))
             }
             return move.sender.stage == .finished
@@ -265,7 +265,7 @@ struct KeySenderTests {
         var hasHeld = false
         let isHandedOver = move.run(steps: 2_000) {
             move.now = move.now + .milliseconds(100)
-            hasHeld = hasHeld || move.sender.holdsWrites
+            hasHeld = hasHeld || move.sender.delaysClientWrites
             move.sender.keysChanged(KeyChanges(keys.map { KeyChange(key: $0, events: []) }))
             return move.sender.stage == .handingOver
         }
@@ -330,7 +330,7 @@ struct KeySenderTests {
         let isFinished = try move.run {
             let isSent = move.target.table.appliedUpTo > seen
             seen = move.target.table.appliedUpTo
-            if isSent, !move.sender.holdsWrites, move.source.table.machine.transfers.serves(Self.key) { try replace() }
+            if isSent, !move.sender.delaysClientWrites, move.source.table.machine.transfers.serves(Self.key) { try replace() }
             return move.sender.stage == .finished
         }
         #expect(isFinished)
@@ -396,8 +396,8 @@ struct KeySenderTests {
         move.sender.start()
         let isFinished = try move.run {
             move.now = move.now + .milliseconds(100)
-            if move.sender.hasWriteHoldExpired { move.sender.endWriteHold() }
-            if !move.sender.holdsWrites, move.source.table.machine.transfers.serves(Self.key) { try write() }
+            if move.sender.hasClientWriteDelayExpired { move.sender.endClientWriteDelay() }
+            if !move.sender.delaysClientWrites, move.source.table.machine.transfers.serves(Self.key) { try write() }
             return move.sender.stage == .finished
         }
         #expect(isFinished)
@@ -412,9 +412,9 @@ struct KeySenderTests {
         try move.source.run(.write(SetString(key: Self.key, value: [1])))
         move.isLockedUnlessHeld = true
         move.sender.start()
-        #expect(move.run { move.sender.holdsWrites })
+        #expect(move.run { move.sender.delaysClientWrites })
         #expect(move.now > Instant.zero + .milliseconds(10_000), "one long command is no reason to hold writes back")
-        #expect(move.run { move.sender.stage == .finished } && !move.sender.holdsWrites)
+        #expect(move.run { move.sender.stage == .finished } && !move.sender.delaysClientWrites)
     }
 
     @Test func writesAreHeldSoonerOnceALongCommandHasEndedInVain() throws {
@@ -424,7 +424,7 @@ struct KeySenderTests {
         move.sender.start()
         #expect(move.run { move.now > Instant.zero + .milliseconds(1_000) })
         move.sender.longCommandHasEnded()
-        #expect(move.run { move.sender.holdsWrites } && move.now < Instant.zero + .milliseconds(5_000))
+        #expect(move.run { move.sender.delaysClientWrites } && move.now < Instant.zero + .milliseconds(5_000))
     }
 
     /// Whenever the leader takes new locks, a transaction holds some for three seconds.
@@ -432,18 +432,18 @@ struct KeySenderTests {
         let move = try Move()
         move.sender.start()
         let hasFinished = move.run {
-            if !move.sender.refusesNewLocks { move.transactionsEndAt = move.now + .milliseconds(3_000) }
+            if !move.sender.refusesLocksOnMovingKeys { move.transactionsEndAt = move.now + .milliseconds(3_000) }
             return move.sender.stage == .finished
         }
-        #expect(hasFinished && !move.sender.refusesNewLocks)
+        #expect(hasFinished && !move.sender.refusesLocksOnMovingKeys)
     }
 
     @Test func transactionsGoOnWhileOnlyALongCommandIsInTheWay() throws {
         let move = try Move()
         move.isLockedUnlessHeld = true
         move.sender.start()
-        #expect(move.run { move.sender.refusesNewLocks })
-        #expect(move.run { !move.sender.refusesNewLocks } && move.now <= Instant.zero + .milliseconds(1_000))
+        #expect(move.run { move.sender.refusesLocksOnMovingKeys })
+        #expect(move.run { !move.sender.refusesLocksOnMovingKeys } && move.now <= Instant.zero + .milliseconds(1_000))
     }
 
     /// It was restored from a backup, for example.
@@ -454,7 +454,7 @@ struct KeySenderTests {
         try move.target.run(.transfer(.open(attempt: 1, time: 0, slotsBefore: 0)))
         try move.source.run(.write(SetString(key: Self.key, value: [1])))
         move.sender.start()
-        #expect(move.run { move.sender.refusal == .shardNotEmpty })
+        #expect(move.run { move.sender.reasonKeysCannotMove == .shardNotEmpty })
         #expect(move.isIdle)
         #expect(try move.source.table.answer(.get(key: Self.key)) == .value([1]))
     }
@@ -466,7 +466,7 @@ struct KeySenderTests {
         move.distort = { $0 == .movingRows(keys: [Self.key]) ? notFound : $1 }
         move.sender.start()
         #expect(move.run { !move.checked.isEmpty })
-        #expect(move.checked == [.keys([Self.key], after: 0, count: 1024)])
+        #expect(move.checked == [.scannedKeysNotFound([Self.key], after: 0, count: 1024)])
         #expect(move.sender.stage == .copying)
     }
 
@@ -480,7 +480,7 @@ struct KeySenderTests {
         }
         move.sender.start()
         #expect(move.run { move.sender.stage == .handingOver })
-        #expect(move.checked == (isDamaged ? [.elements(of: Self.key)] : []))
+        #expect(move.checked == (isDamaged ? [.collectionElements(of: Self.key)] : []))
     }
 
     @Test func aFailedReadOfElementsIsNotAnEmptyCollection() throws {

@@ -12,7 +12,7 @@ import Testing
             let found = all.filter { !$0.subkey.precedes(range.lower) && $0.subkey.precedes(range.upper) }
             return range.isReversed ? found.reversed() : found
         }
-        var (known, missCount) = (KnownElements(), 0)
+        var (known, missCount) = (ElementRangeCache(), 0)
         for _ in 0..<400 {
             let (ends, limit) = (subkeys.shuffled(using: &random), Int.random(in: 0...6, using: &random))
             let range = ElementRange(from: ends[0], to: limit == 1 ? ends[0] + [0] : ends[1], isReversed: Bool.random(using: &random))
@@ -21,9 +21,9 @@ import Testing
                 continue
             }
             missCount += 1
-            for gap in known.gaps(around: range.isReversed ? range.upper : range.lower) {
+            for gap in known.uncachedRanges(around: range.isReversed ? range.upper : range.lower) {
                 let count = Int.random(in: 0...3, using: &random)
-                known.add(Array(elements(gap).prefix(count)), of: gap, isWhole: elements(gap).count <= count)
+                known.addPage(Array(elements(gap).prefix(count)), of: gap, coversWholeGap: elements(gap).count <= count)
             }
         }
         #expect(missCount < all.count)

@@ -7,9 +7,9 @@ import Testing
     @Test func theShardsTimeDoesNotLag() throws {
         let shard = try LoneShard()
         shard.run()
-        var report = TableExpiry(time: 0, nextExpiry: nil, expiredKeys: nil)
-        report.clockOffset = ClockOffset(milliseconds: 1500)
-        shard.tell(.expiry(report))
-        #expect(abs(try #require(shard.server.report.clockLeadMilliseconds)) < 10)
+        var report = KeyExpiryReport(newestAppliedEntryTime: 0, nextKeyExpiryTime: nil, expiredKeys: nil)
+        report.clockResetOffset = ClockOffset(milliseconds: 1500)
+        shard.tell(.keyExpiryReported(report))
+        #expect(abs(try #require(shard.server.report.millisecondsAheadOfWallClock)) < 10)
     }
 }

@@ -56,7 +56,7 @@ final class LoneShard: ProcedurePort, LedgerPort, TablePort, SnapshotPort, Netwo
     var now = Instant(nanoseconds: 1_000_000_000)
     /// How far the wall clock is ahead of `now`.
     var wallClockLead = TimeSpan.zero
-    var stamp: Stamp { Stamp(rawValue: UInt64((now + wallClockLead).nanoseconds / 1_000_000)) }
+    var wallClockStamp: Stamp { Stamp(rawValue: UInt64((now + wallClockLead).nanoseconds / 1_000_000)) }
     /// Each number is another one, and stands for the same election timeout.
     func random() -> UInt64 {
         randomCount += 1
@@ -86,8 +86,8 @@ final class LoneShard: ProcedurePort, LedgerPort, TablePort, SnapshotPort, Netwo
         cluster.reads = reads
         server = ShardServer(
             settings: ShardServer.Settings(
-                shard: shard, node: own.node, nodes: (1...UInt16(nodes)).map(NodeID.init(rawValue:)), cluster: cluster,
-                group: group, limits: limits, initialKeyRange: firstRange),
+                shard: shard, localNode: own.node, clusterNodes: (1...UInt16(nodes)).map(NodeID.init(rawValue:)), cluster: cluster,
+                paxosSettings: group, limits: limits, initialKeyRange: firstRange),
             recovered: recovered, appliedUpTo: .none, ledger: self, table: self, snapshots: self, procedures: self,
             network: self, timing: self,
             client: { [unowned self] in
@@ -97,7 +97,7 @@ final class LoneShard: ProcedurePort, LedgerPort, TablePort, SnapshotPort, Netwo
         server.onProblem = { [unowned self] in problems.append($0) }
     }
 
-    var hasKeyRange: Bool { machine.transfers.incoming != nil }
+    var knowsServedKeyRange: Bool { machine.transfers.incoming != nil }
 
     func setServedRanges(keys: [KeyRange]) { keysOfScripts = keys }
 
@@ -109,11 +109,11 @@ final class LoneShard: ProcedurePort, LedgerPort, TablePort, SnapshotPort, Netwo
                 pending.removeFirst()()
             } else if isIterationRequested {
                 isIterationRequested = false
-                server.endIteration()
+                server.endEventLoopIteration()
             } else if wakesAt <= end {
                 now = max(now, wakesAt)
                 wakesAt = .distantFuture
-                server.woke()
+                server.wakeTimerFired()
             } else {
                 now = end
                 return
@@ -128,7 +128,7 @@ final class LoneShard: ProcedurePort, LedgerPort, TablePort, SnapshotPort, Netwo
         return reply
     }
 
-    func administer(_ task: ShardTask) -> AdministrationReply? {
+    func administer(_ task: ShardOperatorTask) -> AdministrationReply? {
         var reply: AdministrationReply?
         server.administer(task) { reply = $0 }
         run()
@@ -139,7 +139,7 @@ final class LoneShard: ProcedurePort, LedgerPort, TablePort, SnapshotPort, Netwo
     func soon(_ work: @escaping () -> Void) { pending.append(work) }
 
     func tell(_ event: StorageEvent) {
-        server.completed(event)
+        server.handleStorageEvent(event)
         run()
     }
 
@@ -159,8 +159,8 @@ final class LoneShard: ProcedurePort, LedgerPort, TablePort, SnapshotPort, Netwo
     /// If it is set, it carries out the procedures.
     var procedurePort: (any ProcedurePort)?
 
-    func encode(_ work: @escaping @Sendable () -> Bytes, completion: @escaping (Bytes) -> Void) {
-        if let procedurePort { procedurePort.encode(work, completion: completion) } else { completion(work()) }
+    func encodeOnScriptThread(_ work: @escaping @Sendable () -> Bytes, completion: @escaping (Bytes) -> Void) {
+        if let procedurePort { procedurePort.encodeOnScriptThread(work, completion: completion) } else { completion(work()) }
     }
 
     /// As when the replica moves to another node.
@@ -171,20 +171,20 @@ final class LoneShard: ProcedurePort, LedgerPort, TablePort, SnapshotPort, Netwo
     }
 
     /// If it is set, procedures try it first.
-    var budgetedPort: (any BudgetedProcedurePort)?
+    var tableThreadEngine: (any BudgetedProcedurePort)?
     /// The sources of scripts that this node has, by their hashes.
     var scripts: [Bytes: Bytes] = [:]
 
     // MARK: Ports
 
-    var killCount: Int { procedurePort?.killCount ?? 0 }
+    var scriptKillCallCount: Int { procedurePort?.scriptKillCallCount ?? 0 }
 
-    func text(of source: Procedure.Source) -> Bytes? { source.text ?? scripts[source.hash] }
+    func scriptText(of source: Procedure.Source) -> Bytes? { source.text ?? scripts[source.hash] }
 
     func run(_ procedure: Procedure, at time: UInt64, rows: any ProcedureRows, completion: @escaping (ProcedureResult?) -> Void) {
         if let procedurePort { return procedurePort.run(procedure, at: time, rows: rows, completion: completion) }
         let key = procedure.keys[0]
-        rows.find([key]) { [unowned self] found in
+        rows.fetchRows([key]) { [unowned self] found in
             let row = found?.first?.row
             running.append(
                 (
@@ -214,12 +214,12 @@ final class LoneShard: ProcedurePort, LedgerPort, TablePort, SnapshotPort, Netwo
 
     func commit(_ write: LedgerWrite) {
         guard heldCommits?.append(write) == nil else { return }
-        pending.append { [unowned self] in server.completed(.ledgerCommitted(SyncReceipt(committed: write))) }
+        pending.append { [unowned self] in server.handleStorageEvent(.ledgerCommitted(SyncReceipt(committed: write))) }
     }
 
-    func read(_ request: LedgerRead) {}
+    func read(_ request: LedgerReadRequest) {}
 
-    func reportChanges(_ isWanted: Bool) { reportsChanges = isWanted }
+    func setKeyChangeReporting(_ isWanted: Bool) { reportsChanges = isWanted }
 
     func compact(upTo: Slot, durableUpTo: Slot) { compactions.append((upTo, durableUpTo)) }
 
@@ -244,8 +244,8 @@ final class LoneShard: ProcedurePort, LedgerPort, TablePort, SnapshotPort, Netwo
                 applied.append(AppliedCommand(session: command.session, sequence: command.sequence, outcome: outcome, changes: changes))
             }
             whileApplying.take()?()
-            if !parts.isEmpty { server.completed(.transactionRecordsChanged(TransactionRecordChanges(parts))) }
-            server.completed(.applied(upTo: appliedUpTo, applied))
+            if !parts.isEmpty { server.handleStorageEvent(.transactionRecordsChanged(TransactionRecordChanges(parts))) }
+            server.handleStorageEvent(.entriesApplied(upTo: appliedUpTo, applied))
         }
     }
 
@@ -255,58 +255,69 @@ final class LoneShard: ProcedurePort, LedgerPort, TablePort, SnapshotPort, Netwo
     var holdsReads = false
     private(set) var keptReadCounts: [Int] = []
 
-    func dropReads(keeping count: Int) { keptReadCounts.append(count) }
+    func dropOldestReads(keeping count: Int) { keptReadCounts.append(count) }
 
     func read(_ queries: [Query], at time: ReadTime) {
         self.queries += queries
         guard !holdsReads else { return }
         pending.append { [unowned self] in
             let outcomes: [Outcome] = queries.map { query in
-                guard machine.deferred.lock(query) else { return (try? machine.answer(query, from: rows, at: time.time)) ?? .done }
+                guard machine.deferred.lock(query) else {
+                    return (try? machine.answer(query, from: rows, at: time.groupClockMilliseconds)) ?? .done
+                }
                 return .failed(machine.deferred.stall(query, for: .writers) ? .undecided : .locked)
             }
-            server.completed(.answers(outcomes))
+            server.handleStorageEvent(.readsAnswered(outcomes))
         }
     }
 
-    func answerInline(_ query: Query, at point: ReadPoint) -> Outcome? { try? machine.answer(query, from: rows, at: point.time.time) }
+    func answerInline(_ query: Query, at point: InlineReadRequirements) -> Outcome? {
+        try? machine.answer(query, from: rows, at: point.readTime.groupClockMilliseconds)
+    }
 
-    func readInline(at point: ReadPoint, _ read: (any ReadableRows, StateMachine) -> Outcome?) -> Outcome? { read(rows, machine) }
+    func readInline(at point: InlineReadRequirements, _ read: (any ReadableRows, StateMachine) -> Outcome?) -> Outcome? {
+        read(rows, machine)
+    }
 
     var areViewsReadable = true
 
-    func openView() {
-        pending.append { [unowned self] in server.completed(.viewOpened(MemoryView(areViewsReadable ? rows : nil), machine)) }
+    func openRowsView() {
+        pending.append { [unowned self] in server.handleStorageEvent(.rowsViewOpened(MemoryView(areViewsReadable ? rows : nil), machine)) }
     }
 
     func run(_ job: any TableJob) {
         pending.append { [unowned self] in
             try? job.run(on: rows, machine)
-            server.completed(.jobDone)
+            server.handleStorageEvent(.tableJobDone)
         }
     }
 
     /// While this is not nil, it collects the searches for expired keys, and the test answers them.
     var heldSearches: [(time: UInt64, fromStart: Bool)]?
 
-    func findExpired(at time: UInt64, fromStart: Bool, onlyDebt: Bool) {
+    func findExpiredKeys(at time: UInt64, includingReported fromStart: Bool, onlyToKeepUp onlyDebt: Bool) {
         guard heldSearches?.append((time: time, fromStart: fromStart)) == nil else { return }
-        pending.append { [unowned self] in server.completed(.expiry(TableExpiry(time: rows.time, nextExpiry: nil, expiredKeys: []))) }
+        pending.append { [unowned self] in
+            server.handleStorageEvent(
+                .keyExpiryReported(KeyExpiryReport(newestAppliedEntryTime: rows.time, nextKeyExpiryTime: nil, expiredKeys: [])))
+        }
     }
     func checkForDamage(_ missing: MissingRows) {}
-    func hashRows(at slot: Slot) { pending.append { [unowned self] in server.completed(.rowsHashed(rowsHash)) } }
+    func hashRows(at slot: Slot) { pending.append { [unowned self] in server.handleStorageEvent(.requestedTableHashReady(rowsHash)) } }
 
-    func offer(atLeast: Slot, isFresh: Bool) { snapshotCalls.append("offer \(atLeast)\(isFresh ? " fresh" : "")") }
-    func read(_ request: ChunkRequest) { snapshotCalls.append("read \(request.slot) at \(request.offset) for \(request.token)") }
+    func findOrMakeSnapshot(atLeast: Slot, mustBeNew isFresh: Bool) { snapshotCalls.append("offer \(atLeast)\(isFresh ? " fresh" : "")") }
+    func read(_ request: SnapshotChunkRequest) {
+        snapshotCalls.append("read \(request.snapshotSlot) at \(request.offset) for \(request.requestID)")
+    }
     func store(_ chunk: SnapshotChunk) { snapshotCalls.append("store \(chunk.slot) at \(chunk.offset)") }
     func install(slot: Slot, replayThrough: Slot) { snapshotCalls.append("install \(slot) through \(replayThrough)") }
-    func recordJudgement(_ slot: Slot, _ judgement: SnapshotJudgement) { snapshotCalls.append("\(slot) \(judgement)") }
+    func recordVerificationResult(_ slot: Slot, _ judgement: SnapshotVerificationResult) { snapshotCalls.append("\(slot) \(judgement)") }
 
     func send(_ envelope: Envelope, shard: ShardID) {}
     func flush() {}
 
     func send(_ message: ServiceMessage, to node: NodeID, shard: ShardID) { sent.append((message, node)) }
 
-    func requestIteration() { isIterationRequested = true }
+    func scheduleEndOfIteration() { isIterationRequested = true }
     func wake(at instant: Instant) { wakesAt = instant }
 }

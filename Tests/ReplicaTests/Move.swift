@@ -29,15 +29,17 @@ final class Move: TimingPort {
 
     init(elementsPerBatch: Int = 10, electionTimeout: TimeSpan = .milliseconds(300)) throws {
         let shard = ShardDescription(id: Self.receiver, name: "new", keys: try KeyRange(text: "m*"), preferredLeader: nil)
-        let access = TransferAccess(
-            mergedShard: nil,
+        let access = TransferEndpoints(
+            mergeSourceShardID: nil,
             write: { [unowned self] mutation, completion in
-                if case .transfer(.handOver) = mutation, now < transactionsEndAt || isLockedUnlessHeld && !sender.holdsWrites {
+                if case .transfer(.handOver) = mutation, now < transactionsEndAt || isLockedUnlessHeld && !sender.delaysClientWrites {
                     return pending.append { completion(.outcome(.failed(.locked))) }
                 }
                 pending.append { [unowned self] in completion(reply { try self.source.run(mutation) }) }
             },
-            read: { [unowned self] query, completion in pending.append { [unowned self] in completion(reply { try self.read(query) }) } },
+            readOwnTable: { [unowned self] query, completion in
+                pending.append { [unowned self] in completion(reply { try self.read(query) }) }
+            },
             executeAtReceiver: { [unowned self] command, completion in
                 guard case .mutation(let mutation) = command else { return }
                 guard mutation.neededLevel <= receiverLevel.rawValue else {
@@ -45,12 +47,12 @@ final class Move: TimingPort {
                 }
                 if let bytesPerMillisecond { now = now + .milliseconds(100 + Int64(mutation.byteCount) / bytesPerMillisecond) }
                 pending.append { [unowned self] in completion(reply { try self.target.run(mutation) }) }
-            }, checkMissingRows: { [unowned self] in checked.append($0) }, time: { 0 },
-            hasLocks: { [unowned self] _ in now < transactionsEndAt },
-            hasLongScript: { [unowned self] in hasLongScript })
+            }, checkMissingRowsForDamage: { [unowned self] in checked.append($0) }, groupClockMilliseconds: { 0 },
+            hasTransactionLocks: { [unowned self] _ in now < transactionsEndAt },
+            isScriptWithExtraTimeRunning: { [unowned self] in hasLongScript })
         var limits = ShardLimits()
-        limits.movedElementsMax = elementsPerBatch
-        sender = KeySender(shard, access, self, limits: limits, writeHoldMax: .milliseconds(1_000), electionTimeout: electionTimeout)
+        limits.keyMoveElementsPerReadMax = elementsPerBatch
+        sender = KeySender(shard, access, self, limits: limits, clientWriteDelayMax: .milliseconds(1_000), electionTimeout: electionTimeout)
     }
 
     var isIdle: Bool { pending.isEmpty && sender.deadline == .distantFuture }
@@ -84,8 +86,8 @@ final class Move: TimingPort {
         return .transaction(zip(parts, former).map { $0 == .values([]) ? $1 : $0 })
     }
 
-    var stamp: Stamp { .zero }
+    var wallClockStamp: Stamp { .zero }
     func random() -> UInt64 { 4 }
-    func requestIteration() {}
+    func scheduleEndOfIteration() {}
     func wake(at instant: Instant) {}
 }

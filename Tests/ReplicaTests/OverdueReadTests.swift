@@ -20,7 +20,7 @@ import Testing
         shard.server.execute(.query(.get(key: [1])), isLocal: false) { reply = $0 }
         shard.run(for: .milliseconds(3500))
         #expect(shard.queries.count == count + 1)
-        shard.tell(.answers([.value([2])]))
+        shard.tell(.readsAnswered([.value([2])]))
         #expect(reply == .outcome(.value([2])))
     }
 
@@ -39,11 +39,11 @@ import Testing
         shard.run(for: .milliseconds(6000))
         for _ in 0..<2 { shard.server.execute(.query(.get(key: [1])), isLocal: false) { _ in } }
         shard.run(for: .milliseconds(4000))
-        #expect(shard.server.report.tableStall == nil)
+        #expect(shard.server.report.tableStallDuration == nil)
         shard.run(for: .milliseconds(2000))
-        #expect(shard.server.report.tableStall != nil)
-        shard.tell(.answers([.value(nil)]))
-        #expect(shard.server.report.tableStall == nil)
+        #expect(shard.server.report.tableStallDuration != nil)
+        shard.tell(.readsAnswered([.value(nil)]))
+        #expect(shard.server.report.tableStallDuration == nil)
     }
 
     @Test func readsThatWouldEndAfterTheirTimeoutAreDropped() {
@@ -53,13 +53,13 @@ import Testing
             shard.run(for: .milliseconds(milliseconds))
         }
         read(4, thenWait: 4000)
-        shard.server.completed(.answers([.value(nil)]))
+        shard.server.handleStorageEvent(.readsAnswered([.value(nil)]))
         #expect(shard.keptReadCounts.isEmpty)
         read(1, thenWait: 600)
-        shard.server.completed(.answers([.value(nil)]))
+        shard.server.handleStorageEvent(.readsAnswered([.value(nil)]))
         #expect(shard.keptReadCounts == [1])
-        shard.server.completed(.readsDropped(2))
-        shard.server.completed(.answers([.value([5])]))
+        shard.server.handleStorageEvent(.readsDropped(2))
+        shard.server.handleStorageEvent(.readsAnswered([.value([5])]))
         let areBusy = replies.map { if case .failed(.busy) = $0 { true } else { false } }
         #expect(areBusy == [false, false, true, true, false] && replies.last == .outcome(.value([5])))
     }

@@ -16,8 +16,8 @@ private final class FourShards: CrossShardPort, NodeDescriber {
         func execute(_ command: Command, isLocal: Bool, connection: ConnectionID, completion: @escaping (ServiceReply) -> Void) {
             pending.append((command, completion))
         }
-        func reportChanges(_ isWanted: Bool) {}
-        func administer(_ task: ShardTask, completion: @escaping (AdministrationReply) -> Void) {}
+        func setKeyChangeReporting(_ isWanted: Bool) {}
+        func administer(_ task: ShardOperatorTask, completion: @escaping (AdministrationReply) -> Void) {}
     }
 
     private let shards = (0..<4).map { _ in Shard() }
@@ -46,7 +46,7 @@ private final class FourShards: CrossShardPort, NodeDescriber {
             let command = try Command(request: line.split(separator: " ").map { Array($0.utf8) })
             commands.append((command, { [self] in succeeded[index] = if case .outcome = $0 { true } else { false } }))
         }
-        router?.execute(inOrder: commands, connection: .node)
+        router?.execute(inOrder: commands, connection: .nodeInternal)
         return (0..<30).map { _ in roundTrip() }.filter { !$0.isEmpty }
     }
 

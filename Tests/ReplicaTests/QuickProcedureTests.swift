@@ -13,12 +13,12 @@ struct Scripts: BudgetedProcedurePort {
     func run(_ procedure: Procedure, rows: BudgetedRows) -> ProcedureResult? {
         let name = String(decoding: procedure.requests[0].all[0], as: UTF8.self)
         let key = procedure.keys[0] == bytes("alias of k") ? bytes("k") : procedure.keys[0]
-        if name == "costly" { try? rows.charge(900_000) }
+        if name == "costly" { try? rows.chargeLuaSteps(900_000) }
         if name == "constant" {
             return ProcedureResult(transaction: Transaction(conditions: [], commands: [], reply: key))
         }
         guard name != "slow", let found = try? [rows.row(of: key)] else { return nil }
-        let row = isDue(found[0]?.expiresAt, at: rows.time) ? nil : found[0]
+        let row = isDue(found[0]?.expiresAt, at: rows.expiryClockMilliseconds) ? nil : found[0]
         let reply = (try? row?.string().bytes) ?? (try? row?.collection()).map { bytes("\($0.count)") } ?? bytes("-")
         let writes: [Mutation] =
             switch name {
@@ -46,7 +46,7 @@ private final class Leader {
 
     init(limits: ShardLimits = ShardLimits(), reads: ReadMode = .lease) throws {
         shard = try LoneShard(limits: limits, reads: reads)
-        shard.budgetedPort = Scripts()
+        shard.tableThreadEngine = Scripts()
         shard.run()
         _ = shard.ask(set("first", "1"))
         _ = shard.ask(.procedure(script("increment", "first")))
@@ -156,7 +156,7 @@ private final class Leader {
         #expect(leader.shard.commands.count == entries)
         let inline: [Outcome?] = reads == .lease ? [.value(bytes("-")), nil, nil, .value(bytes("2"))] : [nil, nil, nil, nil]
         #expect(scripts.map(leader.shard.server.answerInline) == inline)
-        #expect((leader.shard.server.leasedTable() == nil) == (reads == .quorum))
+        #expect((leader.shard.server.tableForLeaseReads() == nil) == (reads == .quorum))
     }
 
     @Test func aScriptWithoutAnEntryShowsNoUnappliedWrite() throws {
@@ -190,7 +190,7 @@ private final class Leader {
 
     @Test func anOlderLeaderGetsNoScriptAsAQuery() throws {
         let shard = try LoneShard(supportedLevel: .v5)
-        shard.budgetedPort = Scripts()
+        shard.tableThreadEngine = Scripts()
         shard.run()
         var reply: ServiceReply?
         shard.server.execute(.query(.script(ScriptRead(script("read", "k")))), isLocal: false) { reply = $0 }
@@ -268,7 +268,7 @@ private final class Leader {
 
     @Test func aCommandPassesTheWaitingScriptsOfOtherSessionsOnly() throws {
         var limits = ShardLimits()
-        limits.procedureStepsMax = 2000
+        limits.procedureInstructionsMax = 2000
         let leader = try Leader(limits: limits)
         let increment = Mutation.write(Increment(key: bytes("k"), by: 1))
         for sequence: UInt64 in 2..<200 {
@@ -311,7 +311,7 @@ private final class Leader {
     /// The scripts need many jobs, and the second lock would pass those that one job leaves.
     @Test(arguments: ["k", "alias of k"]) func noLockPassesScriptsThatHaveWaited(declared: String) throws {
         var limits = ShardLimits()
-        limits.procedureStepsMax = 2000
+        limits.procedureInstructionsMax = 2000
         let leader = try Leader(limits: limits)
         let first = TransactionID(number: 1, coordinator: 7)
         let keys = ReadWriteSet([bytes("k")], isExclusive: true)
@@ -326,7 +326,7 @@ private final class Leader {
 
     @Test func aNodeWithoutATableMayReadMoreInTheLogThanAWriteAnswers() throws {
         var limits = ShardLimits()
-        limits.remoteOutcomeBytesMax = 1000
+        limits.remoteWriteAnswerBytesMax = 1000
         let leader = try Leader(limits: limits)
         let large = String(repeating: "x", count: 2000)
         leader.send(set("large", large))
@@ -355,11 +355,11 @@ private final class Leader {
 
     @Test func aScriptBehindACommandThatIsTooLargeToStageRunsOnItsOwnThread() throws {
         var limits = ShardLimits()
-        limits.procedureStepsMax = 2000
+        limits.procedureInstructionsMax = 2000
         let leader = try Leader(limits: limits)
         leader.shard.heldCommits = []
         leader.send(.request("RPUSH list" + String(repeating: " x", count: 100)), .procedure(script("push", "list")))
-        #expect(leader.shard.server.waits.map(\.reason) == [.run])
+        #expect(leader.shard.server.waitingCommands.map(\.reason) == [.ownScriptIsRunning])
         leader.shard.releaseCommits()
         #expect(leader.shard.running.count == 1)
     }

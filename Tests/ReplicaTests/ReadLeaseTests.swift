@@ -8,9 +8,9 @@ import Testing
 /// What another event loop would read under a leader's published lease. It may look between any two events of the leader's loop.
 @Suite struct ReadLeaseTests {
     private final class PointRecorder: InlineTable {
-        var point: ReadPoint?
+        var point: InlineReadRequirements?
 
-        func answerInline(_ query: Query, at point: ReadPoint) -> Outcome? {
+        func answerInline(_ query: Query, at point: InlineReadRequirements) -> Outcome? {
             self.point = point
             return nil
         }
@@ -18,17 +18,17 @@ import Testing
 
     private final class FixedClocks: Clocks {
         let now: Instant
-        let stamp: Stamp
+        let wallClockStamp: Stamp
 
         init(_ clocks: any Clocks, later: Int64, wallLater: UInt64) {
             now = clocks.now + .milliseconds(later)
-            stamp = Stamp(rawValue: clocks.stamp.rawValue + wallLater)
+            wallClockStamp = Stamp(rawValue: clocks.wallClockStamp.rawValue + wallLater)
         }
     }
 
-    private func point(of life: Life, by clocks: (any Clocks)? = nil) -> ReadPoint? {
+    private func point(of life: Life, by clocks: (any Clocks)? = nil) -> InlineReadRequirements? {
         let recorder = PointRecorder()
-        _ = life.server.readLease.check(for: recorder, clocks ?? life)?.answer(.get(key: [1]))
+        _ = life.server.readLease.leasedTableIfValid(wrapping: recorder, clocks ?? life)?.answer(.get(key: [1]))
         return recorder.point
     }
 
@@ -48,14 +48,14 @@ import Testing
             let leader = world.leader?.life
             leader?.perform {
                 leader?.server.execute(.mutation(.write(SetString(key: [1], value: [UInt8(round)]))), isLocal: false) { _ in }
-                if round % 10 == 9 { leader?.server.handOver {} }
+                if round % 10 == 9 { leader?.server.handOverLeadership {} }
             }
             _ = world.run(atMost: .milliseconds(40)) {
                 let points = world.machines.compactMap { machine in machine.life.flatMap { point(of: $0) }.map { (machine.node, $0) } }
                 let shown = world.machines.map(\.disk.table.appliedUpTo).max() ?? .none
-                #expect(points.count <= 1 && points.allSatisfy { $0.1.slot >= shown }, "round \(round): \(points), \(shown)")
+                #expect(points.count <= 1 && points.allSatisfy { $0.1.requiredAppliedSlot >= shown }, "round \(round): \(points), \(shown)")
                 // Other event loops see the lease before this one has ended its iteration.
-                #expect(points.allSatisfy { $0.1.slot >= world.machine($0.0).life?.server.report.chosenUpTo ?? .none })
+                #expect(points.allSatisfy { $0.1.requiredAppliedSlot >= world.machine($0.0).life?.server.report.chosenUpTo ?? .none })
                 holders.formUnion(points.map(\.0))
                 return false
             }

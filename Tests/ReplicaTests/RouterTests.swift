@@ -21,11 +21,11 @@ import Testing
             completion(answer(command))
         }
 
-        var tasks: [ShardTask] = []
+        var tasks: [ShardOperatorTask] = []
         var reply = AdministrationReply.done
 
-        func reportChanges(_ isWanted: Bool) {}
-        func administer(_ task: ShardTask, completion: @escaping (AdministrationReply) -> Void) {
+        func setKeyChangeReporting(_ isWanted: Bool) {}
+        func administer(_ task: ShardOperatorTask, completion: @escaping (AdministrationReply) -> Void) {
             tasks.append(task)
             completion(reply)
         }
@@ -94,7 +94,7 @@ import Testing
     }
 
     @Test func aKeyOutsideEveryRangeIsToldTheRanges() {
-        let failure = ServiceReply.failed(.noShard("no shard owns 'foo': shard1 a*, shard2 b*"))
+        let failure = ServiceReply.failed(.noShardForKey("no shard owns 'foo': shard1 a*, shard2 b*"))
         #expect(reply(to: .command(.query(.get(key: bytes("foo"))))) == failure)
         #expect(reply(to: .command(.mutation(.write(DeleteKeys(keys: [bytes("a"), bytes("foo")]))))) == failure)
         #expect(first.asked.isEmpty, "nothing happened")
@@ -109,7 +109,7 @@ import Testing
             shards: [first, second], nodeDescriber: Describer(), random: { 3 },
             clock: RouterClock(wallMilliseconds: { 0 }, now: { .zero }, runAfter: { $1() }))
         let sort = try Command(request: ["SORT", "a", "GET", "a*"].map(bytes))
-        #expect(router.placement(of: sort.keys.all) == .severalShards)
+        #expect(router.shardPlacement(of: sort.keys.all) == .severalShards)
         router.execute(.command(sort)) { _ in }
         #expect(!first.asked.contains(sort))
     }
@@ -138,7 +138,7 @@ import Testing
         second.answer = { _ in .outcome(.integer(2)) }
         let keys = ["a1", "b1", "b2"].map(bytes)
         #expect(reply(to: .command(.mutation(.write(DeleteKeys(keys: keys))))) == .outcome(.integer(3)))
-        #expect(reply(to: .localQuery(.read(CountExisting(keys: keys)))) == .outcome(.integer(3)))
+        #expect(reply(to: .localReplicaQuery(.read(CountExisting(keys: keys)))) == .outcome(.integer(3)))
     }
 
     @Test func aDeleteOfWhichOnePartMayHaveHappenedIsIndefinite() {
@@ -146,17 +146,17 @@ import Testing
         first.answer = { _ in .outcome(.integer(1)) }
         second.answer = { _ in .failed(.unavailable("no leader")) }
         guard case .failed(let failure) = reply(to: command) else { return #expect(Bool(false), "failed") }
-        #expect(!failure.isDefinite)
+        #expect(!failure.isDefinitelyNotApplied)
         first.answer = { _ in .failed(.unavailable("no leader")) }
         #expect(reply(to: command) == .failed(.unavailable("no leader")))
     }
 
     @Test func aReadOfWhichOnePartFailsFailsDefinitely() {
         first.answer = { _ in .outcome(.values([[1]])) }
-        second.answer = { _ in .failed(.stale("too old")) }
-        #expect(reply(to: .localQuery(.read(GetStrings(keys: ["a1", "b1"].map(bytes))))) == .failed(.stale("too old")))
+        second.answer = { _ in .failed(.replicaTooStale("too old")) }
+        #expect(reply(to: .localReplicaQuery(.read(GetStrings(keys: ["a1", "b1"].map(bytes))))) == .failed(.replicaTooStale("too old")))
         second.answer = { _ in .outcome(.values([])) }
-        guard case .failed(.unavailable) = reply(to: .localQuery(.read(GetStrings(keys: ["a1", "b1"].map(bytes))))) else {
+        guard case .failed(.unavailable) = reply(to: .localReplicaQuery(.read(GetStrings(keys: ["a1", "b1"].map(bytes))))) else {
             return #expect(Bool(false), "an answer that does not fit is no answer")
         }
     }
@@ -165,7 +165,7 @@ import Testing
         let pairs = ["a1", "b1"].map { SetStrings.Pair(key: bytes($0), value: []) }
         let text =
             "'a1' is in shard1 and 'b1' is in shard2: an atomic command can use several shards once every node runs decree 0.3.0 or newer"
-        #expect(reply(to: .command(.mutation(.write(SetStrings(pairs: pairs))))) == .failed(.crossShard(text)))
+        #expect(reply(to: .command(.mutation(.write(SetStrings(pairs: pairs))))) == .failed(.keysSpanShards(text)))
         #expect(first.asked.isEmpty && second.asked.isEmpty)
         #expect(reply(to: .command(.mutation(.write(SetStrings(pairs: [pairs[0]]))))) == .outcome(.done))
         let (one, other) = (bytes("a1"), bytes("b1"))
@@ -176,7 +176,7 @@ import Testing
             .mutation(.request("BITOP OR a1 a1 b1")),
             .query(.request("LCS a1 b1 LEN")),
         ]
-        for command in commands { #expect(reply(to: .command(command)) == .failed(.crossShard(text)), "\(command)") }
+        for command in commands { #expect(reply(to: .command(command)) == .failed(.keysSpanShards(text)), "\(command)") }
     }
 
     @Test func aPageGoesOnInTheNextShard() {
@@ -223,17 +223,17 @@ import Testing
     }
 
     @Test func aCursorFitsASignedNumberAndRowsAreBounded() throws {
-        let largest = try #require(ScanCursor(ordinal: 0x7FFF, afterRowID: ScanCursor.rowIDMax))
+        let largest = try #require(ScanCursor(shardOrdinal: 0x7FFF, afterRowID: ScanCursor.rowIDMax))
         #expect(largest.rawValue == UInt64(Int64.max))
         #expect(ScanCursor(rawValue: largest.rawValue) == largest)
-        #expect(ScanCursor(ordinal: 0, afterRowID: ScanCursor.rowIDMax + 1) == nil)
+        #expect(ScanCursor(shardOrdinal: 0, afterRowID: ScanCursor.rowIDMax + 1) == nil)
     }
 
     /// Some clients store numbers as doubles.
     @Test func aCursorIsExactAsADouble() throws {
         for ordinal in [0, 1, 31, 32, 33, 511, 1023] {
             for after: UInt64 in [0, 1, 4096, 1 << 37 - 1, 1 << 37, 1 << 40 + 5, 1 << 42 - 1] {
-                let cursor = try #require(ScanCursor(ordinal: ordinal, afterRowID: after))
+                let cursor = try #require(ScanCursor(shardOrdinal: ordinal, afterRowID: after))
                 #expect(cursor.rawValue < 1 << 53, "\(cursor)")
                 #expect(ScanCursor(rawValue: UInt64(Double(cursor.rawValue))) == cursor)
             }
@@ -244,8 +244,8 @@ import Testing
     @Test func aCursorCrossesNodesOfTheFirstReleaseWithoutSkippingKeys() throws {
         for ordinal in [0, 1, 31, 32, 33, 511, 1023] {
             for after: UInt64 in [0, 1, 4096, 1 << 37, 1 << 42, 1 << 46] {
-                #expect(ScanCursor(rawValue: UInt64(ordinal) << 48 | after) == ScanCursor(ordinal: ordinal, afterRowID: after))
-                let given = try #require(ScanCursor(ordinal: ordinal, afterRowID: after)).rawValue
+                #expect(ScanCursor(rawValue: UInt64(ordinal) << 48 | after) == ScanCursor(shardOrdinal: ordinal, afterRowID: after))
+                let given = try #require(ScanCursor(shardOrdinal: ordinal, afterRowID: after)).rawValue
                 let (readOrdinal, readAfter) = (Int(given >> 48), given & (1 << 48 - 1))
                 let isUnderstood = readOrdinal == ordinal && readAfter == after
                 let isBeforeAndAtAnEnd = readOrdinal < ordinal && readAfter >= 1 << 47
@@ -257,9 +257,9 @@ import Testing
     @Test func keysAreCountedOverAllShards() {
         first.answer = { _ in .outcome(.integer(2)) }
         second.answer = { _ in .outcome(.integer(5)) }
-        #expect(reply(to: .count(isLocal: false)) == .outcome(.integer(7)))
+        #expect(reply(to: .totalKeyCount(isLocal: false)) == .outcome(.integer(7)))
         second.answer = { _ in .failed(.unavailable("no leader")) }
-        #expect(reply(to: .count(isLocal: false)) == .failed(.unavailable("no leader")))
+        #expect(reply(to: .totalKeyCount(isLocal: false)) == .failed(.unavailable("no leader")))
     }
 
     @Test func aRandomKeyComesFromAShardThatHasKeys() {

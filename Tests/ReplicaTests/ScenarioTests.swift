@@ -62,7 +62,7 @@ struct ScenarioTests {
 
     @Test func anAnswerThatNoMessageCouldCarryIsRefused() throws {
         var limits = ShardLimits()
-        limits.remoteAnswerBytesMax = 100
+        limits.remoteReadAnswerBytesMax = 100
         let world = try makeWorld(limits: limits)
         let value = String(repeating: "v", count: 90)
         #expect(world[1].answer(.set(value), key: "k") == .outcome(.set(isApplied: true, previous: nil)))
@@ -101,7 +101,7 @@ struct ScenarioTests {
         #expect(world[3].answer(.set("first"), key: "k") == .outcome(.set(isApplied: true, previous: nil)))
         world.network.jitter = 20_000...30_000
         for (from, to) in [(UInt16(1), UInt16(2)), (2, 1)] {
-            world[from].life?.server.handOver {}
+            world[from].life?.server.handOverLeadership {}
             #expect(world.run { world.leader?.node == NodeID(rawValue: to) })
             let before = world.truth.entries.count
             let numbers = (1...20).compactMap { world[3].ask(.set("\(to).\($0)"), key: "k") }
@@ -136,7 +136,7 @@ struct ScenarioTests {
         #expect(world.run { world[3].life?.server.report.role == .notMember })
         #expect(world[3].answer(.set("kept"), key: "k") == .outcome(.set(isApplied: true, previous: nil)))
         #expect(world[3].answer(.get, key: "k") == .outcome(.value([UInt8]("kept".utf8))))
-        world[1].life?.server.handOver {}
+        world[1].life?.server.handOverLeadership {}
         #expect(world.run { world.leader?.node == NodeID(rawValue: 2) })
         #expect(world[3].answer(.set("through the next leader"), key: "k") == .outcome(.set(isApplied: true, previous: nil)))
         #expect(world.failures.isEmpty, "\(world.report)")
@@ -220,7 +220,7 @@ struct ScenarioTests {
                 world[2].ask(.set(last), key: "k")
             }
             world.run(for: .milliseconds(2))
-            if burst % 2 == 0, let life = world.leader?.life { life.server.handOver {} }
+            if burst % 2 == 0, let life = world.leader?.life { life.server.handOverLeadership {} }
         }
         #expect(world.run { world.history.unanswered.isEmpty })
         #expect(world.history.calls.allSatisfy { $0.reply == .outcome(.set(isApplied: true, previous: nil)) })

@@ -31,7 +31,7 @@ private final class Leader: ProcedurePort {
     /// The names of the commands that have their outcomes, in that order.
     private(set) var answered: [String] = []
     private(set) var outcomes: [String: Outcome] = [:]
-    var killCount = 0
+    var scriptKillCallCount = 0
 
     init(supportedLevel: FeatureLevel = .newest) throws {
         shard = try LoneShard(supportedLevel: supportedLevel)
@@ -39,9 +39,9 @@ private final class Leader: ProcedurePort {
         shard.run()
     }
 
-    let budgetedPort: (any BudgetedProcedurePort)? = nil
+    let tableThreadEngine: (any BudgetedProcedurePort)? = nil
 
-    func text(of source: Procedure.Source) -> Bytes? { source.text }
+    func scriptText(of source: Procedure.Source) -> Bytes? { source.text }
 
     func run(_ procedure: Procedure, at time: UInt64, rows: any ProcedureRows, completion: @escaping (ProcedureResult?) -> Void) {
         current = Run(name: String(decoding: procedure.requests[0].all[0], as: UTF8.self), time: time, rows: rows, completion: completion)
@@ -50,7 +50,9 @@ private final class Leader: ProcedurePort {
     /// What the script's thread has yet to do.
     var encoding: (() -> Void)?
 
-    func encode(_ work: @escaping @Sendable () -> Bytes, completion: @escaping (Bytes) -> Void) { encoding = { completion(work()) } }
+    func encodeOnScriptThread(_ work: @escaping @Sendable () -> Bytes, completion: @escaping (Bytes) -> Void) {
+        encoding = { completion(work()) }
+    }
 
     func settle() { shard.run(for: .milliseconds(20)) }
 
@@ -91,7 +93,7 @@ private final class Leader: ProcedurePort {
     /// Nil if the script gets no answer.
     @discardableResult func find(_ key: String) -> [FoundRow?]? {
         var found: [FoundRow?]?
-        current?.rows.find([bytes(key)]) { found = $0?.map(\.row) }
+        current?.rows.fetchRows([bytes(key)]) { found = $0?.map(\.row) }
         settle()
         for row in found ?? [] { current?.expected.append(ExpectedRow(key: bytes(key), content: row?.content, expiresAt: row?.expiresAt)) }
         return found
@@ -104,17 +106,17 @@ private final class Leader: ProcedurePort {
         return outcome
     }
 
-    func openView() throws -> ScriptView {
-        var view: ScriptView?
-        current?.rows.openView { view = $0 }
+    func openView() throws -> ScriptTableView {
+        var view: ScriptTableView?
+        current?.rows.openTableView { view = $0 }
         shard.releaseCommits()
         return try #require(view)
     }
 
-    func finish(_ mutations: Mutation..., written: [ProcedureResult.KeyRow] = [], isStopped: Bool = false) {
+    func finish(_ mutations: Mutation..., written: [ProcedureResult.KeyAndRow] = [], isStopped: Bool = false) {
         guard let run = current.take() else { return }
         let effects = Transaction(conditions: [], expected: run.expected, commands: mutations.map { .mutation($0) }, reply: [1])
-        run.completion(ProcedureResult(transaction: effects, writtenRows: written, isStopped: isStopped))
+        run.completion(ProcedureResult(transaction: effects, writtenRows: written, wasInterrupted: isStopped))
         settle()
     }
 
@@ -152,7 +154,7 @@ private final class Leader: ProcedurePort {
         leader.send("second", .write(Append(key: bytes("k"), value: bytes("3"))))
         #expect(leader.answered == ["first", "other"])
         #expect(leader.ask(.query(.get(key: bytes("k")))) == .value(bytes("1")), "reads go on")
-        #expect(leader.shard.server.waits.map(\.reason) == [.run, .script])
+        #expect(leader.shard.server.waitingCommands.map(\.reason) == [.ownScriptIsRunning, .scriptUsingSameKeys])
         leader.finish(set("k", "2"))
         #expect(leader.answered == ["first", "other", "script", "second"])
         #expect(leader.ask(.query(.get(key: bytes("k")))) == .value(bytes("23")))
@@ -214,22 +216,22 @@ private final class Leader: ProcedurePort {
         let leader = try Leader()
         leader.shard.areViewsReadable = false
         leader.sendScript("script", key: "k")
-        #expect(leader.current?.rows.threadSwitchesBeforeView == ShardLimits().threadSwitchesBeforeView)
+        #expect(leader.current?.rows.readsBeforeOpeningTableView == ShardLimits().scriptReadsBeforeOpeningView)
         _ = try? leader.openView().row(of: bytes("k"))
         leader.giveUp()
-        #expect(leader.current?.rows.threadSwitchesBeforeView == .max)
+        #expect(leader.current?.rows.readsBeforeOpeningTableView == .max)
     }
 
     @Test func aViewThatMayStopTheTableIsGivenUp() throws {
         let leader = try Leader()
         leader.sendScript("script", key: "k")
-        leader.shard.server.completed(.tableWaitsForReader)
+        leader.shard.server.handleStorageEvent(.tableWriteBlockedByReader)
         let view = try leader.openView()
         #expect(try view.row(of: bytes("k")) == nil, "a run without a view goes on")
-        leader.shard.server.completed(.tableWaitsForReader)
+        leader.shard.server.handleStorageEvent(.tableWriteBlockedByReader)
         #expect(throws: (any Error).self) { try view.row(of: bytes("k")) }
         leader.giveUp()
-        #expect(leader.current?.rows.threadSwitchesBeforeView == .max)
+        #expect(leader.current?.rows.readsBeforeOpeningTableView == .max)
         leader.finish()
         #expect(leader.answered == ["script"])
     }
@@ -252,8 +254,8 @@ private final class Leader: ProcedurePort {
         for _ in 0..<count / 100 { _ = leader.ask(.mutation(.request("RPUSH list ?", Array(repeating: [1], count: 100)))) }
         leader.sendScript("script", key: "list")
         if listsKeys { _ = leader.answer(.count) }
-        for list in try #require(leader.find("list")) { leader.current?.rows.overtime?.count(list) }
-        leader.current?.rows.overtime?.count(elements: 24_000)
+        for list in try #require(leader.find("list")) { leader.current?.rows.timeLimitExtension?.recordKeyRead(list) }
+        leader.current?.rows.timeLimitExtension?.recordElementReads(count: 24_000)
         return leader
     }
 
@@ -279,13 +281,13 @@ private final class Leader: ProcedurePort {
     @Test func aRunThatWasAnsweredOrHasTooManyKeysLosesItsOvertime() throws {
         let answered = try leaderWithLongScript(count: 400)
         answered.shard.run(for: .milliseconds(3300))
-        #expect(answered.current?.rows.overtime?.earnedTime == .zero)
-        let overtime = ScriptOvertime(limit: .milliseconds(1000))
-        overtime.count(row("1"))
-        for _ in 1..<250_000 { overtime.count(nil) }
-        #expect(overtime.earnedTime > .zero)
-        overtime.count(nil)
-        #expect(overtime.earnedTime == .zero)
+        #expect(answered.current?.rows.timeLimitExtension?.earnedExtraTime == .zero)
+        let overtime = ScriptTimeLimitExtension(limit: .milliseconds(1000))
+        overtime.recordKeyRead(row("1"))
+        for _ in 1..<250_000 { overtime.recordKeyRead(nil) }
+        #expect(overtime.earnedExtraTime > .zero)
+        overtime.recordKeyRead(nil)
+        #expect(overtime.earnedExtraTime == .zero)
     }
 
     @Test(arguments: [(100, false, 3200), (4000, true, 3200), (4000, false, 4200)])
@@ -326,7 +328,7 @@ private final class Leader: ProcedurePort {
         var answers: [Outcome?] = []
         leader.current?.rows.answer(.elements(of: list.id, .all, limit: 10)) { answers.append($0) }
         let absent = Outcome.items([.value(nil), .integer(0), .integer(0)])
-        leader.shard.server.completed(.answers([.transaction([.items([absent]), .values([])])]))
+        leader.shard.server.handleStorageEvent(.readsAnswered([.transaction([.items([absent]), .values([])])]))
         #expect(answers == [nil])
     }
 
@@ -361,7 +363,7 @@ private final class Leader: ProcedurePort {
         leader.send("write", set("late", "new"))
         leader.sendScript("script", key: "k", at: .amongCommands)
         var found: [FoundRow?]?
-        leader.current?.rows.find([bytes("late")]) { found = $0?.map(\.row) }
+        leader.current?.rows.fetchRows([bytes("late")]) { found = $0?.map(\.row) }
         leader.settle()
         #expect(found == nil)
         leader.shard.releaseCommits()
@@ -403,7 +405,8 @@ private final class Leader: ProcedurePort {
         leader.current?.expected = [ExpectedRow(key: bytes("k"), content: .string([9]), expiresAt: nil)]
         leader.finish(set("k", "lost"))
         try #require(leader.current != nil, "the conflict lets it run again")
-        leader.shard.server.completed(.expiry(TableExpiry(time: 0, nextExpiry: 1, expiredKeys: nil)))
+        leader.shard.server.handleStorageEvent(
+            .keyExpiryReported(KeyExpiryReport(newestAppliedEntryTime: 0, nextKeyExpiryTime: 1, expiredKeys: nil)))
         let expire = Mutation.write(Expire(key: bytes("other"), .milliseconds(1), condition: .always))
         for session in (1...13).map({ SessionID(node: 9, random: $0) }) {
             for sequence in 1...2 as ClosedRange<UInt64> {
@@ -486,7 +489,7 @@ private final class Leader: ProcedurePort {
             leader.shard.run(for: .milliseconds(400))
             _ = leader.ask(.query(.part(renewal)))
         }
-        #expect(leader.shard.server.waits.map(\.place) == [.log])
+        #expect(leader.shard.server.waitingCommands.map(\.location) == [.log])
         leader.shard.run(for: .milliseconds(2_000))
         #expect(leader.answered == ["lock", "write"])
     }
@@ -508,7 +511,7 @@ private final class Leader: ProcedurePort {
         leader.lock("k", number: 1)
         leader.sendScript("script", key: "k")
         leader.find("k")
-        leader.killCount += 1
+        leader.scriptKillCallCount += 1
         leader.giveUp()
         leader.shard.run(for: .milliseconds(100))
         #expect(leader.current == nil)
@@ -521,7 +524,7 @@ private final class Leader: ProcedurePort {
         leader.sendScript("script", key: "k")
         leader.find("k")
         leader.abandon()
-        leader.killCount += 1
+        leader.scriptKillCallCount += 1
         leader.send("abort", .twoPhase(.abort(transaction(1))), connection: 1)
         leader.shard.run(for: .milliseconds(60))
         if leader.find("k") == nil { leader.giveUp() }
@@ -533,9 +536,9 @@ private final class Leader: ProcedurePort {
     @Test func watchReadsBeforeWhatComesBehindIt() throws {
         let leader = try Leader()
         leader.send("set", set("k", "1"))
-        let before = leader.shard.server.load.reads
+        let before = leader.shard.server.queueLengths.readsWaitingAtReplica
         leader.shard.server.received(.query(token: 1, .modifiedSlots(keys: [bytes("k")])), from: NodeID(rawValue: 9))
-        #expect(leader.shard.server.load.reads == before + 1)
+        #expect(leader.shard.server.queueLengths.readsWaitingAtReplica == before + 1)
     }
 
     @Test func effectsAreAppliedAsOfTheScriptsTime() throws {
@@ -553,10 +556,10 @@ private final class Leader: ProcedurePort {
         leader.sendScript("script", key: "k")
         let run = try #require(leader.current)
         var refusedCount = 0
-        run.rows.find([bytes("k")]) { if $0 == nil { refusedCount += 1 } }
+        run.rows.fetchRows([bytes("k")]) { if $0 == nil { refusedCount += 1 } }
         leader.shard.removeServer()
         #expect(refusedCount == 1, "the read that was under way")
-        run.rows.find([bytes("k")]) { if $0 == nil { refusedCount += 1 } }
+        run.rows.fetchRows([bytes("k")]) { if $0 == nil { refusedCount += 1 } }
         #expect(refusedCount == 2)
         run.completion(nil)
     }

@@ -26,17 +26,18 @@ private final class RemoteNode: NetworkPort, TimingPort {
             id: ShardID(name: "s"), name: "s", keys: try KeyRange(text: "*"), preferredLeader: nil, nodes: [n2, n3])
         let nodes = (1...4).map { NodeID(rawValue: $0) }
         shard = ShardAccess(
-            settings: ShardServer.Settings(shard: description, node: nodes[0], nodes: nodes, cluster: ClusterSettings()), network: self,
+            settings: ShardServer.Settings(shard: description, localNode: nodes[0], clusterNodes: nodes, cluster: ClusterSettings()),
+            network: self,
             timing: self)
-        shard.onChanges = { [unowned self] in changes.append($0) }
+        shard.onKeysChanged = { [unowned self] in changes.append($0) }
     }
 
-    var stamp: Stamp { .zero }
+    var wallClockStamp: Stamp { .zero }
     func random() -> UInt64 {
         randomCount += 1
         return randomCount << 20
     }
-    func requestIteration() { isIterationRequested = true }
+    func scheduleEndOfIteration() { isIterationRequested = true }
     func wake(at instant: Instant) { wakesAt = instant }
     func send(_ envelope: Envelope, shard: ShardID) {}
     func send(_ message: ServiceMessage, to node: NodeID, shard: ShardID) { sent.append((message, node)) }
@@ -47,11 +48,11 @@ private final class RemoteNode: NetworkPort, TimingPort {
         while true {
             if isIterationRequested {
                 isIterationRequested = false
-                shard.endIteration()
+                shard.endEventLoopIteration()
             } else if wakesAt <= end {
                 now = max(now, wakesAt)
                 wakesAt = .distantFuture
-                shard.woke()
+                shard.handleTimerFired()
             } else {
                 now = end
                 return
@@ -124,11 +125,11 @@ private final class RemoteNode: NetworkPort, TimingPort {
     @Test func aWitnessLeavesLocalReadsToTheLeader() throws {
         let shard = try LoneShard(nodes: 3, isWitness: true)
         try #require(shard.server.report.role == .follower, "a replica that is no member forwards them anyway")
-        #expect(shard.server.forwardsLocalReads, "the simulator judges the staleness of a read by this")
+        #expect(shard.server.forwardsLocalReadsToLeader, "the simulator judges the staleness of a read by this")
         shard.server.execute(.query(.get(key: [1])), isLocal: true) { _ in }
         shard.run(for: .milliseconds(10))
         #expect(shard.queries.isEmpty, "its table has no rows")
-        #expect(shard.server.load.queries == 1, "the node's client has the read")
+        #expect(shard.server.queueLengths.unansweredClientReads == 1, "the node's client has the read")
     }
 
     /// The test answers for the table: first as a replica that is behind, then as the leader, and then as that replica again.
@@ -140,7 +141,7 @@ private final class RemoteNode: NetworkPort, TimingPort {
         shard.server.execute(.query(.get(key: [1])), isLocal: true) { replies.append($0) }
         func answer(_ outcome: Outcome) {
             shard.run(for: .milliseconds(1))
-            shard.server.completed(.answers([outcome]))
+            shard.server.handleStorageEvent(.readsAnswered([outcome]))
             shard.run(for: .milliseconds(1))
         }
         answer(.failed(.locked))
@@ -148,7 +149,7 @@ private final class RemoteNode: NetworkPort, TimingPort {
         try #require(replies.isEmpty)
         answer(.failed(.locked))
         try #require(replies.isEmpty)
-        shard.server.completed(.transactionRecordsChanged(TransactionRecordChanges([:])))
+        shard.server.handleStorageEvent(.transactionRecordsChanged(TransactionRecordChanges([:])))
         answer(.value([2]))
         #expect(replies == [.outcome(.value([2]))])
     }
@@ -293,7 +294,7 @@ private final class RemoteNode: NetworkPort, TimingPort {
     @Test func changesComeFromANodeThatHasThem() throws {
         let node = try RemoteNode()
         let change = KeyChanges([KeyChange(key: [1], events: [.string("set")])])
-        node.shard.reportChanges(true)
+        node.shard.setKeyChangeReporting(true)
         node.run(for: .milliseconds(10))
         #expect(node.takeSent().map(\.message) == [.changesWanted])
         // What has changed before the first answer is unknown.
@@ -310,27 +311,27 @@ private final class RemoteNode: NetworkPort, TimingPort {
 
     @Test func aSilentNodeIsReplacedByAnother() throws {
         let node = try RemoteNode()
-        node.shard.reportChanges(true)
+        node.shard.setKeyChangeReporting(true)
         node.run(for: .milliseconds(10))
         node.shard.received(.changes(number: 70, KeyChanges()), from: n2)
         _ = node.takeSent()
         node.run(for: .milliseconds(5_000))
         #expect(node.takeSent().map(\.to).contains(n3) && node.changes == [nil, nil])
-        node.shard.reportChanges(false)
+        node.shard.setKeyChangeReporting(false)
         node.run(for: .milliseconds(5_000))
         #expect(node.takeSent().isEmpty)
     }
 
     @Test func withoutAnyReportTheCachesAreEmptiedAgainAndAgain() throws {
         let node = try RemoteNode()
-        node.shard.reportChanges(true)
+        node.shard.setKeyChangeReporting(true)
         node.run(for: ClusterSettings().stalenessMax * 2)
         #expect(node.changes == [nil, nil])
     }
 
     @Test func aStaleNodeIsReplacedByAnother() throws {
         let node = try RemoteNode()
-        node.shard.reportChanges(true)
+        node.shard.setKeyChangeReporting(true)
         for number in UInt64(70)..<75 {
             node.run(for: .milliseconds(1_000))
             node.shard.received(.changes(number: number, nil), from: n2)

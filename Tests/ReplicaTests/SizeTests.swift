@@ -14,8 +14,8 @@ import Testing
 
     private func makeShard(supportedLevel: FeatureLevel = .newest) throws -> LoneShard {
         var limits = ShardLimits()
-        limits.encodedBytesMax = 1000
-        (limits.remoteAnswerBytesMax, limits.remoteOutcomeBytesMax) = (500, 500)
+        limits.encodedCommandBytesMax = 1000
+        (limits.remoteReadAnswerBytesMax, limits.remoteWriteAnswerBytesMax) = (500, 500)
         let shard = try LoneShard(limits: limits, supportedLevel: supportedLevel)
         shard.run()
         return shard
@@ -134,12 +134,12 @@ import Testing
 
     @Test func expiredKeysAreRemovedInEntriesThatAnOlderReplicaTakes() throws {
         var limits = ShardLimits()
-        limits.encodedBytesMax = 100_000
+        limits.encodedCommandBytesMax = 100_000
         let shard = try LoneShard(limits: limits, supportedLevel: .v2)
         shard.run()
         let keys = (1...3).map { bytes(SessionCommand.keyBytesMax + 6, $0) }
         let earlier = shard.commands.count
-        shard.tell(.expiry(TableExpiry(time: 0, nextExpiry: nil, expiredKeys: keys)))
+        shard.tell(.keyExpiryReported(KeyExpiryReport(newestAppliedEntryTime: 0, nextKeyExpiryTime: nil, expiredKeys: keys)))
         let entries = shard.commands.dropFirst(earlier)
         #expect(entries.allSatisfy { $0.count <= 100_000 && SessionCommand.isReadable($0, atLevel: 2) })
         #expect(try entries.flatMap { Command.mutation(try SessionCommand(bytes: $0).mutation).keys.all }.filter { !$0.isEmpty } == keys)

@@ -10,7 +10,7 @@ struct SnapshotFetchTests {
     private let leader = NodeID(rawValue: 1)
     private let follower = NodeID(rawValue: 2)
     private let slot = Slot(500)
-    private var fetch = SnapshotFetch(supportedLevel: .newest, isWitness: false)
+    private var fetch = SnapshotFetch(supportedFeatureLevel: .newest, isWitness: false)
     private var now = Instant.zero
 
     /// Ten full pieces and a short one.
@@ -29,7 +29,7 @@ struct SnapshotFetchTests {
     private mutating func begin() {
         let need = SnapshotNeed(peer: leader, atLeast: Slot(400), replayThrough: Slot(450))
         let actions = fetch.start(need, others: [leader, follower], leader: leader, at: now)
-        #expect(actions == [.ask(follower, request(0, of: 0))], "the leader has enough to do")
+        #expect(actions == [.sendRequest(follower, request(0, of: 0))], "the leader has enough to do")
     }
 
     private mutating func stored(_ count: UInt64) -> [SnapshotFetch.Action] {
@@ -39,27 +39,27 @@ struct SnapshotFetchTests {
     @Test mutating func theDiskSetsThePace() {
         begin()
         #expect(fetch.received(chunk(0), from: follower, at: now) == [.store(chunk(0))])
-        #expect(stored(1) == (1...4).map { .ask(follower, request($0)) })
+        #expect(stored(1) == (1...4).map { .sendRequest(follower, request($0)) })
         for number in 1...4 as ClosedRange<UInt64> {
             #expect(
                 fetch.received(chunk(number), from: follower, at: now) == [.store(chunk(number))],
                 "nothing more is asked before it is stored")
         }
-        #expect(stored(2) == [.ask(follower, request(5))])
-        #expect(stored(5) == (6...8).map { .ask(follower, request($0)) })
+        #expect(stored(2) == [.sendRequest(follower, request(5))])
+        #expect(stored(5) == (6...8).map { .sendRequest(follower, request($0)) })
         for number in 5...8 as ClosedRange<UInt64> { _ = fetch.received(chunk(number), from: follower, at: now) }
-        #expect(stored(9) == (9...10).map { .ask(follower, request($0)) })
+        #expect(stored(9) == (9...10).map { .sendRequest(follower, request($0)) })
         for number in 9...10 as ClosedRange<UInt64> { _ = fetch.received(chunk(number), from: follower, at: now) }
         #expect(stored(11) == [.install(slot, replayThrough: Slot(450))])
         #expect(fetch.deadline == .distantFuture)
         fetch.end()
-        #expect(fetch.need == nil && fetch.progress == nil)
+        #expect(fetch.requiredSnapshot == nil && fetch.progress == nil)
     }
 
     @Test mutating func aTransferGoesOnWhereTheDiskStands() {
         begin()
         _ = fetch.received(chunk(0), from: follower, at: now)
-        #expect(stored(7) == (7...10).map { .ask(follower, request($0)) }, "an earlier life has stored seven")
+        #expect(stored(7) == (7...10).map { .sendRequest(follower, request($0)) }, "an earlier life has stored seven")
         #expect(fetch.progress?.storedBytes == 7 * Self.size)
     }
 
@@ -70,7 +70,7 @@ struct SnapshotFetchTests {
         _ = fetch.received(chunk(1), from: follower, at: now)
         now = fetch.deadline
         #expect(now == Instant.zero + SnapshotFetch.chunkTimeout)
-        #expect(fetch.tick(at: now) == (2...4).map { .ask(leader, request($0)) })
+        #expect(fetch.tick(at: now) == (2...4).map { .sendRequest(leader, request($0)) })
         #expect(fetch.received(chunk(2), from: follower, at: now) == [], "it was left")
         #expect(fetch.received(chunk(2), from: leader, at: now) == [.store(chunk(2))])
     }
@@ -79,20 +79,20 @@ struct SnapshotFetchTests {
         begin()
         _ = fetch.received(chunk(0), from: follower, at: now)
         _ = stored(1)
-        #expect(fetch.peerHasNoSnapshot(from: follower, at: now) == (1...4).map { .ask(leader, request($0)) })
+        #expect(fetch.peerHasNoSnapshot(from: follower, at: now) == (1...4).map { .sendRequest(leader, request($0)) })
         for node in [leader, follower, leader] { #expect(fetch.peerHasNoSnapshot(from: node, at: now).count == 4) }
         #expect(
-            fetch.peerHasNoSnapshot(from: follower, at: now) == [.ask(leader, request(0, of: 0))],
+            fetch.peerHasNoSnapshot(from: follower, at: now) == [.sendRequest(leader, request(0, of: 0))],
             "no peer has it, so the transfer restarts")
     }
 
     @Test mutating func theFetchBacksOffIfNoPeerHasASnapshot() {
         begin()
-        #expect(fetch.peerHasNoSnapshot(from: follower, at: now) == [.ask(leader, request(0, of: 0))])
+        #expect(fetch.peerHasNoSnapshot(from: follower, at: now) == [.sendRequest(leader, request(0, of: 0))])
         #expect(fetch.peerHasNoSnapshot(from: leader, at: now) == [])
-        #expect(fetch.deadline == now + SnapshotFetch.pauseMin)
+        #expect(fetch.deadline == now + SnapshotFetch.backoffMin)
         now = fetch.deadline
-        #expect(fetch.tick(at: now) == [.ask(follower, request(0, of: 0))])
+        #expect(fetch.tick(at: now) == [.sendRequest(follower, request(0, of: 0))])
         for _ in 0..<40 {
             now = fetch.deadline
             #expect(fetch.deadline != .distantFuture)
@@ -100,22 +100,22 @@ struct SnapshotFetchTests {
         }
         _ = fetch.peerHasNoSnapshot(from: follower, at: now)
         _ = fetch.peerHasNoSnapshot(from: leader, at: now)
-        #expect(fetch.deadline <= now + SnapshotFetch.pauseMax + SnapshotFetch.firstChunkTimeout)
+        #expect(fetch.deadline <= now + SnapshotFetch.backoffMax + SnapshotFetch.firstChunkTimeout)
     }
 
     @Test mutating func aPeerThatHadToMakeItFirstIsHeardLate() {
         begin()
         now = fetch.deadline
-        #expect(fetch.tick(at: now) == [.ask(leader, request(0, of: 0))])
+        #expect(fetch.tick(at: now) == [.sendRequest(leader, request(0, of: 0))])
         #expect(fetch.received(chunk(0), from: follower, at: now) == [.store(chunk(0))])
-        #expect(stored(1).first == .ask(follower, request(1)))
+        #expect(stored(1).first == .sendRequest(follower, request(1)))
     }
 
     @Test mutating func aLostPieceIsAskedForAgainOnce() {
         begin()
         _ = fetch.received(chunk(0), from: follower, at: now)
         _ = stored(1)
-        #expect(fetch.received(chunk(2), from: follower, at: now) == (1...4).map { .ask(follower, request($0)) })
+        #expect(fetch.received(chunk(2), from: follower, at: now) == (1...4).map { .sendRequest(follower, request($0)) })
         #expect(fetch.received(chunk(3), from: follower, at: now) == [])
         #expect(fetch.received(chunk(1), from: follower, at: now) == [.store(chunk(1))])
         #expect(fetch.received(chunk(1), from: follower, at: now) == [], "twice")
@@ -125,7 +125,7 @@ struct SnapshotFetchTests {
         begin()
         _ = fetch.received(chunk(0), from: follower, at: now)
         _ = stored(1)
-        #expect(fetch.received(chunk(1, hash: 78), from: follower, at: now) == [.ask(follower, request(0, of: 0))])
+        #expect(fetch.received(chunk(1, hash: 78), from: follower, at: now) == [.sendRequest(follower, request(0, of: 0))])
         #expect(fetch.received(chunk(0, hash: 78), from: follower, at: now) == [.store(chunk(0, hash: 78))])
     }
 
@@ -133,7 +133,7 @@ struct SnapshotFetchTests {
         begin()
         _ = fetch.received(chunk(0), from: follower, at: now)
         #expect(stored(11) == [.install(slot, replayThrough: Slot(450))])
-        #expect(fetch.snapshotRefused(at: now) == [.ask(leader, request(0, of: 0))])
+        #expect(fetch.storageRejectedSnapshot(at: now) == [.sendRequest(leader, request(0, of: 0))])
     }
 
     @Test mutating func anUnwantedChunkIsIgnored() {

@@ -22,22 +22,22 @@ struct SnapshotServingTests {
     }
 
     @Test mutating func theFirstRequestFindsASnapshot() {
-        #expect(ask(0, request(0, of: 0)) == [.offer(atLeast: Slot(400))])
+        #expect(ask(0, request(0, of: 0)) == [.prepareSnapshot(atLeast: Slot(400))])
         #expect(ask(1, request(0, of: 0)) == [], "one is on its way")
-        let actions = serving.snapshotOffered(SnapshotOffer(slot: Slot(500), byteCount: 1_000, hash: 7), isLeader: false)
-        let chunks = [1, 2].map { ChunkRequest(token: $0, slot: Slot(500), offset: 0) }
+        let actions = serving.snapshotBecameReady(SnapshotOffer(slot: Slot(500), byteCount: 1_000, fileHash: 7), isLeader: false)
+        let chunks = [1, 2].map { SnapshotChunkRequest(requestID: $0, snapshotSlot: Slot(500), offset: 0) }
         #expect(actions == chunks.map { .read($0) })
         #expect(serving.chunkWasRead(chunks[1], chunk(0), isLeader: false) == [.send(.snapshotChunk(chunk(0)), peers[1])])
-        #expect(serving.neededSlots(at: .zero) == [Slot(501), Slot(501)], "they will want the log behind it")
-        #expect(serving.neededSlots(at: .zero + SnapshotServing.logRetention) == [])
+        #expect(serving.retainedLogStarts(at: .zero) == [Slot(501), Slot(501)], "they will want the log behind it")
+        #expect(serving.retainedLogStarts(at: .zero + SnapshotServing.logRetentionAfterLastRequest) == [])
     }
 
     @Test mutating func whereThereIsNoneItIsSaid() {
         _ = ask(0, request(0, of: 0))
-        #expect(serving.snapshotOffered(nil, isLeader: false) == [.send(.snapshotUnavailable, peers[0])])
+        #expect(serving.snapshotBecameReady(nil, isLeader: false) == [.send(.snapshotUnavailable, peers[0])])
         #expect(serving.pendingRequestCount == 0)
         #expect(ask(0, request(9)).count == 1)
-        let piece = ChunkRequest(token: 1, slot: Slot(500), offset: 9)
+        let piece = SnapshotChunkRequest(requestID: 1, snapshotSlot: Slot(500), offset: 9)
         #expect(serving.chunkWasRead(piece, nil, isLeader: false) == [.send(.snapshotUnavailable, peers[0])])
     }
 
@@ -46,29 +46,30 @@ struct SnapshotServingTests {
         for index in peers.indices {
             for offset in 1...40 as ClosedRange<UInt64> { reads += ask(index, request(offset)).count }
         }
-        #expect(reads == SnapshotServing.readsMax)
-        #expect(serving.pendingRequestCount <= SnapshotServing.readsMax + peers.count * SnapshotServing.requestsPerPeerMax)
-        var tokens = Array(1...UInt64(SnapshotServing.readsMax))
+        #expect(reads == SnapshotServing.chunkReadsInFlightMax)
+        #expect(
+            serving.pendingRequestCount <= SnapshotServing.chunkReadsInFlightMax + peers.count * SnapshotServing.queuedRequestsPerPeerMax)
+        var tokens = Array(1...UInt64(SnapshotServing.chunkReadsInFlightMax))
         var sent = 0
         while let token = tokens.popLast() {
-            let piece = ChunkRequest(token: token, slot: Slot(500), offset: 1)
+            let piece = SnapshotChunkRequest(requestID: token, snapshotSlot: Slot(500), offset: 1)
             for action in serving.chunkWasRead(piece, chunk(1), isLeader: false) ?? [] {
                 switch action {
-                case .read(let piece): tokens.append(piece.token)
+                case .read(let piece): tokens.append(piece.requestID)
                 case .send: sent += 1
-                case .offer: Issue.record("nobody asked for one")
+                case .prepareSnapshot: Issue.record("nobody asked for one")
                 }
             }
         }
         #expect(serving.pendingRequestCount == 0)
-        #expect(sent >= peers.count * SnapshotServing.requestsPerPeerMax)
+        #expect(sent >= peers.count * SnapshotServing.queuedRequestsPerPeerMax)
     }
 
     @Test mutating func aLeaderReadsOnePieceAtATime() {
         #expect(ask(0, request(1), isLeader: true).count == 1)
         #expect(ask(0, request(2), isLeader: true) == [])
         #expect(ask(1, request(1), isLeader: true) == [])
-        let piece = ChunkRequest(token: 1, slot: Slot(500), offset: 1)
+        let piece = SnapshotChunkRequest(requestID: 1, snapshotSlot: Slot(500), offset: 1)
         #expect(serving.chunkWasRead(piece, chunk(1), isLeader: true)?.count == 2, "the piece, and the next read")
     }
 

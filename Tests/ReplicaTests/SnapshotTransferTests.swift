@@ -22,7 +22,7 @@ private struct TransferRun {
     private enum Event {
         case toServer(NodeID, SnapshotRequest)
         case toReceiver(ServiceMessage, NodeID)
-        case read(NodeID, ChunkRequest)
+        case read(NodeID, SnapshotChunkRequest)
         case offer(NodeID)
         case stored(life: Int, slot: UInt64, upTo: UInt64)
     }
@@ -36,7 +36,7 @@ private struct TransferRun {
     private(set) var now = Instant.zero
     private var events: [(at: Instant, number: Int, event: Event)] = []
     private var eventCount = 0
-    private var fetch = SnapshotFetch(supportedLevel: .newest, isWitness: false)
+    private var fetch = SnapshotFetch(supportedFeatureLevel: .newest, isWitness: false)
     private var servers: [NodeID: SnapshotServing] = [:]
     private var snapshots: [NodeID: SnapshotOffer] = [:]
     private var life = 0
@@ -53,7 +53,7 @@ private struct TransferRun {
             servers[node] = SnapshotServing()
             let isSame = Bool.random(using: &random)
             snapshots[node] = SnapshotOffer(
-                slot: Slot(isSame ? 120 : 120 + UInt64(node.rawValue)), byteCount: byteCount, hash: isSame ? 7 : UInt64(node.rawValue))
+                slot: Slot(isSame ? 120 : 120 + UInt64(node.rawValue)), byteCount: byteCount, fileHash: isSame ? 7 : UInt64(node.rawValue))
         }
     }
 
@@ -78,7 +78,7 @@ private struct TransferRun {
     /// Restarts the receiver's process. Its disk keeps its contents.
     private mutating func restart() {
         life += 1
-        fetch = SnapshotFetch(supportedLevel: .newest, isWitness: false)
+        fetch = SnapshotFetch(supportedFeatureLevel: .newest, isWitness: false)
         handed = kept.upTo
         perform(fetch.start(need, others: nodes, leader: nodes[1], at: now))
     }
@@ -96,15 +96,15 @@ private struct TransferRun {
         case .toReceiver(.snapshotChunk(let chunk), let node): perform(fetch.received(chunk, from: node, at: now))
         case .toReceiver(_, let node): perform(fetch.peerHasNoSnapshot(from: node, at: now))
         case .read(let node, let piece):
-            let offer = snapshots[node].flatMap { $0.slot == piece.slot ? $0 : nil }
+            let offer = snapshots[node].flatMap { $0.slot == piece.snapshotSlot ? $0 : nil }
             let chunk = offer.map { offer in
                 let count = Int(min(Self.size, offer.byteCount - piece.offset))
                 return SnapshotChunk(
-                    slot: offer.slot.rawValue, byteCount: offer.byteCount, hash: offer.hash, offset: piece.offset,
+                    slot: offer.slot.rawValue, byteCount: offer.byteCount, hash: offer.fileHash, offset: piece.offset,
                     bytes: Array(Self.piece[..<count]))
             }
             serve(servers[node]?.chunkWasRead(piece, chunk, isLeader: node == nodes[1]) ?? [], at: node)
-        case .offer(let node): serve(servers[node]?.snapshotOffered(snapshots[node], isLeader: node == nodes[1]) ?? [], at: node)
+        case .offer(let node): serve(servers[node]?.snapshotBecameReady(snapshots[node], isLeader: node == nodes[1]) ?? [], at: node)
         case .stored(let life, let slot, let upTo):
             // The disk completes every write that was handed to it, even for an earlier process.
             if slot == kept.slot { kept.upTo = max(kept.upTo, upTo) }
@@ -115,7 +115,7 @@ private struct TransferRun {
     private mutating func serve(_ actions: [SnapshotServing.Action], at node: NodeID) {
         for action in actions {
             switch action {
-            case .offer: add(.offer(node), within: 8_000)
+            case .prepareSnapshot: add(.offer(node), within: 8_000)
             case .read(let piece): add(.read(node, piece))
             case .send(let message, _): if Int.random(in: 0..<20, using: &random) > 0 { add(.toReceiver(message, node)) }
             }
@@ -125,7 +125,7 @@ private struct TransferRun {
     private mutating func perform(_ actions: [SnapshotFetch.Action]) {
         for action in actions {
             switch action {
-            case .ask(let node, let request):
+            case .sendRequest(let node, let request):
                 if request.slot == kept.slot, request.slot != 0 {
                     let end = request.offset + Self.size
                     if end > kept.upTo { outstandingMax = max(outstandingMax, (end - kept.upTo) / Self.size) }
@@ -138,7 +138,7 @@ private struct TransferRun {
                 handed = end
                 add(.stored(life: life, slot: chunk.slot, upTo: end))
             case .install(let slot, _):
-                installed = snapshots.values.first { $0.slot == slot && $0.hash == kept.hash }
+                installed = snapshots.values.first { $0.slot == slot && $0.fileHash == kept.hash }
             }
         }
     }

@@ -23,8 +23,8 @@ import Testing
         let world = makeWorld(reads: reads)
         let life = try #require(world[node].life)
         var count = 0
-        life.server.onChanges = { if $0 == nil { count += 1 } }
-        life.server.reportChanges(true)
+        life.server.onKeysChanged = { if $0 == nil { count += 1 } }
+        life.server.setKeyChangeReporting(true)
         world.run(for: .milliseconds(7_000))
         #expect(count == 0)
         world.isolate(NodeID(rawValue: node))

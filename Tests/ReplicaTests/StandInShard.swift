@@ -4,6 +4,6 @@ import DecreeReplica
 protocol StandInShard: CommandExecutor {}
 
 extension StandInShard {
-    var hasTable: Bool { false }
-    var waits: [Wait] { [] }
+    var hasLocalTable: Bool { false }
+    var waitingCommands: [WaitingCommand] { [] }
 }

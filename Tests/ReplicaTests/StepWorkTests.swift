@@ -4,16 +4,16 @@ import Testing
 
 @Suite struct StepWorkTests {
     private struct Table {
-        var work = StepWork(baseWorkLimit: 12_000)
+        var work = LongCommandStepSizer(baseWorkUnitsPerStep: 12_000)
         var now = Instant.zero
 
         /// One step is in flight at a time.
         mutating func run(steps: Int, unitsPerMillisecond: Int64, logMilliseconds: Int64) {
             for _ in 0..<steps {
                 now = now + .milliseconds(logMilliseconds)
-                work.tableWasGivenEntries(at: now)
-                now = now + .milliseconds(Int64(work.workLimit) / unitsPerMillisecond)
-                work.tableApplied(stepCount: 1, hasMore: false, at: now)
+                work.recordEntriesGivenToTable(at: now)
+                now = now + .milliseconds(Int64(work.workUnitsPerStep) / unitsPerMillisecond)
+                work.recordStepsApplied(stepCount: 1, hasMore: false, at: now)
             }
         }
     }
@@ -22,14 +22,14 @@ import Testing
     func aStepTakesItsUsualTimeOrThatOfTheLog(speed: Int, log: Int, expected: Int) {
         var table = Table()
         table.run(steps: 1_000, unitsPerMillisecond: Int64(speed), logMilliseconds: Int64(log))
-        #expect(Int(table.work.workLimit) == expected)
+        #expect(Int(table.work.workUnitsPerStep) == expected)
     }
 
     @Test func stepsShrinkSoonWhenTheirWorkCostsMore() {
         var table = Table()
         table.run(steps: 256, unitsPerMillisecond: 4_000, logMilliseconds: 1)
-        #expect(table.work.workLimit == 48_000)
+        #expect(table.work.workUnitsPerStep == 48_000)
         table.run(steps: 24, unitsPerMillisecond: 500, logMilliseconds: 1)
-        #expect(table.work.workLimit == 12_000)
+        #expect(table.work.workUnitsPerStep == 12_000)
     }
 }

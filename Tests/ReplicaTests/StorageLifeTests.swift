@@ -15,7 +15,7 @@ struct StorageLifeTests {
         shard.run()
         #expect(shard.ask(set("a")) == .outcome(.set(isApplied: true, previous: nil)))
         shard.tell(.freeSpaceChanged(hasFreeSpace: false))
-        #expect(!shard.server.report.hasFreeSpace)
+        #expect(!shard.server.report.hasFreeDiskSpace)
         guard case .failed(.diskFull) = shard.ask(set("b")) else { return #expect(Bool(false), "a write was let in without room") }
         guard case .failed(.diskFull) = shard.ask(.write(Increment(key: [1], by: 1))) else {
             return #expect(Bool(false), "as was this one")
@@ -27,7 +27,7 @@ struct StorageLifeTests {
 
     @Test func theLogIsGivenUpButForItsTail() throws {
         var limits = ShardLimits()
-        limits.logTailSlots = 3
+        limits.logSlotsKeptForCatchUp = 3
         let shard = try LoneShard(limits: limits)
         shard.run()
         for number in 0..<10 { _ = shard.ask(set("\(number)")) }
@@ -35,13 +35,13 @@ struct StorageLifeTests {
         shard.tell(.tableDurable(upTo: chosen))
         #expect(shard.compactions.last?.upTo == chosen.advanced(by: -3))
         #expect(shard.compactions.last?.durable == chosen)
-        #expect(shard.server.report.compactedUpTo == chosen.advanced(by: -3))
+        #expect(shard.server.report.logCompactedUpTo == chosen.advanced(by: -3))
         shard.hear(
             .snapshotWanted(
                 SnapshotRequest(atLeast: 1, slot: chosen.rawValue - 5, offset: 0, supportedLevel: FeatureLevel.newest.rawValue)), from: 2)
         for number in 0..<10 { _ = shard.ask(set("\(number)")) }
         shard.tell(.tableDurable(upTo: shard.server.report.chosenUpTo))
-        #expect(shard.server.report.compactedUpTo == chosen.advanced(by: -3), "who takes a snapshot will want what is behind it")
+        #expect(shard.server.report.logCompactedUpTo == chosen.advanced(by: -3), "who takes a snapshot will want what is behind it")
     }
 
     /// An idle table reports nothing more.
@@ -51,7 +51,7 @@ struct StorageLifeTests {
         for number in 0..<10 { _ = shard.ask(set("\(number)")) }
         let durable = shard.server.report.chosenUpTo.advanced(by: -2)
         shard.tell(.tableDurable(upTo: durable))
-        #expect(shard.server.report.compactedUpTo == .none)
+        #expect(shard.server.report.logCompactedUpTo == .none)
         shard.tell(.freeSpaceChanged(hasFreeSpace: false))
         #expect(shard.compactions.last?.upTo == durable)
     }
@@ -67,7 +67,7 @@ struct StorageLifeTests {
                 .snapshotWanted(SnapshotRequest(atLeast: 1, slot: 0, offset: 0, supportedLevel: FeatureLevel.v1.rawValue)), from: 2)
         }
         #expect(shard.sent.count { $0.message == .snapshotUnavailable } == 3)
-        #expect(problems == [.tooOldForSnapshot(NodeID(rawValue: 2))], "said once")
+        #expect(problems == [.releaseTooOldForSnapshot(NodeID(rawValue: 2))], "said once")
         #expect(shard.snapshotCalls == [])
     }
 
@@ -76,12 +76,12 @@ struct StorageLifeTests {
         shard.run()
         let request = SnapshotRequest(atLeast: 100, slot: 0, offset: 0, supportedLevel: FeatureLevel.newest.rawValue)
         #expect(shard.sent.last { $0.message == .snapshotWanted(request) } != nil)
-        #expect(shard.server.report.snapshotFetchProgress?.byteCount == 0)
+        #expect(shard.server.report.snapshotFetchProgress?.totalBytes == 0)
         let asked = try #require(shard.sent.last).to.rawValue
         let chunk = SnapshotChunk(slot: 120, byteCount: 3, hash: 7, offset: 0, bytes: [1, 2, 3])
         shard.hear(.snapshotChunk(chunk), from: asked)
         #expect(shard.snapshotCalls == ["store 120 at 0"])
-        shard.tell(.snapshotStored(slot: Slot(120), upTo: 3))
+        shard.tell(.snapshotBytesStored(slot: Slot(120), upTo: 3))
         #expect(shard.snapshotCalls.last == "install 120 through 100")
         shard.tell(
             .snapshotInstalled(
@@ -89,7 +89,7 @@ struct StorageLifeTests {
                     slot: Slot(120), appliedUpTo: Slot(120), stamp: .zero, configurations: [],
                     membership: Membership(stage: .bootstrapped, genesis: []))))
         #expect(shard.server.report.appliedUpTo == Slot(120))
-        #expect(shard.server.report.compactedUpTo == Slot(120), "the log begins behind it")
+        #expect(shard.server.report.logCompactedUpTo == Slot(120), "the log begins behind it")
         #expect(shard.server.report.snapshotFetchProgress == nil)
         let calls = shard.snapshotCalls.count
         shard.run(for: .milliseconds(20_000))
@@ -102,7 +102,7 @@ struct StorageLifeTests {
         let asked = try #require(shard.sent.last).to
         let chunk = SnapshotChunk(slot: 120, byteCount: 3, hash: 7, offset: 0, bytes: [1, 2, 3])
         shard.hear(.snapshotChunk(chunk), from: asked.rawValue)
-        shard.tell(.snapshotStored(slot: Slot(120), upTo: 3))
+        shard.tell(.snapshotBytesStored(slot: Slot(120), upTo: 3))
         shard.tell(.snapshotRefused(slot: Slot(120), "a bit has flipped"))
         #expect(shard.problems == [.snapshotRefused(Slot(120), "a bit has flipped")])
         #expect(shard.sent.last.map { $0.to != asked } == true)
@@ -114,8 +114,8 @@ struct StorageLifeTests {
         var made: AdministrationReply?
         shard.server.administer(.makeSnapshot) { made = $0 }
         #expect(shard.snapshotCalls == ["offer 0 fresh"])
-        let offer = SnapshotOffer(slot: Slot(9), byteCount: 7, hash: 3)
-        shard.tell(.snapshotOffered(offer))
+        let offer = SnapshotOffer(slot: Slot(9), byteCount: 7, fileHash: 3)
+        shard.tell(.snapshotReadyToSend(offer))
         #expect(made == .snapshot(offer))
         #expect(shard.server.report.newestSnapshot == offer)
         var read: AdministrationReply?
@@ -123,10 +123,10 @@ struct StorageLifeTests {
         let token: UInt64 = 1 << 63 + 1
         #expect(shard.snapshotCalls.last == "read 9 at 0 for \(token)")
         let chunk = SnapshotChunk(slot: 9, byteCount: 7, hash: 3, offset: 0, bytes: [1, 2, 3, 4, 5, 6, 7])
-        shard.tell(.snapshotRead(ChunkRequest(token: token, slot: Slot(9), offset: 0), chunk))
-        #expect(read == .bytes(chunk.bytes))
+        shard.tell(.snapshotChunkRead(SnapshotChunkRequest(requestID: token, snapshotSlot: Slot(9), offset: 0), chunk))
+        #expect(read == .encodedResult(chunk.bytes))
         shard.server.administer(.readSnapshot(slot: Slot(8), offset: 0)) { read = $0 }
-        shard.tell(.snapshotRead(ChunkRequest(token: token + 1, slot: Slot(8), offset: 0), nil))
+        shard.tell(.snapshotChunkRead(SnapshotChunkRequest(requestID: token + 1, snapshotSlot: Slot(8), offset: 0), nil))
         #expect(read == .refused("ERR the snapshot at slot 8 is not kept any more: make a new one"))
     }
 
@@ -134,19 +134,19 @@ struct StorageLifeTests {
         let shard = try LoneShard()
         var made: AdministrationReply?
         shard.server.administer(.makeSnapshot) { made = $0 }
-        shard.tell(.snapshotLacksSpace(DiskShortage(bytes: 3 << 20 + 1)))
-        shard.tell(.snapshotOffered(nil))
+        shard.tell(.noDiskSpaceForSnapshot(DiskShortage(missingBytes: 3 << 20 + 1)))
+        shard.tell(.snapshotReadyToSend(nil))
         #expect(made == .refused("UNAVAILABLE this node needs 4 MiB more room on its disk to make a snapshot of shard1"))
     }
 
     @Test func aShortageIsLoggedOnceAndReportedWhileItRecurs() throws {
         let shard = try LoneShard()
-        let shortage = DiskShortage(bytes: 1)
-        for _ in 0..<20 { shard.tell(.snapshotLacksSpace(shortage)) }
-        #expect(shard.problems == [.snapshotLacksSpace(shortage)])
-        #expect(shard.server.report.snapshotShortage == shortage)
+        let shortage = DiskShortage(missingBytes: 1)
+        for _ in 0..<20 { shard.tell(.noDiskSpaceForSnapshot(shortage)) }
+        #expect(shard.problems == [.noDiskSpaceForSnapshot(shortage)])
+        #expect(shard.server.report.snapshotDiskShortage == shortage)
         shard.run(for: .milliseconds(30_000))
-        #expect(shard.server.report.snapshotShortage == nil)
+        #expect(shard.server.report.snapshotDiskShortage == nil)
     }
 
     @Test func peersAreAskedForTheirHashesBeforeASnapshotIsFinished() throws {
@@ -159,7 +159,7 @@ struct StorageLifeTests {
                     configurations: [ChosenConfiguration(slot: .none, configuration: Configuration(number: 1, members: members))],
                     settings: [ChosenSettings(slot: Slot(1), settings: ReplicatedSettings(level: .newest, alpha: 64))],
                     membership: Membership(stage: .bootstrapped, genesis: members))))
-        shard.tell(.snapshotSealed(Slot(9)))
+        shard.tell(.snapshotSlotFixed(Slot(9)))
         #expect(shard.sent.filter { $0.message == .rowsHashWanted(slot: 9) }.map(\.to.rawValue) == [2, 3])
     }
 
@@ -173,10 +173,12 @@ struct StorageLifeTests {
     @Test func onlyALeaderReplaces() throws {
         let follower = try LoneShard(nodes: 3)
         follower.run()
-        #expect(follower.administer(.replace(NodeID(rawValue: 2))) == .notLeader(nil))
+        #expect(follower.administer(.replaceMember(NodeID(rawValue: 2))) == .notLeader(nil))
         let leader = try LoneShard()
         leader.run()
-        guard case .refused(let text) = leader.administer(.replace(NodeID(rawValue: 1))) else { return #expect(Bool(false), "it leads") }
+        guard case .refused(let text) = leader.administer(.replaceMember(NodeID(rawValue: 1))) else {
+            return #expect(Bool(false), "it leads")
+        }
         #expect(text.hasPrefix("ERR the node that leads can't be replaced"))
     }
 
@@ -185,7 +187,7 @@ struct StorageLifeTests {
         shard.run()
         _ = shard.ask(set("a"))
         let slots = shard.server.report.chosenUpTo
-        shard.tell(.tableHashed(TableHash(slot: slots, value: 5)))
+        shard.tell(.periodicTableHashReady(TableHash(slot: slots, value: 5)))
         #expect(shard.server.report.tableHash == TableHash(slot: slots, value: 5))
         #expect(shard.server.report.chosenUpTo > slots, "the agreement is an entry")
         #expect(shard.problems == [])

@@ -15,67 +15,68 @@ struct StorageMailboxTests {
     }
 
     init() {
-        mailbox.open { [notified] in notified.count.add(1, ordering: .relaxed) }
+        mailbox.startNotifying { [notified] in notified.count.add(1, ordering: .relaxed) }
     }
 
     private var count: Int { notified.count.load(ordering: .relaxed) }
 
-    private func applied(_ slot: UInt64) -> StorageEvent { .applied(upTo: Slot(slot), []) }
+    private func applied(_ slot: UInt64) -> StorageEvent { .entriesApplied(upTo: Slot(slot), []) }
 
     @Test func thoseThatComeTogetherNotifyOnce() {
-        mailbox.post(applied(1), from: 0)
-        mailbox.post(committed, from: 1)
+        mailbox.post(applied(1), fromShard: 0)
+        mailbox.post(committed, fromShard: 1)
         #expect(count == 1)
-        #expect(mailbox.take().map(\.ordinal) == [0, 1])
-        mailbox.post(applied(2), from: 0)
+        #expect(mailbox.takeCompletions().map(\.ordinal) == [0, 1])
+        mailbox.post(applied(2), fromShard: 0)
         #expect(count == 2)
     }
 
     /// A start opens all replicas before it makes their servers. Some have rolled their tables forward by then, and say so only once.
     @Test func whatComesBeforeItsReplicaIsKept() {
-        mailbox.post(applied(1), from: 0)
-        mailbox.post(applied(1), from: 1)
-        #expect(mailbox.take { $0 == 0 }.map(\.ordinal) == [0])
-        #expect(mailbox.take().map(\.ordinal) == [1])
+        mailbox.post(applied(1), fromShard: 0)
+        mailbox.post(applied(1), fromShard: 1)
+        #expect(mailbox.takeCompletions { $0 == 0 }.map(\.ordinal) == [0])
+        #expect(mailbox.takeCompletions().map(\.ordinal) == [1])
     }
 
     @Test func aReplicaInheritsNothingFromARemovedOne() {
-        #expect(!mailbox.setAwaited(onlyCommits, of: 0))
-        mailbox.post(applied(1), from: 0)
-        mailbox.discard(0)
-        #expect(mailbox.take().isEmpty)
-        mailbox.post(applied(2), from: 0)
+        #expect(!mailbox.setAwaitedCompletions(onlyCommits, ofShard: 0))
+        mailbox.post(applied(1), fromShard: 0)
+        mailbox.discardCompletions(0)
+        #expect(mailbox.takeCompletions().isEmpty)
+        mailbox.post(applied(2), fromShard: 0)
         #expect(count == 1)
     }
 
     @Test func anUnawaitedCompletionComesInOrderWithTheNext() {
-        #expect(!mailbox.setAwaited(onlyCommits, of: 0))
-        mailbox.post(applied(1), from: 0)
+        #expect(!mailbox.setAwaitedCompletions(onlyCommits, ofShard: 0))
+        mailbox.post(applied(1), fromShard: 0)
         #expect(count == 0)
-        mailbox.post(committed, from: 0)
+        mailbox.post(committed, fromShard: 0)
         #expect(count == 1)
-        let completions = mailbox.take()
-        guard case .applied? = completions.first?.event, case .ledgerCommitted? = completions.last?.event, completions.count == 2 else {
+        let completions = mailbox.takeCompletions()
+        guard case .entriesApplied? = completions.first?.event, case .ledgerCommitted? = completions.last?.event, completions.count == 2
+        else {
             Issue.record("not in their order: \(completions)")
             return
         }
     }
 
     @Test func whatOneShardWaitsForIsNotWhatAnotherDoes() {
-        #expect(!mailbox.setAwaited(onlyCommits, of: 1))
-        mailbox.post(applied(1), from: 1)
+        #expect(!mailbox.setAwaitedCompletions(onlyCommits, ofShard: 1))
+        mailbox.post(applied(1), fromShard: 1)
         #expect(count == 0)
-        mailbox.post(applied(1), from: 0)
+        mailbox.post(applied(1), fromShard: 0)
         #expect(count == 1)
     }
 
     @Test func whatIsThereWhenItBecomesAwaitedIsSaid() {
-        #expect(!mailbox.setAwaited(onlyCommits, of: 0))
-        mailbox.post(applied(1), from: 0)
-        #expect(!mailbox.setAwaited(AwaitedCompletions(includesLedgerCommits: false, includesAppliedEntries: false), of: 0))
-        #expect(mailbox.setAwaited(.all, of: 0))
-        #expect(mailbox.take().count == 1)
-        #expect(!mailbox.setAwaited(onlyCommits, of: 0))
+        #expect(!mailbox.setAwaitedCompletions(onlyCommits, ofShard: 0))
+        mailbox.post(applied(1), fromShard: 0)
+        #expect(!mailbox.setAwaitedCompletions(AwaitedCompletions(includesLedgerCommits: false, includesAppliedEntries: false), ofShard: 0))
+        #expect(mailbox.setAwaitedCompletions(.all, ofShard: 0))
+        #expect(mailbox.takeCompletions().count == 1)
+        #expect(!mailbox.setAwaitedCompletions(onlyCommits, ofShard: 0))
     }
 }
 
@@ -88,23 +89,23 @@ struct TableFeedTests {
     }
 
     @Test func whatHasWaitedLongEnoughIsDue() {
-        var feed = TableFeed()
-        #expect(!feed.isDue(at: start))
+        var feed = ChosenEntryBuffer()
+        #expect(!feed.isFlushDue(at: start))
         feed.add(entries(1...2), at: start)
         feed.add(entries(3...3), at: start + .milliseconds(9))
-        #expect(!feed.isDue(at: start + .milliseconds(9)))
-        #expect(feed.isDue(at: start + .milliseconds(10)))
+        #expect(!feed.isFlushDue(at: start + .milliseconds(9)))
+        #expect(feed.isFlushDue(at: start + .milliseconds(10)))
         #expect(feed.takeEntries().map(\.slot) == [Slot(1), Slot(2), Slot(3)])
-        #expect(!feed.isDue(at: start + .milliseconds(20)), "nothing is left")
+        #expect(!feed.isFlushDue(at: start + .milliseconds(20)), "nothing is left")
         feed.add(entries(4...4), at: start + .milliseconds(20))
-        #expect(!feed.isDue(at: start + .milliseconds(29)), "its own time counts")
+        #expect(!feed.isFlushDue(at: start + .milliseconds(29)), "its own time counts")
     }
 
     @Test func muchIsDueAtOnce() {
-        var feed = TableFeed()
+        var feed = ChosenEntryBuffer()
         feed.add(entries(1...63), at: start)
-        #expect(!feed.isDue(at: start))
+        #expect(!feed.isFlushDue(at: start))
         feed.add(entries(64...64), at: start)
-        #expect(feed.isDue(at: start))
+        #expect(feed.isFlushDue(at: start))
     }
 }

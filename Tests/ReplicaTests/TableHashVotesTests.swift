@@ -9,9 +9,10 @@ struct TableHashVotesTests {
 
     private mutating func vote(
         _ node: UInt16, _ slot: UInt64, _ hash: UInt64, isCopy: Bool = false, at milliseconds: Int64 = 0
-    ) -> TableHashVotes.Result {
+    ) -> TableHashVotes.VoteResult {
         votes.add(
-            TableHash(slot: Slot(slot), value: hash, isCopy: isCopy), from: NodeID(rawValue: node), Electorate(voters: nodes, quorum: 2),
+            TableHash(slot: Slot(slot), value: hash, isOfUnverifiedPeerCopy: isCopy), from: NodeID(rawValue: node),
+            TableHashVoters(voters: nodes, quorumSize: 2),
             at: Self.instant(milliseconds))
     }
 
@@ -20,38 +21,38 @@ struct TableHashVotesTests {
     @Test mutating func aQuorumsHashIsToldToAllOnce() {
         #expect(vote(1, 8, 5) == .init())
         #expect(vote(1, 8, 5) == .init(), "nobody votes twice")
-        #expect(vote(2, 8, 5).agreement == TableHash(slot: Slot(8), value: 5))
+        #expect(vote(2, 8, 5).agreedHashToLog == TableHash(slot: Slot(8), value: 5))
         #expect(vote(3, 8, 5) == .init())
     }
 
     @Test mutating func aDifferingNodeIsNamedWheneverItVotes() {
         #expect(vote(1, 8, 6) == .init())
         #expect(vote(2, 8, 5) == .init())
-        #expect(vote(3, 8, 5) == .init(agreement: TableHash(slot: Slot(8), value: 5), differingNodes: [nodes[0]]))
+        #expect(vote(3, 8, 5) == .init(agreedHashToLog: TableHash(slot: Slot(8), value: 5), nodesWithWrongHash: [nodes[0]]))
         #expect(vote(1, 16, 5, at: 2_000) == .init())
-        #expect(vote(2, 16, 5, at: 2_000).agreement != nil)
-        #expect(vote(3, 16, 7, at: 2_000) == .init(agreement: nil, differingNodes: [nodes[2]]))
+        #expect(vote(2, 16, 5, at: 2_000).agreedHashToLog != nil)
+        #expect(vote(3, 16, 7, at: 2_000) == .init(agreedHashToLog: nil, nodesWithWrongHash: [nodes[2]]))
     }
 
     @Test mutating func atMostOneASecondUnlessATableDiffers() {
         _ = vote(1, 8, 5)
-        #expect(vote(2, 8, 5).agreement != nil)
+        #expect(vote(2, 8, 5).agreedHashToLog != nil)
         _ = vote(1, 16, 5, at: 10)
-        #expect(vote(2, 16, 5, at: 10).agreement == nil)
-        #expect(vote(3, 16, 9, at: 20) == .init(agreement: TableHash(slot: Slot(16), value: 5), differingNodes: [nodes[2]]))
+        #expect(vote(2, 16, 5, at: 10).agreedHashToLog == nil)
+        #expect(vote(3, 16, 9, at: 20) == .init(agreedHashToLog: TableHash(slot: Slot(16), value: 5), nodesWithWrongHash: [nodes[2]]))
     }
 
     @Test mutating func aWrongTableAndItsCopyDoNotOutvoteTheRightOne() {
         _ = vote(1, 8, 9)
         #expect(vote(3, 8, 9, isCopy: true) == .init(), "a copy says nothing by itself")
-        #expect(vote(2, 8, 5).agreement == nil)
-        #expect(votes.tick(at: Self.instant(2_000))?.tables.map(\.hash) == [9, 5, 9])
+        #expect(vote(2, 8, 5).agreedHashToLog == nil)
+        #expect(votes.tick(at: Self.instant(2_000))?.reportedHashes.map(\.hash) == [9, 5, 9])
     }
 
     @Test mutating func whereAllAreTheSameCopiesCountToo() {
         _ = vote(1, 8, 5)
         _ = vote(2, 8, 5, isCopy: true)
-        #expect(vote(3, 8, 5, isCopy: true).agreement == TableHash(slot: Slot(8), value: 5))
+        #expect(vote(3, 8, 5, isCopy: true).agreedHashToLog == TableHash(slot: Slot(8), value: 5))
     }
 
     @Test mutating func whereNoQuorumIsTheSameAPersonIsAskedOnce() {
@@ -59,14 +60,14 @@ struct TableHashVotesTests {
         _ = vote(2, 8, 5, at: 10)
         #expect(votes.deadline == Self.instant(2_010))
         #expect(votes.tick(at: Self.instant(2_000)) == nil, "the third may still settle it")
-        let tables = [TableDispute.Table(node: nodes[0], hash: 6), TableDispute.Table(node: nodes[1], hash: 5)]
-        #expect(votes.tick(at: Self.instant(2_010)) == TableDispute(slot: Slot(8), tables: tables))
+        let tables = [TableDispute.ReportedHash(node: nodes[0], hash: 6), TableDispute.ReportedHash(node: nodes[1], hash: 5)]
+        #expect(votes.tick(at: Self.instant(2_010)) == TableDispute(slot: Slot(8), reportedHashes: tables))
         _ = vote(1, 16, 7, at: 3_000)
         _ = vote(2, 16, 8, at: 3_000)
         #expect(votes.tick(at: Self.instant(5_000)) == nil, "it is known already")
-        #expect(votes.dispute?.slot == Slot(16), "replicas know their hashes of the last slots only")
-        #expect(vote(3, 16, 8, at: 6_000).differingNodes == [nodes[0]], "the third is back, and settles it")
-        #expect(votes.dispute == nil && votes.deadline == .distantFuture)
+        #expect(votes.hashDispute?.slot == Slot(16), "replicas know their hashes of the last slots only")
+        #expect(vote(3, 16, 8, at: 6_000).nodesWithWrongHash == [nodes[0]], "the third is back, and settles it")
+        #expect(votes.hashDispute == nil && votes.deadline == .distantFuture)
     }
 
     @Test mutating func whoHasNoVoteIsNotCounted() {
@@ -75,8 +76,8 @@ struct TableHashVotesTests {
     }
 
     @Test mutating func oldSlotsAreForgotten() {
-        for slot in 1...UInt64(TableHashVotes.slotsMax) + 4 { _ = vote(1, slot * 8, 1) }
+        for slot in 1...UInt64(TableHashVotes.trackedSlotsMax) + 4 { _ = vote(1, slot * 8, 1) }
         #expect(vote(2, 8, 1) == .init(), "too old to be kept")
-        #expect(vote(2, 20 * 8, 1).agreement != nil)
+        #expect(vote(2, 20 * 8, 1).agreedHashToLog != nil)
     }
 }

@@ -13,10 +13,10 @@ struct TransferWindowTests {
         var stored: UInt64 = 0
         for _ in 0..<10 {
             let asked = stored + UInt64(window.chunkCount * Self.size)
-            window.recordStored(upTo: stored + 1, asked: asked, at: now)
+            window.recordStoredBytes(upTo: stored + 1, asked: asked, at: now)
             now = now + time(window.chunkCount)
             stored = asked
-            window.recordStored(upTo: stored, asked: stored + UInt64(window.chunkCount * Self.size), at: now)
+            window.recordStoredBytes(upTo: stored, asked: stored + UInt64(window.chunkCount * Self.size), at: now)
         }
         return window.chunkCount
     }
@@ -34,7 +34,7 @@ struct TransferWindowTests {
         var window = TransferWindow(at: now)
         for round in 1...9 as ClosedRange<UInt64> {
             now = now + .milliseconds(200)
-            window.recordStored(upTo: round * 100, asked: round * 100 + 50, at: now)
+            window.recordStoredBytes(upTo: round * 100, asked: round * 100 + 50, at: now)
         }
         let before = window.chunkCount
         window.shrinkAfterLoss()

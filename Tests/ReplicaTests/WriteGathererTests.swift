@@ -20,9 +20,9 @@ private final class Writer {
         clients = ShardClients(clock.server.settings, clock) { [unowned self] message, _ in
             if case .propose(_, _, _, let bytes) = message, let command = try? SessionCommand(bytes: bytes) { sent.append(command) }
         }
-        clients.raiseLevel(to: level)
+        clients.raiseFeatureLevel(to: level)
         clients.updateLeader(NodeID(rawValue: 2), isNotMember: false)
-        clients.execute(.mutation(.request("INCR first")), of: .node) { _ in }
+        clients.execute(.mutation(.request("INCR first")), of: .nodeInternal) { _ in }
         for _ in 1...2 { answer(.done) }
     }
 
@@ -33,7 +33,7 @@ private final class Writer {
         for line in lines {
             clients.execute(.mutation(.request(line)), of: ConnectionID(rawValue: connection)) { [unowned self] in replies.append($0) }
         }
-        if endsIteration { clients.flush() }
+        if endsIteration { clients.flushBatchedWrites() }
     }
 
     func answer(_ outcome: Outcome) {
@@ -46,10 +46,10 @@ private final class Writer {
     @Test func neighboursShareAnEntryAndGetTheirOwnOutcomes() throws {
         let writer = try Writer()
         writer.send(["INCR a", "INCR b"])
-        #expect(writer.clients.writeCount == 2)
+        #expect(writer.clients.unansweredWriteCount == 2)
         writer.answer(.transaction([.failed(.wrongKind), .integer(5)]))
         #expect(writer.replies == [.outcome(.failed(.wrongKind)), .outcome(.integer(5))])
-        #expect(writer.clients.writeCount == 0)
+        #expect(writer.clients.unansweredWriteCount == 0)
     }
 
     @Test func anotherCommandOrConnectionEndsTheEntry() throws {
@@ -72,7 +72,9 @@ private final class Writer {
         let own = writer.clock.server.settings
         let receiver = ShardDescription(id: ShardID(name: "z"), name: "z", keys: try KeyRange(text: "m.."), preferredLeader: nil)
         writer.clients.updateSettings(
-            ShardServer.Settings(shard: own.shard, node: own.node, nodes: [own.node], cluster: own.cluster, receivers: [receiver]))
+            ShardServer.Settings(
+                shard: own.shard, localNode: own.localNode, clusterNodes: [own.localNode], cluster: own.cluster,
+                shardsReceivingKeys: [receiver]))
         writer.send(["INCR a", "INCR b", "INCR x", "INCR y", "INCR c"])
         #expect(writer.counts == [2, 2, 1])
     }
@@ -93,11 +95,11 @@ private final class Writer {
     }
 
     @Test func theTailOfTheLogCountsSharedCommands() {
-        var policy = CompactionPolicy(tailSlots: 100)
+        var policy = CompactionPolicy(slotsKeptForCatchUp: 100)
         let command = SessionCommand(
             session: .none, sequence: 0, answeredBelow: 0, mutation: .shared(Array(repeating: "INCR a", count: 20)))
         let entry = Entry(ballot: .zero, stamp: .zero, content: .command(command.bytes))
-        for slot: UInt64 in 1...500 { policy.record([SlottedEntry(slot: Slot(slot), entry: entry)]) }
+        for slot: UInt64 in 1...500 { policy.recordWrittenEntries([SlottedEntry(slot: Slot(slot), entry: entry)]) }
         #expect(policy.lastDeletableSlot(durable: Slot(500), chosen: Slot(500), needed: []) == Slot(495))
     }
 

@@ -15,14 +15,14 @@ import Testing
     /// However far the quorum is, the leader gets at least these searches.
     @Test(arguments: [false, true]) func writesPayForTheirExpiry(hasFields: Bool) throws {
         let table = try DrivenTable()
-        table.replica.table.findExpired(at: table.time, fromStart: true)
+        table.replica.table.findExpiredKeys(at: table.time, includingReported: true)
         for round in 0..<8 {
             table.time += 10
             table.write(hasFields ? "HSETEX h\(round) PX 5 FIELDS 400 \(pairs(400, "f"))" : "MSETEX 400 \(pairs(400, "k\(round):")) PX 5")
-            guard table.recorder.seen.expiries.last?.hasDebt == true else { continue }
-            table.replica.table.findExpired(at: table.time, fromStart: false, onlyDebt: true)
+            guard table.recorder.seen.expiries.last?.areRemovalsBehindWrites == true else { continue }
+            table.replica.table.findExpiredKeys(at: table.time, includingReported: false, onlyToKeepUp: true)
             let found = try #require(table.recorder.seen.expiries.last)
-            #expect(Array(found.fieldCounts.values) == (hasFields ? [400] : []))
+            #expect(Array(found.expiredHashFieldCounts.values) == (hasFields ? [400] : []))
             table.apply(.removeExpired(keys: found.expiredKeys ?? []), session: .none)
         }
         #expect(table.read(.count) == .integer(hasFields ? 1 : 400))
@@ -31,16 +31,16 @@ import Testing
     /// Otherwise keys that expire together would stop the shard for as long as it took to write them.
     @Test func writesOweNothingWithoutABacklog() throws {
         let table = try DrivenTable()
-        table.replica.table.findExpired(at: table.time, fromStart: true)
+        table.replica.table.findExpiredKeys(at: table.time, includingReported: true)
         table.write("MSETEX 400 \(pairs(400, "k")) PX 5")
-        table.replica.table.findExpired(at: table.time + 10, fromStart: false)
-        #expect(table.recorder.seen.expiries.last?.expiredKeys?.count == ExpiryWork.keysPerEntryMax)
+        table.replica.table.findExpiredKeys(at: table.time + 10, includingReported: false)
+        #expect(table.recorder.seen.expiries.last?.expiredKeys?.count == KeyRemovalCost.keysPerLogEntryMax)
     }
 
     /// Each mention becomes an entry, and all of them enter the log ahead of the clients' writes.
     @Test func aKeyThatWasSkippedOftenIsRememberedOnce() throws {
         let table = try DrivenTable()
-        table.replica.table.findExpired(at: table.time, fromStart: true)
+        table.replica.table.findExpiredKeys(at: table.time, includingReported: true)
         table.write("HSET h \(pairs(100, "f"))")
         table.workMax = 200
         table.write("HPEXPIRE h 1 FIELDS 100 \((0..<100).map { "f\($0)" }.joined(separator: " "))")
@@ -48,14 +48,14 @@ import Testing
         table.time += 10
         var skipCount = 0
         for _ in 0..<100 where table.outcome(of: slot) == .failed(.deferred) {
-            table.replica.table.findExpired(at: table.time, fromStart: false)
+            table.replica.table.findExpiredKeys(at: table.time, includingReported: false)
             let expired = table.recorder.seen.expiries.last?.expiredKeys ?? []
             table.apply(.removeExpired(keys: expired, skipsUsed: true), session: .none)
             skipCount += expired.count
             table.step()
         }
         try #require(skipCount > 10)
-        table.replica.table.findExpired(at: table.time, fromStart: false)
+        table.replica.table.findExpiredKeys(at: table.time, includingReported: false)
         #expect(table.recorder.seen.expiries.last?.expiredKeys == [bytes("h"), bytes("h")], "due after its last step, and freed")
     }
 
@@ -93,7 +93,7 @@ import Testing
 
     @Test(arguments: [(100, true), (2000, false)]) func aShortPauseWritesOnlyASmallBatch(count: UInt64, isWritten: Bool) throws {
         var replicas = Replicas()
-        replicas.limits.pauseChecksPerInterval = 5
+        replicas.limits.idleChecksPerBatchInterval = 5
         let replica = try replicas.open()
         let entries = [opening] + (2...count).map { set($0, "a", "\($0)") }
         replica.ledger.commit(LedgerWrite(number: 1, entries: entries, chosenUpTo: Slot(count)))
@@ -110,7 +110,7 @@ import Testing
     /// The first node would write after 50 commands each time.
     @Test func eachLastingLoadHasOneShorterBatchAtOtherNodes() throws {
         var replicas = Replicas(owner: Replicas.owner(node: "dc3", id: 3))
-        replicas.limits.unwrittenEntriesMax = 50
+        replicas.limits.entriesPerBatchMax = 50
         let replica = try replicas.open()
         func writtenSlot(after slots: ClosedRange<UInt64>) throws -> String {
             for slot in slots { replica.table.apply([slot == 1 ? opening : set(slot, "a", "\(slot)")]) }
@@ -142,8 +142,8 @@ import Testing
     @Test(arguments: [(4 << 20, 3000, 100), (4 << 20, 1, 50), (1 << 20, 3000, 50)])
     func aFullBatchOfALargeTableGetsItsOwnCheckpoint(tableBytes: Int, valueBytes: Int, durable: UInt64) throws {
         var replicas = Replicas()
-        replicas.limits.unwrittenEntriesMax = 50
-        replicas.limits.tableCheckpointFrames = 160
+        replicas.limits.entriesPerBatchMax = 50
+        replicas.limits.tableFramesPerCheckpoint = 160
         let recorder = Recorder()
         let replica = try replicas.open(recorder)
         replica.table.apply(log(through: 49) + [set(50, "long", String(repeating: "x", count: tableBytes))])
@@ -159,7 +159,7 @@ import Testing
         table.write("HSET h \(pairs(100, "f"))")
         #expect(table.apply(.shared(["INCR n", "SET owner second NX", "HSET h g v", "INCR owner"])) == .failed(.deferred))
         try table.restart()
-        #expect(try StoredTable(path: table.replicas.tablePath()).refusals()[Slot(table.slot)] == .commands([1, 3]))
+        #expect(try StoredTable(path: table.replicas.tablePath()).refusedCommands()[Slot(table.slot)] == .commands([1, 3]))
     }
 
     @Test func aRepeatedSettlingReportsTheWritesThatItCancels() throws {
@@ -170,18 +170,18 @@ import Testing
         #expect(table.apply(.shared(["INCR n", "SET n 5 NX", "INCR locked"])) == .failed(.deferred))
         let scratch = TemporaryDirectory()
         defer { withExtendedLifetime(scratch) {} }
-        let copies = ["/first", "/second"].map { BackupTable(path: scratch.path + $0, environment: .operatingSystem()) }
+        let copies = ["/first", "/second"].map { BackupTable(path: scratch.path + $0, environment: .onRealFileSystem()) }
         try table.restart { path in for copy in copies { try copy.copy(from: path) } }
-        var refusals = RefusalTable()
-        var observer = BackupTable.Observer()
-        observer.onRefusal = { refusals.add($1, at: $0) }
-        try copies[1].applySettlingEntries(copies[0].settle(committing: [:]), observer)
+        var refusals = RefusedCommandTable()
+        var observer = BackupTable.ReplayObserver()
+        observer.onCommandsRefused = { refusals.add($1, at: $0) }
+        try copies[1].applyResolutionEntries(copies[0].resolveOpenWork(committing: [:]), observer)
         #expect(refusals[Slot(table.slot)] == .commands([1, 2]))
     }
 
     @Test func aBatchCountsEachSharedCommand() throws {
         var replicas = Replicas()
-        replicas.limits.unwrittenEntriesMax = 50
+        replicas.limits.entriesPerBatchMax = 50
         let replica = try replicas.open()
         replica.table.apply([opening] + (2...5).map { entry($0, .shared(Array(repeating: "INCR a", count: 20))) })
         #expect(try shell(replicas.tablePath(), "SELECT value FROM strings") == "60")

@@ -34,9 +34,9 @@ import Testing
         #expect(table.read("PTTL waiting") == .integer(500))
         #expect(table.write("XADD x * f v") == .value(bytes("1000000-1")))
         #expect(table.apply(.resetClock(wallTime: 100_100)) == .integer(0))
-        table.replica.table.findExpired(at: table.time, fromStart: false)
+        table.replica.table.findExpiredKeys(at: table.time, includingReported: false)
         #expect(table.recorder.seen.expiries.last?.expiredKeys == [bytes("gone"), bytes("h")])
-        #expect(table.recorder.seen.expiries.last?.nextExpiry == table.time + 500)
+        #expect(table.recorder.seen.expiries.last?.nextKeyExpiryTime == table.time + 500)
     }
 
     @Test func aScriptFromBeforeTheResetRunsAgain() throws {

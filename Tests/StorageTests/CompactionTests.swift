@@ -11,8 +11,8 @@ import Testing
 
     private static func limits(segment: Int = 1024, bytes: Int = 1 << 30) -> StorageLimits {
         var limits = StorageLimits()
-        limits.compactionStepSlots = 4...8
-        limits.logSegmentSlots = segment
+        limits.slotsPerCompactionStep = 4...8
+        limits.slotsPerLogSegment = segment
         limits.logBytesMax = bytes
         return limits
     }
@@ -57,7 +57,7 @@ import Testing
     /// No commit comes that would bring a checkpoint.
     @Test func whatAnIdleLedgerWritesReachesItsFile() throws {
         var limits = Self.limits()
-        limits.ledgerCheckpointFrames = 1
+        limits.ledgerFramesPerCheckpoint = 1
         let replicas = Replicas(limits: limits)
         let replica = try filled(replicas, through: 40)
         replicas.executor.runDelayed()
@@ -87,7 +87,7 @@ import Testing
         replica.ledger.commit(LedgerWrite(number: 1, entries: [opening] + (2...40).map { set($0, "a", value) }, chosenUpTo: Slot(35)))
         replica.ledger.compact(upTo: Slot(2), durableUpTo: Slot(30))
         for extraBytes in [1_000_000, 0] {
-            replica.ledger.extendLog(byBytes: extraBytes)
+            replica.ledger.raiseLogSizeLimit(byBytes: extraBytes)
             for _ in 1...20 { replicas.executor.runDelayed() }
             #expect(try shell(replicas.ledgerPath, "SELECT compacted_up_to > 2 FROM acceptor") == (extraBytes == 0 ? "1" : "0"))
         }
@@ -117,7 +117,7 @@ import Testing
         replicas.executor.runDelayed()
         replicas.executor.runDelayed()
         for from: UInt64 in [8, 9] {
-            replica.ledger.read(LedgerRead(token: 1, from: Slot(from), through: Slot(12), byteLimit: .max))
+            replica.ledger.read(LedgerReadRequest(requestID: 1, from: Slot(from), through: Slot(12), byteLimit: .max))
         }
         #expect(recorder.seen.entries == [[], Array(log(through: 12)[8...])])
         #expect(recorder.seen.compactedUpTo == [Slot(8), Slot(8)])
@@ -130,9 +130,9 @@ import Testing
         first.close()
         let second = try replicas.open()
         #expect(try rows(replicas) == "||0\n20")
-        #expect(second.state.compactedUpTo == Slot(20))
-        #expect(second.state.stampAtChosen == log(through: 20)[19].entry.stamp, "a leader's stamps never go back")
-        #expect(second.appliedUpTo == Slot(20))
+        #expect(second.ledgerState.compactedUpTo == Slot(20))
+        #expect(second.ledgerState.stampAtChosen == log(through: 20)[19].entry.stamp, "a leader's stamps never go back")
+        #expect(second.slotAfterBackgroundReplay == Slot(20))
     }
 
     /// Writes a hundred times as much as the log keeps, and has to reuse the same pages.

@@ -41,7 +41,7 @@ final class DrivenTable {
     func step(unlocksFlushes: Bool = true) { apply(.step(workMax: workMax, unlocksFlushes: unlocksFlushes), session: .none) }
 
     func read(_ query: Query) -> Outcome? {
-        replica.table.read([query], at: ReadTime(time: time))
+        replica.table.read([query], at: ReadTime(groupClockMilliseconds: time))
         return recorder.seen.answers.last
     }
 

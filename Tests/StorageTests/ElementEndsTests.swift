@@ -6,25 +6,26 @@ import Testing
     private func place(_ number: Int) -> [UInt8] { [2, UInt8(number)] }
 
     @Test func aRangeBeginsWhereTheElementsDo() throws {
-        var ends = ElementEnds()
+        var ends = SubkeyBoundsCache()
         let all = ElementRange(from: [2], to: [3])
         var looks = 0
         for number in 0..<100 {
             guard let part = ends.recordRemoval(place(number), of: 7) else { continue }
             looks += 1
-            ends.setEnds((place(number + 1), place(200)), in: part)
+            ends.setBounds((place(number + 1), place(200)), in: part)
         }
-        #expect(looks == 100 / ElementEnds.removalsPerRefresh)
-        #expect(ends.narrowed(all, of: 7) == ElementRange(from: place(96), to: place(200) + [0]))
-        #expect(ends.narrowed(all, of: 8) == all)
+        #expect(looks == 100 / SubkeyBoundsCache.removalsPerBoundsRefresh)
+        #expect(ends.narrowedToBounds(all, of: 7) == ElementRange(from: place(96), to: place(200) + [0]))
+        #expect(ends.narrowedToBounds(all, of: 8) == all)
         // A range over other elements too ends where it did.
-        #expect(ends.narrowed(ElementRange(from: [2], to: [4]), of: 7) == ElementRange(from: place(96), to: [4]))
-        #expect(ends.narrowed(ElementRange(from: place(100), to: place(110)), of: 7) == ElementRange(from: place(100), to: place(110)))
+        #expect(ends.narrowedToBounds(ElementRange(from: [2], to: [4]), of: 7) == ElementRange(from: place(96), to: [4]))
+        #expect(
+            ends.narrowedToBounds(ElementRange(from: place(100), to: place(110)), of: 7) == ElementRange(from: place(100), to: place(110)))
 
-        ends.willPut(place(3), of: 7)
-        ends.willPut(place(201), of: 7)
-        #expect(ends.narrowed(all, of: 7) == ElementRange(from: place(3), to: place(201) + [0]))
+        ends.widenBoundsToInclude(place(3), of: 7)
+        ends.widenBoundsToInclude(place(201), of: 7)
+        #expect(ends.narrowedToBounds(all, of: 7) == ElementRange(from: place(3), to: place(201) + [0]))
         ends.keepCollections { $0 != 7 }
-        #expect(ends.narrowed(all, of: 7) == all)
+        #expect(ends.narrowedToBounds(all, of: 7) == all)
     }
 }

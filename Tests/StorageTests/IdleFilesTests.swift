@@ -15,8 +15,8 @@ import Testing
     private let replica: OpenReplica
 
     init() throws {
-        replicas.limits.fit(replicaCount: 1000)
-        replicas.limits.cachedBytesMax = 0
+        replicas.limits.tune(forReplicaCount: 1000)
+        replicas.limits.rowCacheBytesMax = 0
         replica = try replicas.open(recorder)
         #expect(!isTableOpen)
         // One commit for each entry makes the write-ahead log long enough to be emptied.

@@ -44,12 +44,12 @@ import Testing
         first.table.apply(entries)
         first.close()
         var limits = StorageLimits()
-        limits.inlineReadPagesMax = 0
+        limits.pagesPerEventLoopReadMax = 0
         change(&limits)
         let other = replicas.executor
         let replica = try ReplicaDirectory(nodeDirectory: replicas.directory.path, owner: replicas.owner).open(
             ledgerExecutor: other, tableExecutor: thread, writerExecutor: other, snapshotExecutor: other, handlers: recorder.handlers,
-            environment: .operatingSystem(limits: limits, cacheBudget: budget), random: { 1 })
+            environment: .onRealFileSystem(limits: limits, cacheBudget: budget), random: { 1 })
         thread.run()
         return replica.table
     }
@@ -88,7 +88,7 @@ import Testing
     }
 
     private func isAnsweredAtOnce(_ line: String, by table: TableStore) -> Bool {
-        let inline = table.answerInline(.request(line), at: ReadPoint())
+        let inline = table.answerInline(.request(line), at: InlineReadRequirements())
         table.read([.request(line)])
         thread.run()
         #expect(inline == nil || inline == recorder.lastAnswer)
@@ -117,7 +117,7 @@ import Testing
 
     @Test(arguments: ["ZRANGE ranking 0 -1", "ZINTERCARD 2 ranking ranking"])
     func entriesPassTheReadsThatWaitBehindALongOne(line: String) throws {
-        let table = try open(requests: Self.collections) { $0.elementsPerReadTurnMax = 1000 }
+        let table = try open(requests: Self.collections) { $0.elementsReadBeforeYield = 1000 }
         table.read([.request(line), .request(line)])
         for _ in 0..<3 { table.read([.request(line)]) }
         table.read([.get(key: bytes("key2"))])
@@ -129,7 +129,7 @@ import Testing
     }
 
     @Test func readsGetAsMuchTimeAsTheEntriesThatHavePassedThem() throws {
-        let table = try open(requests: Self.collections) { $0.elementsPerReadTurnMax = 1000 }
+        let table = try open(requests: Self.collections) { $0.elementsReadBeforeYield = 1000 }
         table.read(Array(repeating: .request("ZRANGE ranking 0 -1"), count: 40))
         table.apply([entry(104, .request("RPUSH list" + String(repeating: " x", count: 600)))])
         thread.runFirst(3)
@@ -138,9 +138,9 @@ import Testing
     }
 
     @Test func droppedReadsDoNotRun() throws {
-        let table = try open(requests: Self.collections) { $0.elementsPerReadTurnMax = 1000 }
+        let table = try open(requests: Self.collections) { $0.elementsReadBeforeYield = 1000 }
         table.read(Array(repeating: .request("ZRANGE ranking 0 -1"), count: 5) + [.get(key: bytes("key2"))])
-        table.dropReads(keeping: 1)
+        table.dropOldestReads(keeping: 1)
         table.read([.get(key: bytes("key3"))])
         thread.run()
         #expect(recorder.seen.droppedReadCount == 4)
@@ -154,13 +154,13 @@ import Testing
         #expect(isAnsweredAtOnce("ZRANGEBYSCORE ranking 80 170", by: table))
         let query = Query.request("ZRANGEBYSCORE ranking 20 21")
         table.apply([entry(104, .request("ZADD ranking 20.5 m21"))])
-        #expect(table.answerInline(query, at: ReadPoint()) == nil, "the entry comes first")
+        #expect(table.answerInline(query, at: InlineReadRequirements()) == nil, "the entry comes first")
         thread.run()
-        #expect(table.answerInline(query, at: ReadPoint()) == .values(["m20", "20", "m21", "20.5"].map(bytes)))
+        #expect(table.answerInline(query, at: InlineReadRequirements()) == .values(["m20", "20", "m21", "20.5"].map(bytes)))
     }
 
     @Test func aScanLeavesOtherCollectionsInTheCache() throws {
-        let table = try open(requests: Self.collections) { $0.cachedBytesMax = 40_000 }
+        let table = try open(requests: Self.collections) { $0.rowCacheBytesMax = 40_000 }
         #expect(!isAnsweredAtOnce("HGETALL hash", by: table))
         #expect(!isAnsweredAtOnce("ZRANGE ranking 0 -1", by: table))
         for score in stride(from: 0, to: 2000, by: 10) { _ = isAnsweredAtOnce("ZRANGEBYSCORE ranking \(score) \(score + 10)", by: table) }
@@ -173,17 +173,24 @@ import Testing
         let table = try open(requests: ["SET short 1 PXAT 5000", "HSET hash a 1 b 2", "HPEXPIREAT hash 5000 FIELDS 1 a"])
         #expect(!isAnsweredAtOnce(line, by: table))
         #expect(
-            table.answerInline(.request(line), at: ReadPoint(time: ReadTime(time: 4999, requiresLoggedExpiry: true))) == recorder.lastAnswer
+            table.answerInline(
+                .request(line),
+                at: InlineReadRequirements(readTime: ReadTime(groupClockMilliseconds: 4999, failsIfExpiryIsNotYetInLog: true)))
+                == recorder.lastAnswer
         )
-        #expect(table.answerInline(.request(line), at: ReadPoint(time: ReadTime(time: 5000, requiresLoggedExpiry: true))) == nil)
+        #expect(
+            table.answerInline(
+                .request(line),
+                at: InlineReadRequirements(readTime: ReadTime(groupClockMilliseconds: 5000, failsIfExpiryIsNotYetInLog: true))) == nil)
     }
 
     @Test func aTableThatLacksAChosenSlotDoesNotAnswer() throws {
         let table = try open()
         #expect(!isReadAtOnce("key2", "value2", from: table))
         for (slot, isAnswered) in [(Slot(100), true), (Slot(101), false)] {
-            #expect((table.answerInline(.get(key: bytes("key2")), at: ReadPoint(slot: slot)) != nil) == isAnswered)
-            #expect(table.lendString(of: bytes("key2"), at: ReadPoint(slot: slot)) { _ in } == isAnswered)
+            #expect(
+                (table.answerInline(.get(key: bytes("key2")), at: InlineReadRequirements(requiredAppliedSlot: slot)) != nil) == isAnswered)
+            #expect(table.withStringValue(of: bytes("key2"), at: InlineReadRequirements(requiredAppliedSlot: slot)) { _ in } == isAnswered)
         }
     }
 
@@ -191,7 +198,9 @@ import Testing
         let table = try open(requests: ["SET short 1 PXAT 5000", "HSET hash a 1"])
         func lent(_ key: String, at time: UInt64 = 0) -> [UInt8]?? {
             var found: [UInt8]??
-            _ = table.lendString(of: bytes(key), at: ReadPoint(time: ReadTime(time: time))) { found = .some($0.map { Array($0) }) }
+            _ = table.withStringValue(of: bytes(key), at: InlineReadRequirements(readTime: ReadTime(groupClockMilliseconds: time))) {
+                found = .some($0.map { Array($0) })
+            }
             return found
         }
         for line in ["GET short", "HLEN hash", "GET missing"] { _ = isAnsweredAtOnce(line, by: table) }
@@ -201,13 +210,13 @@ import Testing
             let value = String(repeating: "\(index)", count: count)
             table.apply([set(103 + UInt64(index), "key2", value)])
             thread.run()
-            #expect(lent("key2") == (count <= ReadPoint.lentBytesMax ? .some(bytes(value)) : nil))
+            #expect(lent("key2") == (count <= InlineReadRequirements.borrowedValueBytesMax ? .some(bytes(value)) : nil))
             #expect(isReadAtOnce("key2", value, from: table))
         }
     }
 
     @Test func aFullBatchIsLeftToTheThread() throws {
-        let table = try open { $0.unwrittenEntriesMax = 1 }
+        let table = try open { $0.entriesPerBatchMax = 1 }
         #expect(!isReadAtOnce("key2", "value2", from: table))
         table.apply((101...103).map { set($0, "key2", "at \($0)") })
         #expect(recorder.seen.appliedUpTo.last == Slot(101))
@@ -235,7 +244,7 @@ import Testing
             (try? FileManager.default.destinationOfSymbolicLink(atPath: "/proc/self/fd/" + descriptor)) == replicas.tablePath()
         }
         let before = try holders()
-        replica.table.findExpired(at: 1, fromStart: true)
+        replica.table.findExpiredKeys(at: 1, includingReported: true)
         replica.table.apply(log(through: 3))
         replica.table.read([.get(key: bytes("key2")), .get(key: bytes("missing"))])
         #expect(recorder.seen.answers == [.value(bytes("value2")), .value(nil)])
@@ -254,7 +263,7 @@ import Testing
     }
 
     @Test func aScanLeavesTheHotRowsInTheCache() throws {
-        let table = try open(requests: (101...1500).map { "SET key\($0) value\($0)" }) { $0.cachedBytesMax = 20_000 }
+        let table = try open(requests: (101...1500).map { "SET key\($0) value\($0)" }) { $0.rowCacheBytesMax = 20_000 }
         func cached(_ numbers: ClosedRange<Int>) -> Int { numbers.count { isReadAtOnce("key\($0)", "value\($0)", from: table) } }
         #expect(cached(2...51) == 0)
         #expect(cached(101...1500) == 0)
@@ -278,9 +287,9 @@ import Testing
 
     @Test func anInlineReadDuringABatchDoesNotHoldUpItsCheckpoint() throws {
         let table = try open {
-            $0.inlineReadPagesMax = 16
-            $0.tableCheckpointFrames = 1
-            $0.unwrittenEntriesMax = 2
+            $0.pagesPerEventLoopReadMax = 16
+            $0.tableFramesPerCheckpoint = 1
+            $0.entriesPerBatchMax = 2
         }
         // An inline read does not open the file.
         #expect(!isReadAtOnce("key2", "value2", from: table))
@@ -293,7 +302,7 @@ import Testing
     }
 
     @Test func aStaleHintHidesNoRow() throws {
-        let table = try open { $0.cachedBytesMax = 4000 }
+        let table = try open { $0.rowCacheBytesMax = 4000 }
         for number in 2...100 { _ = isReadAtOnce("key\(number)", "value\(number)", from: table) }
         // The new rows are too long for the cache, so their ids leave no hints.
         let long = String(repeating: "x", count: 1_100_000)
@@ -308,7 +317,7 @@ import Testing
     /// Whether the kernel gives the pages up depends on the file system. The answers don't.
     @Test func rowsAreFoundInAFileThatTheKernelHasEvicted() throws {
         let value = String(repeating: "x", count: 2000)
-        let table = try open(requests: (101...600).map { "SET key\($0) \(value)" }) { $0.inlineReadPagesMax = 16 }
+        let table = try open(requests: (101...600).map { "SET key\($0) \(value)" }) { $0.pagesPerEventLoopReadMax = 16 }
         let file = try #require(FileHandle(forReadingAtPath: replicas.tablePath()))
         for number in stride(from: 600, to: 100, by: -20) {
             #expect(posix_fadvise(file.fileDescriptor, 0, 0, POSIX_FADV_DONTNEED) == 0)
@@ -320,7 +329,7 @@ import Testing
     }
 
     @Test func aFullCacheKeepsTheKeyThatIsUsed() throws {
-        let table = try open { $0.cachedBytesMax = 1450 }
+        let table = try open { $0.rowCacheBytesMax = 1450 }
         #expect(!isReadAtOnce("key2", "value2", from: table))
         for number in 3...100 {
             #expect(isReadAtOnce("key2", "value2", from: table))

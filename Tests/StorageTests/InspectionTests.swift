@@ -29,12 +29,12 @@ import Testing
             found.identity == ReplicaIdentity(node: NodeID(rawValue: 1), incarnation: Incarnation(rawValue: 0xABC), boot: Boot(rawValue: 1))
         )
         #expect(found.promise == ballot(3, 2))
-        #expect(found.stage == .bootstrapped)
-        #expect(found.genesis.map(\.node) == [NodeID(rawValue: 1)])
+        #expect(found.membershipStage == .bootstrapped)
+        #expect(found.bootstrapMembersIfJoined.map(\.node) == [NodeID(rawValue: 1)])
         #expect(found.configurations.map(\.configuration.number) == [1])
-        #expect([found.lastSlot, found.chosenUpTo, found.compactedUpTo] == [Slot(20), Slot(18), .none])
+        #expect([found.lastLogSlot, found.chosenUpTo, found.compactedUpTo] == [Slot(20), Slot(18), .none])
         var entries: [SlottedEntry] = []
-        try found.log.forEachPage(after: Slot(17)) { entries += $0 }
+        try found.log.forEachEntryBatch(after: Slot(17)) { entries += $0 }
         #expect(entries == Array(log(through: 20).suffix(3)))
         let table = try found.table()
         #expect(table.appliedUpTo == Slot(18))
@@ -73,7 +73,7 @@ import Testing
         #expect(before.contains("ledger.sqlite-wal"))
         try check(crashed)
         #expect(try contents(crashed) == before)
-        #expect(try crashed.open().appliedUpTo == Slot(18))
+        #expect(try crashed.open().slotAfterBackgroundReplay == Slot(18))
         replica.close()
     }
 
@@ -94,6 +94,6 @@ import Testing
         try fill().close()
         _ = try shell(replicas.ledgerPath, "UPDATE log_rows SET stamp = 0 WHERE slot = 19")
         let found = try StoredReplica(directory: replicas.path)
-        #expect(try found.log.scan().openSlots == [Slot(19)...Slot(19)])
+        #expect(try found.log.scanEntriesAndDamage().damagedUndecidedSlots == [Slot(19)...Slot(19)])
     }
 }

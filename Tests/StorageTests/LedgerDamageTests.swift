@@ -27,7 +27,7 @@ import Testing
     }
 
     private func read(_ replica: OpenReplica, _ from: UInt64, _ through: UInt64) -> [UInt64]? {
-        replica.ledger.read(LedgerRead(token: 1, from: Slot(from), through: Slot(through), byteLimit: .max))
+        replica.ledger.read(LedgerReadRequest(requestID: 1, from: Slot(from), through: Slot(through), byteLimit: .max))
         return recorder.seen.entries.last?.map(\.slot.rawValue)
     }
 
@@ -140,7 +140,7 @@ import Testing
         #expect(recorder.seen.failures.map(\.kind) == [.inputOutput])
         #expect(recorder.seen.failures.first?.description.contains("all of it has been saved; start again") == true)
         let crashed = try replicas.crashed()
-        #expect(try crashed.open().state.entries.map(\.slot.rawValue) == [9, 10, 11])
+        #expect(try crashed.open().ledgerState.entries.map(\.slot.rawValue) == [9, 10, 11])
     }
 
     @Test func aDeletedLedgerEndsTheProcess() throws {

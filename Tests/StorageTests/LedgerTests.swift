@@ -12,10 +12,10 @@ import Testing
         let recorder = Recorder()
         let first = try replicas.open(recorder)
         #expect(
-            first.state.identity
+            first.ledgerState.identity
                 == ReplicaIdentity(
                     node: NodeID(rawValue: 1), incarnation: Incarnation(rawValue: 0xABC), boot: Boot(count: 1, number: 0xABC)))
-        #expect(first.state.membership == Membership(stage: .bootstrapping, genesis: []))
+        #expect(first.ledgerState.membership == Membership(stage: .bootstrapping, genesis: []))
         let members = [1, 2, 3].map {
             Configuration.Member(node: NodeID(rawValue: $0), incarnation: Incarnation(rawValue: .max - UInt64($0)), isVoter: $0 < 3)
         }
@@ -37,15 +37,15 @@ import Testing
         let second = try replicas.open(incarnation: 0xDEF)
         #expect(recorder.seen.receipts == [8])
         #expect(
-            second.state.identity
+            second.ledgerState.identity
                 == ReplicaIdentity(
                     node: NodeID(rawValue: 1), incarnation: Incarnation(rawValue: 0xABC), boot: Boot(count: 2, number: 0xDEF)))
-        #expect(second.state.promise == ballot(5, 3))
-        #expect(second.state.membership == Membership(stage: .bootstrapped, genesis: members))
-        #expect(second.state.configurations == configurations)
-        #expect(second.state.entries == [noOperation], "with the gap at slot 4")
-        #expect(second.state.chosenUpTo == Slot(3))
-        #expect(second.appliedUpTo == Slot(3))
+        #expect(second.ledgerState.promise == ballot(5, 3))
+        #expect(second.ledgerState.membership == Membership(stage: .bootstrapped, genesis: members))
+        #expect(second.ledgerState.configurations == configurations)
+        #expect(second.ledgerState.entries == [noOperation], "with the gap at slot 4")
+        #expect(second.ledgerState.chosenUpTo == Slot(3))
+        #expect(second.slotAfterBackgroundReplay == Slot(3))
     }
 
     @Test func aLaterEntryReplacesAnEarlierOne() throws {
@@ -53,7 +53,7 @@ import Testing
         first.ledger.commit(LedgerWrite(number: 1, entries: [opening, set(2, "a", "old"), set(2, "a", "newer", round: 2)]))
         first.ledger.commit(LedgerWrite(number: 2, entries: [set(2, "a", "newest", round: 3)]))
         first.close()
-        #expect(try replicas.open().state.entries == [opening, set(2, "a", "newest", round: 3)])
+        #expect(try replicas.open().ledgerState.entries == [opening, set(2, "a", "newest", round: 3)])
     }
 
     @Test func aWriteIsOneCommitHoweverMuchItHolds() throws {
@@ -71,7 +71,7 @@ import Testing
         let entries = log(through: 20)
         replica.ledger.commit(LedgerWrite(number: 1, entries: entries.filter { $0.slot != Slot(15) }))
         func read(_ from: UInt64, _ through: UInt64, byteLimit: Int = .max) -> [SlottedEntry]? {
-            replica.ledger.read(LedgerRead(token: 1, from: Slot(from), through: Slot(through), byteLimit: byteLimit))
+            replica.ledger.read(LedgerReadRequest(requestID: 1, from: Slot(from), through: Slot(through), byteLimit: byteLimit))
             return recorder.seen.entries.last
         }
         #expect(read(3, 5) == Array(entries[2...4]))
@@ -87,7 +87,7 @@ import Testing
         replica.ledger.commit(LedgerWrite(number: 1, entries: log(through: 5)))
         // The row is not known to be chosen, so the replica may have acknowledged it.
         _ = try shell(replicas.ledgerPath, "UPDATE log_rows SET ballot_round = 9 WHERE slot = 4")
-        replica.ledger.read(LedgerRead(token: 1, from: Slot(1), through: Slot(5), byteLimit: .max))
+        replica.ledger.read(LedgerReadRequest(requestID: 1, from: Slot(1), through: Slot(5), byteLimit: .max))
         #expect(recorder.seen.failures.map(\.kind) == [.damaged])
         replica.ledger.commit(LedgerWrite(number: 2, promise: ballot(7)))
         #expect(recorder.seen.receipts == [1], "nothing is answered after a failure")
@@ -139,6 +139,6 @@ import Testing
         thread.stop()
         try transaction.commit()
         #expect(recorder.seen.receipts == [])
-        #expect(try replicas.open().state.entries == [], "what was not answered was not written")
+        #expect(try replicas.open().ledgerState.entries == [], "what was not answered was not written")
     }
 }

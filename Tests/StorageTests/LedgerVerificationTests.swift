@@ -7,7 +7,7 @@ import Testing
 @Suite struct LedgerVerificationTests {
     let replicas = Replicas()
 
-    private func findings(after damage: String) throws -> [Finding] {
+    private func findings(after damage: String) throws -> [VerificationFinding] {
         let replica = try replicas.open()
         replica.ledger.commit(LedgerWrite(number: 1, promise: ballot(3), entries: log(through: 30), chosenUpTo: Slot(20)))
         replica.close()
@@ -23,7 +23,10 @@ import Testing
 
     @Test(
         arguments: [
-            ("UPDATE log_rows SET stamp = 1 WHERE slot = 7", Finding.Severity.repairable, "slots are missing or not what was written: 7;"),
+            (
+                "UPDATE log_rows SET stamp = 1 WHERE slot = 7", VerificationFinding.Severity.repairable,
+                "slots are missing or not what was written: 7;"
+            ),
             ("DELETE FROM log_rows WHERE slot IN (7, 8, 20)", .repairable, "not what was written: 7, 8, 20;"),
             ("DELETE FROM log_rows WHERE slot <= 20", .repairable, "1, 2, 3, 4, 5, 6, 7, 8, 9, 10 and 10 more;"),
             ("UPDATE log_rows SET stamp = 1 WHERE slot = 27", .damaged, "may have been accepted are not what was written: 27;"),
@@ -32,8 +35,8 @@ import Testing
             ("INSERT INTO genesis VALUES (1, '01', 1)", .damaged, "the members' rows"),
             ("ALTER TABLE acceptor RENAME COLUMN chosen_up_to TO chosen_up_tn", .damaged, "no such column"),
             ("PRAGMA user_version = 999", .unchecked, "schema version 999"),
-        ] as [(String, Finding.Severity, String)])
-    func eachDamageIsSaid(damage: String, severity: Finding.Severity, line: String) throws {
+        ] as [(String, VerificationFinding.Severity, String)])
+    func eachDamageIsSaid(damage: String, severity: VerificationFinding.Severity, line: String) throws {
         let found = try findings(after: damage)
         #expect(found.map(\.severity) == [severity], "\(found)")
         #expect(found.first?.message.contains(line) == true, "\(found)")

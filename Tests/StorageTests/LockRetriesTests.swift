@@ -4,11 +4,11 @@ import Testing
 @Suite struct LockRetriesTests {
     /// How many of 100,000 reads get their retries, if every `period`th one wastes them all.
     private func grantedCount(wastingEvery period: Int) -> Int {
-        var retries = LockRetries()
+        var retries = LockRetryBudget()
         return (0..<100_000).count { read in
             let granted = retries.grantRetries()
-            if read.isMultiple(of: period) { retries.recordWasted(granted) }
-            return granted == LockRetries.retriesPerRead
+            if read.isMultiple(of: period) { retries.chargeFailedRetries(granted) }
+            return granted == LockRetryBudget.lockRetriesPerReadMax
         }
     }
 

@@ -6,7 +6,7 @@ import Testing
 
 @Suite struct LogSegmentsTests {
     private func log(_ directory: String, through last: UInt64) -> BackupLog {
-        BackupLog(segments: directory + "/a", after: .none, through: Slot(last), environment: .operatingSystem())
+        BackupLog(segments: directory + "/a", after: .none, through: Slot(last), environment: .onRealFileSystem())
     }
 
     private func entries(_ slots: ClosedRange<UInt64>, stamp: UInt64 = 1) -> [SlottedEntry] {
@@ -35,14 +35,16 @@ import Testing
         let directory = TemporaryDirectory()
         let (written, all) = (log(directory.path, through: 0), entries(1...1, stamp: 5_000) + entries(2...4, stamp: 90_000))
         try written.append(all)
-        try written.add(EntryTimes.Correction(slots: Slot(3)...Slot(3), time: 89_000))
-        try written.add(EntryTimes.Correction(slots: Slot(4)...Slot(4), time: 8_000))
-        var times = try written.entryTimes()
-        #expect(all.map(times.upperBound) == [nil, 8_000, 8_000, nil])
+        try written.addStampCorrection(
+            EntryWriteTimes.FutureStampCorrection(correctedSlots: Slot(3)...Slot(3), correctedUnixMilliseconds: 89_000))
+        try written.addStampCorrection(
+            EntryWriteTimes.FutureStampCorrection(correctedSlots: Slot(4)...Slot(4), correctedUnixMilliseconds: 8_000))
+        var times = try written.entryWriteTimes()
+        #expect(all.map(times.latestPossibleWriteTime) == [nil, 8_000, 8_000, nil])
         // The same notes come of clocks that were behind for a moment.
-        #expect(all.map(times.time) == [5_000, 90_000, 89_000, 8_000])
-        times.isLastStampInFuture = true
-        #expect(all.map(times.time) == [5_000, 8_000, 8_000, 8_000])
+        #expect(all.map(times.estimatedUnixMilliseconds) == [5_000, 90_000, 89_000, 8_000])
+        times.isLastStampAheadOfNodeClocks = true
+        #expect(all.map(times.estimatedUnixMilliseconds) == [5_000, 8_000, 8_000, 8_000])
     }
 
     @Test func aFollowerThatStartsAgainReplacesWhatDidNotCount() throws {
@@ -51,11 +53,12 @@ import Testing
         try log(directory.path, through: 4).append(entries(5...6))
         let resumed = log(directory.path, through: 2)
         try resumed.append(entries(3...8, stamp: 2))
-        try resumed.add(EntryTimes.Correction(slots: Slot(3)...Slot(8), time: 7))
+        try resumed.addStampCorrection(
+            EntryWriteTimes.FutureStampCorrection(correctedSlots: Slot(3)...Slot(8), correctedUnixMilliseconds: 7))
         var found: [SlottedEntry] = []
-        try log(directory.path, through: 8).forEachPage(through: Slot(8)) { found += $0 }
+        try log(directory.path, through: 8).forEachEntryBatch(through: Slot(8)) { found += $0 }
         #expect(found == entries(1...2) + entries(3...8, stamp: 2))
-        let times = try log(directory.path, through: 8).entryTimes()
-        #expect(found.map(times.time) == [1, 1, 7, 7, 7, 7, 7, 7])
+        let times = try log(directory.path, through: 8).entryWriteTimes()
+        #expect(found.map(times.estimatedUnixMilliseconds) == [1, 1, 7, 7, 7, 7, 7, 7])
     }
 }

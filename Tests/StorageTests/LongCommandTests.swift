@@ -67,7 +67,7 @@ import Testing
 
     @Test func aShortReadPassesManyLongOnesBetweenWrites() throws {
         var replicas = Replicas()
-        replicas.limits.elementsPerReadTurnMax = 8
+        replicas.limits.elementsReadBeforeYield = 8
         let (recorder, reader) = (Recorder(), InlineExecutor())
         let replica = try replicas.open(recorder, reader: reader)
         let elements = (0..<130).map { bytes("\($0)") }
@@ -90,7 +90,7 @@ import Testing
     /// A split matches its answers with the changes that the table reports, so they must not come late.
     @Test func onlyAClientsReadLeavesTheTablesThread() throws {
         var replicas = Replicas()
-        replicas.limits.elementsPerReadTurnMax = 1
+        replicas.limits.elementsReadBeforeYield = 1
         let recorder = Recorder()
         let replica = try replicas.open(recorder)
         let elements = (0..<40).map { bytes("\($0)") }
@@ -105,7 +105,7 @@ import Testing
 
     @Test(arguments: ["MGET", "EXISTS"]) func aReadOfManyKeysLeavesTheTablesThread(command: String) throws {
         var replicas = Replicas()
-        replicas.limits.elementsPerReadTurnMax = 10
+        replicas.limits.elementsReadBeforeYield = 10
         let recorder = Recorder()
         // A table that never had rows needs no file.
         let first = try replicas.open()

@@ -15,12 +15,12 @@ import Testing
 
     init() {
         var limits = StorageLimits()
-        limits.ledgerCheckpointFrames = 4
+        limits.ledgerFramesPerCheckpoint = 4
         limits.ledgerWALFramesMax = 40
-        limits.tableCheckpointFrames = 4
+        limits.tableFramesPerCheckpoint = 4
         limits.tableWALFramesMax = 40
         roomy = Replicas(limits: limits)
-        limits.readerFreeBytesMin = .max
+        limits.freeBytesMinForWALGrowth = .max
         replicas = Replicas(limits: limits)
     }
 
@@ -72,11 +72,11 @@ import Testing
         let answered = fillTheLog(replica)
         #expect(answered > 10 && answered < 50)
         #expect(logBytes < 60 * 4120)
-        replica.ledger.read(LedgerRead(token: 1, from: Slot(1), through: Slot(1), byteLimit: .max))
+        replica.ledger.read(LedgerReadRequest(requestID: 1, from: Slot(1), through: Slot(1), byteLimit: .max))
         replicas.executor.runDelayed()
         #expect(recorder.seen.receipts.count == Int(answered), "it is still there")
         #expect(recorder.seen.entries.isEmpty, "answered in order")
-        guard case .reader = try #require(recorder.seen.stalls.first).stallCause else {
+        guard case .longRunningReader = try #require(recorder.seen.stalls.first).stallCause else {
             Issue.record("\(recorder.seen.stalls)")
             return
         }
@@ -114,7 +114,7 @@ import Testing
         #expect(String(decoding: output.fileHandleForReading.availableData, as: UTF8.self).hasPrefix("reading"))
         #expect(fillTheLog(replica) < 50)
         let stall = try #require(recorder.seen.stalls.first)
-        #expect(stall.stallCause == .reader([LockHolder(process: shell.processIdentifier, command: "sqlite3")]))
+        #expect(stall.stallCause == .longRunningReader([LockHolder(processID: shell.processIdentifier, programName: "sqlite3")]))
         #expect(stall.description.contains("process \(shell.processIdentifier) (sqlite3) reads from it"))
         try input.fileHandleForWriting.close()
         shell.waitUntilExit()

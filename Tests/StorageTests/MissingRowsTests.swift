@@ -6,8 +6,8 @@ import Foundation
 import Testing
 
 @Suite("Rows that a split does not find") struct MissingRowsTests {
-    private static let key = MissingRows.keys([Array("balance".utf8)], after: 0, count: 10)
-    private static let elements = MissingRows.elements(of: Array("list".utf8))
+    private static let key = MissingRows.scannedKeysNotFound([Array("balance".utf8)], after: 0, count: 10)
+    private static let elements = MissingRows.collectionElements(of: Array("list".utf8))
     private let table: DrivenTable
 
     private var failure: String { get throws { try #require(table.recorder.seen.failures.first).description } }

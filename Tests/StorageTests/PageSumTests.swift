@@ -18,14 +18,14 @@ import Testing
 
     init() {
         var limits = StorageLimits()
-        limits.cachedBytesMax = 0
+        limits.rowCacheBytesMax = 0
         replicas = Replicas(limits: limits)
     }
 
     private var table: String { replicas.tablePath() }
 
     private func apply(_ mutations: [Mutation], to replica: OpenReplica) {
-        let last = max(replica.appliedUpTo, recorder.seen.appliedUpTo.last ?? .none).rawValue
+        let last = max(replica.slotAfterBackgroundReplay, recorder.seen.appliedUpTo.last ?? .none).rawValue
         let entries = (last == 0 ? [opening] : []) + zip((max(last, 1) + 1)..., mutations).map { entry($0, $1, answeredBelow: $0) }
         replica.ledger.commit(LedgerWrite(number: last + 1, entries: entries, chosenUpTo: entries[entries.count - 1].slot))
         replica.table.apply(entries)
@@ -202,7 +202,7 @@ import Testing
         try flipInIndex("key250", of: table)
         let replica = try replicas.open(recorder)
         defer { replica.close() }
-        replica.snapshots.offer(atLeast: Slot(1), isFresh: true)
+        replica.snapshots.findOrMakeSnapshot(atLeast: Slot(1), mustBeNew: true)
         #expect(recorder.seen.offers.isEmpty)
         #expect(recorder.seen.damages.count == 1)
     }
@@ -212,8 +212,8 @@ import Testing
         if isDamaged { try flipInIndex("key250", of: table) }
         try blessPages(of: table)
         let replica = try replicas.open(recorder)
-        replica.snapshots.offer(atLeast: Slot(1), isFresh: true)
-        replica.snapshots.recordJudgement(try #require(recorder.seen.offers.last??.slot), .damageSuspected)
+        replica.snapshots.findOrMakeSnapshot(atLeast: Slot(1), mustBeNew: true)
+        replica.snapshots.recordVerificationResult(try #require(recorder.seen.offers.last??.slot), .damageSuspected)
         replica.close()
         #expect(recorder.seen.damages.count == (isDamaged ? 1 : 0))
         #expect(isMadeAgain(try expectAll("new", in: replicas)) == isDamaged)
@@ -341,7 +341,9 @@ import Testing
         #expect(try expectAll("new", in: replicas) == [])
     }
 
-    @Test(arguments: CheckProgress.Step.allCases) func anInterruptedCheckKeepsTheTableAndBeginsAgain(step: CheckProgress.Step) throws {
+    @Test(arguments: IntegrityCheckProgress.Step.allCases) func anInterruptedCheckKeepsTheTableAndBeginsAgain(
+        step: IntegrityCheckProgress.Step
+    ) throws {
         try writeAsFormerRelease()
         var stopping = replicas
         stopping.checkSupervisor = { $0.step != step }
@@ -355,7 +357,7 @@ import Testing
         try write(sets(String(repeating: "v", count: 3000)))
         unlink(table + "-sums")
         var stopping = replicas
-        stopping.checkSupervisor = { $0.step != .structure || $0.readBytes == 0 }
+        stopping.checkSupervisor = { $0.step != .structure || $0.bytesReadSoFar == 0 }
         #expect(#expect(throws: StorageError.self) { _ = try stopping.open(recorder) }?.kind == .interrupted)
         #expect(recorder.seen.notices == [])
     }

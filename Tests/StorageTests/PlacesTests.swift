@@ -13,8 +13,8 @@ import Testing
 
     private static func limits() -> StorageLimits {
         var limits = StorageLimits()
-        limits.logSegmentSlots = 4
-        limits.compactionStepSlots = 1...8
+        limits.slotsPerLogSegment = 4
+        limits.slotsPerCompactionStep = 1...8
         return limits
     }
 
@@ -38,7 +38,7 @@ import Testing
     private func sql(_ statement: String) throws -> String { try shell(replicas.ledgerPath, statement) }
 
     private func read(_ replica: OpenReplica, _ from: UInt64, _ through: UInt64) -> [UInt64]? {
-        replica.ledger.read(LedgerRead(token: 1, from: Slot(from), through: Slot(through), byteLimit: .max))
+        replica.ledger.read(LedgerReadRequest(requestID: 1, from: Slot(from), through: Slot(through), byteLimit: .max))
         return recorder.seen.entries.last?.map(\.slot.rawValue)
     }
 
@@ -62,7 +62,7 @@ import Testing
                 + "\n6\n7\n8\n9\n10\n11\n12\n13\n14\n15\n16\n17\n18\n19")
         #expect(try sql("SELECT slot FROM log") == (13...25).map(String.init).joined(separator: "\n"))
         replica.close()
-        #expect(try replicas.open().state.entries.map(\.slot.rawValue) == Array(18...25))
+        #expect(try replicas.open().ledgerState.entries.map(\.slot.rawValue) == Array(18...25))
     }
 
     @Test func whatWasLyingIsWrittenOverByTheNextLifeToo() throws {
@@ -71,7 +71,7 @@ import Testing
         try filled(through: last).close()
         for _ in 1...20 {
             let replica = try replicas.open(recorder)
-            replica.table.apply(replica.state.entries)
+            replica.table.apply(replica.ledgerState.entries)
             replica.ledger.compact(upTo: Slot(last - 9), durableUpTo: Slot(last))
             number += 1
             let entries = (last + 1...last + 7).map { set($0, "a", "b") }
@@ -86,7 +86,7 @@ import Testing
 
     @Test func longRowsAtEverOtherPlacesDoNotSpreadTheLog() throws {
         var limits = Self.limits()
-        limits.logSegmentSlots = 256
+        limits.slotsPerLogSegment = 256
         let replicas = Replicas(limits: limits)
         let replica = try replicas.open()
         defer { replica.close() }
@@ -122,7 +122,7 @@ import Testing
         #expect(read(replica, 7, 30) == [7])
         #expect(read(replica, 9, 30) == [])
         replica.close()
-        #expect(try replicas.open().state.entries.map(\.slot.rawValue) == [7, 13, 30])
+        #expect(try replicas.open().ledgerState.entries.map(\.slot.rawValue) == [7, 13, 30])
         #expect(try sql("SELECT slot FROM log WHERE slot > 4 ORDER BY slot") == "5\n7\n13\n30")
     }
 
@@ -255,9 +255,9 @@ import Testing
     @Test func aFileKeepsItsSizeOfSegments() throws {
         try filled(through: 9).close()
         var other = replicas
-        other.limits.logSegmentSlots = 1024
+        other.limits.slotsPerLogSegment = 1024
         let replica = try other.open()
-        #expect(replica.state.entries.isEmpty && replica.appliedUpTo == Slot(9))
+        #expect(replica.ledgerState.entries.isEmpty && replica.slotAfterBackgroundReplay == Slot(9))
         replica.ledger.commit(LedgerWrite(number: 2, entries: [set(12, "a", "b")]))
         #expect(try sql("SELECT * FROM log_segments") == "0|0\n1|1\n2|2\n3|3")
     }
@@ -278,7 +278,7 @@ import Testing
         #expect(try sql(rows) == before)
         #expect(try sql("SELECT segment_slots FROM log_places; SELECT * FROM log_segments") == "1024\n0|0\n1|1\n2|2\n4|3")
         #expect(try sql("SELECT slot FROM log_rows WHERE place = 3 * 1024 + 5000 % 1024") == "5000")
-        #expect(second.state.entries.map(\.slot.rawValue) == Array(2091...2100) + [5000])
+        #expect(second.ledgerState.entries.map(\.slot.rawValue) == Array(2091...2100) + [5000])
         #expect(read(second, 101, 2100)?.count == 2000)
         second.close()
         #expect(LedgerVerification.findings(inReplica: replicas.path).map(\.severity) == [.intact])

@@ -108,7 +108,7 @@ import Testing
 
     @Test func aShortPauseWritesABatchButOnlyAFewTimesUnderLoad() throws {
         var replicas = replicas
-        replicas.limits.fit(replicaCount: 1)
+        replicas.limits.tune(forReplicaCount: 1)
         let replica = try replicas.open()
         defer { replica.close() }
         replica.table.apply([opening])
@@ -169,7 +169,7 @@ import Testing
         ]
         let replica = try open(applying: entries)
         var killed = try replicas.crashed()
-        killed.limits.replayEntriesMax = 2
+        killed.limits.logReplayChunkEntriesMax = 2
         replica.close()
         try killed.open().close()
         for copy in [replicas, killed] { #expect(try shell(copy.linkPath, "SELECT * FROM refusals") == "3|all\n4|all\n5|1\n6|all") }

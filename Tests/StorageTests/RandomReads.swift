@@ -36,13 +36,15 @@ struct RandomReads {
     ) throws {
         for _ in 0..<80 {
             let query = query()
-            let later = ReadTime(time: slot * 10 + UInt64(random.number(below: 500)), requiresLoggedExpiry: random.number(below: 2) == 0)
+            let later = ReadTime(
+                groupClockMilliseconds: slot * 10 + UInt64(random.number(below: 500)),
+                failsIfExpiryIsNotYetInLog: random.number(below: 2) == 0)
             for time in [later, ReadTime()] {
                 executor.allowsReads.store(true, ordering: .relaxed)
-                let brief = table.answerInline(query, at: ReadPoint(time: time))
+                let brief = table.answerInline(query, at: InlineReadRequirements(readTime: time))
                 var lent: Outcome?
                 if case .get(let key) = query {
-                    _ = table.lendString(of: key, at: ReadPoint(time: time)) { lent = .value($0.map { Array($0) }) }
+                    _ = table.withStringValue(of: key, at: InlineReadRequirements(readTime: time)) { lent = .value($0.map { Array($0) }) }
                 }
                 executor.allowsReads.store(false, ordering: .relaxed)
                 table.read([query], at: time)

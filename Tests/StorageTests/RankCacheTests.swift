@@ -16,8 +16,8 @@ import Testing
         var random = SplitMix64(seed: UInt64(cachedBytesMax))
         var reference = ReferenceTable()
         var replicas = Replicas()
-        replicas.limits.cachedBytesMax = cachedBytesMax
-        replicas.limits.unwrittenEntriesMax = 10
+        replicas.limits.rowCacheBytesMax = cachedBytesMax
+        replicas.limits.entriesPerBatchMax = 10
         let recorder = Recorder()
         let replica: OpenReplica = try replicas.open(recorder)
         defer { replica.close() }

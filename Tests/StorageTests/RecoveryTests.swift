@@ -32,11 +32,11 @@ import Testing
         try fill(through: 9000, applied: 50)
         let recorder = Recorder()
         var replicas = replicas
-        replicas.limits.replayEntriesMax = entriesMax
+        replicas.limits.logReplayChunkEntriesMax = entriesMax
         let replica = try replicas.open(recorder)
-        #expect(replica.appliedUpTo == Slot(9000))
-        #expect(replica.rolledUpTo == Slot(UInt64(max(50, 9000 - entriesMax))))
-        #expect(replica.state.entries == [])
+        #expect(replica.slotAfterBackgroundReplay == Slot(9000))
+        #expect(replica.appliedUpToAtOpen == Slot(UInt64(max(50, 9000 - entriesMax))))
+        #expect(replica.ledgerState.entries == [])
         #expect(count(replica, recorder) == .integer(8999))
         #expect(recorder.seen.appliedUpTo == [Slot(9000)])
         #expect(recorder.seen.outcomes.isEmpty)
@@ -49,10 +49,10 @@ import Testing
         try fill(through: last, applied: 0)
         let recorder = Recorder()
         var replicas = replicas
-        replicas.limits.unwrittenEntriesMax = 100
-        replicas.limits.replayEntriesMax = 7
+        replicas.limits.entriesPerBatchMax = 100
+        replicas.limits.logReplayChunkEntriesMax = 7
         let replica = try replicas.open(recorder)
-        #expect(replica.rolledUpTo == Slot(rolled))
+        #expect(replica.appliedUpToAtOpen == Slot(rolled))
         #expect(count(replica, recorder) == .integer(Int64(last) - 1))
         #expect(try shell(replicas.tablePath(), "SELECT applied_up_to FROM state") == "\(rolled)")
         replica.close()
@@ -64,9 +64,9 @@ import Testing
         first.ledger.commit(LedgerWrite(number: 1, entries: entries, chosenUpTo: Slot(20)))
         first.close()
         var replicas = replicas
-        replicas.limits.replayEntriesMax = 30
+        replicas.limits.logReplayChunkEntriesMax = 30
         let replica = try replicas.open()
-        #expect(replica.rolledUpTo == Slot(17))
+        #expect(replica.appliedUpToAtOpen == Slot(17))
         replica.close()
         #expect(try shell(replicas.tablePath(), "SELECT value FROM strings") == "190")
     }
@@ -95,7 +95,7 @@ import Testing
         try file.write(contentsOf: [UInt8](repeating: 0, count: 4096))
         try file.close()
         var replicas = replicas
-        replicas.limits.replayEntriesMax = entriesMax
+        replicas.limits.logReplayChunkEntriesMax = entriesMax
         let first = Recorder()
         let replica = try replicas.open(first)
         let isLeftToTheNextStart = entriesMax > 1
@@ -112,8 +112,8 @@ import Testing
         first.ledger.commit(LedgerWrite(number: 1, entries: log(through: 10), chosenUpTo: Slot(4)))
         first.close()
         let second = try replicas.open()
-        #expect(second.appliedUpTo == Slot(4))
-        #expect(second.state.entries == Array(log(through: 10)[4...]))
+        #expect(second.slotAfterBackgroundReplay == Slot(4))
+        #expect(second.ledgerState.entries == Array(log(through: 10)[4...]))
     }
 
     @Test func theTableMayKnowMoreToBeChosenThanTheLedger() throws {
@@ -122,9 +122,9 @@ import Testing
         first.table.apply(Array(log(through: 7)))
         first.close()
         let second = try replicas.open()
-        #expect(second.appliedUpTo == Slot(7))
-        #expect(second.state.chosenUpTo == Slot(7))
-        #expect(second.state.entries == Array(log(through: 10)[7...]))
+        #expect(second.slotAfterBackgroundReplay == Slot(7))
+        #expect(second.ledgerState.chosenUpTo == Slot(7))
+        #expect(second.ledgerState.entries == Array(log(through: 10)[7...]))
     }
 
     @Test func aMissingTableIsMadeAgainUnderANewName() throws {
@@ -132,7 +132,7 @@ import Testing
         try FileManager.default.removeItem(atPath: replicas.tablePath())
         let recorder = Recorder()
         let replica = try replicas.open(recorder)
-        #expect(replica.appliedUpTo == Slot(30))
+        #expect(replica.slotAfterBackgroundReplay == Slot(30))
         #expect(count(replica, recorder) == .integer(29))
         #expect(FileManager.default.fileExists(atPath: replicas.tablePath(2)))
         #expect(!FileManager.default.fileExists(atPath: replicas.tablePath(1)))
@@ -148,10 +148,10 @@ import Testing
         try FileManager.default.removeItem(atPath: replicas.tablePath())
         let recorder = Recorder()
         let second = try replicas.open(recorder)
-        #expect(second.appliedUpTo == .none)
-        #expect(second.state.chosenUpTo == Slot(30))
-        #expect(second.state.compactedUpTo >= Slot(10))
-        #expect(second.state.entries.isEmpty)
+        #expect(second.slotAfterBackgroundReplay == .none)
+        #expect(second.ledgerState.chosenUpTo == Slot(30))
+        #expect(second.ledgerState.compactedUpTo >= Slot(10))
+        #expect(second.ledgerState.entries.isEmpty)
         #expect(recorder.seen.notices.contains { $0.contains("from a peer's snapshot") }, "\(recorder.seen.notices)")
     }
 
@@ -213,7 +213,7 @@ import Testing
         let recorder = Recorder()
         let replica = try replicas.open(recorder)
         #expect(recorder.seen.notices.count == 1 && recorder.seen.notices[0].contains(said), "\(change): \(recorder.seen.notices)")
-        #expect(replica.appliedUpTo == Slot(30))
+        #expect(replica.slotAfterBackgroundReplay == Slot(30))
         #expect(count(replica, recorder) == .integer(29))
     }
 
@@ -223,10 +223,10 @@ import Testing
         _ = try shell(replicas.ledgerPath, "DELETE FROM log_rows WHERE slot = 20")
         let recorder = Recorder()
         let replica = try replicas.open(recorder)
-        #expect(replica.appliedUpTo == Slot(19))
-        #expect(replica.state.chosenUpTo == Slot(30))
-        #expect(replica.state.compactedUpTo == Slot(20))
-        #expect(replica.state.entries.isEmpty)
+        #expect(replica.slotAfterBackgroundReplay == Slot(19))
+        #expect(replica.ledgerState.chosenUpTo == Slot(30))
+        #expect(replica.ledgerState.compactedUpTo == Slot(20))
+        #expect(replica.ledgerState.entries.isEmpty)
         #expect(recorder.seen.notices.contains { $0.contains("slot 20") }, "\(recorder.seen.notices)")
     }
 
@@ -312,15 +312,15 @@ import Testing
     }
 
     @Test func aSecondProcessIsRefusedByName() throws {
-        let lock = try NodeLock(directory: replicas.directory.path)
-        let error = #expect(throws: StorageError.self) { _ = try NodeLock(directory: replicas.directory.path) }
+        let lock = try NodeDirectoryLock(directory: replicas.directory.path)
+        let error = #expect(throws: StorageError.self) { _ = try NodeDirectoryLock(directory: replicas.directory.path) }
         #expect(error?.kind == .inUse)
         #expect(error?.description.contains("process \(ProcessInfo.processInfo.processIdentifier):") == true)
         withExtendedLifetime(lock) {}
     }
 
     @Test func aLockIsFreeWhenItsHolderIsGone() throws {
-        do { _ = try NodeLock(directory: replicas.directory.path) }
-        _ = try NodeLock(directory: replicas.directory.path)
+        do { _ = try NodeDirectoryLock(directory: replicas.directory.path) }
+        _ = try NodeDirectoryLock(directory: replicas.directory.path)
     }
 }

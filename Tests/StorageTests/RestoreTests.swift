@@ -17,7 +17,7 @@ import Testing
         let replica = try source.open(recorder)
         replica.ledger.commit(LedgerWrite(number: 1, promise: ballot(3), entries: log(through: 20), chosenUpTo: Slot(20)))
         replica.table.apply(log(through: 20))
-        replica.snapshots.offer(atLeast: Slot(20), isFresh: true)
+        replica.snapshots.findOrMakeSnapshot(atLeast: Slot(20), mustBeNew: true)
         #expect(recorder.seen.offers.count == 1)
         replica.close()
         return source.path + "/snapshots/20.sqlite"
@@ -38,10 +38,12 @@ import Testing
         #expect(origin.slot == Slot(20) && origin.hash != 0)
         let recorder = Recorder()
         let replica = try fresh.open(recorder)
-        #expect(replica.state.origin == origin && replica.state.membership.stage == .bootstrapping)
-        #expect(replica.state.identity.incarnation == Incarnation(rawValue: 0xFEE) && replica.state.promise == .zero)
-        #expect(replica.appliedUpTo == Slot(20) && replica.state.chosenUpTo == Slot(20) && replica.state.compactedUpTo == Slot(20))
-        #expect(replica.state.stampAtChosen == Stamp(rawValue: 1_700_000_000_020), "stamps go on from there")
+        #expect(replica.ledgerState.origin == origin && replica.ledgerState.membership.stage == .bootstrapping)
+        #expect(replica.ledgerState.identity.incarnation == Incarnation(rawValue: 0xFEE) && replica.ledgerState.promise == .zero)
+        #expect(
+            replica.slotAfterBackgroundReplay == Slot(20) && replica.ledgerState.chosenUpTo == Slot(20)
+                && replica.ledgerState.compactedUpTo == Slot(20))
+        #expect(replica.ledgerState.stampAtChosen == Stamp(rawValue: 1_700_000_000_020), "stamps go on from there")
         replica.table.read([.count])
         #expect(recorder.seen.answers.last == .integer(19))
         replica.close()
@@ -73,16 +75,16 @@ import Testing
             try files.createDirectory(atPath: node + "/shard1", withIntermediateDirectories: true)
             #expect(files.createFile(atPath: "\(node)/shard1/\(file)", contents: Data()))
         }
-        let first = try RestoreMark(directory: node)
+        let first = try UnfinishedRestoreMarker(directory: node)
         for file in ["restoring.sqlite", "table-000001.sqlite-wal", "ledger.sqlite"] { try make(file) }
-        let second = try RestoreMark(directory: node)
+        let second = try UnfinishedRestoreMarker(directory: node)
         #expect(try files.contentsOfDirectory(atPath: node) == ["RESTORING"])
         for file in ["ledger.sqlite", "snapshots"] { try make(file) }
-        #expect(throws: StorageError.self) { try RestoreMark(directory: node) }
+        #expect(throws: StorageError.self) { try UnfinishedRestoreMarker(directory: node) }
         #expect(try files.contentsOfDirectory(atPath: node + "/shard1").count == 2)
         try second.remove()
         try first.remove()
-        #expect(!RestoreMark.exists(in: node))
+        #expect(!UnfinishedRestoreMarker.exists(in: node))
     }
 
     @Test func aSpoiledBackupIsRefused() throws {
@@ -118,17 +120,17 @@ import Testing
 
     @Test func aWitnessHasNoRowsAndItsTableIsNoSnapshot() throws {
         let (file, witness, full, other) = (try backup(), Replicas(), Replicas(), Replicas())
-        let place = try ReplicaDirectory(nodeDirectory: witness.directory.path, owner: witness.owner, makesWitness: true)
+        let place = try ReplicaDirectory(nodeDirectory: witness.directory.path, owner: witness.owner, isNewReplicaWitness: true)
         let origin = try ReplicaRestore.restore(file, to: place, random: { 1 })
         #expect(try ReplicaRestore.restore(file, to: directory(full), random: { 2 }) == origin)
         // This opens it as a node does whose cluster file names no witness.
         let recorder = Recorder()
         let replica = try witness.open(recorder)
-        #expect(replica.state.identity.incarnation.isWitness && replica.appliedUpTo == Slot(20))
+        #expect(replica.ledgerState.identity.incarnation.isWitness && replica.slotAfterBackgroundReplay == Slot(20))
         let later = Array(log(through: 30).dropFirst(20))
         replica.ledger.commit(LedgerWrite(number: 1, promise: ballot(3), entries: later, chosenUpTo: Slot(30)))
         replica.table.apply(later)
-        replica.snapshots.offer(atLeast: Slot(1), isFresh: true)
+        replica.snapshots.findOrMakeSnapshot(atLeast: Slot(1), mustBeNew: true)
         #expect(recorder.seen.offers == [nil])
         replica.close()
         #expect(try shell(witness.tablePath(), "SELECT applied_up_to, key_count FROM state") == "30|0")

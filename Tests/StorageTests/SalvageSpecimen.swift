@@ -22,8 +22,8 @@ struct SalvageSpecimen: Sendable {
     private init() throws {
         let directory = TemporaryDirectory()
         defer { withExtendedLifetime(directory) {} }
-        let table = BackupTable(path: directory.path + "/table.sqlite", environment: .operatingSystem())
-        let entries = BackupLog(path: directory.path + "/log", after: .none, environment: .operatingSystem())
+        let table = BackupTable(path: directory.path + "/table.sqlite", environment: .onRealFileSystem())
+        let entries = BackupLog(path: directory.path + "/log", after: .none, environment: .onRealFileSystem())
         func apply(_ mutations: [Mutation]) throws -> Data {
             try entries.append(zip((entries.lastSlot.rawValue + 1)..., mutations).map { entry($0, $1, answeredBelow: $0) })
             try table.rollForward(entries, through: entries.lastSlot)

@@ -18,13 +18,13 @@ import Testing
         let path = directory.path + "/damaged.sqlite"
         try file.write(to: URL(fileURLWithPath: path))
         try log?.write(to: URL(fileURLWithPath: path + "-wal"))
-        let table = BackupTable(path: saved, environment: .operatingSystem())
-        let outcome = try TableRepair.run(from: DamagedTable(path: path), to: table.path, as: Replicas.owner(), slot: .atLeast(.none))
+        let table = BackupTable(path: saved, environment: .onRealFileSystem())
+        let outcome = try TableSalvage.run(from: DamagedTable(path: path), to: table.path, as: Replicas.owner(), slot: .atLeast(.none))
         return (outcome.losses, try SalvageSpecimen.rows(of: saved))
     }
 
     private func zeroed(_ ranges: Range<Int>...) -> Data { ranges.reduce(into: specimen.file) { $0.resetBytes(in: $1) } }
-    private func names(_ keys: TableLosses.Keys) -> Set<String> { Set(keys.names.map { String(decoding: $0, as: UTF8.self) }) }
+    private func names(_ keys: TableLosses.KeyTally) -> Set<String> { Set(keys.exampleNames.map { String(decoding: $0, as: UTF8.self) }) }
     private func missing(in rows: [String: String]) -> Set<String> { Set(specimen.rows.keys).subtracting(rows.keys) }
 
     @Test func aSoundTableLosesNothingAndItsFreePagesStayOut() throws {
@@ -38,23 +38,23 @@ import Testing
     @Test(arguments: [[1], [2], [1, 2], [3], [5], [6], [1, 2, 3, 5]]) func pagesWithoutKeysCostNoKey(pages: [Int]) throws {
         let (losses, rows) = try salvage(pages.reduce(into: specimen.file) { $0.resetBytes(in: SalvageSpecimen.page($1)) })
         #expect(rows == specimen.rows)
-        #expect(losses.lost.count == 0)
-        #expect(!losses.mayBeOutdated)
+        #expect(losses.lostKeys.count == 0)
+        #expect(!losses.mayHaveOutdatedValues)
     }
 
     @Test func aLostLeafCostsItsKeysAndNamesThem() throws {
         let (losses, rows) = try salvage(zeroed(try specimen.page(with: "key:100new")))
         #expect(missing(in: rows).contains("key:100"))
-        #expect(names(losses.lost) == missing(in: rows))
-        #expect(losses.lost.count == missing(in: rows).count)
-        #expect(losses.isCountExact)
+        #expect(names(losses.lostKeys) == missing(in: rows))
+        #expect(losses.lostKeys.count == missing(in: rows).count)
+        #expect(losses.isLostKeyCountExact)
     }
 
     @Test func aLostLeafHidesNoOlderOne() throws {
         let older = try specimen.page(with: "key:250new")
         var file = zeroed(try specimen.page(with: "key:380new"))
         file[older] = specimen.older[older]
-        #expect(try salvage(file).0.mayBeOutdated)
+        #expect(try salvage(file).0.mayHaveOutdatedValues)
     }
 
     @Test func aLeafWithoutItsHeaderStillGivesItsRows() throws {
@@ -69,8 +69,8 @@ import Testing
         file[try #require(file.range(of: Data(text.utf8))).lowerBound] ^= 1
         let (losses, rows) = try salvage(file)
         #expect(missing(in: rows) == [key])
-        #expect(names(losses.lost) == [key])
-        #expect(!losses.mayBeOutdated)
+        #expect(names(losses.lostKeys) == [key])
+        #expect(!losses.mayHaveOutdatedValues)
     }
 
     @Test func aBadBitInTheIndexBesideABadRowCostsNoFurtherKey() throws {
@@ -81,7 +81,7 @@ import Testing
         }
         let (losses, rows) = try salvage(file)
         #expect(missing(in: rows) == ["key:100"])
-        #expect(names(losses.lost) == ["key:100"])
+        #expect(names(losses.lostKeys) == ["key:100"])
     }
 
     @Test(arguments: [0, 1]) func ofSeveralReplicasTheOneThatLosesLeastIsTaken(ruined: Int) throws {
@@ -90,9 +90,9 @@ import Testing
             let file = zeroed(index == ruined ? try specimen.page(with: "key:100new") : SalvageSpecimen.page(6))
             try file.write(to: URL(fileURLWithPath: folder.path + "/table-000001.sqlite"))
         }
-        let replicas = try folders.map { try ReplicaSalvage(directory: $0.path) }
-        let table = BackupTable(path: saved, environment: .operatingSystem())
-        _ = try ReplicaSalvage.write(bestOf: replicas, to: table, logPath: saved + "-log", as: Replicas.owner())
+        let replicas = try folders.map { try ReplicaSalvage(replicaDirectory: $0.path) }
+        let table = BackupTable(path: saved, environment: .onRealFileSystem())
+        _ = try ReplicaSalvage.salvageTableAndLog(bestOf: replicas, to: table, logPath: saved + "-log", as: Replicas.owner())
         withExtendedLifetime(folders) {}
         #expect(try SalvageSpecimen.rows(of: saved) == specimen.rows)
     }
@@ -109,16 +109,16 @@ import Testing
         var file = specimen.file
         file[page] = specimen.older[page]
         let (losses, rows) = try salvage(file)
-        #expect(losses.mayBeOutdated)
-        #expect(names(losses.deleted) == ["key:101"])
+        #expect(losses.mayHaveOutdatedValues)
+        #expect(names(losses.keysSkippedAsDeleted) == ["key:101"])
         #expect(rows["key:101"] == nil)
     }
 
     @Test func aCutFileCountsWhatItLacks() throws {
         let (losses, rows) = try salvage(specimen.file.prefix(try specimen.page(with: "key:100new").upperBound + 100))
         #expect(rows["key:100"] != nil)
-        #expect(losses.lost.count == missing(in: rows).count)
-        #expect(losses.lost.names.count <= TableLosses.Keys.namesMax)
+        #expect(losses.lostKeys.count == missing(in: rows).count)
+        #expect(losses.lostKeys.exampleNames.count <= TableLosses.KeyTally.exampleNamesMax)
     }
 
     @Test func theWriteAheadLogCountsUpToItsLastCommit() throws {
@@ -151,8 +151,8 @@ import Testing
         }
         let (losses, rows) = try salvage(file)
         let changed = Set(rows.filter { specimen.rows[$0.key] != $0.value }.keys)
-        if !losses.mayBeOutdated { #expect(changed.isSubset(of: names(losses.doubtful))) }
-        if losses.isCountExact { #expect(losses.lost.count >= missing(in: rows).count) }
+        if !losses.mayHaveOutdatedValues { #expect(changed.isSubset(of: names(losses.possiblyStaleKeys))) }
+        if losses.isLostKeyCountExact { #expect(losses.lostKeys.count >= missing(in: rows).count) }
         #expect(rows.count > specimen.rows.count / 2)
     }
 

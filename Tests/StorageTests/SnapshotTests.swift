@@ -27,7 +27,7 @@ import Testing
     }
 
     private func transfer(_ from: OpenReplica, _ sent: Recorder, to other: OpenReplica) throws -> SnapshotOffer {
-        from.snapshots.offer(atLeast: Slot(1), isFresh: false)
+        from.snapshots.findOrMakeSnapshot(atLeast: Slot(1), mustBeNew: false)
         let offer = try #require(sent.seen.offers.last.flatMap { $0 })
         for offset in stride(from: 0, to: offer.byteCount, by: SnapshotChunk.bytesMax) {
             other.snapshots.store(try chunk(from, sent, offer, offset))
@@ -36,14 +36,14 @@ import Testing
     }
 
     private func chunk(_ from: OpenReplica, _ sent: Recorder, _ offer: SnapshotOffer, _ offset: UInt64) throws -> SnapshotChunk {
-        from.snapshots.read(ChunkRequest(token: 1, slot: offer.slot, offset: offset))
+        from.snapshots.read(SnapshotChunkRequest(requestID: 1, snapshotSlot: offer.slot, offset: offset))
         return try #require(sent.seen.chunks.last.flatMap { $0 })
     }
 
     @Test func aSnapshotIsAPlainFileAtOneSlot() throws {
         let recorder = Recorder()
         let replica = try filled(source, through: 20, recorder)
-        replica.snapshots.offer(atLeast: Slot(20), isFresh: false)
+        replica.snapshots.findOrMakeSnapshot(atLeast: Slot(20), mustBeNew: false)
         let offer = try #require(recorder.seen.offers.last.flatMap { $0 })
         #expect(offer.slot == Slot(20))
         let path = source.path + "/snapshots/20.sqlite"
@@ -58,11 +58,11 @@ import Testing
     @Test func aSnapshotLeavesOutFreePagesAndKeepsItsMode() throws {
         let recorder = Recorder()
         let replica = try filled(source, through: 50, recorder, value: String(repeating: "v", count: 8000))
-        replica.snapshots.offer(atLeast: Slot(50), isFresh: true)
+        replica.snapshots.findOrMakeSnapshot(atLeast: Slot(50), mustBeNew: true)
         let deletion = entry(51, .write(DeleteKeys(keys: (2...40).map { bytes("key\($0)") })), answeredBelow: 51)
         replica.ledger.commit(LedgerWrite(number: 2, entries: [deletion], chosenUpTo: Slot(51)))
         replica.table.apply([deletion])
-        replica.snapshots.offer(atLeast: Slot(51), isFresh: true)
+        replica.snapshots.findOrMakeSnapshot(atLeast: Slot(51), mustBeNew: true)
         let sql = "PRAGMA freelist_count; PRAGMA auto_vacuum; PRAGMA integrity_check; SELECT count(*) FROM key_values"
         #expect(try shell(source.tablePath(), "PRAGMA freelist_count") != "0")
         #expect(try shell(source.path + "/snapshots/51.sqlite", sql) == "0\n2\nok\n10")
@@ -77,21 +77,21 @@ import Testing
         let learner = Configuration.Member(node: NodeID(rawValue: 1), incarnation: Incarnation(rawValue: 0xABC), isVoter: false)
         let configuration = ChosenConfiguration(slot: Slot(9), configuration: Configuration(number: 2, members: [learner]))
         replica.ledger.commit(LedgerWrite(number: 2, configurations: [configuration]))
-        replica.snapshots.offer(atLeast: Slot(20), isFresh: false)
-        replica.snapshots.recordJudgement(Slot(20), .confirmedByQuorum)
+        replica.snapshots.findOrMakeSnapshot(atLeast: Slot(20), mustBeNew: false)
+        replica.snapshots.recordVerificationResult(Slot(20), .confirmedByQuorum)
         replica.ledger.commit(LedgerWrite(number: 3, membership: Membership(stage: .notMember, genesis: Self.members)))
         replica.close()
         try FileManager.default.removeItem(atPath: source.tablePath())
         let again = try source.open(recorder)
         #expect(recorder.seen.notices.contains { $0.contains("from this replica's own snapshot at slot 20") }, "\(recorder.seen.notices)")
-        #expect(again.state.membership.stage == .notMember)
+        #expect(again.ledgerState.membership.stage == .notMember)
         again.close()
     }
 
     @Test func aTableBelowWhatIsAskedForOffersNothing() throws {
         let recorder = Recorder()
         let replica = try filled(source, through: 20, recorder)
-        replica.snapshots.offer(atLeast: Slot(21), isFresh: false)
+        replica.snapshots.findOrMakeSnapshot(atLeast: Slot(21), mustBeNew: false)
         #expect(recorder.seen.offers == [nil])
         replica.close()
     }
@@ -103,11 +103,11 @@ import Testing
             let next = set(slot, "more", "\(slot)")
             replica.ledger.commit(LedgerWrite(number: slot, entries: [next], chosenUpTo: Slot(slot)))
             replica.table.apply([next])
-            replica.snapshots.offer(atLeast: Slot(1), isFresh: true)
+            replica.snapshots.findOrMakeSnapshot(atLeast: Slot(1), mustBeNew: true)
         }
         #expect(recorder.seen.offers.map { $0?.slot } == (21...25).map { Slot($0) })
         let names = try FileManager.default.contentsOfDirectory(atPath: source.path + "/snapshots").sorted()
-        #expect(names.count == source.limits.snapshotsMax * 2 && names.contains("25.sqlite"), "\(names)")
+        #expect(names.count == source.limits.snapshotsKeptMax * 2 && names.contains("25.sqlite"), "\(names)")
         replica.close()
     }
 
@@ -131,8 +131,10 @@ import Testing
         #expect(!FileManager.default.fileExists(atPath: receiver.tablePath(1)))
         #expect(try shell(receiver.linkPath, "SELECT slot FROM freshness") == "40")
         let again = try receiver.open(incarnation: 0xDEF)
-        #expect(again.appliedUpTo == Slot(40) && again.state.chosenUpTo == Slot(40) && again.state.compactedUpTo == Slot(40))
-        #expect(again.state.promise == ballot(9) && again.state.entries.map(\.slot) == [Slot(41)])
+        #expect(
+            again.slotAfterBackgroundReplay == Slot(40) && again.ledgerState.chosenUpTo == Slot(40)
+                && again.ledgerState.compactedUpTo == Slot(40))
+        #expect(again.ledgerState.promise == ballot(9) && again.ledgerState.entries.map(\.slot) == [Slot(41)])
         again.close()
         #expect(TableVerification.findings(inReplica: receiver.path).map(\.severity) == [.intact])
     }
@@ -156,14 +158,14 @@ import Testing
         let (sent, received) = (Recorder(), Recorder())
         let from = try filled(source, through: 40, sent)
         let to = try filled(receiver, through: 10, received)
-        to.snapshots.offer(atLeast: Slot(1), isFresh: false)
+        to.snapshots.findOrMakeSnapshot(atLeast: Slot(1), mustBeNew: false)
         #expect(received.seen.offers.map { $0?.slot } == [Slot(10)])
         let offer = try transfer(from, sent, to: to)
         let shell = try Connection(path: receiver.ledgerPath, access: .readWrite, busyTimeout: 0)
         try shell.execute("BEGIN IMMEDIATE")
         to.snapshots.install(slot: offer.slot, replayThrough: offer.slot)
-        to.snapshots.offer(atLeast: Slot(1), isFresh: true)
-        to.snapshots.offer(atLeast: Slot(1), isFresh: false)
+        to.snapshots.findOrMakeSnapshot(atLeast: Slot(1), mustBeNew: true)
+        to.snapshots.findOrMakeSnapshot(atLeast: Slot(1), mustBeNew: false)
         #expect(received.seen.offers.map { $0?.slot } == [Slot(10)], "the one that is kept is not of this moment")
         try shell.execute("ROLLBACK")
         receiver.executor.runDelayed()
@@ -175,7 +177,7 @@ import Testing
     @Test func aTransferGoesOnInTheNextLife() throws {
         let sent = Recorder()
         let from = try filled(source, through: 200, sent, value: String(repeating: "v", count: 30_000))
-        from.snapshots.offer(atLeast: Slot(1), isFresh: false)
+        from.snapshots.findOrMakeSnapshot(atLeast: Slot(1), mustBeNew: false)
         let offer = try #require(sent.seen.offers.last.flatMap { $0 })
         let to = try receiver.open(incarnation: 0xDEF)
         let size = UInt64(SnapshotChunk.bytesMax)
@@ -198,7 +200,7 @@ import Testing
     @Test(arguments: [true, false]) func aSpoiledSnapshotIsRefusedAndGone(isHashKept: Bool) throws {
         let (sent, received) = (Recorder(), Recorder())
         let from = try filled(source, through: 20, sent)
-        from.snapshots.offer(atLeast: Slot(1), isFresh: false)
+        from.snapshots.findOrMakeSnapshot(atLeast: Slot(1), mustBeNew: false)
         let offer = try #require(sent.seen.offers.last.flatMap { $0 })
         let intact = try chunk(from, sent, offer, 0)
         if !isHashKept { _ = try shell(source.path + "/snapshots/20.sqlite", tableOfRelease5) }
@@ -206,7 +208,7 @@ import Testing
         let place = try #require(bytes.indices.first { bytes[$0...].starts(with: Array("value7".utf8)) })
         bytes[place] ^= 1
         // Release 0.5.0 hashes what its disk has changed before. Then the checksums of the rows reveal the damage.
-        let hash = isHashKept ? offer.hash : Checksum.of(bytes)
+        let hash = isHashKept ? offer.fileHash : Checksum.of(bytes)
         let to = try receiver.open(received, incarnation: 0xDEF)
         to.snapshots.store(SnapshotChunk(slot: 20, byteCount: UInt64(bytes.count), hash: hash, offset: 0, bytes: bytes))
         to.snapshots.install(slot: Slot(20), replayThrough: Slot(20))
@@ -237,8 +239,8 @@ import Testing
     @Test func aSnapshotThatTheDiskHasChangedIsNotServed() throws {
         let recorder = Recorder()
         let replica = try filled(source, through: 20, recorder)
-        replica.snapshots.offer(atLeast: Slot(1), isFresh: false)
-        replica.snapshots.recordJudgement(Slot(20), .confirmedByQuorum)
+        replica.snapshots.findOrMakeSnapshot(atLeast: Slot(1), mustBeNew: false)
+        replica.snapshots.recordVerificationResult(Slot(20), .confirmedByQuorum)
         replica.close()
         let path = source.path + "/snapshots/20.sqlite"
         let file = try FileHandle(forUpdating: URL(fileURLWithPath: path))
@@ -248,10 +250,10 @@ import Testing
         #expect(SnapshotVerification.findings(inReplica: source.path).map(\.severity) == [.repairable])
         let later = Recorder()
         let again = try source.open(later)
-        again.snapshots.read(ChunkRequest(token: 1, slot: Slot(20), offset: 0))
+        again.snapshots.read(SnapshotChunkRequest(requestID: 1, snapshotSlot: Slot(20), offset: 0))
         #expect(later.seen.chunks == [nil])
         #expect(later.seen.notices.contains { $0.contains("20.sqlite is not what was written") })
-        again.snapshots.offer(atLeast: Slot(20), isFresh: false)
+        again.snapshots.findOrMakeSnapshot(atLeast: Slot(20), mustBeNew: false)
         #expect(later.seen.offers.last.flatMap { $0 }?.slot == Slot(20))
         again.close()
         #expect(SnapshotVerification.findings(inReplica: source.path).map(\.severity) == [.intact])
@@ -267,12 +269,12 @@ import Testing
         let recorder = Recorder()
         let replica = try filled(source, through: 20, recorder)
         defer { replica.close() }
-        replica.snapshots.offer(atLeast: Slot(1), isFresh: false)
-        replica.snapshots.recordJudgement(Slot(20), .confirmedByQuorum)
+        replica.snapshots.findOrMakeSnapshot(atLeast: Slot(1), mustBeNew: false)
+        replica.snapshots.recordVerificationResult(Slot(20), .confirmedByQuorum)
         try spoil(source.path + "/snapshots/20.sqlite")
-        replica.snapshots.offer(atLeast: Slot(1), isFresh: isFresh)
+        replica.snapshots.findOrMakeSnapshot(atLeast: Slot(1), mustBeNew: isFresh)
         let offer = try #require(recorder.seen.offers.last.flatMap { $0 })
-        #expect(Checksum.of(try chunk(replica, recorder, offer, 0).bytes) == offer.hash)
+        #expect(Checksum.of(try chunk(replica, recorder, offer, 0).bytes) == offer.fileHash)
         #expect(recorder.seen.notices.contains { $0.contains("20.sqlite is not what was written") })
     }
 
@@ -280,9 +282,9 @@ import Testing
         let recorder = Recorder()
         let replica = try filled(source, through: 20, recorder)
         defer { replica.close() }
-        replica.snapshots.offer(atLeast: Slot(1), isFresh: false)
+        replica.snapshots.findOrMakeSnapshot(atLeast: Slot(1), mustBeNew: false)
         try run("/bin/sh", ["-c", command + #" "$0""#, source.path + "/snapshots/20.sqlite"])
-        replica.snapshots.read(ChunkRequest(token: 1, slot: Slot(20), offset: 0))
+        replica.snapshots.read(SnapshotChunkRequest(requestID: 1, snapshotSlot: Slot(20), offset: 0))
         #expect(recorder.seen.chunks == [nil])
         #expect(recorder.seen.failures == [])
     }
@@ -295,7 +297,7 @@ import Testing
         let next = set(21, "key2", "changed")
         replica.ledger.commit(LedgerWrite(number: 2, entries: [next], chosenUpTo: Slot(21)))
         replica.table.apply([next])
-        replica.snapshots.offer(atLeast: Slot(1), isFresh: true)
+        replica.snapshots.findOrMakeSnapshot(atLeast: Slot(1), mustBeNew: true)
         #expect(recorder.seen.sealed == [Slot(21)])
         #expect(try shell(source.path + "/snapshots/21.sqlite", "SELECT value FROM keys WHERE key = 'key2'") == "changed")
         #expect(SnapshotVerification.findings(inReplica: source.path).map(\.severity) == [.intact])

@@ -16,10 +16,10 @@ import Testing
     @Test func everyStartIsKeptBeforeAnybodyHearsOfIt() throws {
         // The replica is not closed, as if the process were killed.
         let first = try replicas.open(incarnation: 7)
-        #expect(first.state.starts == [Boot(count: 1, number: 7)])
+        #expect(first.ledgerState.starts == [Boot(count: 1, number: 7)])
         let second = try replicas.crashed().open(incarnation: 8)
-        #expect(second.state.starts == [Boot(count: 1, number: 7), Boot(count: 2, number: 8)])
-        #expect(second.state.identity.boot == Boot(count: 2, number: 8))
+        #expect(second.ledgerState.starts == [Boot(count: 1, number: 7), Boot(count: 2, number: 8)])
+        #expect(second.ledgerState.identity.boot == Boot(count: 2, number: 8))
     }
 
     @Test func whatIsRememberedOfPeersIsKept() throws {
@@ -32,7 +32,7 @@ import Testing
         first.ledger.commit(
             LedgerWrite(number: 1, peers: [PeerMemory(replica: identity(2, count: 4, number: 3), promised: .zero)] + memories))
         first.close()
-        #expect(try replicas.open().state.peers == memories)
+        #expect(try replicas.open().ledgerState.peers == memories)
     }
 
     @Test func anOlderCopyStaysOne() throws {
@@ -40,7 +40,7 @@ import Testing
         let membership = Membership(stage: .notMember, genesis: [], reporter: NodeID(rawValue: 3))
         first.ledger.commit(LedgerWrite(number: 1, membership: membership))
         first.close()
-        #expect(try replicas.open().state.membership == membership)
+        #expect(try replicas.open().ledgerState.membership == membership)
         #expect(try shell(replicas.ledgerPath, "SELECT witness_id FROM older_copy") == "3")
     }
 
@@ -50,9 +50,9 @@ import Testing
         try replicas.open().close()
         try replicas.beforePlaces()
         let upgraded = try replicas.open(incarnation: 9)
-        #expect(upgraded.state.starts == [Boot(count: 2, number: 0), Boot(count: 3, number: 9)])
+        #expect(upgraded.ledgerState.starts == [Boot(count: 2, number: 0), Boot(count: 3, number: 9)])
         upgraded.close()
-        #expect(try replicas.open(incarnation: 10).state.starts.count == 3)
+        #expect(try replicas.open(incarnation: 10).ledgerState.starts.count == 3)
     }
 
     /// With a wrong number, an intact directory would be taken for an older copy, or an older copy would go unnoticed.

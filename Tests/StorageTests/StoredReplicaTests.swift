@@ -15,11 +15,11 @@ import Testing
 
     private func log(of all: [Replicas]) throws -> [SlottedEntry] {
         let (scratch, replicas) = (TemporaryDirectory(), try all.map { try StoredReplica(directory: $0.path) })
-        let table = BackupTable(path: scratch.path + "/table", environment: .operatingSystem())
-        let log = try ReplicaCopy(of: replicas[0]).write(
+        let table = BackupTable(path: scratch.path + "/table", environment: .onRealFileSystem())
+        let log = try ReplicaRestoreSource(of: replicas[0]).writeTableAndLog(
             to: table, logPath: scratch.path + "/log", with: Array(replicas.dropFirst()))
         var entries: [SlottedEntry] = []
-        try log.forEachPage(through: log.lastSlot) { entries += $0 }
+        try log.forEachEntryBatch(through: log.lastSlot) { entries += $0 }
         withExtendedLifetime(scratch) {}
         return entries
     }
@@ -40,7 +40,7 @@ import Testing
         let replicas = try stopped([opening, set(2, "k", "chosen"), set(3, "k", "chosen"), set(4, "k", "open")], chosenUpTo: 3)
         _ = try shell(replicas.ledgerPath, "UPDATE OR REPLACE log_rows SET place = place - 2 WHERE slot = 4")
         let replica = try StoredReplica(directory: replicas.path)
-        let error = #expect(throws: StorageError.self) { try ReplicaCopy(of: replica) }
+        let error = #expect(throws: StorageError.self) { try ReplicaRestoreSource(of: replica) }
         #expect(error?.kind == .damaged)
     }
 }

@@ -34,7 +34,7 @@ import Testing
         }
         let recorder = Recorder()
         let second = try replicas.open(recorder)
-        second.table.read([.keyCounts], at: ReadTime(time: 500))
+        second.table.read([.keyCounts], at: ReadTime(groupClockMilliseconds: 500))
         let counts = try #require(recorder.seen.answers.last.flatMap { KeyCounts($0) }).entries[0]
         #expect([counts.keys, counts.expiringKeys, counts.averageTTL, counts.hashesWithExpiringFields] == [4, 2, 3500, 2])
         #expect(try shell(replicas.tablePath(), "SELECT ttl_counts FROM state") == "0:2:8000:2")

@@ -24,7 +24,7 @@ struct TableComparisonTests {
         let own = try #require(recorder.seen.hashes.last)
         let agreement = entry(1025, .compareTables(slot: 1024, hash: hash(own.value)), answeredBelow: 1)
         replica.ledger.commit(LedgerWrite(number: 2, entries: [agreement], chosenUpTo: Slot(1025)))
-        replica.snapshots.offer(atLeast: Slot(1024), isFresh: false)
+        replica.snapshots.findOrMakeSnapshot(atLeast: Slot(1024), mustBeNew: false)
         replica.table.apply([agreement])
         return replica
     }
@@ -49,7 +49,7 @@ struct TableComparisonTests {
 
     @Test func aSnapshotThatContradictsAQuorumTakesItsTableWithIt() throws {
         let replica = try filled { $0 }
-        replica.snapshots.recordJudgement(Slot(1024), .contradictedByQuorum)
+        replica.snapshots.recordVerificationResult(Slot(1024), .contradictedByQuorum)
         #expect(recorder.seen.damages.first?.contains("a snapshot of it has other rows") == true)
         replica.close()
         let later = Recorder()
@@ -59,8 +59,8 @@ struct TableComparisonTests {
 
     @Test func theRowsHashIsKnownAtEachOfTheLastSlots() throws {
         let replica = try filled { $0 }
-        replica.snapshots.offer(atLeast: Slot(1), isFresh: true)
-        let rows = try #require(recorder.seen.offers.last.flatMap { $0 }?.unconfirmedRowsHash)
+        replica.snapshots.findOrMakeSnapshot(atLeast: Slot(1), mustBeNew: true)
+        let rows = try #require(recorder.seen.offers.last.flatMap { $0 }?.rowsHashAwaitingQuorum)
         for slot: UInt64 in [rows.slot.rawValue, 1, 500, 501, 1026] { replica.table.hashRows(at: Slot(slot)) }
         let hashes = recorder.seen.rowsHashes
         #expect(hashes[0] == rows)
@@ -71,27 +71,27 @@ struct TableComparisonTests {
 
     @Test func aPeersTableIsACopyUntilAQuorumHasTheSame() throws {
         let replica = try filled { $0 }
-        replica.snapshots.offer(atLeast: Slot(1), isFresh: true)
+        replica.snapshots.findOrMakeSnapshot(atLeast: Slot(1), mustBeNew: true)
         let offer = try #require(recorder.seen.offers.last.flatMap { $0 })
-        #expect(offer.unconfirmedRowsHash?.isCopy == false)
+        #expect(offer.rowsHashAwaitingQuorum?.isOfUnverifiedPeerCopy == false)
         let (receiver, received) = (Replicas(owner: Replicas.owner(node: "dc2", id: 2)), Recorder())
         let copy = try receiver.open(received)
         for offset in stride(from: 0, to: offer.byteCount, by: SnapshotChunk.bytesMax) {
-            replica.snapshots.read(ChunkRequest(token: 1, slot: offer.slot, offset: offset))
+            replica.snapshots.read(SnapshotChunkRequest(requestID: 1, snapshotSlot: offer.slot, offset: offset))
             copy.snapshots.store(try #require(recorder.seen.chunks.last.flatMap { $0 }))
         }
         copy.snapshots.install(slot: offer.slot, replayThrough: offer.slot)
         copy.table.hashRows(at: offer.slot)
         #expect(
             received.seen.rowsHashes.last
-                == TableHash(slot: offer.slot, value: try #require(offer.unconfirmedRowsHash?.value), isCopy: true))
+                == TableHash(slot: offer.slot, value: try #require(offer.rowsHashAwaitingQuorum?.value), isOfUnverifiedPeerCopy: true))
         let first = offer.slot.rawValue + 1
         copy.table.apply((first...2048).map { set($0, "more", "\($0)") })
         let hash = try #require(received.seen.hashes.last)
-        #expect(hash.slot == Slot(2048) && hash.isCopy)
+        #expect(hash.slot == Slot(2048) && hash.isOfUnverifiedPeerCopy)
         copy.table.apply([entry(2049, .compareTables(slot: 2048, hash: hash.value), answeredBelow: 1)])
         copy.table.hashRows(at: Slot(2049))
-        #expect(received.seen.rowsHashes.last.flatMap { $0 }?.isCopy == false)
+        #expect(received.seen.rowsHashes.last.flatMap { $0 }?.isOfUnverifiedPeerCopy == false)
         copy.close()
         replica.close()
     }

@@ -43,7 +43,7 @@ import Testing
 
     @Test func aLargeStepIsWrittenAtOnce() throws {
         var replicas = replicas
-        replicas.limits.unwrittenEntriesMax = 100
+        replicas.limits.entriesPerBatchMax = 100
         let replica = try replicas.open()
         replica.table.apply(log(through: 250))
         #expect(try shell(replicas.tablePath(), "SELECT applied_up_to FROM state") == "200")
@@ -74,7 +74,7 @@ import Testing
         first.ledger.commit(LedgerWrite(number: 1, entries: log(through: 30), chosenUpTo: Slot(30)))
         let copy = try replicas.crashed()
         let replica = try copy.open()
-        #expect(replica.appliedUpTo == Slot(30))
+        #expect(replica.slotAfterBackgroundReplay == Slot(30))
         for _ in 1..<20 { copy.executor.runDelayed() }
         #expect(try shell(copy.tablePath(), "SELECT applied_up_to FROM state") == "0")
         copy.executor.runDelayed()
@@ -96,8 +96,8 @@ import Testing
     @Test(arguments: [16_384, 1])
     func whatAStartHasAppliedIsNotWrittenForAShareOfIt(replayEntriesMax: Int) throws {
         var replicas = Replicas(owner: Replicas.owner(node: "dc3", id: 3))
-        replicas.limits.unwrittenEntriesMax = 54
-        replicas.limits.replayEntriesMax = replayEntriesMax
+        replicas.limits.entriesPerBatchMax = 54
+        replicas.limits.logReplayChunkEntriesMax = replayEntriesMax
         let first = try replicas.open()
         first.ledger.commit(LedgerWrite(number: 1, entries: log(through: 18), chosenUpTo: Slot(18)))
         let copy = try replicas.crashed()
@@ -111,8 +111,8 @@ import Testing
 
     @Test func changesOfALongStringShareABatchAlsoWithSmallCaches() throws {
         var replicas = replicas
-        replicas.limits.fit(CacheBudget(byteCount: 16 << 20))
-        replicas.writeBudget = WriteBudget(memoryLimit: 64 << 20)
+        replicas.limits.shrinkToFit(CacheBudget(byteCount: 16 << 20))
+        replicas.writeBudget = WriteMemoryBudget(memoryLimit: 64 << 20)
         let replica = try replicas.open()
         replica.table.apply(log(through: 1) + [set(2, "bits", String(repeating: "x", count: 3 << 20))])
         replica.table.apply((3...9).map { entry($0, .request("SETBIT bits \($0) 1")) })
@@ -121,7 +121,7 @@ import Testing
 
     @Test func changesOfTwoLongStringsShareABatchUnderAMemoryLimit() throws {
         var replicas = replicas
-        replicas.writeBudget = WriteBudget(memoryLimit: 16 << 20)
+        replicas.writeBudget = WriteMemoryBudget(memoryLimit: 16 << 20)
         let replica = try replicas.open()
         replica.table.apply(log(through: 1) + (2...3).map { set($0, "bits\($0 % 2)", String(repeating: "x", count: 1 << 20)) })
         replica.table.apply((4...12).map { entry($0, .request("SETBIT bits\($0 % 2) \($0 * 8) 1")) })
@@ -130,16 +130,16 @@ import Testing
 
     @Test(arguments: [(1, false), (8, true)]) func replicasDivideTheMemoryForBatches(replicaCount: Int, isWritten: Bool) throws {
         var replicas = replicas
-        replicas.writeBudget = WriteBudget(memoryLimit: 256 << 20)
+        replicas.writeBudget = WriteMemoryBudget(memoryLimit: 256 << 20)
         let replica = try replicas.open()
-        replicas.writeBudget.divide(among: replicaCount)
+        replicas.writeBudget.divide(amongReplicas: replicaCount)
         replica.table.apply(log(through: 1) + (2...20).map { set($0, "key\($0)", String(repeating: "x", count: 60_000)) })
         #expect(try shell(replicas.tablePath(), "SELECT applied_up_to > 1 FROM state") == (isWritten ? "1" : "0"))
     }
 
     @Test func aLargeTableIsWrittenInSmallerBatches() throws {
         var replicas = replicas
-        replicas.limits.unwrittenEntriesMax = 25
+        replicas.limits.entriesPerBatchMax = 25
         let replica = try replicas.open()
         replica.table.apply(log(through: 175))
         #expect(try shell(replicas.tablePath(), "SELECT applied_up_to FROM state") == "175")
@@ -152,7 +152,7 @@ import Testing
     /// A shell holds the file's lock. Applied entries stay in memory up to the limit; further ones wait.
     @Test func whatMemoryHasNoRoomForWaitsForTheFile() throws {
         var replicas = replicas
-        replicas.limits.unwrittenEntriesMax = 10
+        replicas.limits.entriesPerBatchMax = 10
         let recorder = Recorder()
         let replica = try replicas.open(recorder)
         let shell = try Connection(path: replicas.tablePath(), access: .readWrite, busyTimeout: 0)
@@ -171,7 +171,7 @@ import Testing
     /// Each entry appends only one byte, but keeps a whole value in memory.
     @Test func longValuesThatShortEntriesChangeAreBoundedToo() throws {
         var replicas = replicas
-        replicas.limits.unwrittenBytesMax = 10_000
+        replicas.limits.bytesPerBatchMax = 10_000
         let replica = try replicas.open()
         replica.table.apply([opening])
         for slot in UInt64(2)...21 { replica.table.apply([set(slot, "key\(slot)", String(repeating: "v", count: 6_000))]) }
@@ -251,8 +251,8 @@ import Testing
         var random = RandomCommands(seed: seed)
         var reference = ReferenceTable()
         var directories = replicas
-        directories.limits.unwrittenEntriesMax = [65_536, 1, 7, 50][Int(seed % 4)]
-        directories.limits.cachedBytesMax = (seed <= 12 ? [64 << 20, 1500, 0] : [64 << 20, 6000, 40_000])[Int(seed % 3)]
+        directories.limits.entriesPerBatchMax = [65_536, 1, 7, 50][Int(seed % 4)]
+        directories.limits.rowCacheBytesMax = (seed <= 12 ? [64 << 20, 1500, 0] : [64 << 20, 6000, 40_000])[Int(seed % 3)]
         var reads = RandomReads(seed: seed)
         var recorder = Recorder()
         var replica = try directories.open(recorder)
@@ -281,13 +281,13 @@ import Testing
             if random.number(below: 2) == 0 { directories = try directories.crashed() } else { replica.close() }
             recorder = Recorder()
             replica = try directories.open(recorder)
-            #expect(replica.appliedUpTo == Slot(slot))
+            #expect(replica.slotAfterBackgroundReplay == Slot(slot))
             try compare(replica, recorder, reference, "seed \(seed), slot \(slot)")
         }
         replica.close()
         #expect(seed <= 12 || reads.briefCount > 100)
         let table = try StoredReplica(directory: directories.path).table()
-        #expect(table.largestID == reference.rows.largestID)
+        #expect(table.largestRowID == reference.rows.largestID)
         #expect(try Sessions(records: table.sessions()) == reference.sessions)
     }
 
@@ -297,7 +297,7 @@ import Testing
         var random = SplitMix64(seed: seed)
         var reference = ReferenceTable()
         var directories = replicas
-        directories.limits.unwrittenEntriesMax = [65_536, 50][Int(seed % 2)]
+        directories.limits.entriesPerBatchMax = [65_536, 50][Int(seed % 2)]
         let recorder = Recorder()
         let replica = try directories.open(recorder)
         for slot in 1...UInt64(1500) {
@@ -328,7 +328,7 @@ import Testing
         let set = Mutation.write(SetString(key: bytes("a"), value: bytes("1")))
         replica.table.apply([opening])
         #expect(apply(2, set) == nil)
-        replica.table.reportChanges(true)
+        replica.table.setKeyChangeReporting(true)
         #expect(apply(3, .write(Increment(key: bytes("a"), by: 1))) == changes(("a", [.string("incrby")])))
         #expect(apply(4, .write(DeleteKeys(keys: [bytes("b")]))) == nil, "nothing has changed")
         #expect(
@@ -338,7 +338,7 @@ import Testing
         let expiring = Mutation.write(SetString(key: bytes("c"), value: [], timeToLive: .until(600)))
         let both = Transaction(conditions: [], commands: [.mutation(expiring), .mutation(.write(DeleteKeys(keys: [bytes("b")])))])
         #expect(apply(6, .transaction(both)) == changes(("c", [.new, .string("set"), .generic("expire")]), ("b", [.del])))
-        replica.table.reportChanges(false)
+        replica.table.setKeyChangeReporting(false)
         #expect(apply(7, set) == nil)
         replica.close()
     }
@@ -346,7 +346,7 @@ import Testing
     /// Whoever asks gets each expired key once, in the order of their times, and hears when the next one expires.
     @Test(arguments: [65_536, 100]) func expiredKeysAreFound(unwrittenMax: Int) throws {
         var replicas = replicas
-        replicas.limits.unwrittenEntriesMax = unwrittenMax
+        replicas.limits.entriesPerBatchMax = unwrittenMax
         let recorder = Recorder()
         let replica = try replicas.open(recorder)
         func expiring(_ slot: UInt64, _ key: String, after span: Int64) -> SlottedEntry {
@@ -357,31 +357,31 @@ import Testing
         }
         // Slot s is at 10 s ms. So the keys expire at 100, 110, …
         replica.table.apply([opening] + (2...700).map { expiring($0, "key\($0)", after: 80) })
-        replica.table.findExpired(at: 95, fromStart: true)
-        #expect(recorder.seen.expiries.last == TableExpiry(time: 7000, nextExpiry: 100, expiredKeys: []))
+        replica.table.findExpiredKeys(at: 95, includingReported: true)
+        #expect(recorder.seen.expiries.last == KeyExpiryReport(newestAppliedEntryTime: 7000, nextKeyExpiryTime: 100, expiredKeys: []))
         func allExpired(at time: UInt64) -> [[UInt8]] {
             var found: [[UInt8]] = []
             repeat {
-                replica.table.findExpired(at: time, fromStart: false)
+                replica.table.findExpiredKeys(at: time, includingReported: false)
                 found += recorder.seen.expiries.last?.expiredKeys ?? []
             } while recorder.seen.expiries.last?.expiredKeys != []
             return found
         }
         let found = allExpired(at: 6000)
         #expect(found == (2...592).map { bytes("key\($0)") })
-        #expect(recorder.seen.expiries.last?.nextExpiry == 6010)
+        #expect(recorder.seen.expiries.last?.nextKeyExpiryTime == 6010)
         replica.table.apply([entry(701, .removeExpired(keys: found)), expiring(702, "soon", after: 1)])
         #expect(answer(.count, replica, recorder) == .integer(109))
         #expect(allExpired(at: 7021).last == bytes("soon"))
         replica.table.apply([entry(703, .write(Flush())), expiring(704, "last", after: 100)])
-        replica.table.findExpired(at: 7100, fromStart: false)
-        #expect(recorder.seen.expiries.last == TableExpiry(time: 7040, nextExpiry: 7140, expiredKeys: []))
+        replica.table.findExpiredKeys(at: 7100, includingReported: false)
+        #expect(recorder.seen.expiries.last == KeyExpiryReport(newestAppliedEntryTime: 7040, nextKeyExpiryTime: 7140, expiredKeys: []))
         replica.table.apply([expiring(705, "sooner", after: 10)])
-        #expect(recorder.seen.expiries.last == TableExpiry(time: 7050, nextExpiry: 7060, expiredKeys: nil))
+        #expect(recorder.seen.expiries.last == KeyExpiryReport(newestAppliedEntryTime: 7050, nextKeyExpiryTime: 7060, expiredKeys: nil))
         #expect(answer(.count, replica, recorder) == .integer(2))
         // The entry that deletes the key is still on its way.
         #expect(allExpired(at: 7070) == [bytes("sooner")])
-        replica.table.read([.get(key: bytes("sooner"))], at: ReadTime(time: 7070, requiresLoggedExpiry: true))
+        replica.table.read([.get(key: bytes("sooner"))], at: ReadTime(groupClockMilliseconds: 7070, failsIfExpiryIsNotYetInLog: true))
         #expect(recorder.seen.answers.last == .failed(.expiryPending))
     }
 
@@ -391,7 +391,7 @@ import Testing
         let replica = try replicas.open(recorder)
         let short = Mutation.write(SetString(key: bytes("k"), value: [], timeToLive: .milliseconds(10)))
         replica.table.apply([opening, entry(2, short)] + (3...10).map { set($0, "other", "value") })
-        for isNew in [true, false, true] { replica.table.findExpired(at: 100, fromStart: isNew) }
+        for isNew in [true, false, true] { replica.table.findExpiredKeys(at: 100, includingReported: isNew) }
         #expect(recorder.seen.expiries.suffix(3).map(\.expiredKeys) == [[bytes("k")], [], [bytes("k")]])
     }
 
@@ -401,28 +401,30 @@ import Testing
         let replica = try replicas.open(recorder)
         let row = TransferredRow.string(key: bytes("k"), value: [], expiresAt: 15)
         replica.table.apply([opening, entry(2, .transfer(.prepare(attempt: 1, .all))), entry(3, .transfer(.put(attempt: 1, [row])))])
-        replica.table.findExpired(at: 100, fromStart: true)
+        replica.table.findExpiredKeys(at: 100, includingReported: true)
         #expect(recorder.seen.expiries.last?.expiredKeys == [])
         replica.table.apply([entry(4, .transfer(.open(attempt: 1, time: 100, slotsBefore: 0)))])
-        #expect(recorder.seen.expiries.last == TableExpiry(time: 100, nextExpiry: 100, expiredKeys: nil), "the leader has to ask again")
-        replica.table.findExpired(at: 100, fromStart: false)
+        #expect(
+            recorder.seen.expiries.last == KeyExpiryReport(newestAppliedEntryTime: 100, nextKeyExpiryTime: 100, expiredKeys: nil),
+            "the leader has to ask again")
+        replica.table.findExpiredKeys(at: 100, includingReported: false)
         #expect(recorder.seen.expiries.last?.expiredKeys == [bytes("k")])
         replica.table.apply([entry(5, .transfer(.begin(receiver: 1, .all))), entry(6, .transfer(.handOver(receiver: 1, attempt: 5)))])
-        replica.table.findExpired(at: 100, fromStart: true)
+        replica.table.findExpiredKeys(at: 100, includingReported: true)
         #expect(recorder.seen.expiries.last?.expiredKeys == [])
     }
 
     /// The hash lives on, and is no string. Its row is in the file alone.
     @Test func aHashOutlivesItsFirstField() throws {
         var replicas = replicas
-        replicas.limits.unwrittenEntriesMax = 1
-        replicas.limits.cachedBytesMax = 0
+        replicas.limits.entriesPerBatchMax = 1
+        replicas.limits.rowCacheBytesMax = 0
         let recorder = Recorder()
         let replica = try replicas.open(recorder)
         replica.table.apply([opening, entry(2, .request("HSET h a 1 b 2"))])
         replica.table.apply([entry(3, .request("HPEXPIRE h 10 FIELDS 1 a"))])
         for slot: UInt64 in 4...6 { replica.table.apply([set(slot, "other", "value")]) }
-        replica.table.read([.request("STRLEN h")], at: ReadTime(time: 500))
+        replica.table.read([.request("STRLEN h")], at: ReadTime(groupClockMilliseconds: 500))
         #expect(recorder.seen.answers.last == .failed(.wrongKind))
     }
 
@@ -435,14 +437,14 @@ import Testing
                 key: bytes("a"), value: bytes("1"), timeToLive: .milliseconds(50)))
         replica.table.apply([opening, entry(2, expiring), set(3, "b", "value")])
         let queries = [Query.get(key: bytes("a")), .get(key: bytes("b"))]
-        replica.table.read(queries, at: ReadTime(time: 69, requiresLoggedExpiry: true))
+        replica.table.read(queries, at: ReadTime(groupClockMilliseconds: 69, failsIfExpiryIsNotYetInLog: true))
         #expect(recorder.seen.answers == [.value(bytes("1")), .value(bytes("value"))])
-        replica.table.read(queries, at: ReadTime(time: 70, requiresLoggedExpiry: true))
+        replica.table.read(queries, at: ReadTime(groupClockMilliseconds: 70, failsIfExpiryIsNotYetInLog: true))
         #expect(recorder.seen.answers.suffix(2) == [.failed(.expiryPending), .value(bytes("value"))])
-        replica.table.read(queries, at: ReadTime(time: 70))
+        replica.table.read(queries, at: ReadTime(groupClockMilliseconds: 70))
         #expect(recorder.seen.answers.suffix(2) == [.value(nil), .value(bytes("value"))])
         replica.table.apply([entry(7, .removeExpired(keys: []))].map { SlottedEntry(slot: Slot(4), entry: $0.entry) })
-        replica.table.read(queries, at: ReadTime(time: 70, requiresLoggedExpiry: true))
+        replica.table.read(queries, at: ReadTime(groupClockMilliseconds: 70, failsIfExpiryIsNotYetInLog: true))
         #expect(recorder.seen.answers.suffix(2) == [.value(nil), .value(bytes("value"))])
     }
 

@@ -14,8 +14,8 @@ import Testing
         let replica = try replicas.open()
         replica.ledger.commit(LedgerWrite(number: 1, promise: ballot(3), entries: log(through: 30), chosenUpTo: Slot(30)))
         replica.table.apply(log(through: 20))
-        replica.snapshots.offer(atLeast: Slot(20), isFresh: true)
-        if agreesOnSnapshot { replica.snapshots.recordJudgement(Slot(20), .confirmedByQuorum) }
+        replica.snapshots.findOrMakeSnapshot(atLeast: Slot(20), mustBeNew: true)
+        if agreesOnSnapshot { replica.snapshots.recordVerificationResult(Slot(20), .confirmedByQuorum) }
         replica.close()
         _ = try shell(replicas.ledgerPath, "DELETE FROM log_rows WHERE slot = 7")
     }

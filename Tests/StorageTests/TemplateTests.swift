@@ -39,7 +39,7 @@ import Testing
         first.close()
         for path in [crashed.ledgerPath, crashed.tablePath()] { try FileManager.default.removeItem(atPath: path) }
         let second: OpenReplica = try crashed.open(incarnation: 0xDEF)
-        #expect(second.state.identity.incarnation == Incarnation(rawValue: 0xDEF) && second.state.entries.isEmpty)
+        #expect(second.ledgerState.identity.incarnation == Incarnation(rawValue: 0xDEF) && second.ledgerState.entries.isEmpty)
         second.close()
     }
 

@@ -30,7 +30,7 @@ import Testing
 
     init() throws {
         timer = try SerialThread(name: "timer")
-        pool = try ThreadPool(name: "test", threadsMax: 3, timer: timer)
+        pool = try ThreadPool(name: "test", threadsMax: 3, timerThread: timer)
     }
 
     private func stop(_ queues: [SerialQueue]) {

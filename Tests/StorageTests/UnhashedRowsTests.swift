@@ -43,7 +43,7 @@ struct UnhashedRowsTests {
     /// `decree trust` names the slot of a snapshot: its maker has taken a batch there, and the others were asked for it.
     @Test func theSlotsOfSnapshotsOutliveTheirStrings() throws {
         var replicas = Replicas()
-        replicas.limits.unwrittenBytesMax = 50_000
+        replicas.limits.bytesPerBatchMax = 50_000
         let recorder = Recorder()
         let replica = try replicas.open(recorder)
         defer { replica.close() }
@@ -58,7 +58,7 @@ struct UnhashedRowsTests {
             guard case .command(let bytes) = slotted.entry.content else { continue }
             _ = try reference.apply(try SessionCommand(bytes: bytes), slot: number, stamp: slotted.entry.stamp.rawValue)
             expected.append(hash(of: reference.rows))
-            if number % 4 == 1 { replica.snapshots.offer(atLeast: slotted.slot, isFresh: true) }
+            if number % 4 == 1 { replica.snapshots.findOrMakeSnapshot(atLeast: slotted.slot, mustBeNew: true) }
             if number == 5 { replica.table.hashRows(at: Slot(3)) }
             // A replica that lags is asked before it has the slot.
             if number == 5 { replica.table.hashRows(at: Slot(7)) }
@@ -91,7 +91,7 @@ struct UnhashedRowsTests {
         }
         func compareReads(at replica: OpenReplica) throws {
             for line in Self.reads {
-                replica.table.read([.request(line)], at: ReadTime(time: 0))
+                replica.table.read([.request(line)], at: ReadTime(groupClockMilliseconds: 0))
                 #expect(try recorder.seen.answers.last == reference.answer(.request(line)), "\(line)")
             }
         }
@@ -99,7 +99,7 @@ struct UnhashedRowsTests {
         for start in stride(from: UInt64(900), to: 1100, by: 20) {
             try apply((start..<start + 20).map { entry($0, .request(request(&random)), answeredBelow: $0) })
             try compareReads(at: replica)
-            if start.isMultiple(of: 80) { replica.snapshots.offer(atLeast: Slot(start), isFresh: true) }
+            if start.isMultiple(of: 80) { replica.snapshots.findOrMakeSnapshot(atLeast: Slot(start), mustBeNew: true) }
         }
         for slot in UInt64(900)..<1100 { replica.table.hashRows(at: Slot(slot)) }
         #expect(recorder.seen.rowsHashes.map { $0?.value } == Array(expected.suffix(200)))

@@ -44,12 +44,14 @@ private struct Copied {
         let replica = try replicas.open()
         replica.ledger.commit(LedgerWrite(number: 1, promise: ballot(1), entries: entries, chosenUpTo: end))
         replica.table.apply(entries.filter { $0.slot <= start })
-        replica.snapshots.offer(atLeast: start, isFresh: true)
+        replica.snapshots.findOrMakeSnapshot(atLeast: start, mustBeNew: true)
         replica.close()
         path = replicas.path + "/snapshots/\(start).sqlite"
-        let fetched = BackupLog(path: path + "-log", after: start, environment: .operatingSystem())
-        for row in entries where row.slot > start { #expect(try fetched.append(page: LogPage([row], availableUpTo: end).bytes) == end) }
-        logged = try LoggedShard(name: name, table: BackupTable(path: path, environment: .operatingSystem()), log: fetched)
+        let fetched = BackupLog(path: path + "-log", after: start, environment: .onRealFileSystem())
+        for row in entries where row.slot > start {
+            #expect(try fetched.append(logReadReply: LogPage([row], lastAvailableSlot: end).bytes) == end)
+        }
+        logged = try LoggedShard(name: name, table: BackupTable(path: path, environment: .onRealFileSystem()), log: fetched)
         shard = RollForward.Shard(name: name, table: logged.table, log: fetched, end: end)
     }
 
@@ -151,16 +153,16 @@ private func keys(_ a: Copied, _ b: Copied) throws -> [String] {
 
     @Test func aPageThatIsDamagedOrOutOfOrderIsRefused() throws {
         let directory = TemporaryDirectory()
-        let fetched = BackupLog(path: directory.path + "/log", after: Slot(1), environment: .operatingSystem())
-        let page = LogPage([set(2, "k", "v"), set(3, "k", "w")], availableUpTo: Slot(9)).bytes
-        for count in page.indices { #expect(try fetched.append(page: Array(page.prefix(count))) == nil) }
+        let fetched = BackupLog(path: directory.path + "/log", after: Slot(1), environment: .onRealFileSystem())
+        let page = LogPage([set(2, "k", "v"), set(3, "k", "w")], lastAvailableSlot: Slot(9)).bytes
+        for count in page.indices { #expect(try fetched.append(logReadReply: Array(page.prefix(count))) == nil) }
         for index in page.indices.dropFirst(8) {
             var damaged = page
             damaged[index] ^= 1
-            #expect(try fetched.append(page: damaged) == nil)
+            #expect(try fetched.append(logReadReply: damaged) == nil)
         }
-        #expect(try fetched.append(page: LogPage([set(2, "k", "v"), set(4, "k", "w")], availableUpTo: Slot(9)).bytes) == nil)
-        #expect(try fetched.append(page: page) == Slot(9) && fetched.lastSlot == Slot(3))
-        #expect(try fetched.append(page: page) == nil)
+        #expect(try fetched.append(logReadReply: LogPage([set(2, "k", "v"), set(4, "k", "w")], lastAvailableSlot: Slot(9)).bytes) == nil)
+        #expect(try fetched.append(logReadReply: page) == Slot(9) && fetched.lastSlot == Slot(3))
+        #expect(try fetched.append(logReadReply: page) == nil)
     }
 }

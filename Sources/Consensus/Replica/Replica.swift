@@ -17,7 +17,7 @@ import DequeModule
 /// `Waiting` holds the writes that can't be proposed yet. `Log` commits and compacts the ledger, `Leadership` paces elections and shares
 /// leases among a node's replicas, and `Limits` has the settings and limits.
 ///
-/// `Expiry` deletes expired keys, `Procedures` runs scripts, `Blocking` serves commands such as `BLPOP`, and `Changes` reports changed
+/// `Expiry` deletes expired keys, `ProcedureScheduler` runs scripts, `Blocking` serves commands such as `BLPOP`, and `Changes` reports changed
 /// keys. `TwoPhase` recovers transactions across shards, `Transfers` moves keys to other shards, and `Snapshots` lets replicas catch up.
 /// `Backups` and `Administration` serve operators.
 final class Replica {
@@ -31,9 +31,9 @@ final class Replica {
     let isWitness: Bool
     /// Whether the table has to learn from the log which keys it serves. That is so if the shard has a key range, and the replica started
     /// empty instead of from a backup.
-    private let startsWithoutKeyRange: Bool
+    private let startsWithUnknownKeyRange: Bool
     private let shard: ShardDescription
-    private let stalenessMax: TimeSpan
+    private let localReadStalenessMax: TimeSpan
     /// How long a read may wait for the table. It is dropped after that, since its answer would come after its client's timeout.
     private let readWaitMax: TimeSpan
     let limits: ShardLimits
@@ -42,13 +42,13 @@ final class Replica {
     let timing: any TimingPort
     let leases: SharedLeases
     let readLease: ReadLease
-    private(set) var horizon = ReadHorizon()
+    private(set) var readHorizon = ReadHorizon()
     /// Whether read leases were enabled at any time since this replica opened, so that a follower may have answered linearizable reads.
     private var mayHaveGrantedReadLeases: Bool
     /// The lease as it was last published to the node's other event loops. It is kept so that only changes are published.
     private var publishedLeaseTerms: ReadLease.Terms?
     /// How many pauses of the machine, as by a hypervisor, this replica has already reported to its Paxos group.
-    private var pauseCount: Int = 0
+    private var handledMachinePauseCount: Int = 0
     private var electionGate: ElectionGate
     private(set) var recentElections = RecentElections()
     /// Once this is set, the replica sends no message, writes nothing and grants no lease, since a new replica may already use its files.
@@ -57,16 +57,16 @@ final class Replica {
     let proposals: ProposalQueue
     var sessionOrder = SessionOrder()
     private var proposalPacing = ProposalPacing()
-    private var stepPacing: StepPacing
+    private var longCommandPacing: LongCommandPacing
     let log: ReplicaLog
-    private var tableFeed: TableFeed
+    private var chosenEntryBuffer: ChosenEntryBuffer
     private(set) var reads = ReadQueue()
     let expiry: KeyExpiry
 
-    private var pendingRequests: [ReplicaRequest] = []
-    private var viewCompletions: [((any RowsView)?, StateMachine) -> Void] = []
+    private var requestsForShardServer: [RequestToShardServer] = []
+    private var rowsViewCompletions: [((any RowsView)?, StateMachine) -> Void] = []
     /// When the table last applied a `Mutation.step`, the entry that continues a long command.
-    private(set) var stepAppliedAt: Instant = .zero
+    private(set) var lastLongCommandStepAt: Instant = .zero
     var onAnswer: (ReplicaAnswer) -> Void = { _ in }
 
     init(
@@ -82,28 +82,29 @@ final class Replica {
         self.electionGate = ElectionGate(elections, at: timing.now)
         status = group.status
         isWitness = group.isWitness
-        startsWithoutKeyRange = settings.initialKeyRange != nil && recovered.origin == .empty
+        startsWithUnknownKeyRange = settings.initialKeyRange != nil && recovered.origin == .empty
         mayHaveGrantedReadLeases = group.settings.reads == .everywhere
         shard = settings.shard
-        stalenessMax = settings.cluster.stalenessMax
+        localReadStalenessMax = settings.cluster.stalenessMax
         readWaitMax = settings.cluster.requestTimeout / 10 * 9
         limits = settings.limits
-        proposals = ProposalQueue(waiting: WaitQueue(timing: timing, requestTimeout: settings.cluster.requestTimeout))
-        stepPacing = StepPacing(usualWork: limits.stepWorkMax)
-        log = ReplicaLog(ledger, recovered: recovered, tailSlots: limits.logTailSlots, readBytesMax: group.settings.messageBytesMax)
-        tableFeed = TableFeed(handedUpTo: group.handedUpTo)
+        proposals = ProposalQueue(waiting: ProposalWaitQueue(timing: timing, requestTimeout: settings.cluster.requestTimeout))
+        longCommandPacing = LongCommandPacing(usualWork: limits.longCommandStepWorkUnitsMax)
+        log = ReplicaLog(
+            ledger, recovered: recovered, tailSlots: limits.logSlotsKeptForCatchUp, bytesPerLedgerReadMax: group.settings.messageBytesMax)
+        chosenEntryBuffer = ChosenEntryBuffer(givenToTableUpTo: group.handedUpTo)
         expiry = KeyExpiry(
             node: group.identity.node, limits: limits, proposals: proposals, table: table, timing: timing, readLease: readLease)
-        proposals.renewTime = { [unowned expiry] in expiry.renewTime(of: &$0) }
-        proposals.waiting.onWait = { [unowned self] id in
-            sessionOrder.recordWaiting(id)
-            expiry.forgetLoggedTime()
+        proposals.refreshTimeInCommand = { [unowned expiry] in expiry.refreshGroupClockTime(of: &$0) }
+        proposals.waiting.onWaitBegan = { [unowned self] id in
+            sessionOrder.recordEnteredWaitQueue(id)
+            expiry.forgetProposedClockTime()
         }
     }
 
     /// Stops the replica. It gives up its lease, and deregisters from the node's shared heartbeats and from its `ElectionLimiter`.
     func close() {
-        if status.isQuiescent { leases.remove(&group) }
+        if status.isQuiescent { leases.removeQuiescentGroup(&group) }
         electionGate.close()
         isClosed = true
         readLease.publish(nil)
@@ -111,7 +112,9 @@ final class Replica {
 
     /// Removes and returns the requests for `ShardServer`, oldest first. Any input to the Paxos group can add some, so the server collects
     /// them after each call that can cause one.
-    func takeRequests() -> [ReplicaRequest] { pendingRequests.isEmpty ? [] : exchange(&pendingRequests, with: []) }
+    func takeRequestsForShardServer() -> [RequestToShardServer] {
+        requestsForShardServer.isEmpty ? [] : exchange(&requestsForShardServer, with: [])
+    }
 
     /// The refusal that redirects a client to the leader. If this replica is the leader, the refusal names no node: a client would not
     /// retry if it were redirected to the node that it has just asked.
@@ -119,13 +122,13 @@ final class Replica {
 
     /// Whether the group started empty, and its log does not say yet which keys it serves. The replica answers nothing meanwhile: if the
     /// group replaces one whose data was lost, some keys may have moved to other shards, and it would wrongly report them as absent.
-    var awaitsKeyRange: Bool { startsWithoutKeyRange && status.firstLevel >= .v7 && !table.hasKeyRange }
+    var isServedKeyRangeUnknown: Bool { startsWithUnknownKeyRange && status.firstLevel >= .v7 && !table.knowsServedKeyRange }
 
     /// Whether this replica applies the log to a table of keys. Witnesses and non-members do not.
     var hasTable: Bool { status.isMember && !isWitness }
 
     /// The voters whose table hashes are compared. Witnesses are left out, since they have no table.
-    var tableElectorate: Electorate? { group.configuration.map { Electorate($0.members.filter { !$0.isWitness }) } }
+    var votersWithTables: TableHashVoters? { group.configuration.map { TableHashVoters($0.members.filter { !$0.isWitness }) } }
 
     // MARK: Peers' messages, settings and leases
 
@@ -135,19 +138,21 @@ final class Replica {
         case .heartbeatReply(let message): record(roundTrip: timing.now - message.sentAt, to: envelope.from.node)
         default: break
         }
-        expiry.readClock(of: envelope, isLeader: status.leads != nil)
+        expiry.recordClockReading(of: envelope, isLeader: status.leads != nil)
         step(.received(envelope))
     }
 
     /// Whether this node leads so many active groups that their heartbeats are a heavy load.
-    private var hasManyActiveLeaders: Bool { electionGate.limiter.hasManyActiveLeaders(backoff: leases.backoff) }
+    private var nodeHasManyHeartbeatingLeaders: Bool {
+        electionGate.limiter.hasManyHeartbeatingLeaders(backoff: leases.timeoutBackoffFactor)
+    }
 
     /// Records a heartbeat's round trip. If this node leads many active groups, and replies come too late to keep the lease, its own
     /// heartbeats may be the load that delays them. The delay then counts as overload, which makes the node send heartbeats less often.
     private func record(roundTrip: TimeSpan, to node: NodeID) {
         proposalPacing.recordRoundTrip(roundTrip, to: node)
-        guard hasManyActiveLeaders, status.isReadable, !readStatus.leaseHolds(at: timing.now) else { return }
-        leases.record(delay: proposalPacing.queueingTime(in: roundTrip, to: node) / 2)
+        guard nodeHasManyHeartbeatingLeaders, status.isReadable, !readStatus.leaseHolds(at: timing.now) else { return }
+        leases.recordOverloadDelay(proposalPacing.queueingDelay(inRoundTrip: roundTrip, to: node) / 2)
     }
 
     func updateSettings(firstMembers: [NodeID], otherNodes: [NodeID], preferredLeader: NodeID?, reads: ReadMode) {
@@ -160,65 +165,65 @@ final class Replica {
 
     /// Brings the lease and the staleness of an idle (quiescent) group up to date. The node's shared heartbeats renew both without telling
     /// the group, so the group's own values are outdated until this runs.
-    func updateLease() {
+    func refreshLeaseIfQuiescent() {
         guard status.isQuiescent else { return }
-        leases.update(&group)
+        leases.copyRenewedLeaseToGroup(&group)
         cachedReadStatus = nil
-        publishLease()
+        publishLeaseToOtherEventLoops()
     }
 
     /// Publishes the current lease to the node's other event loops, which use it to answer reads. This runs after each change of the group
     /// or its clock, and before any message is sent. Otherwise another loop could still use a lease that a sent message has given up.
-    private func publishLease() {
+    private func publishLeaseToOtherEventLoops() {
         var terms: ReadLease.Terms?
-        let hasTime: Bool = status.leads == nil ? expiry.clockLead != nil : expiry.knowsTimeForReads(at: status.level)
-        if !isClosed, status.readsUnder != nil, hasTime, !awaitsKeyRange, let endsAt = readStatus.leaseEnd {
+        let hasTime: Bool = status.leads == nil ? expiry.clockOffsetFromMonotonic != nil : expiry.canJudgeExpiryForReads(at: status.level)
+        if !isClosed, status.readsUnder != nil, hasTime, !isServedKeyRangeUnknown, let endsAt = readStatus.leaseEnd {
             terms = ReadLease.Terms(
-                endsAt: endsAt, chosenUpTo: status.chosenUpTo, horizon: status.horizon, level: status.level,
-                clockLead: status.level >= .v2 ? expiry.clockLead : nil,
-                pauseCount: pauseCount)
+                endsAt: endsAt, chosenUpTo: status.chosenUpTo, lastPossiblyChosenSlot: status.horizon, featureLevel: status.level,
+                groupClockOffset: status.level >= .v2 ? expiry.clockOffsetFromMonotonic : nil,
+                knownMachinePauseCount: handledMachinePauseCount)
         }
-        if exchange(&publishedLeaseTerms, with: terms) != terms { readLease.publish(terms, below: horizon) }
+        if exchange(&publishedLeaseTerms, with: terms) != terms { readLease.publish(terms, below: readHorizon) }
     }
 
     // MARK: Writes
 
     /// Whether the table has been given all chosen entries.
-    var isTableCurrent: Bool { status.chosenUpTo <= tableFeed.handedUpTo }
+    var hasGivenTableAllChosenEntries: Bool { status.chosenUpTo <= chosenEntryBuffer.givenToTableUpTo }
 
-    var hasProposalCapacity: Bool { proposals.count < limits.proposalsMax }
+    var hasProposalCapacity: Bool { proposals.count < limits.queuedProposalsMax }
 
     /// Queues a client's command for the log. Refuses it unless this replica leads, and has already queued the command's predecessor in its
     /// session, whose sequence number is `previous`. `call` is set for a procedure, such as a script, which has to run before it is
     /// proposed.
     func propose(from origin: NodeID, session: SessionID, sequence: UInt64, previous: UInt64, command: [UInt8], call: ProcedureCall? = nil)
     {
-        func refuse(_ refusal: Refusal) { onAnswer(.refused(origin, session, sequence, refusal)) }
+        func refuse(_ refusal: Refusal) { onAnswer(.proposalRefused(origin, session, sequence, refusal)) }
         guard let ballot = status.leads else { return refuse(.notLeader(status.leader?.rawValue)) }
         expiry.recordClientRequest(at: timing.now)
         sessionOrder.resetIfBallotChanged(ballot)
         // Ignore a retry of a command in flight: the first copy's outcome answers both. Otherwise, at a leader that can't reach its
         // followers, retries would use up the limited window of slots that are not chosen yet.
         if sessionOrder.isInFlight(sequence, of: session) { return }
-        guard sessionOrder.mayPropose(after: previous, in: session), !awaitsKeyRange else { return refuse(.notLeader(nil)) }
+        guard sessionOrder.mayPropose(after: previous, in: session), !isServedKeyRangeUnknown else { return refuse(.notLeader(nil)) }
         guard hasProposalCapacity else { return refuse(.busy) }
         if let refusal = refusal(of: command, isProcedure: call != nil) { return refuse(refusal) }
-        extendLeaseIfLong(commandByteCount: command.count)
+        extendLeaseForLargeCommand(commandByteCount: command.count)
         if status.isQuiescent, SessionCommand.isClockReset(command) { step(.wakeWanted) }
         var command = command
         if call == nil {
-            guard expiry.addTime(to: &command, at: status.level) else { return refuse(.notLeader(nil)) }
+            guard expiry.addGroupClockTime(to: &command, at: status.level) else { return refuse(.notLeader(nil)) }
             if status.level >= .v3, SessionCommand.needsLimits(command) {
-                limits.addLimits(to: &command, of: origin, in: group.configuration, at: status.level)
+                limits.addAnswerAndWorkLimits(to: &command, of: origin, in: group.configuration, at: status.level)
             }
         }
         sessionOrder.recordProposed(sequence, of: session)
-        proposals.add(Proposal(origin: origin, session: session, sequence: sequence, command: command, call: call))
-        timing.requestIteration()
+        proposals.add(Proposal(origin: origin, session: session, sequence: sequence, command: command, procedureToRun: call))
+        timing.scheduleEndOfIteration()
     }
 
     /// Asks the followers for a longer lease if the command is so large that replicating it could outlast the usual lease.
-    func extendLeaseIfLong(commandByteCount byteCount: Int) {
+    func extendLeaseForLargeCommand(commandByteCount byteCount: Int) {
         guard byteCount >= Settings.longEntryBytes else { return }
         step(.longCommandComes(byteCount: byteCount))
         network.flush()
@@ -228,8 +233,8 @@ final class Replica {
     /// refused for a full disk here, since it may turn out not to write.
     func refusal(of command: [UInt8], isProcedure: Bool = false) -> Refusal? {
         if status.refusesWrites, !isProcedure, SessionCommand.needsDiskSpace(command) { return .diskFull }
-        if isProcedure, proposals.procedureCount >= limits.proceduresMax { return .busy }
-        return proposals.byteCount + command.count <= limits.proposalBytesMax && limits.admits(proposal: command, at: status.level)
+        if isProcedure, proposals.procedureCount >= limits.queuedProceduresMax { return .busy }
+        return proposals.byteCount + command.count <= limits.queuedProposalBytesMax && limits.allowsProposal(command, at: status.level)
             ? nil : .busy
     }
 
@@ -239,45 +244,46 @@ final class Replica {
     }
 
     /// Proposes a command that comes from the leader itself, and from no client's session.
-    func proposeLeaderCommand(_ mutation: Mutation) {
-        proposals.addLeaderCommand(
+    func proposeInternalCommand(_ mutation: Mutation) {
+        proposals.addInternalCommand(
             SessionCommand(session: .none, sequence: 0, answeredBelow: 0, mutation: mutation).bytes, of: group.identity.node)
-        timing.requestIteration()
+        timing.scheduleEndOfIteration()
     }
 
     private func proposeQueuedCommands() {
         invariant(!log.isCommitting, "commands gather while the ledger commits")
         guard proposals.hasProposableCommand else { return }
         if status.leads == nil { return refuse(proposals.removeAll()) }
-        let isNear = isQuorumNear
+        let isNear = isQuorumLatencyLow
         guard !status.hasOpenProposals || !isNear else { return }
         let commands = proposals.takeBatch(
-            atMost: status.proposalCapacity, commandCapacity: isNear ? ProposalPacing.nearBatchCommandsMax : .max,
+            atMost: status.proposalCapacity, commandCapacity: isNear ? ProposalPacing.batchCommandsMaxIfQuorumIsNearby : .max,
             byteCapacity: status.proposalByteCapacity)
         guard !commands.isEmpty else { return }
         // `origins` are the nodes that count the votes for these slots themselves, instead of waiting for the leader's answer
         // (docs/internals/distance.md). Name none if the quorum is nearby. The leader's answer is then just as fast, and its reads need not
         // wait for slots that another node might already know to be chosen.
-        step(.proposed(commands, stamp: timing.stamp, origins: isNear ? [] : proposals.batchOrigins))
+        step(.proposed(commands, stamp: timing.wallClockStamp, origins: isNear ? [] : proposals.originNodesOfLastBatch))
     }
 
     /// Whether all replicas that a write waits for, a quorum and every holder of a read lease, have a short round trip.
-    var isQuorumNear: Bool {
+    var isQuorumLatencyLow: Bool {
         let now: Instant = timing.now
-        let (heard, needed): ([NodeID], Int) = group.withoutCopying {
+        let (heard, needed): ([NodeID], Int) = group.accessWithoutCopying {
             ($0.followers(heardSince: now - $0.settings.electionTimeout * 2), $0.otherVotesNeeded)
         }
-        let holders: [NodeID] = group.withoutCopying { $0.holders }
-        return proposalPacing.areNear(heard, atLeast: needed) && proposalPacing.areNear(holders, atLeast: holders.count)
+        let holders: [NodeID] = group.accessWithoutCopying { $0.holders }
+        return proposalPacing.haveShortRoundTrips(heard, atLeast: needed)
+            && proposalPacing.haveShortRoundTrips(holders, atLeast: holders.count)
     }
 
     /// The round trip to the nearest peer, or nil if the quorum is nearby (`isQuorumLatencyLow`).
-    private var farRoundTrip: TimeSpan? { isQuorumNear ? nil : proposalPacing.shortestRoundTrip }
+    private var roundTripIfQuorumIsDistant: TimeSpan? { isQuorumLatencyLow ? nil : proposalPacing.shortestRoundTrip }
 
     /// Tells the clients of these commands that this replica does not lead. The commands never got a slot, so a retry is safe.
     private func refuse(_ refused: [Proposal]) {
         for proposal in refused where proposal.session != .none {
-            onAnswer(.refused(proposal.origin, proposal.session, proposal.sequence, notLeaderRefusal))
+            onAnswer(.proposalRefused(proposal.origin, proposal.session, proposal.sequence, notLeaderRefusal))
         }
     }
 
@@ -288,14 +294,18 @@ final class Replica {
 
     /// Starts a linearizable read. The leader takes such reads from any node, and a follower with a read lease only from its own node.
     func read(_ query: Query, for id: QueryID, in pipeline: ReadPipeline.ID? = nil) {
-        let mayRead: Bool = !isReadLeaseHolder || id.node == group.identity.node && !query.needsLeader && holdsLeaseAndTime
+        let mayRead: Bool = !isReadLeaseHolder || id.node == group.identity.node && !query.needsLeader && holdsLeaseAndKnowsGroupClock
         guard mayRead, let ballot = status.readsUnder else { return onAnswer(.readRefused(id, notLeaderRefusal)) }
-        guard expiry.knowsTime(for: query, at: status.level), !awaitsKeyRange else { return onAnswer(.readRefused(id, .notLeader(nil))) }
-        var read = Read(query: query, reader: .client(id), arrivedAt: timing.now, ballot: ballot, timeMin: horizon.time)
-        read.requiredSlot =
-            isScanContinuationOnSameTable(query) ? horizon.requiredSlot(for: EmptyCollection()) : horizon.requiredSlot(for: query)
+        guard expiry.canJudgeExpiry(for: query, at: status.level), !isServedKeyRangeUnknown else {
+            return onAnswer(.readRefused(id, .notLeader(nil)))
+        }
+        var read = Read(
+            query: query, requester: .client(id), arrivedAt: timing.now, ballotAtArrival: ballot,
+            expiryClockMillisecondsMin: readHorizon.latestEntryTimeMilliseconds)
+        read.slotToAwait =
+            isScanContinuationOnSameTable(query) ? readHorizon.slotToAwait(for: EmptyCollection()) : readHorizon.slotToAwait(for: query)
         expiry.recordClientRequest(at: read.arrivedAt)
-        add(read, to: pipeline)
+        enqueueRead(read, to: pipeline)
     }
 
     /// Whether the query is a later page of a `SCAN`, and need not wait for slots that are not chosen yet. A `SCAN` only has to show the
@@ -307,72 +317,81 @@ final class Replica {
 
     /// The table for linearizable reads that bypass the read queue and run on the caller's thread. Nil unless the last published lease
     /// still holds. An idle group publishes a renewed lease only when a read next goes through the queue.
-    var leasedTable: LeasedTable? { readLease.check(for: table, timing) }
+    var tableForLeaseReads: LeasedTable? { readLease.leasedTableIfValid(wrapping: table, timing) }
 
     /// Whether this replica holds the leader's lease or a read lease, and its clock for TTLs (`GroupClock`) is set.
-    var holdsLeaseAndTime: Bool {
+    var holdsLeaseAndKnowsGroupClock: Bool {
         guard !isClosed else { return false }
         checkForMachinePause()
         let now = timing.now
         // Refresh the lease only if it seems to have run out. Refreshing costs more than a read, and can't shorten the lease.
-        if !readStatus.leaseHolds(at: now) { updateLease() }
-        return readStatus.leaseHolds(at: now) && expiry.clockLead != nil
+        if !readStatus.leaseHolds(at: now) { refreshLeaseIfQuiescent() }
+        return readStatus.leaseHolds(at: now) && expiry.clockOffsetFromMonotonic != nil
     }
 
     /// Reads this replica's table with bounded staleness. Unless `waitsForLocks` is set, a read of locked keys fails with `locked`.
     func readLocally(_ query: Query, waitsForLocks: Bool, completion: @escaping (ServiceReply) -> Void) {
-        add(Read(query: query, reader: .local(completion), arrivedAt: timing.now, waitsForLocks: waitsForLocks), to: nil)
+        enqueueRead(Read(query: query, requester: .localCaller(completion), arrivedAt: timing.now, waitsForLocks: waitsForLocks), to: nil)
     }
 
     /// Reads this replica's table for a script. Keys expire as of the newest time in an applied entry, and not by a clock.
     func read(_ query: Query, waitingFor wait: DeferredCommands.Wait, completion: @escaping (ServiceReply) -> Void) {
-        add(Read(query: query, reader: .local(completion), arrivedAt: timing.now, time: ReadTime(wait: wait)), to: nil)
+        enqueueRead(
+            Read(
+                query: query, requester: .localCaller(completion), arrivedAt: timing.now,
+                expiryClockOverride: ReadTime(deferredCommandsToAwait: wait)), to: nil)
     }
 
     /// Opens a read-only view of the table for another thread. The view includes all entries that the table has been given so far.
-    func openView(completion: @escaping ((any RowsView)?, StateMachine) -> Void) {
-        viewCompletions.append(completion)
-        table.openView()
+    func openRowsView(completion: @escaping ((any RowsView)?, StateMachine) -> Void) {
+        rowsViewCompletions.append(completion)
+        table.openRowsView()
     }
 
-    private func add(_ read: Read, to id: ReadPipeline.ID?) {
-        guard reads.count < limits.readsMax else { return refuse(read, .busy) }
+    private func enqueueRead(_ read: Read, to id: ReadPipeline.ID?) {
+        guard reads.count < limits.readsWaitingAtReplicaMax else { return refuse(read, .busy) }
         let pipeline = reads.add(read, to: id)
-        timing.requestIteration()
-        guard read.requiredSlot <= tableFeed.handedUpTo else { return reads.awaitSlot(of: read, in: pipeline) }
-        guard id != nil, pipeline.reads.count == 1, let outcome = answerInlineIfTableIsBusy(read) else { return advance(pipeline) }
-        finishReads { record(.outcome(outcome), for: pipeline.startNext()) }
+        timing.scheduleEndOfIteration()
+        guard read.slotToAwait <= chosenEntryBuffer.givenToTableUpTo else { return reads.awaitSlot(of: read, in: pipeline) }
+        guard id != nil, pipeline.reads.count == 1, let outcome = answerInlineIfTableIsBusy(read) else {
+            return advanceReadPipeline(pipeline)
+        }
+        withReadBookkeeping { recordReadResult(.outcome(outcome), for: pipeline.startNext()) }
     }
 
     /// If the table's thread is busy with other reads, which may be waiting for the disk, tries to answer this read on the current thread.
     /// Returns nil if the table is not busy, or can't answer that way.
     private func answerInlineIfTableIsBusy(_ read: Read) -> Outcome? {
         guard reads.tableBusySince != nil, read.query.isOfClient, status.level >= .v4 else { return nil }
-        return table.answerInline(read.query, at: ReadPoint(slot: tableFeed.handedUpTo, time: arrivalTime(of: read)))
+        return table.answerInline(
+            read.query,
+            at: InlineReadRequirements(requiredAppliedSlot: chosenEntryBuffer.givenToTableUpTo, readTime: expiryTimeAtArrival(of: read)))
     }
 
     /// The time as of which keys expire for this read: the group clock at the read's arrival. If an entry that may already be chosen
     /// carries a later time, that one is used.
-    private func arrivalTime(of read: Read) -> ReadTime {
-        ReadTime(time: max(expiry.time(at: read.arrivedAt) ?? 0, read.timeMin), requiresLoggedExpiry: true)
+    private func expiryTimeAtArrival(of read: Read) -> ReadTime {
+        ReadTime(
+            groupClockMilliseconds: max(expiry.groupClockTime(at: read.arrivedAt) ?? 0, read.expiryClockMillisecondsMin),
+            failsIfExpiryIsNotYetInLog: true)
     }
 
     /// Starts the pipeline's reads whose required slot the table has been given, and sends the finished answers in the order of the reads.
-    private func advance(_ pipeline: ReadPipeline) {
+    private func advanceReadPipeline(_ pipeline: ReadPipeline) {
         while let read = pipeline.nextToStart {
-            if let ballot = read.ballot, ballot != status.readsUnder {
+            if let ballot = read.ballotAtArrival, ballot != status.readsUnder {
                 pipeline.startNext().record(.refusal(notLeaderRefusal))
                 continue
             }
-            guard read.requiredSlot <= tableFeed.handedUpTo else { break }
-            start(read, as: pipeline.startNext())
+            guard read.slotToAwait <= chosenEntryBuffer.givenToTableUpTo else { break }
+            addToTableReadBatch(read, as: pipeline.startNext())
         }
         while let read = pipeline.reads.first, let result = read.result {
-            if case .outcome(.failed(let failure)) = result, pauseIfNeeded(pipeline, after: failure, of: read) { return }
+            if case .outcome(.failed(let failure)) = result, pauseForRetryIfNeeded(pipeline, after: failure, of: read) { return }
             reads.removeFirst(of: pipeline)
             switch result {
             case .outcome(.failed(.expiryPending)): refuse(read, notLeaderRefusal)
-            case .outcome(let outcome): finish(read, outcome)
+            case .outcome(let outcome): deliverOutcomeIfFresh(read, outcome)
             case .refusal(let refusal): refuse(read, refusal)
             }
         }
@@ -381,209 +400,220 @@ final class Replica {
     /// Pauses the pipeline if its first read has failed for a temporary reason, and returns whether that read will be retried. A
     /// linearizable read of a key that has just expired waits until the leader has put the current time into the log. A read that may be
     /// stale need not wait for that, and is retried immediately.
-    private func pauseIfNeeded(_ pipeline: ReadPipeline, after failure: CommandFailure, of read: Read) -> Bool {
+    private func pauseForRetryIfNeeded(_ pipeline: ReadPipeline, after failure: CommandFailure, of read: Read) -> Bool {
         switch failure {
-        case .expiryPending where read.ballot == nil:
+        case .expiryPending where read.ballotAtArrival == nil:
             pipeline.pause()
-            resume([pipeline]) { _ in ReadTime(time: expiry.time ?? 0) }
+            resumeReadPipelines([pipeline]) { _ in ReadTime(groupClockMilliseconds: expiry.groupClockTime ?? 0) }
         case .expiryPending where status.leads != nil:
             pipeline.pause()
-            reads.awaitingLogTime.append(pipeline)
-            expiry.logTimeForRead()
+            reads.pipelinesAwaitingExpiryEntry.append(pipeline)
+            expiry.proposeClockTimeForWaitingRead()
         case .locked where read.waitsForLocks && isWithinStalenessBound:
             pipeline.pause()
-            reads.awaitingLocks.append(pipeline)
+            reads.pipelinesAwaitingLocks.append(pipeline)
         default: return false
         }
         return true
     }
 
-    private func resume(_ pipelines: [ReadPipeline], at time: (Read) -> ReadTime) {
+    private func resumeReadPipelines(_ pipelines: [ReadPipeline], at time: (Read) -> ReadTime) {
         for pipeline in pipelines {
-            pipeline.resume(at: time)
-            advance(pipeline)
+            pipeline.resume(withExpiryClock: time)
+            advanceReadPipeline(pipeline)
         }
     }
 
-    private func start(_ read: Read, as ticket: ReadPipeline.Ticket) {
-        if read.time != nil { sendReadsToTable() }
+    private func addToTableReadBatch(_ read: Read, as ticket: ReadPipeline.StartedRead) {
+        if read.expiryClockOverride != nil { sendReadsToTable() }
         reads.addToBatch(read, as: ticket)
-        if let time = read.time { reads.sendBatch(to: table, at: time, now: timing.now) }
+        if let time = read.expiryClockOverride { reads.sendBatch(to: table, at: time, now: timing.now) }
         // Send a full batch now, so that the table's thread reads while the event loop goes on taking requests.
-        if reads.unsentQueries.count >= ReadQueue.batchSize { sendReadsToTable() }
+        if reads.queriesForNextBatch.count >= ReadQueue.queriesPerTableBatch { sendReadsToTable() }
     }
 
     private func sendReadsToTable() {
-        guard !reads.unsentQueries.isEmpty else { return }
-        feedTable()
+        guard !reads.queriesForNextBatch.isEmpty else { return }
+        giveChosenEntriesToTable()
         let now: Instant = timing.now
-        reads.sendBatch(to: table, at: readTime(at: now), now: now)
+        reads.sendBatch(to: table, at: expiryTimeForUnsentReads(at: now), now: now)
     }
 
-    private func readTime(at now: Instant) -> ReadTime {
-        let time: UInt64 = max(expiry.time(at: now) ?? 0, reads.unsentTimeMin ?? 0)
+    private func expiryTimeForUnsentReads(at now: Instant) -> ReadTime {
+        let time: UInt64 = max(expiry.groupClockTime(at: now) ?? 0, reads.batchExpiryClockMin ?? 0)
         guard status.level >= .v2, time > 0 else { return ReadTime() }
-        return ReadTime(time: time, requiresLoggedExpiry: status.leads != nil || reads.unsentTimeMin != nil)
+        return ReadTime(groupClockMilliseconds: time, failsIfExpiryIsNotYetInLog: status.leads != nil || reads.batchExpiryClockMin != nil)
     }
 
-    private func deliver(_ outcome: Outcome, to reader: Reader) {
+    private func deliver(_ outcome: Outcome, to reader: ReadRequester) {
         switch reader {
-        case .client(let id): onAnswer(.read(id, outcome))
-        case .local(let completion): completion(.outcome(outcome))
+        case .client(let id): onAnswer(.readAnswered(id, outcome))
+        case .localCaller(let completion): completion(.outcome(outcome))
         }
     }
 
     private func refuse(_ read: Read, _ refusal: Refusal) {
-        invariant(read.ballot != nil || refusal == .busy, "a local read needs no leader")
-        switch read.reader {
+        invariant(read.ballotAtArrival != nil || refusal == .busy, "a local read needs no leader")
+        switch read.requester {
         case .client(let id): onAnswer(.readRefused(id, refusal))
-        case .local(let completion): completion(.failed(.busy("shard \(shard.name) has too many reads waiting; try again")))
+        case .localCaller(let completion): completion(.failed(.busy("shard \(shard.name) has too many reads waiting; try again")))
         }
     }
 
     /// Delivers a read's outcome if it is fresh enough. A read that may be stale needs a table within the staleness bound. A linearizable
     /// read at the leader needs the lease, or else waits until a quorum has confirmed the ballot after the read's arrival. A linearizable
     /// read at a follower needs no further check, since its read lease was checked when it arrived.
-    private func finish(_ read: Read, _ outcome: Outcome) {
-        guard let ballot = read.ballot else {
+    private func deliverOutcomeIfFresh(_ read: Read, _ outcome: Outcome) {
+        guard let ballot = read.ballotAtArrival else {
             if isWithinStalenessBound {
-                deliver(outcome, to: read.reader)
-            } else if case .local(let completion) = read.reader {
-                completion(.failed(.stale(shard.name, age: group.staleness(at: timing.now), bound: stalenessMax)))
+                deliver(outcome, to: read.requester)
+            } else if case .localCaller(let completion) = read.requester {
+                completion(.failed(.replicaTooStale(shard.name, age: group.staleness(at: timing.now), bound: localReadStalenessMax)))
             }
             return
         }
         if ballot.node != group.identity.node || (status.leads == ballot && readStatus.leaseHolds(at: timing.now)) {
-            deliver(outcome, to: read.reader)
+            deliver(outcome, to: read.requester)
         } else {
-            reads.awaitingConfirmation.append((read, outcome))
-            reads.isConfirmationWanted = true
+            reads.awaitingLeadershipCheck.append((read, outcome))
+            reads.needsLeadershipCheck = true
         }
     }
 
-    private func finishConfirmedReads() {
-        while let (read, outcome) = reads.awaitingConfirmation.first {
-            let leads = status.leads == read.ballot
+    private func deliverQuorumConfirmedReads() {
+        while let (read, outcome) = reads.awaitingLeadershipCheck.first {
+            let leads = status.leads == read.ballotAtArrival
             guard !leads || group.confirmedAt.map({ $0 >= read.arrivedAt }) == true else { return }
-            reads.awaitingConfirmation.removeFirst()
-            if leads { deliver(outcome, to: read.reader) } else { refuse(read, notLeaderRefusal) }
+            reads.awaitingLeadershipCheck.removeFirst()
+            if leads { deliver(outcome, to: read.requester) } else { refuse(read, notLeaderRefusal) }
         }
     }
 
     private var readStatus: ReadStatus {
         if let cachedReadStatus { return cachedReadStatus }
-        let status: ReadStatus = group.withoutCopying { $0.readStatus }
+        let status: ReadStatus = group.accessWithoutCopying { $0.readStatus }
         cachedReadStatus = status
         return status
     }
 
     /// Retries the reads that have waited for a key's expiry to reach the log. Each one expires keys as of its own arrival, and not as of
     /// now. Otherwise a pipeline would wait again for each key that has expired meanwhile.
-    private func retryReadsAwaitingLogTime() { resume(exchange(&reads.awaitingLogTime, with: []), at: arrivalTime) }
+    private func retryReadsAwaitingKeyExpiry() {
+        resumeReadPipelines(exchange(&reads.pipelinesAwaitingExpiryEntry, with: []), at: expiryTimeAtArrival)
+    }
 
     /// Retries the reads that have found their keys locked, since the locks may have ended. These reads may be stale, so they wait only for
     /// long commands that have begun, and not for commands that are still queued.
-    private func retryLockedReads() {
-        resume(exchange(&reads.awaitingLocks, with: [])) { _ in ReadTime(time: expiry.time ?? 0, wait: .runningWriters) }
+    private func retryReadsOfLockedKeys() {
+        resumeReadPipelines(exchange(&reads.pipelinesAwaitingLocks, with: [])) { _ in
+            ReadTime(groupClockMilliseconds: expiry.groupClockTime ?? 0, deferredCommandsToAwait: .runningWriters)
+        }
     }
 
-    private func record(_ result: Read.Result, for ticket: ReadPipeline.Ticket) {
-        if case .outcome(.failed(.takesLong)) = result { return reads.longReads.append(ticket) }
+    private func recordReadResult(_ result: Read.Result, for ticket: ReadPipeline.StartedRead) {
+        if case .outcome(.failed(.takesLong)) = result { return reads.readsOnBackgroundThread.append(ticket) }
         ticket.record(result)
-        advance(ticket.pipeline)
+        advanceReadPipeline(ticket.pipeline)
     }
 
     /// Whether the table is within the staleness bound for local reads.
-    var isWithinStalenessBound: Bool { !awaitsKeyRange && readStatus.staleness(at: timing.now).map { $0 <= stalenessMax } ?? false }
+    var isWithinStalenessBound: Bool {
+        !isServedKeyRangeUnknown && readStatus.staleness(at: timing.now).map { $0 <= localReadStalenessMax } ?? false
+    }
 
     /// Runs `body`, which records the results of reads, with an up-to-date lease. Afterwards it asks a quorum to confirm leadership if one
     /// of those reads needs that, and drops the reads that are about to time out.
-    private func finishReads(_ body: () -> Void) {
-        updateLease()
+    private func withReadBookkeeping(_ body: () -> Void) {
+        refreshLeaseIfQuiescent()
         checkForMachinePause()
         body()
-        if exchange(&reads.isConfirmationWanted, with: false) { step(.confirmationWanted) }
+        if exchange(&reads.needsLeadershipCheck, with: false) { step(.confirmationWanted) }
         reads.dropOverdueReads(arrivedBefore: timing.now - readWaitMax, at: table)
     }
 
     private func recordLongReadAnswer(_ number: UInt64, _ outcome: Outcome?) {
-        invariant(!reads.longReads.isEmpty, "each long answer belongs to a read that was answered takesLong")
-        record(outcome.map { .outcome($0) } ?? .refusal(.busy), for: reads.longReads.removeFirst())
-        let overdue = reads.longReads.prefix { $0.arrivedAt < timing.now - readWaitMax }
-        table.dropLongReads(through: number + UInt64(overdue.count))
+        invariant(!reads.readsOnBackgroundThread.isEmpty, "each long answer belongs to a read that was answered takesLong")
+        recordReadResult(outcome.map { .outcome($0) } ?? .refusal(.busy), for: reads.readsOnBackgroundThread.removeFirst())
+        let overdue = reads.readsOnBackgroundThread.prefix { $0.arrivedAt < timing.now - readWaitMax }
+        table.dropLongReads(throughReadNumber: number + UInt64(overdue.count))
     }
 
     // MARK: Events from the ledger and the table
 
-    func completed(_ event: StorageEvent) {
-        log.completed(event)
+    func handleStorageEvent(_ event: StorageEvent) {
+        log.handleStorageEvent(event)
         switch event {
         case .ledgerCommitted(let receipt):
             step(.persisted(receipt))
-            endIteration()
-        case .ledgerEntries(let read, let rows):
-            guard let request = log.takeRequest(of: read) else { return }
+            endEventLoopIteration()
+        case .ledgerEntriesRead(let read, let rows):
+            guard let request = log.takePeerRequest(of: read) else { return }
             // The requested entries are gone although this replica has not compacted them. So the ledger has dropped them to keep the log
             // within its size limit. Tell the operator.
             if rows.entries.isEmpty, request.from > log.compactedUpTo, rows.compactedUpTo >= request.from {
-                pendingRequests.append(.notice(.logTooLarge(for: request.peer, needs: request.from)))
+                requestsForShardServer.append(.reportNotice(.logTooLarge(for: request.peer, needs: request.from)))
             }
             step(.ledgerRead(request, rows))
-        case .applied(let slot, let commands): handleAppliedCommands(commands, upTo: slot)
+        case .entriesApplied(let slot, let commands): handleAppliedCommands(commands, upTo: slot)
         case .freeSpaceChanged(let hasFreeSpace): step(.freeSpaceChanged(hasFreeSpace: hasFreeSpace))
         case .snapshotInstalled(let snapshot):
-            pendingRequests.append(.keysChanged(nil))
-            tableFeed.advance(to: snapshot.appliedUpTo)
+            requestsForShardServer.append(.keysChanged(nil))
+            chosenEntryBuffer.markGivenToTable(upTo: snapshot.appliedUpTo)
             step(.snapshotInstalled(snapshot))
-            retryLockedReads()
+            retryReadsOfLockedKeys()
         case .readsDropped(let count):
-            finishReads { for _ in 0..<count { record(.refusal(.busy), for: reads.takeAnswered(at: timing.now)) } }
-        case .expiry(let report):
+            withReadBookkeeping {
+                for _ in 0..<count { recordReadResult(.refusal(.busy), for: reads.takeNextAnsweredRead(at: timing.now)) }
+            }
+        case .keyExpiryReported(let report):
             expiry.received(report, isLeader: status.leads != nil)
-            publishLease()
-            timing.requestIteration()
-        case .answers(let outcomes):
+            publishLeaseToOtherEventLoops()
+            timing.scheduleEndOfIteration()
+        case .readsAnswered(let outcomes):
             let now: Instant = timing.now
-            finishReads { for outcome in outcomes { record(.outcome(outcome), for: reads.takeAnswered(at: now)) } }
-        case .longAnswer(let number, let outcome): finishReads { recordLongReadAnswer(number, outcome) }
-        case .loggedReadAnswered(let command): onAnswer(.applied(command, isLeader: status.leads != nil))
-        case .stepWantedChanged(let isWanted):
-            stepPacing.isStepWanted = isWanted
-            timing.requestIteration()
-        case .transactionRecordsChanged: retryLockedReads()
-        case .viewOpened(let view, let machine): viewCompletions.removeFirst()(view, machine)
-        case .tableHashed, .rowsHashed, .tableDurable, .snapshotSealed, .snapshotLacksSpace, .snapshotOffered, .snapshotRead,
-            .snapshotStored,
-            .snapshotRefused, .jobDone, .tableWaitsForReader, .tableDamaged:
+            withReadBookkeeping {
+                for outcome in outcomes { recordReadResult(.outcome(outcome), for: reads.takeNextAnsweredRead(at: now)) }
+            }
+        case .longReadAnswered(let number, let outcome): withReadBookkeeping { recordLongReadAnswer(number, outcome) }
+        case .readThroughLogAnswered(let command): onAnswer(.commandApplied(command, isLeader: status.leads != nil))
+        case .longCommandNeedsStep(let isWanted):
+            longCommandPacing.tableNeedsNextStep = isWanted
+            timing.scheduleEndOfIteration()
+        case .transactionRecordsChanged: retryReadsOfLockedKeys()
+        case .rowsViewOpened(let view, let machine): rowsViewCompletions.removeFirst()(view, machine)
+        case .periodicTableHashReady, .requestedTableHashReady, .tableDurable, .snapshotSlotFixed, .noDiskSpaceForSnapshot,
+            .snapshotReadyToSend, .snapshotChunkRead,
+            .snapshotBytesStored,
+            .snapshotRefused, .tableJobDone, .tableWriteBlockedByReader, .tableDamaged:
             break
         }
     }
 
     private func handleAppliedCommands(_ commands: [AppliedCommand], upTo slot: Slot) {
-        stepPacing.tableApplied(commands, hasMore: slot < tableFeed.handedUpTo, timing)
+        longCommandPacing.recordCommandsApplied(commands, hasMore: slot < chosenEntryBuffer.givenToTableUpTo, timing)
         // Note the leadership first: the `step` below can complete a handover, and this replica still has to answer these commands as
         // leader.
         let isLeader = status.leads != nil
         step(.applied(upTo: slot))
         for command in commands {
-            if let changes = command.changes { pendingRequests.append(.keysChanged(changes)) }
+            if let changes = command.changes { requestsForShardServer.append(.keysChanged(changes)) }
             switch command.kind {
-            case .step:
-                stepPacing.stepApplied()
-                stepAppliedAt = timing.now
-                retryLockedReads()
-                timing.requestIteration()
-            case .changes: break
-            case .deferredOutcome: onAnswer(.applied(command, isLeader: isLeader))
-            case .entry where command.session == .none:
+            case .longCommandStep:
+                longCommandPacing.recordStepApplied()
+                lastLongCommandStepAt = timing.now
+                retryReadsOfLockedKeys()
+                timing.scheduleEndOfIteration()
+            case .keyChangesOnly: break
+            case .deferredCommandFinished: onAnswer(.commandApplied(command, isLeader: isLeader))
+            case .ordinaryCommand where command.session == .none:
                 // An entry without a session comes from the leader itself, and carries a newer time. So it may have expired a key that a
                 // read waits for.
-                if command.outcome != .done { expiry.removalApplied() }
-                retryReadsAwaitingLogTime()
-                timing.requestIteration()
-            case .entry:
+                if command.outcome != .done { expiry.recordKeyRemovalApplied() }
+                retryReadsAwaitingKeyExpiry()
+                timing.scheduleEndOfIteration()
+            case .ordinaryCommand:
                 sessionOrder.recordApplied(command)
-                onAnswer(.applied(command, isLeader: isLeader))
+                onAnswer(.commandApplied(command, isLeader: isLeader))
             }
         }
     }
@@ -593,35 +623,42 @@ final class Replica {
     /// Whether a received message has left work for `endEventLoopIteration`. False if only a deadline has changed since the status
     /// `earlier`, as after most heartbeats. Pending requests for `ShardServer` count as work, since they can set deadlines too. So check
     /// this before `takeRequestsForShardServer` removes them.
-    func needsIteration(since earlier: GroupStatus) -> Bool {
-        status.differs(from: earlier) || !pendingRequests.isEmpty || !tableFeed.isEmpty || log.hasBatch || proposals.hasProposableCommand
+    func hasWorkForEndOfIteration(since earlier: GroupStatus) -> Bool {
+        status.differs(from: earlier) || !requestsForShardServer.isEmpty || !chosenEntryBuffer.isEmpty || log.hasPendingWrite
+            || proposals.hasProposableCommand
             || reads.hasReadsAwaitingSlot
-            || !reads.unsentQueries.isEmpty || !reads.awaitingLocks.isEmpty
+            || !reads.queriesForNextBatch.isEmpty || !reads.pipelinesAwaitingLocks.isEmpty
     }
 
-    func endIteration() {
-        if status.leads == nil { retryReadsAwaitingLogTime() }
-        if !reads.awaitingLocks.isEmpty {
-            updateLease()
-            if !isWithinStalenessBound { retryLockedReads() }
+    func endEventLoopIteration() {
+        if status.leads == nil { retryReadsAwaitingKeyExpiry() }
+        if !reads.pipelinesAwaitingLocks.isEmpty {
+            refreshLeaseIfQuiescent()
+            if !isWithinStalenessBound { retryReadsOfLockedKeys() }
         }
-        if let ballot = status.leads, stepPacing.isStepWanted,
-            stepPacing.reserveStep(under: ballot, behind: proposals, farRoundTrip: farRoundTrip)
+        if let ballot = status.leads, longCommandPacing.tableNeedsNextStep,
+            longCommandPacing.reserveStepIfDue(under: ballot, behind: proposals, roundTripIfDistant: roundTripIfQuorumIsDistant)
         {
-            proposeLeaderCommand(.step(workMax: stepPacing.work.workLimit, unlocksFlushes: status.level >= .v4))
+            proposeInternalCommand(.step(workMax: longCommandPacing.stepSizer.workUnitsPerStep, unlocksFlushes: status.level >= .v4))
         }
         if let ballot = status.leads, status.level >= .v2 {
-            expiry.tick(under: ballot, at: status.level, farRoundTrip: farRoundTrip) { group.configuration.map { Electorate($0.members) } }
-            publishLease()
+            expiry.tick(under: ballot, at: status.level, roundTripIfDistant: roundTripIfQuorumIsDistant) {
+                group.configuration.map { TableHashVoters($0.members) }
+            }
+            publishLeaseToOtherEventLoops()
         }
         if !log.isCommitting { proposeQueuedCommands() }
         if timing.now >= status.deadline {
             checkForMachinePause()
-            if status.owesChosenIndex { group.stretchChosenDelay(waitingLedgers: electionGate.limiter.ledgersLackingChosenIndex.value) }
-            step(.ticked(random: timing.random(), mayCampaign: mayCampaign, isCrowded: hasManyActiveLeaders))
+            if status.owesChosenIndex {
+                group.stretchChosenDelay(waitingLedgers: electionGate.limiter.replicasWithUnsavedChosenIndex.replicaCount)
+            }
+            step(.ticked(random: timing.random(), mayCampaign: mayCampaign, isCrowded: nodeHasManyHeartbeatingLeaders))
         }
-        while let pipeline = reads.takeReady(handedUpTo: tableFeed.handedUpTo, under: status.readsUnder) { advance(pipeline) }
-        if tableFeed.isDue(at: timing.now) || status.hasApplyBacklog { feedTable() }
+        while let pipeline = reads.takeReadyPipeline(handedUpTo: chosenEntryBuffer.givenToTableUpTo, under: status.readsUnder) {
+            advanceReadPipeline(pipeline)
+        }
+        if chosenEntryBuffer.isFlushDue(at: timing.now) || status.hasApplyBacklog { giveChosenEntriesToTable() }
         sendReadsToTable()
         log.commit(afterFlushing: network, timing)
     }
@@ -634,64 +671,66 @@ final class Replica {
     /// Tells the group if the machine has been paused since the last check. The monotonic clock stands still during a pause, so leases and
     /// the table's staleness can be trusted only after this check.
     private func checkForMachinePause() {
-        let count = leases.pauseCount(timing)
-        guard count != pauseCount else { return }
-        pauseCount = count
-        expiry.pauseNoticed()
+        let count = leases.countMachinePauses(timing)
+        guard count != handledMachinePauseCount else { return }
+        handledMachinePauseCount = count
+        expiry.handleMachinePause()
         step(.pauseNoticed)
     }
 
     /// Gives one input to the Paxos group, and carries out its output. Returns the resulting notices, such as an election or a refusal.
     @discardableResult func step(_ input: Input) -> [Notice] {
         guard !isClosed else { return [] }
-        if status.isQuiescent { leases.remove(&group) }
+        if status.isQuiescent { leases.removeQuiescentGroup(&group) }
         let now = timing.now
-        leases.absences.recordActivity(at: now)
-        let output = group.step(input, at: now, nodeBackoff: leases.backoff, nodeStarvation: leases.starvation)
-        if output.status.isQuiescent { leases.add(group) }
+        leases.nodeStallMeter.recordActivity(at: now)
+        let output = group.step(input, at: now, nodeBackoff: leases.timeoutBackoffFactor, nodeStarvation: leases.processorStarvationFactor)
+        if output.status.isQuiescent { leases.addQuiescentGroup(group) }
         electionGate.recordStatusChange(from: status, to: output.status, timing)
         let hasLostBallot = status.leads != nil && status.leads != output.status.leads
         status = output.status
-        horizon.update(status) { slot in group.withoutCopying { $0.openEntries(after: slot) } }
+        readHorizon.update(status) { slot in group.accessWithoutCopying { $0.openEntries(after: slot) } }
         cachedReadStatus = nil
-        publishLease()
+        publishLeaseToOtherEventLoops()
         if hasLostBallot { refuse(proposals.removeAll()) }
         if let write = output.write {
             if case .proposed = input { proposals.assignSlots(write.entries) }
-            log.add(write)
-            timing.requestIteration()
+            log.addToPendingWrite(write)
+            timing.scheduleEndOfIteration()
         }
-        for envelope in output.messages { network.send(expiry.addingClock(to: envelope), shard: shard.id) }
-        if !output.apply.isEmpty { tableFeed.add(output.apply, at: timing.now) }
-        if status.isTableAwaited { feedTable() }
+        for envelope in output.messages { network.send(expiry.addingClockReading(to: envelope), shard: shard.id) }
+        if !output.apply.isEmpty { chosenEntryBuffer.add(output.apply, at: timing.now) }
+        if status.isTableAwaited { giveChosenEntriesToTable() }
         for request in output.reads { serveLogRequest(request) }
-        if let need = output.snapshotWanted { pendingRequests.append(.snapshot(need)) }
+        if let need = output.snapshotWanted { requestsForShardServer.append(.fetchSnapshot(need)) }
         for notice in output.notices { report(notice) }
-        if proposals.hasProposableCommand || reads.hasReadsAwaitingSlot { timing.requestIteration() }
-        finishConfirmedReads()
+        if proposals.hasProposableCommand || reads.hasReadsAwaitingSlot { timing.scheduleEndOfIteration() }
+        deliverQuorumConfirmedReads()
         return output.notices
     }
 
     private func report(_ notice: Notice) {
         switch notice {
-        case .handsOver: electionGate.limiter.recordHandover(at: timing.now, backoff: leases.backoff, isStarving: leases.starvation > 1)
+        case .handsOver:
+            electionGate.limiter.recordHandover(
+                at: timing.now, backoff: leases.timeoutBackoffFactor, isStarving: leases.processorStarvationFactor > 1)
         case .leads(let ballot), .follows(_, let ballot):
             recentElections.record(ballot, configuration: group.configuration?.number, at: timing.now)
         default: break
         }
-        pendingRequests.append(.notice(notice))
+        requestsForShardServer.append(.reportNotice(notice))
     }
 
-    private func feedTable() {
-        let entries = tableFeed.takeEntries()
+    private func giveChosenEntriesToTable() {
+        let entries = chosenEntryBuffer.takeEntries()
         guard !entries.isEmpty else { return }
-        proposals.removeProposed(upTo: tableFeed.handedUpTo)
-        stepPacing.tableWasGivenEntries(timing)
+        proposals.removeProposed(upTo: chosenEntryBuffer.givenToTableUpTo)
+        longCommandPacing.recordEntriesGivenToTable(timing)
         table.apply(entries)
     }
 
     var awaitedCompletions: AwaitedCompletions {
-        AwaitedCompletions(status, hasNextWrite: log.hasBatch || proposals.hasProposableCommand, isTableCurrent)
+        AwaitedCompletions(status, hasNextWrite: log.hasPendingWrite || proposals.hasProposableCommand, hasGivenTableAllChosenEntries)
     }
 
     /// Reads log entries for a peer that is behind. If a snapshot is cheaper, the peer is told that the entries have been compacted, so
@@ -699,12 +738,12 @@ final class Replica {
     private func serveLogRequest(_ request: LogRequest) {
         // In a group with witnesses, always send the log, even if a snapshot is cheaper. If this replica failed, the peer could be left
         // with only a witness, which has the log but no snapshot. A peer that waits for a snapshot would then be stuck.
-        guard !group.hasWitnesses else { return log.read(request) }
-        switch log.catchUpCost.choice(from: request.from, through: status.chosenUpTo, tableBytes: table.byteCount) {
-        case .log: log.read(request)
-        case .logUntilSizeIsKnown:
-            pendingRequests.append(.snapshotSize(atLeast: request.from))
-            log.read(request)
+        guard !group.hasWitnesses else { return log.readForPeer(request) }
+        switch log.catchUpCost.cheaperMethod(from: request.from, through: status.chosenUpTo, tableBytes: table.byteCount) {
+        case .log: log.readForPeer(request)
+        case .logUntilSnapshotSizeIsKnown:
+            requestsForShardServer.append(.determineSnapshotSize(atLeast: request.from))
+            log.readForPeer(request)
         case .snapshot: step(.ledgerRead(request, LogRows(entries: [], compactedUpTo: request.from)))
         }
     }
@@ -713,5 +752,5 @@ final class Replica {
 extension Group {
     /// Calls `body` with the group in place. This is `mutating` only for speed: for a call that does not mutate, the compiler would copy
     /// the whole group out of its owner.
-    @inline(never) fileprivate mutating func withoutCopying<Value>(_ body: (inout Group) -> Value) -> Value { body(&self) }
+    @inline(never) fileprivate mutating func accessWithoutCopying<Value>(_ body: (inout Group) -> Value) -> Value { body(&self) }
 }

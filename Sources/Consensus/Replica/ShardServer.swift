@@ -9,14 +9,14 @@ import DecreeSharding
 package final class ShardServer: CommandExecutor {
     /// An idle leader sends fewer heartbeats only if the configured staleness bound for reads is at least this. With a tighter bound,
     /// followers need the full rate of heartbeats to stay within it.
-    private static let idleStalenessBoundMin = TimeSpan.milliseconds(1000)
+    private static let stalenessBoundForFewerHeartbeats = TimeSpan.milliseconds(1000)
     /// The limit on a script's Lua instructions, roughly counted, while it runs on the event loop. This many take about 50 µs. The limit is
     /// low because the event loop serves nobody else meanwhile.
-    private static let inlineScriptStepsMax = 5000
+    private static let inlineScriptInstructionsMax = 5000
 
     package private(set) var settings: Settings
     private let replica: Replica
-    private let clients: any ClientPort
+    private let shardClient: any ClientPort
     private let loopback: Loopback
     private let timing: any TimingPort
     private var timer = WakeTimer()
@@ -26,35 +26,35 @@ package final class ShardServer: CommandExecutor {
     private let procedurePort: (any ProcedurePort)?
     private let proposals: ClientProposals
     private let queries: ClientQueries
-    private let scriptReadMeter = ScriptReadMeter()
-    private let changes: ChangeReporting
+    private let scriptReadMeter = ReadOnlyScriptWaitLimiter()
+    private let keyChangeReporting: KeyChangeReporting
     private let operatorTasks: OperatorTasks
-    private var replacement = AutomaticReplacement()
-    private lazy var keySenders: KeySenders = makeSenders()
-    private var rangeClaim: RangeClaim?
+    private var lostMemberReplacement = LostMemberReplacement()
+    private lazy var keySenders: KeySenders = makeKeySenders()
+    private var rangeClaim: KeyRangeProposer?
     private let snapshots: SnapshotExchange
     private let backups: BackupRequests
     private let tableHashes: TableHashExchange
-    private let transactions: TransactionRecovery
+    private let transactionRecovery: TransactionRecovery
 
     /// Called with what the Paxos group has to tell an operator, such as an election or the reason why the replica can't proceed.
     package var onNotice: (Notice) -> Void = { _ in }
 
     /// Called with the keys that have changed, if `setKeyChangeReporting` is on. The argument is nil if any key may have changed.
-    package var onChanges: (KeyChanges?) -> Void {
-        get { changes.onChanges }
-        set { changes.onChanges = newValue }
+    package var onKeysChanged: (KeyChanges?) -> Void {
+        get { keyChangeReporting.onChanges }
+        set { keyChangeReporting.onChanges = newValue }
     }
 
     /// Looks up another shard by its ID: one that receives keys from this shard, or another participant of a transaction.
-    package var shard: (ShardID) -> (any CommandExecutor)? = { _ in nil }
+    package var executorOfOtherShard: (ShardID) -> (any CommandExecutor)? = { _ in nil }
 
     /// Called if this empty replica is a witness but has to replace a full member, or the reverse. The node then has to create the replica
     /// again in the given role.
-    package var onWrongRole: (_ isWitness: Bool) -> Void = { _ in }
+    package var onWitnessRoleMismatch: (_ isWitness: Bool) -> Void = { _ in }
     /// Called if the group has replaced this replica. The node then has to move its directory aside, and start an empty replica that can
     /// join.
-    package var onReplaced: () -> Void = {}
+    package var onReplicaReplaced: () -> Void = {}
 
     /// Called with the reason if the table is damaged. The node then has to close the replica and open it again, which checks or rebuilds
     /// the table.
@@ -76,52 +76,57 @@ package final class ShardServer: CommandExecutor {
         procedurePort = procedures
         self.settings = settings
         self.timing = timing
-        let loopback = Loopback(node: settings.node, shard: settings.shard.id, network: network, timing: timing)
+        let loopback = Loopback(localNode: settings.localNode, shard: settings.shard.id, network: network, timing: timing)
         self.loopback = loopback
-        var groupSettings = settings.group
+        var groupSettings = settings.paxosSettings
         groupSettings.reads = settings.cluster.reads
-        if settings.cluster.stalenessMax < Self.idleStalenessBoundMin { groupSettings.idleAfter = TimeSpan(nanoseconds: .max) }
+        if settings.cluster.stalenessMax < Self.stalenessBoundForFewerHeartbeats { groupSettings.idleAfter = TimeSpan(nanoseconds: .max) }
         replica = Replica(
             Group(
-                state: recovered, appliedUpTo: appliedUpTo, rolledUpTo: rolledUpTo, firstMembers: settings.firstMembers,
+                state: recovered, appliedUpTo: appliedUpTo, rolledUpTo: rolledUpTo, firstMembers: settings.bootstrapMembers,
                 otherNodes: settings.nodesWithoutReplica, preferredLeader: settings.shard.preferredLeader, settings: groupSettings,
-                ticket: leases?.ticket(ofShard: ordinal), random: timing.random(), aloneSince: aloneSince,
+                ticket: leases?.heartbeatTicket(ofShard: ordinal), random: timing.random(), aloneSince: aloneSince,
                 at: timing.now),
             settings: settings, recovered: recovered, ledger: ledger, table: table, network: network, timing: timing,
             elections: elections, leases: leases ?? SharedLeases(process: 0))
-        clients = makeClient(settings, timing) { loopback.send($0, to: $1) }
-        let publisher = ChangePublisher(
+        shardClient = makeClient(settings, timing) { loopback.send($0, to: $1) }
+        let publisher = KeyChangePublisher(
             replica, stalenessMax: settings.cluster.stalenessMax, table: table, loopback: loopback)
-        changes = ChangeReporting(publisher, replica, clients: clients, timing: timing)
-        tableHashes = TableHashExchange(replica, table: table, client: clients, loopback: loopback)
-        self.snapshots = SnapshotExchange(replica, peers: settings.peers, port: snapshots, loopback: loopback)
-        backups = BackupRequests(shard: settings.shard.name, replica, self.snapshots)
-        transactions = TransactionRecovery(shard: settings.shard.name, timing: timing, requestTimeout: settings.cluster.requestTimeout)
-        proposals = ClientProposals(settings, replica, transactions, procedures: procedures, table: table, loopback: loopback)
-        queries = ClientQueries(settings, replica, transactions, backups, changes, clients: clients, loopback: loopback)
+        keyChangeReporting = KeyChangeReporting(publisher, replica, shardClient: shardClient, timing: timing)
+        tableHashes = TableHashExchange(replica, table: table, localClientPort: shardClient, messageTransport: loopback)
+        self.snapshots = SnapshotExchange(replica, peers: settings.peers, snapshotStorage: snapshots, messageTransport: loopback)
+        backups = BackupRequests(shardName: settings.shard.name, replica, self.snapshots)
+        transactionRecovery = TransactionRecovery(
+            ownShardName: settings.shard.name, timing: timing, requestTimeout: settings.cluster.requestTimeout)
+        proposals = ClientProposals(settings, replica, transactionRecovery, procedures: procedures, table: table, loopback: loopback)
+        queries = ClientQueries(
+            settings, replica, transactionRecovery, backups, keyChangeReporting, localClientPort: shardClient, messageTransport: loopback)
         operatorTasks = OperatorTasks(
-            shard: settings.shard.name, replica, tableHashes, backups, transactions, changes, clients: clients, timing: timing)
+            shard: settings.shard.name, replica, tableHashes, backups, transactionRecovery, keyChangeReporting, shardClient: shardClient,
+            timing: timing)
         connectComponents()
-        clients.followReplicaStatus(replica.status)
+        shardClient.learnLeaderFromStatus(replica.status)
         if let range = settings.initialKeyRange {
-            rangeClaim = RangeClaim(range, settings, replica, procedures: procedurePort) { [weak self] in
+            rangeClaim = KeyRangeProposer(range, settings, replica, scriptEngine: procedurePort) { [weak self] in
                 self?.execute(.query(.transfers), isLocal: false, completion: $0)
             }
-            rangeClaim?.executorOfShard = { [weak self] in self?.shard($0) }
+            rangeClaim?.executorOfShard = { [weak self] in self?.executorOfOtherShard($0) }
         }
-        timing.requestIteration()
+        timing.scheduleEndOfIteration()
     }
 
     private func connectComponents() {
         snapshots.onProblem = { [unowned self] in onProblem($0) }
         if settings.shard.id != ClusterDescription.mapID { replica.expiry.onProblem = snapshots.onProblem }
-        replica.onAnswer = { [unowned self] in if !queries.consumeAnswer($0) { answer($0) } }
-        replica.proposals.waiting.hasLocks = { [unowned self] in transactions.state(of: $0) != nil }
-        clients.onChanges = { [unowned self] in onChanges($0) }
-        changes.isNeededByShard = { [unowned self] in queries.blockedClients?.needsKeyChanges ?? false || keySenders.needsChanges }
-        transactions.executor = { [weak self] id in id == self?.settings.shard.id ? self : self?.shard(id) }
+        replica.onAnswer = { [unowned self] in if !queries.offerAnswerToHelpers($0) { sendReplicaAnswer($0) } }
+        replica.proposals.waiting.transactionHoldsLocks = { [unowned self] in transactionRecovery.state(of: $0) != nil }
+        shardClient.onKeysChanged = { [unowned self] in onKeysChanged($0) }
+        keyChangeReporting.shardNeedsKeyChanges = { [unowned self] in
+            queries.blockedClients?.needsKeyChangeReports ?? false || keySenders.needsKeyChangeReports
+        }
+        transactionRecovery.executorOfShard = { [weak self] id in id == self?.settings.shard.id ? self : self?.executorOfOtherShard(id) }
         queries.executor = self
-        operatorTasks.onGroupStepped = { [unowned self] in handleReplicaRequests() }
+        operatorTasks.onPaxosInputHandled = { [unowned self] in handleReplicaRequests() }
     }
 
     /// The kinds of storage result that must wake the event loop. The other kinds can wait until the shard's next input or its next
@@ -134,23 +139,28 @@ package final class ShardServer: CommandExecutor {
     /// must not change.
     package func updateSettings(_ next: Settings) {
         let areReceiversNew =
-            next.receivers.map(\.id) != settings.receivers.map(\.id) || next.receivers.map(\.keys) != settings.receivers.map(\.keys)
+            next.shardsReceivingKeys.map(\.id) != settings.shardsReceivingKeys.map(\.id)
+            || next.shardsReceivingKeys.map(\.keys) != settings.shardsReceivingKeys.map(\.keys)
             || next.mergeTarget?.id != settings.mergeTarget?.id
         settings = next
-        if let existing = rangeClaim { existing.applySettings(next) } else { procedurePort?.setServedRanges(keys: next.possibleKeys) }
-        clients.updateSettings(next)
+        if let existing = rangeClaim {
+            existing.applySettings(next)
+        } else {
+            procedurePort?.setServedRanges(keys: next.possiblyServedKeyRanges)
+        }
+        shardClient.updateSettings(next)
         snapshots.peers = next.peers
         replica.updateSettings(
-            firstMembers: next.firstMembers, otherNodes: next.nodesWithoutReplica, preferredLeader: next.shard.preferredLeader,
+            firstMembers: next.bootstrapMembers, otherNodes: next.nodesWithoutReplica, preferredLeader: next.shard.preferredLeader,
             reads: next.cluster.reads)
         if areReceiversNew {
             // Replace the components that copy keys to other shards. The new ones resume each move from its state in the log, as after a
             // change of leader.
             keySenders.updateLeadership(nil)
-            keySenders = makeSenders()
+            keySenders = makeKeySenders()
         }
         handleReplicaRequests()
-        timing.requestIteration()
+        timing.scheduleEndOfIteration()
     }
 
     package func received(_ envelope: Envelope) {
@@ -158,29 +168,29 @@ package final class ShardServer: CommandExecutor {
         defer { isHandlingInput = false }
         let earlier = replica.status
         replica.received(envelope)
-        let needsIteration = replica.needsIteration(since: earlier) || timer.wouldMiss(replica.status.deadline)
+        let needsIteration = replica.hasWorkForEndOfIteration(since: earlier) || timer.wouldFireTooLate(replica.status.deadline)
         handleReplicaRequests()
-        if needsIteration { timing.requestIteration() }
+        if needsIteration { timing.scheduleEndOfIteration() }
         guard settings.cluster.replacement == .automatic, case .introduction(let message) = envelope.message else { return }
-        switch AutomaticReplacement.action(after: message, in: envelope, replica.group) {
-        case .replace(let node)?: step(.replacementWanted(node))
-        case .changeRole(let isWitness)?: onWrongRole(isWitness)
-        case .setAside?: onReplaced()
+        switch LostMemberReplacement.action(after: message, in: envelope, replica.group) {
+        case .replaceLostMember(let node)?: step(.replacementWanted(node))
+        case .recreateInOtherRole(let isWitness)?: onWitnessRoleMismatch(isWitness)
+        case .setDirectoryAside?: onReplicaReplaced()
         case nil: break
         }
     }
 
     /// Tells the replica which nodes are now connected to this one in both directions. The node calls this at each change.
-    package func streamsChanged(with nodes: [NodeID]) {
+    package func connectedPeersChanged(with nodes: [NodeID]) {
         rangeClaim?.connectedNodes = nodes
         step(.streamsChanged(with: nodes))
     }
 
     /// Tells the server that its settings now come from the configuration that the whole cluster has agreed on (the *map*), and no longer
     /// only from this node's cluster file.
-    package func mapIsKnown() { rangeClaim?.mapBecameKnown() }
+    package func clusterMapBecameKnown() { rangeClaim?.shardMapBecameKnown() }
 
-    package func streamClosed(to node: NodeID) { if replica.status.leader == node { step(.streamClosed(node)) } }
+    package func peerConnectionClosed(to node: NodeID) { if replica.status.leader == node { step(.streamClosed(node)) } }
 
     /// Wakes an idle (quiescent) group, which then sends its own heartbeats again instead of relying on the node's shared ones.
     package func endQuiescence() { step(.wakeWanted) }
@@ -188,7 +198,7 @@ package final class ShardServer: CommandExecutor {
     private func step(_ input: Input) {
         replica.step(input)
         handleReplicaRequests()
-        timing.requestIteration()
+        timing.scheduleEndOfIteration()
     }
 
     package func received(_ message: ServiceMessage, from node: NodeID) {
@@ -199,120 +209,122 @@ package final class ShardServer: CommandExecutor {
         case .propose(let session, let sequence, let previous, let command):
             proposals.receiveProposal(
                 from: node, session: session, sequence: sequence, previous: previous, command: command,
-                holdsScripts: rangeClaim?.holdsScripts == true, barredKeys: keySenders.keysRefusingNewLocks)
+                refusesScripts: rangeClaim?.delaysScriptsUntilRangeIsRead == true, keysAboutToMove: keySenders.rangesClosedToNewLocks)
         case .query(let token, var query, let connection):
-            if case .script(let sent) = query, let procedure = procedurePort?.addingTexts(to: sent.procedure) {
-                query = .script(scriptReadMeter.limitingWait(makeScriptRead(of: procedure, stepsMax: .max)))
+            if case .script(let sent) = query, let procedure = procedurePort?.addingScriptTexts(to: sent.procedure) {
+                query = .script(scriptReadMeter.addingWaitLimit(makeScriptRead(of: procedure, stepsMax: .max)))
             }
             if settings.nodesWithoutReplica.contains(node) { queries.sendFeatureLevel(to: node) }
             queries.handleQuery(query, token: token, from: node, connection: connection)
-        case .outcome, .refused, .waiting, .level, .answer, .queryRefused, .answerTooLarge, .changes: clients.received(message, from: node)
+        case .outcome, .refused, .waiting, .level, .answer, .queryRefused, .answerTooLarge, .changes:
+            shardClient.received(message, from: node)
         case .noReplica: replica.step(.hasNoReplica(node))
         case .leads: break
-        case .changesWanted: changes.subscribe(node, readingFrom: self)
+        case .changesWanted: keyChangeReporting.subscribe(node, readingFrom: self)
         case .snapshotWanted, .snapshotChunk, .snapshotUnavailable, .rowsHash: snapshots.received(message, from: node)
         case .tableHash(let slot, let hash, let isCopy):
-            tableHashes.received(TableHash(slot: Slot(slot), value: hash, isCopy: isCopy), from: node, report: onProblem)
+            tableHashes.received(TableHash(slot: Slot(slot), value: hash, isOfUnverifiedPeerCopy: isCopy), from: node, report: onProblem)
         case .rowsHashWanted(let slot): tableHashes.hashRows(at: Slot(slot), for: node)
         }
     }
 
-    package func completed(_ event: StorageEvent) {
+    package func handleStorageEvent(_ event: StorageEvent) {
         isHandlingInput = true
         defer { isHandlingInput = false }
         // End the snapshot's download before the Paxos group learns that it is installed, since the group may immediately ask for another
         // one.
         if case .snapshotInstalled = event { snapshots.endFetch() }
-        replica.completed(event)
+        replica.handleStorageEvent(event)
         handleReplicaRequests()
         switch event {
-        case .snapshotSealed, .snapshotLacksSpace, .snapshotOffered, .snapshotRead, .snapshotStored, .snapshotRefused:
+        case .snapshotSlotFixed, .noDiskSpaceForSnapshot, .snapshotReadyToSend, .snapshotChunkRead, .snapshotBytesStored, .snapshotRefused:
             snapshots.handleStorageEvent(event)
-        case .jobDone:
-            proposals.procedures?.jobDone()
+        case .tableJobDone:
+            proposals.procedures?.handleFinishedJob()
             handleReplicaRequests()
         case .transactionRecordsChanged(let changes):
-            transactions.applyChanges(changes)
+            transactionRecovery.applyChanges(changes)
             queries.openTransactionsChanged()
-            proposals.procedures?.keysWereFreed()
-        case .tableWaitsForReader: proposals.procedures?.abandonView()
+            proposals.procedures?.locksWereReleased()
+        case .tableWriteBlockedByReader: proposals.procedures?.restartScriptWithoutTableView()
         case .tableDamaged(let reason): onTableDamaged(reason)
-        case .applied(let slot, _): changes.recordApplied(upTo: slot)
-        case .tableHashed(let hash): tableHashes.tableWasHashed(hash)
-        case .rowsHashed(let hash): tableHashes.sendRowsHash(hash)
+        case .entriesApplied(let slot, _): keyChangeReporting.recordApplied(upTo: slot)
+        case .periodicTableHashReady(let hash): tableHashes.tableWasHashed(hash)
+        case .requestedTableHashReady(let hash): tableHashes.sendRowsHash(hash)
         case .tableDurable(let slot): compactLog(durable: slot)
         // Compact as soon as the disk is full. An idle table sends no further `tableDurable`, so the log would otherwise keep the entries
         // that it holds for lagging peers.
-        case .freeSpaceChanged(let hasFreeSpace): if !hasFreeSpace { compactLog(durable: replica.log.durableUpTo) }
-        case .ledgerCommitted, .ledgerEntries, .answers, .readsDropped, .longAnswer, .loggedReadAnswered, .stepWantedChanged,
-            .expiry, .snapshotInstalled, .viewOpened:
+        case .freeSpaceChanged(let hasFreeSpace): if !hasFreeSpace { compactLog(durable: replica.log.tableDurableUpTo) }
+        case .ledgerCommitted, .ledgerEntriesRead, .readsAnswered, .readsDropped, .longReadAnswered, .readThroughLogAnswered,
+            .longCommandNeedsStep,
+            .keyExpiryReported, .snapshotInstalled, .rowsViewOpened:
             break
         }
         deliverLocalMessages()
-        timing.requestIteration()
+        timing.scheduleEndOfIteration()
     }
 
     private func compactLog(durable slot: Slot) {
         replica.log.compact(
-            durable: slot, tableBytes: replica.table.byteCount, neededSlots: snapshots.neededSlots + backups.neededSlots,
+            durable: slot, tableBytes: replica.table.byteCount, neededSlots: snapshots.retainedLogStarts + backups.retainedLogStarts,
             of: replica.group, at: timing.now)
     }
 
-    package func woke() {
-        timer.fired()
+    package func wakeTimerFired() {
+        timer.recordFired()
         isHandlingInput = true
-        clients.tick()
+        shardClient.tick()
         queries.blockedClients?.tick()
         keySenders.tick()
         snapshots.tick()
         tableHashes.tick(report: onProblem)
-        endIteration()
+        endEventLoopIteration()
     }
 
-    package func endIteration() {
+    package func endEventLoopIteration() {
         isHandlingInput = true
         defer { isHandlingInput = false }
         publishFeatureLevel()
-        clients.followReplicaStatus(replica.status)
+        shardClient.learnLeaderFromStatus(replica.status)
         keySenders.updateLeadership(replica.status.leads)
-        replica.proposals.waiting.throttleWrites(keySenders.throttledKeys)
+        replica.proposals.waiting.pauseWritesToRanges(keySenders.rangesWithDelayedWrites)
         queries.blockedClients?.refuseAllUnlessLeader()
         rangeClaim?.tick()
-        transactions.tick(isLeader: replica.status.leads != nil)
-        changes.tick()
+        transactionRecovery.tick(isLeader: replica.status.leads != nil)
+        keyChangeReporting.tick()
         snapshots.setIsLeader(replica.status.leads != nil)
-        clients.flush()
+        shardClient.flushBatchedWrites()
         deliverLocalMessages()
-        proposals.advanceWaits()
-        replica.endIteration()
+        proposals.advanceWaitingCommands()
+        replica.endEventLoopIteration()
         handleReplicaRequests()
         deliverLocalMessages()
-        operatorTasks.finishHandovers()
+        operatorTasks.answerFinishedHandovers()
         armTimer()
     }
 
     /// Passes a raised feature level on to `shardClient`, which holds back commands that need it. A leader also tells the nodes that have
     /// no replica.
     private func publishFeatureLevel() {
-        guard clients.featureLevel < replica.status.level else { return }
-        clients.raiseLevel(to: replica.status.level)
+        guard shardClient.featureLevel < replica.status.level else { return }
+        shardClient.raiseFeatureLevel(to: replica.status.level)
         guard replica.status.leads != nil else { return }
         for node in settings.nodesWithoutReplica { loopback.send(.level(featureLevel), to: node) }
     }
 
     private func handleReplicaRequests() {
-        for request in replica.takeRequests() {
+        for request in replica.takeRequestsForShardServer() {
             switch request {
-            case .notice(let notice):
+            case .reportNotice(let notice):
                 if case .leads = notice { for node in settings.nodesWithoutReplica { loopback.send(.leads, to: node) } }
                 if case .logTooLarge(let node, _) = notice { snapshots.recordPeerBehindTruncatedLog(node) }
-                if !replacement.suppressIfRepeated(notice) { onNotice(notice) }
-            case .snapshot(let need): snapshots.startFetch(need)
-            case .snapshotSize(let slot): snapshots.requestSize(atLeast: slot)
+                if !lostMemberReplacement.suppressIfRepeated(notice) { onNotice(notice) }
+            case .fetchSnapshot(let need): snapshots.startFetch(need)
+            case .determineSnapshotSize(let slot): snapshots.requestSnapshotToLearnSize(atLeast: slot)
             case .keysChanged(let keys):
                 queries.blockedClients?.keysChanged(keys)
                 keySenders.keysChanged(keys)
-                changes.publish(keys)
+                keyChangeReporting.publish(keys)
             }
         }
     }
@@ -320,24 +332,24 @@ package final class ShardServer: CommandExecutor {
     /// Delivers the messages that `shardClient` and this node's own replica have sent each other. They are queued so that neither is called
     /// while it is still handling other input.
     private func deliverLocalMessages() {
-        while let message = loopback.takeNextMessage() { received(message, from: settings.node) }
+        while let message = loopback.takeNextMessage() { received(message, from: settings.localNode) }
     }
 
     private func armTimer() {
         // Find the earliest deadline one by one, since `min` of many arguments would allocate an array in each turn of the event loop.
         var deadline: Instant = replica.status.deadline
         func include(_ other: Instant?) { if let other, other < deadline { deadline = other } }
-        include(replica.expiry.deadline(under: replica.status.leads))
-        include(replica.proposals.waiting.deadline)
-        include(clients.deadline)
+        include(replica.expiry.nextTickAt(under: replica.status.leads))
+        include(replica.proposals.waiting.nextTimeoutCheckAt)
+        include(shardClient.nextTickAt)
         include(queries.blockedClients?.deadline)
-        include(changes.deadline)
+        include(keyChangeReporting.nextCacheInvalidationAt)
         include(keySenders.deadline)
         include(rangeClaim?.deadline)
         include(snapshots.deadline)
         include(tableHashes.deadline)
-        include(operatorTasks.deadline)
-        include(transactions.deadline)
+        include(operatorTasks.nextHandoverDeadline)
+        include(transactionRecovery.deadline)
         timer.arm(at: deadline, timing)
     }
 
@@ -346,137 +358,148 @@ package final class ShardServer: CommandExecutor {
     /// Whether reads that may be stale, as after `READONLY`, go to the leader because this replica can't answer them. A witness has no
     /// table, a replica that fetches a snapshot has an outdated one, and a non-member gets no heartbeats that bound its staleness. The
     /// leader's answer is always fresh enough.
-    package var forwardsLocalReads: Bool {
+    package var forwardsLocalReadsToLeader: Bool {
         replica.isWitness || snapshots.isFetching || !replica.status.isMember && [.notMember, .bootstrapped].contains(replica.status.stage)
     }
 
     /// Whether the table is known to be within the staleness bound, so that it can answer reads after `READONLY`.
-    package func checkFreshness() -> Bool {
-        replica.updateLease()
+    package func checkTableIsFreshEnough() -> Bool {
+        replica.refreshLeaseIfQuiescent()
         return replica.isWithinStalenessBound
     }
 
     package var featureLevel: UInt16 { replica.status.level.rawValue }
-    package var hasTable: Bool { replica.hasTable }
+    package var hasLocalTable: Bool { replica.hasTable }
 
     package func execute(_ command: Command, isLocal: Bool, connection: ConnectionID, completion: @escaping (ServiceReply) -> Void) {
         guard !replica.isClosed else { return completion(.failed(.replicaRemoved)) }
         publishFeatureLevel()
-        if case .query(let query) = command, isLocal, !forwardsLocalReads, replica.status.level >= .v4 || !command.awaitsFourthLevel {
+        if case .query(let query) = command, isLocal, !forwardsLocalReadsToLeader, replica.status.level >= .v4 || !command.awaitsFourthLevel
+        {
             replica.readLocally(query, waitsForLocks: !query.isOfClient) { [weak self] reply in
                 // If the keys are locked, send the read to the leader, since a retry here might always find them locked again. The leader
                 // puts the read into the log, where it queues for the locks like a write.
                 guard case .outcome(.failed(.locked)) = reply else { return completion(reply) }
-                self?.forwardLockedLocalRead(query, of: connection, completion: completion)
+                self?.forwardReadOfLockedKeys(query, of: connection, completion: completion)
             }
         } else {
-            clients.execute(command, of: connection, completion: completion)
+            shardClient.execute(command, of: connection, completion: completion)
         }
         // Once a full batch of requests is queued for this node's replica, deliver it. The table's thread can then read while the event
         // loop takes further requests.
-        if loopback.count >= ReadQueue.batchSize, !isHandlingInput { deliverLocalMessages() }
+        if loopback.queuedMessageCount >= ReadQueue.queriesPerTableBatch, !isHandlingInput { deliverLocalMessages() }
         // The end of the iteration sets the timer for the command's timeout, which is needed even if the command could not be sent.
-        timing.requestIteration()
+        timing.scheduleEndOfIteration()
     }
 
     /// Sends a read to the leader after it has found its keys locked in this replica's table. The leader may answer that the keys have
     /// moved to another shard. Passing that answer on would fail the read, since the router asks this replica where the keys are now, and
     /// it lags behind. So the read then waits here until the lock ends, by which time this replica knows of the move.
-    private func forwardLockedLocalRead(_ query: Query, of connection: ConnectionID, completion: @escaping (ServiceReply) -> Void) {
-        clients.execute(.query(query), of: connection) { [weak self] reply in
-            guard case .outcome(.failed(.keysElsewhere)) = reply, let self, !replica.isClosed, !forwardsLocalReads else {
+    private func forwardReadOfLockedKeys(_ query: Query, of connection: ConnectionID, completion: @escaping (ServiceReply) -> Void) {
+        shardClient.execute(.query(query), of: connection) { [weak self] reply in
+            guard case .outcome(.failed(.keysElsewhere)) = reply, let self, !replica.isClosed, !forwardsLocalReadsToLeader else {
                 return completion(reply)
             }
             replica.readLocally(query, waitsForLocks: true, completion: completion)
         }
-        timing.requestIteration()
+        timing.scheduleEndOfIteration()
     }
 
     /// The replica's lease, under which the node's other event loops read its table.
     package var readLease: ReadLease { replica.readLease }
 
-    package func leasedTable() -> LeasedTable? { replica.leasedTable }
+    package func tableForLeaseReads() -> LeasedTable? { replica.tableForLeaseReads }
 
     package func answerInline(_ procedure: Procedure) -> Outcome? {
-        guard replica.status.level >= .v4, let point = replica.leasedTable?.point, point.time.time > 0 else { return nil }
-        let read = makeScriptRead(of: procedure, stepsMax: Self.inlineScriptStepsMax)
-        let needed = ReadPoint(slot: replica.horizon.requiredSlot(for: procedure.keys), time: point.time)
+        guard replica.status.level >= .v4, let point = replica.tableForLeaseReads?.readPoint, point.readTime.groupClockMilliseconds > 0
+        else { return nil }
+        let read = makeScriptRead(of: procedure, stepsMax: Self.inlineScriptInstructionsMax)
+        let needed = InlineReadRequirements(
+            requiredAppliedSlot: replica.readHorizon.slotToAwait(for: procedure.keys), readTime: point.readTime)
         let outcome = replica.table.readInline(at: needed) { rows, machine in
-            let time = machine.clockOffset.shardTime(of: max(point.time.time, replica.horizon.time))
+            let time = machine.clockOffset.shardTime(
+                of: max(point.readTime.groupClockMilliseconds, replica.readHorizon.latestEntryTimeMilliseconds))
             return try? read.run(rows, machine, time).outcome
         }
         return outcome == ScriptRead.needsEntry ? nil : outcome
     }
 
     private func makeScriptRead(of procedure: Procedure, stepsMax: Int) -> ScriptRead {
-        guard let port = procedurePort?.budgetedPort, rangeClaim?.holdsScripts != true, replica.expiry.clockLead != nil else {
+        guard let port = procedurePort?.tableThreadEngine, rangeClaim?.delaysScriptsUntilRangeIsRead != true,
+            replica.expiry.clockOffsetFromMonotonic != nil
+        else {
             return ScriptRead(procedure)
         }
-        let stepsMax = min(stepsMax, replica.limits.procedureStepsMax)
-        return ScriptRead(procedure, port: port, below: replica.horizon, level: replica.status.level, stepsMax: stepsMax)
+        let stepsMax = min(stepsMax, replica.limits.procedureInstructionsMax)
+        return ScriptRead(procedure, port: port, below: replica.readHorizon, level: replica.status.level, stepsMax: stepsMax)
     }
 
-    private func answer(_ answer: ReplicaAnswer) {
+    private func sendReplicaAnswer(_ answer: ReplicaAnswer) {
         switch answer {
-        case .applied(let command, let isLeader):
-            if command.kind == .deferredOutcome { keySenders.longCommandHasEnded() }
+        case .commandApplied(let command, let isLeader):
+            if command.kind == .deferredCommandFinished { keySenders.longCommandHasEnded() }
             proposals.sendOutcome(command, isLeader: isLeader)
-        case .refused(let origin, let session, let sequence, let refusal):
+        case .proposalRefused(let origin, let session, let sequence, let refusal):
             proposals.refuse(session: session, sequence: sequence, refusal, to: origin)
-        case .read(let id, let outcome): queries.answer(id, with: outcome)
+        case .readAnswered(let id, let outcome): queries.answer(id, with: outcome)
         case .readRefused(let id, let refusal): queries.refuse(id, refusal)
         }
     }
 
     // MARK: Reporting changed keys to clients
 
-    package func reportChanges(_ isWanted: Bool) {
-        changes.reportToClients(isWanted)
+    package func setKeyChangeReporting(_ isWanted: Bool) {
+        keyChangeReporting.setReportingToClients(isWanted)
         // The end of the iteration sets the timer that invalidates client-side caches if the table grows stale. An idle replica would not
         // run an iteration by itself.
-        timing.requestIteration()
+        timing.scheduleEndOfIteration()
     }
 
     /// Suppresses keyspace notifications up to `slot`. The replica has been reopened and may apply those entries again, but this node's
     /// clients have already got their notifications.
-    package func suppressKeyspaceEvents(through slot: Slot) { if report.appliedUpTo < slot { changes.suppressesEventsUpTo = slot } }
+    package func suppressKeyspaceEvents(through slot: Slot) {
+        if report.appliedUpTo < slot { keyChangeReporting.keyspaceEventsSentUpTo = slot }
+    }
 
     // MARK: Moving keys to other shards
 
-    private func makeSenders() -> KeySenders {
-        let host = KeySenders.Host(
+    private func makeKeySenders() -> KeySenders {
+        let host = KeySenders.ReplicaServices(
             execute: { [unowned self] command, isLocal, completion in
                 // Turn on the table's reports of changed keys before the first read of keys to copy. Otherwise the copy would miss writes
                 // that follow that read.
-                if isLocal { changes.updateReporting() }
+                if isLocal { keyChangeReporting.switchReportingAsNeeded() }
                 execute(command, isLocal: isLocal, completion: completion)
-            }, shard: { [unowned self] in shard($0) }, time: { [unowned self] in replica.expiry.shardTime ?? 0 },
+            }, executorOfShard: { [unowned self] in executorOfOtherShard($0) },
+            groupClockMilliseconds: { [unowned self] in replica.expiry.groupTimeLessClockResets ?? 0 },
             // Once keys have moved, wake all clients in commands such as `BLPOP`, so that they retry at the new shard. No write to those
             // keys will wake them here.
-            keysHaveLeft: { [weak self] in self?.queries.blockedClients?.keysChanged(nil) }, transactions: transactions,
-            checkMissingRows: { [unowned self] in replica.table.checkForDamage($0) },
-            hasLongScript: { [unowned self] in replica.proposals.waiting.runningScript?.overtime?.hasEarnedOneSecond == true })
+            onKeysHandedOver: { [weak self] in self?.queries.blockedClients?.keysChanged(nil) }, transactionRecovery: transactionRecovery,
+            checkMissingRowsForDamage: { [unowned self] in replica.table.checkForDamage($0) },
+            isScriptWithExtraTimeRunning: { [unowned self] in
+                replica.proposals.waiting.runningScript?.timeLimitExtension?.isAtLeastOneSecond == true
+            })
         return KeySenders(settings, host, timing)
     }
 
     // MARK: Operators' tasks and shutdown
 
-    package func administer(_ task: ShardTask, completion: @escaping (AdministrationReply) -> Void) {
-        operatorTasks.perform(task, senders: keySenders, dispute: report.dispute, completion: completion)
-        timing.requestIteration()
+    package func administer(_ task: ShardOperatorTask, completion: @escaping (AdministrationReply) -> Void) {
+        operatorTasks.perform(task, senders: keySenders, dispute: report.tableHashDispute, completion: completion)
+        timing.scheduleEndOfIteration()
     }
 
     /// Hands leadership over if this replica leads. Calls `completion` once it does not lead any more, or after a timeout.
-    package func handOver(completion: @escaping () -> Void) {
-        operatorTasks.handOver(completion: completion)
-        timing.requestIteration()
+    package func handOverLeadership(completion: @escaping () -> Void) {
+        operatorTasks.handOverLeadership(completion: completion)
+        timing.scheduleEndOfIteration()
     }
 
     /// Stops the replica abruptly, as a crash would. Local reads and operators' tasks that still wait get an error.
     package func close() {
         replica.close()
         keySenders.updateLeadership(nil)
-        for completion in replica.reads.localCompletions { completion(.failed(.replicaRemoved)) }
+        for completion in replica.reads.localCallerCompletions { completion(.failed(.replicaRemoved)) }
         operatorTasks.close()
     }
 
@@ -487,19 +510,23 @@ package final class ShardServer: CommandExecutor {
 
     package var report: ShardReport {
         ShardReport(
-            replica, snapshots, tableHashes, keySenders.progress, transactions.overdueTransactions,
-            forwardedReadCount: clients.forwardedReadCount,
-            keyRangeWaitTime: rangeClaim?.rangeWaitTime, at: timing.now)
+            replica, snapshots, tableHashes, keySenders.progress, transactionRecovery.overdueTransactions,
+            forwardedReadCount: shardClient.forwardedReadCount,
+            timeWaitingToLearnKeyRange: rangeClaim?.timeSpentAwaitingRange, at: timing.now)
     }
 
-    package var waits: [Wait] { replica.proposals.waiting.waits + clients.waits }
+    package var waitingCommands: [WaitingCommand] { replica.proposals.waiting.waitingCommands + shardClient.waitingCommands }
 
-    package var load: ShardLoad {
-        ShardLoad(
-            proposals: replica.proposals.count, proposalBytes: replica.proposals.byteCount, reads: replica.reads.count,
-            ledgerReads: replica.log.readCount, writes: clients.writeCount, queries: clients.queryCount,
-            localReads: replica.reads.localCompletions.count, awaitingLevel: clients.awaitingLevelCount,
-            handovers: operatorTasks.handoverCount, snapshots: snapshots.pendingRequestCount, loopback: loopback.count,
-            group: replica.group.load)
+    package var queueLengths: ShardQueueLengths {
+        ShardQueueLengths(
+            queuedProposals: replica.proposals.count, queuedProposalBytes: replica.proposals.byteCount,
+            readsWaitingAtReplica: replica.reads.count,
+            ledgerReadsForPeers: replica.log.pendingPeerReadCount, unansweredClientWrites: shardClient.unansweredWriteCount,
+            unansweredClientReads: shardClient.unansweredQueryCount,
+            readsFromLocalTable: replica.reads.localCallerCompletions.count,
+            commandsAwaitingFeatureLevel: shardClient.commandsAwaitingFeatureLevel,
+            leaderHandoverWaiters: operatorTasks.handoverWaiterCount, snapshotRequests: snapshots.pendingRequestCount,
+            loopbackMessages: loopback.queuedMessageCount,
+            paxosGroupLoad: replica.group.load)
     }
 }

@@ -10,7 +10,7 @@ struct CrossShardRun {
     private let found: FoundRows
     private var rows: StagedRows
     private var writes: [any WriteOperation] = []
-    /// For each key, the events of the pops since another write has used it. They may be those of several clients (`KeyQueues`).
+    /// For each key, the events of the pops since another write has used it. They may be those of several clients (`PerKeyWriteQueues`).
     private var popEvents: [Key: [KeyEvent]] = [:]
 
     init(_ source: FetchedRows, _ interpreter: Interpreter) {

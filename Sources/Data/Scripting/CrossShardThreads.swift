@@ -19,8 +19,8 @@ final class CrossShardThreads: CrossShardPort {
         self.eventLoop = eventLoop
     }
 
-    var history: ScriptHistory { engine.history }
-    var killCount: Int { engine.killCount.load(ordering: .relaxed) }
+    var runHistory: ScriptHistory { engine.history }
+    var scriptKillCallCount: Int { engine.killCount.load(ordering: .relaxed) }
 
     func run(_ command: Command, rows: any ProcedureRows, completion: @escaping (CrossShardResult?) -> Void) {
         waiting.append { [self] thread in

@@ -10,7 +10,7 @@ final class FetchedRows {
     private static let keysOfThreadSwitch = 4
 
     let featureLevel: UInt16
-    let overtime: ScriptOvertime?
+    let overtime: ScriptTimeLimitExtension?
     private let thread: any ScriptThread
     private let rows: NIOLoopBound<any ProcedureRows>
     /// The rows that trips have brought.
@@ -18,13 +18,13 @@ final class FetchedRows {
     /// The collections of which all elements are here.
     private var whole: [UInt64: [Element]] = [:]
     private var threadSwitchesBeforeView: Int
-    private var view: ScriptView?
+    private var view: ScriptTableView?
     private(set) var waitedTime: TimeAmount = .zero
     /// Whether a key has been taken for absent without a read. The run is then thrown away.
     private(set) var hasGuessed: Bool = false
 
     init(
-        _ rows: NIOLoopBound<any ProcedureRows>, level: UInt16, threadSwitchesBeforeView: Int, overtime: ScriptOvertime?,
+        _ rows: NIOLoopBound<any ProcedureRows>, level: UInt16, threadSwitchesBeforeView: Int, overtime: ScriptTimeLimitExtension?,
         thread: any ScriptThread
     ) {
         self.overtime = overtime
@@ -49,15 +49,15 @@ final class FetchedRows {
         guard !missing.isEmpty else { return }
         countThreadSwitch()
         guard switchesThreads else { return }
-        let found: [FetchedRow] = try wait { [rows] in rows.value.find(missing, completion: $0) }
+        let found: [FetchedRow] = try wait { [rows] in rows.value.fetchRows(missing, completion: $0) }
         // The view has to come before the script has claimed so many keys that it gets all.
         if threadSwitchesBeforeView > 0 {
             threadSwitchesBeforeView = max(1, threadSwitchesBeforeView - missing.count / Self.keysOfThreadSwitch)
         }
         for (key, row) in zip(missing, found) {
             known[key] = row
-            hasGuessed = hasGuessed || row.isGuess
-            if case .collection(let collection)? = row.row?.content { whole[collection.id] = row.elements }
+            hasGuessed = hasGuessed || row.isDryRunPlaceholder
+            if case .collection(let collection)? = row.row?.content { whole[collection.id] = row.prefetchedElements }
         }
     }
 
@@ -65,7 +65,7 @@ final class FetchedRows {
     func time(for command: Command) throws -> UInt64? {
         let keys: [Key] = command.usedKeys
         try fetch(keys)
-        return keys.first.flatMap { known[$0]?.time }
+        return keys.first.flatMap { known[$0]?.expiryClockMilliseconds }
     }
 
     func element(at subkey: Bytes, of collection: UInt64) throws -> Bytes? {
@@ -88,7 +88,7 @@ final class FetchedRows {
 
     private func countThreadSwitch() {
         threadSwitchesBeforeView -= 1
-        if threadSwitchesBeforeView == 0 { view = try? wait { [rows] in rows.value.openView(completion: $0) } }
+        if threadSwitchesBeforeView == 0 { view = try? wait { [rows] in rows.value.openTableView(completion: $0) } }
     }
 
     private func wait<Value: Sendable>(_ ask: @escaping @Sendable (@escaping (Value?) -> Void) -> Void) throws -> Value {

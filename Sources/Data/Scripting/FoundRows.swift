@@ -8,7 +8,7 @@ final class FoundRows: ReadableRows {
     let time: UInt64
     private let source: RowSource
     /// What must still hold when the log has the procedure's effects.
-    private(set) var all: [ProcedureResult.KeyRow] = []
+    private(set) var all: [ProcedureResult.KeyAndRow] = []
     private var index = KeyListIndex()
     /// Those that a flush has emptied. Nil stands for all.
     private var hidden: Set<Database?> = []
@@ -34,7 +34,7 @@ final class FoundRows: ReadableRows {
 
     @discardableResult private func add(_ key: Key) throws -> FoundRow? {
         let row = try source.row(of: key).flatMap { isDue($0.expiresAt, at: time) ? nil : $0 }
-        source.overtime?.count(row)
+        source.overtime?.recordKeyRead(row)
         all.append((key, row))
         index.update(count: all.count) { all[$0].key }
         return row
@@ -88,13 +88,13 @@ final class FoundRows: ReadableRows {
     func collection(of key: [UInt8]) throws -> Collection? { try row(of: key)?.collection() }
 
     func element(at subkey: [UInt8], of collection: UInt64) throws -> [UInt8]? {
-        source.overtime?.count(elements: 1)
+        source.overtime?.recordElementReads(count: 1)
         return try source.element(at: subkey, of: collection)
     }
 
     func elements(in range: ElementRange, of collection: UInt64, limit: Int) throws -> [Element] {
         let elements = try source.elements(in: range, of: collection, limit: limit)
-        source.overtime?.count(elements: elements.count)
+        source.overtime?.recordElementReads(count: elements.count)
         return elements
     }
 

@@ -83,7 +83,7 @@ final class ProcedureRun {
     /// Nil if the rows could not be read.
     func result() -> ProcedureResult? {
         do {
-            try source.budgeted?.charge(Self.requestSteps)
+            try source.budgeted?.chargeLuaSteps(Self.requestSteps)
             try found.find(procedure.keys)
             guard try source.areUnchanged(procedure.watched) else {
                 return ended(with: procedure.replyVersion >= 3 ? "_\r\n" : "*-1\r\n")
@@ -107,7 +107,7 @@ final class ProcedureRun {
         }
         let elapsed: TimeAmount = engine.thread.now - startedAt
         if writes.isEmpty {
-            source.budgeted?.chargeWithoutFailing(stepsDue(0, after: elapsed))
+            source.budgeted?.chargeLuaStepsWithoutFailing(stepsDue(0, after: elapsed))
         } else {
             guard charge(0, after: elapsed) else { return nil }
         }
@@ -125,20 +125,20 @@ final class ProcedureRun {
         let result = ProcedureResult(
             transaction: effects, foundRows: (found.all, source.featureLevel),
             writtenRows: isBudgeted || deletesAll ? [] : rows.changedRows,
-            changes: isBudgeted && !writes.isEmpty ? rows.changes : nil)
+            stagedChanges: isBudgeted && !writes.isEmpty ? rows.changes : nil)
         let bound = engine.parser.commandBytesMax
         // The exact size needs the hashes of long values.
         let roughCount = found.all.reduce(Command.mutation(.transaction(effects)).byteCount) {
             $0 + $1.key.count + Self.expectedRowBytesMax
         }
-        let byteCount = roughCount <= bound ? roughCount : Command.mutation(.transaction(result.transaction)).byteCount
+        let byteCount = roughCount <= bound ? roughCount : Command.mutation(.transaction(result.transactionForLog)).byteCount
         guard byteCount > bound else { return result }
         return stopped(because: "what the script reads, writes and answers takes \(byteCount) bytes, over the limit of \(bound)")
     }
 
     /// The same for a run across shards.
     func crossShardResult() -> CrossShardResult? {
-        guard let effects = result()?.effects,
+        guard let effects = result()?.writesAndReply,
             let writes = effects.writes.isEmpty ? [] : try? rows.effects(of: effects.writes, over: found)
         else { return nil }
         return CrossShardResult(outcome: .value(effects.reply), writes: writes)
@@ -148,7 +148,7 @@ final class ProcedureRun {
     private func charge(_ steps: Int, after elapsed: TimeAmount) -> Bool {
         let due: Int = stepsDue(steps, after: elapsed)
         chargedSteps += due
-        do { try source.budgeted?.charge(due) } catch { isUnavailable = true }
+        do { try source.budgeted?.chargeLuaSteps(due) } catch { isUnavailable = true }
         return !isUnavailable
     }
 
@@ -162,7 +162,7 @@ final class ProcedureRun {
     private func stopped(because reason: String) -> ProcedureResult { ended(with: "-ERR \(reason): nothing was written\r\n") }
 
     private func ended(with reply: String) -> ProcedureResult {
-        ProcedureResult(transaction: Self.effects(answering: Bytes(reply.utf8)), isStopped: true)
+        ProcedureResult(transaction: Self.effects(answering: Bytes(reply.utf8)), wasInterrupted: true)
     }
 
     private static func effects(answering reply: Bytes) -> Transaction {
@@ -308,7 +308,7 @@ final class ProcedureRun {
     private func outcome(of query: Query) throws(RequestError) -> Outcome {
         try begin(.query(query))
         if procedure.tracker != nil { readKeys.formUnion(Command.query(query).keys.all) }
-        if case .read(let read) = query, !read.isLinear { try reading { try source.budgeted?.charge(Self.costlyReadSteps) } }
+        if case .read(let read) = query, !read.isLinear { try reading { try source.budgeted?.chargeLuaSteps(Self.costlyReadSteps) } }
         let outcome = try reading { try engine.interpreter.answer(query, from: rows, at: time, budget: budget) }
         try checkMemory(outcome.byteCount)
         return outcome
@@ -418,7 +418,7 @@ final class ProcedureRun {
         let call = try Script.Call(function: arguments)
         let name = String(decoding: call.name, as: UTF8.self).lowercased()
         guard case .values(let libraries) = try reading({ try source.answer(.libraries) }) else { throw .notAllowed }
-        try reading { try source.budgeted?.charge(libraries.reduce(0) { $0 + ($1?.count ?? 0) } / Self.bytesOfStep) }
+        try reading { try source.budgeted?.chargeLuaSteps(libraries.reduce(0) { $0 + ($1?.count ?? 0) } / Self.bytesOfStep) }
         for library in libraries.lazy.compactMap({ $0.flatMap { try? FunctionLibrary(bytes: $0) } }) {
             guard let function = library.functions.first(where: { String(decoding: $0.name, as: UTF8.self).lowercased() == name }) else {
                 continue
@@ -457,7 +457,7 @@ extension ProcedureRun: ScriptCaller {
     }
 
     private func checkOvertime(_ excess: TimeSpan) {
-        let overtime = source.overtime?.earnedTime ?? .zero
+        let overtime = source.overtime?.earnedExtraTime ?? .zero
         guard excess > overtime else { return }
         let more = overtime < .milliseconds(1) ? "" : ", and \(Int(overtime.milliseconds)) ms more for its data"
         stopReason = "the script has run for \(Int(engine.timeMax.milliseconds)) ms, half of request-timeout\(more)"

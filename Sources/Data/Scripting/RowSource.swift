@@ -13,7 +13,7 @@ enum RowSource {
     var budgeted: BudgetedRows? { if case .budgeted(let rows) = self { rows } else { nil } }
     var fetched: FetchedRows? { if case .fetched(let rows) = self { rows } else { nil } }
     var hasGuessed: Bool { fetched?.hasGuessed ?? false }
-    var overtime: ScriptOvertime? { fetched?.overtime }
+    var overtime: ScriptTimeLimitExtension? { fetched?.overtime }
 
     var featureLevel: UInt16 {
         switch self {

@@ -126,24 +126,24 @@ private final class ShardScripts: ProcedurePort, BudgetedProcedurePort {
         self.keys = Mutex(keys)
     }
 
-    var budgetedPort: (any BudgetedProcedurePort)? { self }
-    var history: ScriptHistory { engine.history }
-    var killCount: Int { engine.killCount.load(ordering: .relaxed) }
+    var tableThreadEngine: (any BudgetedProcedurePort)? { self }
+    var runHistory: ScriptHistory { engine.history }
+    var scriptKillCallCount: Int { engine.killCount.load(ordering: .relaxed) }
 
     func setServedRanges(keys next: [KeyRange]) { keys.withLock { $0 = next } }
 
-    func text(of source: Procedure.Source) -> Bytes? {
+    func scriptText(of source: Procedure.Source) -> Bytes? {
         guard let text = source.text else { return engine.cache.source(of: source.hash) ?? engine.unlisted.source(of: source.hash) }
         // The machines keep what they have compiled by its hash.
         return engine.unlisted.insert(text).hash == source.hash ? text : nil
     }
 
-    func encode(_ work: @escaping @Sendable () -> Bytes, completion: @escaping (Bytes) -> Void) {
+    func encodeOnScriptThread(_ work: @escaping @Sendable () -> Bytes, completion: @escaping (Bytes) -> Void) {
         thread.submit(for: eventLoop, work).assumeIsolated().whenSuccess(completion)
     }
 
     func run(_ procedure: Procedure, rows: BudgetedRows) -> ProcedureResult? {
-        engine.run(procedure, at: rows.time, keys.withLock { $0 }, .budgeted(rows))
+        engine.run(procedure, at: rows.expiryClockMilliseconds, keys.withLock { $0 }, .budgeted(rows))
     }
 
     func run(_ procedure: Procedure, at time: UInt64, rows: any ProcedureRows, completion: @escaping (ProcedureResult?) -> Void) {

@@ -29,7 +29,7 @@ extension ClusterFile {
         guard text.contains("\n") else { throw fields.problem("users", "write 'users: |', and each user on a line below, indented") }
         let firstLine = (fields.problem("users", "").line ?? 0) + 1
         do { _ = try Users.passwordSources(in: text) } catch {
-            throw ConfigurationProblem(file: fields.file, line: firstLine + error.line - 1, text: "users: \(error.text)")
+            throw ConfigurationProblem(file: fields.file, line: firstLine + error.lineNumber - 1, text: "users: \(error.message)")
         }
         return .text(text, firstLine: firstLine)
     }

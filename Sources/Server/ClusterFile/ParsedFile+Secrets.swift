@@ -28,7 +28,7 @@ extension ParsedFile {
     }
 
     private var usersText: String? { if case .text(let text, _)? = cluster.users { text } else { nil } }
-    private var hashedUsers: [[String]]? { usersText.map(Users.hashedLines) }
+    private var hashedUsers: [[String]]? { usersText.map(Users.linesWithHashedPasswords) }
 
     /// The words that may be rules. A line that is commented out still has its password.
     private var ruleWords: [Substring] {

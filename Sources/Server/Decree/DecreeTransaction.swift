@@ -77,7 +77,7 @@ public struct DecreeTransaction: Sendable {
         let transaction = Transaction(conditions: read.values.sorted { $0.key.lexicographicallyPrecedes($1.key) }, commands: commands)
         let command: Command = commands.isEmpty ? .query(.transaction(transaction)) : .mutation(.transaction(transaction))
         var limits = GatewayLimits()
-        limits.raiseToFit(store.settings)
+        limits.raiseToFitLargestValues(store.settings)
         let bytesMax = limits.commandBytesMax
         guard command.byteCount <= bytesMax else {
             throw DecreeError(.refused, "a transaction of \(command.byteCount) bytes is over the limit of \(bytesMax): split it")

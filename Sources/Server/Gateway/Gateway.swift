@@ -26,40 +26,40 @@ package final class Gateway: LoopMember {
     static let redisVersion = "7.2.0"
 
     package let loop: Loop
-    let shared: SharedGateway
+    let shared: SharedGatewayState
     package let eventLoop: any EventLoop
     let service: any CommandService
     package let settings: ClusterSettings
     package let limits: GatewayLimits
     /// This loop's copy of the node-wide options, so that commands read them without a lock.
-    private(set) var options: SharedGateway.Options
+    private(set) var options: SharedGatewayState.RuntimeOptions
     package private(set) var hasMonitors = false
     /// Whether this node currently can't serve commands, and so its emulation of Redis Sentinel directs clients to another node.
-    private(set) var sendsClientsToOtherNode: Bool = false
+    private(set) var isRedirectingClientsAway: Bool = false
     /// Whether commands might have to wait or be refused, for example during `CLIENT PAUSE`. This is cached, since computing it for every
     /// command would copy `options`.
-    private(set) var mayHoldBackCommands: Bool = false
-    var commandRate = RecentRate()
+    private(set) var mayPauseOrRefuseCommands: Bool = false
+    var commandRate = CommandRateEstimator()
     /// The address of the client port. If port 0 was configured, this has the assigned port once the server is bound.
-    package internal(set) var address: Address
+    package internal(set) var clientPortAddress: Address
     package internal(set) var counters = GatewayCounters()
-    let clock: CommandClock
+    let clock: CommandLatencyRecorder
     let scheduler: ConnectionScheduler
     let info: ServerInfo
     /// The estimated size of a reply, over all connections of this event loop. It is the initial estimate for a new connection.
-    var replyEstimate: ReplyEstimate
-    let admission: Admission
+    var replyEstimate: ReplySizeEstimate
+    let admission: AdmissionControl
     package internal(set) var users = Users.unrestricted
     /// The text of the cluster's configuration file, as this node runs it. Nodes that join the cluster fetch it from here.
-    package var clusterFile = ""
+    package var clusterFileText = ""
     /// The current value of the cluster's `reads` setting, for `CONFIG GET`. It is kept here because `decree apply` can change it, while
     /// `settings` is fixed at startup.
-    package var readMode: String
+    package var readConsistencyName: String
     /// An empty array whose storage `withClientDirectory` reuses, so that sending a push allocates no array.
-    var sparePushes: [Push] = []
+    var reusablePushArray: [ClientPush] = []
     /// Limits how often all tracking clients' caches are flushed. For 50 ms after such a flush, it counts the further requests for one,
     /// which are then combined into one flush. Nil at other times.
-    var missedChangesCount: Int?
+    var deferredClientCacheFlushCount: Int?
     package let scripts: ScriptRegistry
     /// Sends a message to the gateways of all other nodes.
     let broadcast: (Broadcast) -> Void
@@ -68,7 +68,7 @@ package final class Gateway: LoopMember {
     package var pubSub: PubSubExchange?
     /// Calls the completion of `stop` if no connection is left. It runs each time a connection closes, and is nil until `stop` has been
     /// called.
-    private var finishStopIfNoConnections: (() -> Void)?
+    private var completeShutdownIfIdle: (() -> Void)?
     let parser: CommandParser
     let wallClockMicroseconds: @Sendable () -> UInt64
     private(set) var handlers: [UInt64: ClientHandler] = [:]
@@ -76,8 +76,8 @@ package final class Gateway: LoopMember {
     /// `version` is the version of Decree, not of Redis. `wallClockMicroseconds` returns the Unix time in microseconds, as `TIME` reports
     /// it.
     package init(
-        loop: Loop, shared: SharedGateway, service: any CommandService,
-        address: Address, version: String, wallClockMicroseconds: @escaping @Sendable () -> UInt64,
+        loop: Loop, shared: SharedGatewayState, service: any CommandService,
+        clientPortAddress: Address, version: String, wallClockMicroseconds: @escaping @Sendable () -> UInt64,
         scriptEngine: ScriptEngine? = nil, broadcast: @escaping (Broadcast) -> Void = { _ in },
         random: @escaping @Sendable () -> UInt64 = { .random(in: .min ... .max) }
     ) {
@@ -86,23 +86,23 @@ package final class Gateway: LoopMember {
         self.service = service
         eventLoop = loop.eventLoop
         settings = shared.settings
-        readMode = shared.settings.reads.rawValue
+        readConsistencyName = shared.settings.reads.rawValue
         limits = shared.limits
         options = shared.options.withLock { $0 }
         parser = CommandParser(settings, limits, wallClockMicroseconds: wallClockMicroseconds, random: random)
-        replyEstimate = ReplyEstimate(valueBytesMax: min(settings.valueBytesMax, 1 << 20))
-        clock = CommandClock(
+        replyEstimate = ReplySizeEstimate(valueBytesMax: min(settings.valueBytesMax, 1 << 20))
+        clock = CommandLatencyRecorder(
             eventLoop: eventLoop, shared: shared, shardCount: service.shardCount, wallClockMicroseconds: wallClockMicroseconds)
-        self.address = address
-        scheduler = ConnectionScheduler(eventLoop: eventLoop, clock: clock, throttleTime: limits.throttleTimeAfterRefusal)
-        admission = Admission(limits, loopCount: loop.all.count)
-        info = ServerInfo(version: version, startedAt: eventLoop.now)
+        self.clientPortAddress = clientPortAddress
+        scheduler = ConnectionScheduler(eventLoop: eventLoop, clock: clock, throttleDuration: limits.throttleTimeAfterBusyReplies)
+        admission = AdmissionControl(limits, loopCount: loop.all.count)
+        info = ServerInfo(decreeVersion: version, startedAt: eventLoop.now)
         scripts = ScriptRegistry(engine: scriptEngine, shared: shared, eventLoop: eventLoop, broadcast: broadcast)
         self.broadcast = broadcast
         self.wallClockMicroseconds = wallClockMicroseconds
-        mayHoldBackCommands = options.mayHoldBackCommands
+        mayPauseOrRefuseCommands = options.mayPauseCommands
         shared.gateways.add(self, on: loop)
-        if !options.keyspaceEvents.isOff { service.reportChanges(true) }
+        if !options.keyspaceEvents.isOff { service.setKeyChangeReporting(true) }
     }
 
     package var members: PerLoop<Gateway> { shared.gateways }
@@ -111,12 +111,12 @@ package final class Gateway: LoopMember {
     /// lie in other shards. It must be called right after `service` has the new shards, before another command runs.
     package func shardsChanged() {
         clock.shardCount = service.shardCount
-        scripts.history.removeAll()
+        scripts.runHistory.removeAll()
         scripts.engine?.shardCount.store(service.shardCount, ordering: .relaxed)
     }
 
     /// The number of clients that are connected to this node, on all event loops.
-    package var connectedClients: Int { shared.clientCount.load(ordering: .relaxed) }
+    package var connectedClientCount: Int { shared.clientCount.load(ordering: .relaxed) }
 
     /// Makes every event loop refresh what it caches of the node-wide state: the options, and whether any client uses `CLIENT TRACKING` or
     /// `MONITOR`. It must be called after each change to these. Every loop reads the latest state, so the order of concurrent calls does
@@ -126,12 +126,12 @@ package final class Gateway: LoopMember {
     private func reloadSharedState() {
         options = shared.options.withLock { $0 }
         clock.slowLogSettings = options.slowLog
-        sendsClientsToOtherNode = options.sentinel?.sendsClientsAway ?? false
-        mayHoldBackCommands = sendsClientsToOtherNode || options.mayHoldBackCommands
-        let (isMonitored, isTracked) = shared.clients.withLock { (!$0.monitors.isEmpty, !$0.tracking.modes.isEmpty) }
+        isRedirectingClientsAway = options.sentinel?.redirectsClientsToOtherNodes ?? false
+        mayPauseOrRefuseCommands = isRedirectingClientsAway || options.mayPauseCommands
+        let (isMonitored, isTracked) = shared.clients.withLock { (!$0.monitorClientIDs.isEmpty, !$0.tracking.modesByClient.isEmpty) }
         hasMonitors = isMonitored
         // Ask the shards to report changed keys only while keyspace notifications are on, or a client uses `CLIENT TRACKING`.
-        service.reportChanges(!options.keyspaceEvents.isOff || isTracked)
+        service.setKeyChangeReporting(!options.keyspaceEvents.isOff || isTracked)
         scheduler.resumePaused()
     }
 
@@ -139,9 +139,9 @@ package final class Gateway: LoopMember {
 
     /// Registers a new connection, and returns its client's state. Returns nil if the node has reached its limit on clients.
     func admit(_ handler: ClientHandler, _ channel: any Channel) -> ClientState? {
-        counters.connections += 1
-        guard let id = shared.clients.withLock({ $0.add(on: loop.index, countMax: options.clientsMax) }) else {
-            counters.rejectedConnections += 1
+        counters.connectionsReceived += 1
+        guard let id = shared.clients.withLock({ $0.addClient(on: loop.index, clientsMax: options.clientsMax) }) else {
+            counters.connectionsOverClientLimit += 1
             return nil
         }
         // The client's end of a Unix socket has no address. Like Redis, show the server's socket path as the remote address too.
@@ -149,12 +149,12 @@ package final class Gateway: LoopMember {
         let client = ClientState(
             id: id, listenerKind: handler.listenerKind, remoteAddress: Self.addressText(remote),
             localAddress: Self.addressText(channel.localAddress),
-            connectedAt: eventLoop.now, user: users.anonymousUser)
+            connectedAt: eventLoop.now, user: users.unauthenticatedClientUser)
         shared.clientCount.add(1, ordering: .relaxed)
         handlers[client.id] = handler
         // If the gateway is shutting down, stop this connection too. It was accepted just before the shutdown began, and so `stop` has
         // missed it.
-        if finishStopIfNoConnections != nil { handler.stop() }
+        if completeShutdownIfIdle != nil { handler.stop() }
         return client
     }
 
@@ -165,36 +165,36 @@ package final class Gateway: LoopMember {
         stopMonitoring(client)
         unsubscribeFromAll(client)
         if client.tracking != nil { setTracking(client, nil) }
-        scheduler.remove(client.id)
-        finishStopIfNoConnections?()
+        scheduler.removeClient(client.id)
+        completeShutdownIfIdle?()
     }
 
     /// Stops accepting requests, sends the outstanding replies (for at most `limits.shutdownTimeout`), and closes this loop's connections.
     func stop(completion: @escaping (()) -> Void) {
         eventLoop.assertInEventLoop()
-        let deadline = eventLoop.assumeIsolated().scheduleTask(in: limits.stopTimeout) { [self] in
+        let deadline = eventLoop.assumeIsolated().scheduleTask(in: limits.shutdownTimeout) { [self] in
             for handler in connections { handler.closeNow() }
         }
-        finishStopIfNoConnections = { [unowned self] in
+        completeShutdownIfIdle = { [unowned self] in
             guard handlers.isEmpty else { return }
-            finishStopIfNoConnections = {}
+            completeShutdownIfIdle = {}
             deadline.cancel()
             completion(())
         }
         for handler in connections { handler.stop() }
-        finishStopIfNoConnections?()
+        completeShutdownIfIdle?()
     }
 
     /// Whether the client with this id is connected to this node, on any of its event loops.
-    func isConnected(_ id: UInt64) -> Bool { shared.clients.withLock { $0.contains(id) } }
+    func isClientConnected(_ id: UInt64) -> Bool { shared.clients.withLock { $0.contains(id) } }
 
     /// This loop's connections, in the order in which they connected.
     var connections: [ClientHandler] { handlers.sorted { $0.key < $1.key }.map(\.value) }
 
     /// Returns the timestamp, in microseconds, by which the leader orders and identifies a client that blocks, as in `BLPOP`. It is `time`,
     /// increased if necessary so that no two blocking commands of this node get the same one.
-    func takeUniqueArrivalTime(at time: Int64) -> Int64 {
-        shared.lastBlockedArrivalTime.withLock { last in
+    func takeUniqueBlockingStartTime(at time: Int64) -> Int64 {
+        shared.lastBlockingStartMicroseconds.withLock { last in
             last = max(time, last + 1)
             return last
         }
@@ -206,21 +206,23 @@ package final class Gateway: LoopMember {
         eventLoop.assertInEventLoop()
         let until = eventLoop.now + span
         // If a pause is in force already, the later end applies, and pausing all commands wins over pausing only writes.
-        shared.options.withLock { $0.pause = (max(until, $0.pause?.until ?? until), onlyWrites && $0.pause?.onlyWrites ?? true) }
+        shared.options.withLock {
+            $0.clientPause = (max(until, $0.clientPause?.until ?? until), onlyWrites && $0.clientPause?.onlyWrites ?? true)
+        }
         sharedStateChanged()
         eventLoop.assumeIsolated().scheduleTask(deadline: until) { [self] in endPause(dueBy: until) }
     }
 
     func endPause(dueBy time: NIODeadline = .distantFuture) {
-        shared.options.withLock { if let pause = $0.pause, pause.until <= time { $0.pause = nil } }
+        shared.options.withLock { if let pause = $0.clientPause, pause.until <= time { $0.clientPause = nil } }
         sharedStateChanged()
     }
 
-    func isPaused(_ action: Action) -> Bool {
-        guard mayHoldBackCommands else { return false }
-        if options.awaitsUsers, action.concernsKeys { return true }
-        guard let pause = options.pause else { return false }
-        return pause.onlyWrites ? action.mayWrite : action.concernsKeys
+    func shouldPause(_ action: Action) -> Bool {
+        guard mayPauseOrRefuseCommands else { return false }
+        if options.awaitsACLUsersFromCluster, action.mayReadOrWriteData { return true }
+        guard let pause = options.clientPause else { return false }
+        return pause.onlyWrites ? action.mayWrite : action.mayReadOrWriteData
     }
 
     private static func addressText(_ address: SocketAddress?) -> String {
@@ -231,17 +233,17 @@ package final class Gateway: LoopMember {
 
 extension Gateway {
     func parse(_ command: DataCommand, _ arguments: Arguments, in database: Database) throws(RequestError) -> ParsedCommand {
-        try parser.parse(command, arguments, in: database, encodings: options.encodings)
+        try parser.parse(command, arguments, in: database, encodings: options.encodingThresholds)
     }
 
-    func storedKeys(_ arguments: Arguments, _ indexes: Range<Int>, in database: Database) throws(RequestError) -> [Key] {
+    func databaseQualifiedKeys(_ arguments: Arguments, _ indexes: Range<Int>, in database: Database) throws(RequestError) -> [Key] {
         try indexes.map { (index) throws(RequestError) in database.stored(try parser.name(arguments, index)) }
     }
 
     /// Returns the request's keys if the shard's leader has to run it like a script (as a procedure), and nil otherwise. This applies only
     /// to certain costly commands. They need it if they are too large or too new for the shard's log. They also need it within a
     /// transaction, where many of them could stall every replica.
-    func keysForProcedure(_ parsed: ParsedCommand, isInTransaction: Bool) -> [Key]? {
+    func keysIfProcedureNeeded(_ parsed: ParsedCommand, isInTransaction: Bool) -> [Key]? {
         guard parsed.hasProcedureFallback, let operation = parsed.operation else { return nil }
         let isKnownToGroup = service.featureLevel(of: operation.firstKey) >= operation.code.level
         let isSendable = operation.byteCount <= limits.commandBytesMax && !operation.needsProcedure
@@ -249,8 +251,8 @@ extension Gateway {
     }
 }
 
-extension SharedGateway.Options {
-    fileprivate var mayHoldBackCommands: Bool { pause != nil || awaitsUsers }
+extension SharedGatewayState.RuntimeOptions {
+    fileprivate var mayPauseCommands: Bool { clientPause != nil || awaitsACLUsersFromCluster }
 }
 
 extension CommandParser {
@@ -260,7 +262,7 @@ extension CommandParser {
     ) {
         self.init(
             keyBytesMax: settings.keyBytesMax, valueBytesMax: settings.valueBytesMax, commandBytesMax: limits.commandBytesMax,
-            restoredBytesMax: limits.largestCommandBytes,
-            searchedMembersMax: limits.searchedMembersMax, wallClockMicroseconds: wallClockMicroseconds, random: random)
+            restoredBytesMax: limits.commandBytesHardMax,
+            searchedMembersMax: limits.geoSearchMembersMax, wallClockMicroseconds: wallClockMicroseconds, random: random)
     }
 }

@@ -12,27 +12,27 @@ package struct GatewayLimits: Hashable, Sendable {
     package var commandBytesMax = 8 << 20
     /// The highest value to which `commandBytesMax` can be raised, and the size limit of `RESTORE`. It is chosen so that such a command
     /// still fits in one message between nodes.
-    package var largestCommandBytes: Int = (64 << 20) + (512 << 10)
+    package var commandBytesHardMax: Int = (64 << 20) + (512 << 10)
     /// How many members a geospatial search may examine on the shard's storage thread, which takes about a millisecond. A wider search is
     /// run by the leader in the way of a script, so that it does not hold up that thread.
-    package var searchedMembersMax: Int = 512
+    package var geoSearchMembersMax: Int = 512
     /// A request of at least this size is parsed by the `GatewayWorker`, and not on the event loop.
-    package var longRequestBytes: Int = 512 << 10
+    package var workerParsingBytesMin: Int = 512 << 10
     /// A reply with at least this many items is encoded by the `GatewayWorker`, and not on the event loop.
-    package var longReplyItems: Int = 8192
+    package var workerEncodingItemsMin: Int = 8192
     /// How many bytes of input a connection may buffer while one of its commands waits. Beyond this, the gateway stops reading from the
     /// client.
-    package var waitingInputBytesMax = 64 << 10
+    package var pausedClientInputBytesMax = 64 << 10
     /// The total size of all clients' partly received requests, in bytes. Small ones are not counted. The client that exceeds the limit
     /// gets `-BUSY` and is closed.
     package var incompleteRequestBytesMax = 1 << 30
     /// The most unanswered commands that one client may have. At this number, its next request waits.
-    package var outstandingMax = 1024
+    package var unansweredPerClientMax = 1024
     /// Limits the estimated cost of the commands that a node's clients have in flight at one shard, where a short `SET` costs 1. At this
     /// limit pipelines wait, so that the leader can apply everything in flight well within `request-timeout`.
-    package var workInFlightMax: Int = 4096
+    package var workUnitsPerShardMax: Int = 4096
     /// How many bytes of replies a client's channel may buffer before the gateway stops writing to it. A longer reply is sent in chunks.
-    package var channelBufferBytes = 1 << 20
+    package var channelWriteBufferBytes = 1 << 20
     /// Limits the total size of the replies that all clients have not read yet, in bytes. Above a third of it, the clients with the largest
     /// backlog can start no more requests. Above two thirds, nearly no client can. If a reply does not fit at all, a read is answered
     /// `-BUSY` instead, and after a write the client is closed.
@@ -40,40 +40,40 @@ package struct GatewayLimits: Hashable, Sendable {
     /// The limit is large because many client libraries write a whole pipeline before they read its first reply. Together with
     /// `totalBufferedRequestBytesMax` it makes 256 MiB. That is enough for several pipelines with 10,000 replies of 2 KB, and little
     /// compared with the memory that a node needs for its data.
-    package var outputBytesMax = 192 << 20
+    package var totalUnsentReplyBytesMax = 192 << 20
     /// How many bytes of messages and replies may be buffered for one subscriber. At this limit it is told that it has missed messages, and
     /// is closed.
-    package var subscriberBytesMax = 32 << 20
+    package var subscriberBacklogBytesMax = 32 << 20
     /// How many keys the node tracks for `CLIENT TRACKING`. Beyond this, it evicts some, and invalidates them in the clients' caches.
     package var trackedKeysMax = 1_000_000
     /// The most channels and patterns to which one client can be subscribed. Further subscriptions are refused.
-    package var subscriptionsMax = 100_000
+    package var subscriptionsPerClientMax = 100_000
     /// Limits the total size of the requests that wait in buffers because their clients have not read earlier replies, in bytes. Above half
     /// of it, the gateway stops reading from the clients with the most buffered input.
-    package var waitingRequestBytesMax = 64 << 20
+    package var totalBufferedRequestBytesMax = 64 << 20
     /// A client that reads none of its replies for this long is closed, unless it sends something meanwhile and the gateway still reads
     /// from it.
-    package var stalledOutputTimeout = TimeAmount.seconds(60)
+    package var stalledClientTimeout = TimeAmount.seconds(60)
     /// How long, at most, the gateway stops reading from a client after every command of one socket read was answered `-BUSY`. What the
     /// client sends meanwhile is then handled in one batch, so that refusing it takes less time away from other clients.
-    package var throttleTimeAfterRefusal = TimeAmount.milliseconds(50)
+    package var throttleTimeAfterBusyReplies = TimeAmount.milliseconds(50)
     /// The most keys that `KEYS` returns. With more, it fails with an error that recommends `SCAN`.
-    package var keysReplyMax = 1_000_000
+    package var keysCommandResultsMax = 1_000_000
     /// The largest size of a reply to `KEYS`, in bytes. Above it, `KEYS` fails with an error that recommends `SCAN`.
-    package var keysReplyBytesMax = 32 << 20
+    package var keysCommandReplyBytesMax = 32 << 20
     /// How long a shutdown waits for outstanding replies to be sent, before it closes the connections.
-    package var stopTimeout = TimeAmount.seconds(5)
+    package var shutdownTimeout = TimeAmount.seconds(5)
 
     package init() {}
 
     /// Raises the size limits so that one command can hold two values of the largest allowed size, as `SET … IFEQ` needs. `commandBytesMax`
     /// stays small enough for a message between nodes.
-    package mutating func raiseToFit(_ settings: ClusterSettings) {
-        commandBytesMax = max(commandBytesMax, min(2 * (settings.valueBytesMax + settings.keyBytesMax) + 1024, largestCommandBytes))
+    package mutating func raiseToFitLargestValues(_ settings: ClusterSettings) {
+        commandBytesMax = max(commandBytesMax, min(2 * (settings.valueBytesMax + settings.keyBytesMax) + 1024, commandBytesHardMax))
         request.requestBytesMax = max(request.requestBytesMax, 2 * (settings.valueBytesMax + settings.keyBytesMax))
     }
 
     /// The size limit of a published message. It is below `subscriberBacklogBytesMax`, because a subscriber's buffer has to hold the
     /// message in addition to what is already waiting there.
-    var publishedBytesMax: Int { min(commandBytesMax, max(subscriberBytesMax / 4 * 3, 8 << 20)) }
+    var publishedMessageBytesMax: Int { min(commandBytesMax, max(subscriberBacklogBytesMax / 4 * 3, 8 << 20)) }
 }

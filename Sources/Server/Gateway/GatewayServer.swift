@@ -19,7 +19,7 @@ package final class GatewayServer {
     /// The address with which each open TCP listener was configured. A configured port 0 is not replaced by the actual port here, so that
     /// an unchanged configuration compares as equal.
     private var addresses: [ListenerKind: Address] = [:]
-    private var socket: (settings: UnixSocket, file: SocketFile)?
+    private var unixSocket: (settings: UnixSocket, file: SocketFile)?
     private var stopPromise: EventLoopPromise<Void>?
 
     /// `group` holds the event loops among which accepted connections are distributed. By default, all go to the loop of `gateway`.
@@ -43,7 +43,7 @@ package final class GatewayServer {
         var outdated: [ListenerKind] = []
         if addresses[.client] != client { outdated.append(.client) }
         if addresses[.sentinel] != sentinel { outdated.append(.sentinel) }
-        if socket?.settings != node.socket { outdated.append(.socket) }
+        if unixSocket?.settings != node.socket { outdated.append(.socket) }
         // Open the Unix socket last, so that no socket file is left behind if opening a TCP port fails.
         return close(outdated).assumeIsolated()
             .flatMap { self.open(.client, at: client) }
@@ -66,32 +66,32 @@ package final class GatewayServer {
             .serverChannelOption(.tcpOption(.init(rawValue: TCP_KEEPCNT)), value: 6)
             .serverChannelOption(.tcpOption(.init(rawValue: TCP_USER_TIMEOUT)), value: 180_000)
         return Listening.start(bootstrap, at: address, eventLoop: eventLoop)
-            .flatMapErrorThrowing { throw GatewayError(listener: "\(listener) port \(address)", cause: $0) }
+            .flatMapErrorThrowing { throw GatewayListenError(listener: "\(listener) port \(address)", cause: $0) }
             .assumeIsolated()
             .map { [self] (opened: [any Channel]) -> Void in
                 channels[listener] = opened
                 addresses[listener] = address
                 let bound = Address(host: address.host, port: opened.first?.localAddress?.port ?? address.port)
-                if listener == .client { gateway.onEveryLoop { $0.address = bound } }
+                if listener == .client { gateway.onEveryLoop { $0.clientPortAddress = bound } }
             }
             .nonisolated()
     }
 
     /// Opens the Unix socket. As in Redis, it has no TLS: its file permissions decide who may connect.
     private func open(_ settings: UnixSocket?) -> EventLoopFuture<Void> {
-        guard let settings, socket == nil else { return eventLoop.makeSucceededVoidFuture() }
+        guard let settings, unixSocket == nil else { return eventLoop.makeSucceededVoidFuture() }
         let file: SocketFile
         do { file = try SocketFile(binding: settings) } catch {
-            return eventLoop.makeFailedFuture(GatewayError(listener: "socket \(settings.path)", cause: error))
+            return eventLoop.makeFailedFuture(GatewayListenError(listener: "socket \(settings.path)", cause: error))
         }
-        socket = (settings, file)
+        unixSocket = (settings, file)
         return makeBootstrap(.socket, encryption: nil).withBoundSocket(file.descriptor).assumeIsolated()
             .map { self.channels[.socket] = [$0] }
             .nonisolated()
     }
 
     private func close(_ listeners: [ListenerKind]) -> EventLoopFuture<Void> {
-        if listeners.contains(.socket) { socket.take()?.file.remove() }
+        if listeners.contains(.socket) { unixSocket.take()?.file.remove() }
         for listener in listeners { addresses[listener] = nil }
         let closing: [any Channel] = listeners.flatMap { channels.removeValue(forKey: $0) ?? [] }
         return EventLoopFuture.andAllComplete(closing.map { $0.close() }, on: eventLoop)
@@ -115,24 +115,24 @@ package final class GatewayServer {
             .childChannelOption(.allowRemoteHalfClosure, value: true)
             .childChannelOption(
                 .writeBufferWaterMark,
-                value: .init(low: gateway.limits.channelBufferBytes / 2, high: gateway.limits.channelBufferBytes)
+                value: .init(low: gateway.limits.channelWriteBufferBytes / 2, high: gateway.limits.channelWriteBufferBytes)
             )
             // The gateway reads a little from each client at a time, so that one client's backlog does not delay the others for long. The
             // event loop reports the socket as readable again while input is left.
             .childChannelOption(.maxMessagesPerRead, value: 1)
-            .childChannelOption(.recvAllocator, value: FixedSizeRecvByteBufferAllocator(capacity: Self.readByteCount))
+            .childChannelOption(.recvAllocator, value: FixedSizeRecvByteBufferAllocator(capacity: Self.bytesPerSocketRead))
             .childChannelInitializer { channel in
                 channel.eventLoop.makeCompletedFuture {
                     if let encryption {
                         try channel.pipeline.syncOperations.addHandler(Self.makeEncryptionDetector(encryption, gateways.current))
                     }
                     try channel.pipeline.syncOperations.addHandler(
-                        ClientHandler(gateway: gateways.current, listenerKind: listener, isOnlyHandler: encryption == nil))
+                        ClientHandler(gateway: gateways.current, listenerKind: listener, isOnlyChannelHandler: encryption == nil))
                 }
             }
     }
 
-    private static let readByteCount = 4096
+    private static let bytesPerSocketRead = 4096
 
     private static func makeEncryptionDetector(_ encryption: Encryption, _ gateway: Gateway) -> EncryptionDetector {
         EncryptionDetector(acceptsPlain: encryption.settings.acceptsPlain, makeHandler: encryption.handlerForClient) { channel in
@@ -159,7 +159,7 @@ package final class GatewayServer {
 }
 
 /// The error for a TCP port or Unix socket on which the gateway can't listen.
-package struct GatewayError: Error, CustomStringConvertible {
+package struct GatewayListenError: Error, CustomStringConvertible {
     package let description: String
 
     init(listener: String, cause: any Error) {

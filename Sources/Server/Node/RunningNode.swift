@@ -81,7 +81,7 @@ package final class RunningNode: Sendable {
         log.notice("serving clients on \(node.client), peers on \(node.peer)")
         if let sentinel = node.sentinel { log.notice("answering as a Sentinel on \(sentinel)") }
         if let socket = node.socket { log.notice("accepting clients at \(socket.path), mode \(socket.modeText)") }
-        if users.isUnconfigured { log.notice("no users are defined: \(AccessFiles.openText(node))") }
+        if users.hasNoConfiguredUsers { log.notice("no users are defined: \(AccessFiles.openText(node))") }
         settings = cluster.settings
         self.storage = storage
         self.log = log
@@ -111,7 +111,7 @@ package final class RunningNode: Sendable {
     /// Executes a command from this process, for any key of the cluster.
     package func execute(_ command: Command) async -> ServiceReply { await execute(LocalCommands.Request.command(command)) }
 
-    /// Executes an `EmbeddedRequest`.
+    /// Executes an `InProcessRequest`.
     package func execute(words: [[UInt8]]) async -> ServiceReply { await execute(.words(words)) }
 
     private func execute(_ request: LocalCommands.Request) async -> ServiceReply {

@@ -8,7 +8,7 @@ import Foundation
 /// that has lost its whole directory is not taken for a new one.
 package struct HeldReplicas: Sendable {
     private let directory: String
-    private let files: any StorageFileSystem = StorageEnvironment.operatingSystem().fileSystem
+    private let files: any StorageFileSystem = StorageEnvironment.onRealFileSystem().fileSystem
 
     private var parent: String { "\(directory)/\(ClusterDescription.mapName)" }
     package var folder: String { parent + "/held" }

@@ -10,10 +10,10 @@ package import DecreeStorage
 package struct RangeCheck {
     private let cluster: ClusterDescription
     /// The shards that belong on this node. The value is nil for a shard without files.
-    private let shards: [ShardID: StoredKeys?]
+    private let shards: [ShardID: StoredKeyLookup?]
     private let stretches: [ShardHistory.Stretch]
 
-    package init(_ cluster: ClusterDescription, shards: [ShardID: StoredKeys?]) {
+    package init(_ cluster: ClusterDescription, shards: [ShardID: StoredKeyLookup?]) {
         self.cluster = cluster
         self.shards = shards
         stretches = cluster.history.stretches
@@ -24,8 +24,8 @@ package struct RangeCheck {
         var warnings: [String] = []
         for shard in cluster.shards {
             guard let stored = shards[shard.id] ?? nil else { continue }
-            if let text = contradiction(of: shard, stored.transfers) { throw StorageError(.foreign, text) }
-            let isAwaiting = shard.source != nil && stored.transfers.incoming == nil
+            if let text = contradiction(of: shard, stored.keyTransfers) { throw StorageError(.foreign, text) }
+            let isAwaiting = shard.source != nil && stored.keyTransfers.incoming == nil
             if let text = try isAwaiting ? keyBeforeSplit(of: shard, stored) : keyOutOfRange(of: shard, stored) { warnings.append(text) }
         }
         return warnings
@@ -34,7 +34,7 @@ package struct RangeCheck {
     /// For a new cluster. A node of a running one may have an older map, and learns of the other shards later.
     package func requireAllReceivers() throws(StorageError) {
         for shard in cluster.shards {
-            guard let keys = (shards[shard.id] ?? nil)?.transfers.handedOverPart(of: shard) else { continue }
+            guard let keys = (shards[shard.id] ?? nil)?.keyTransfers.rangeAlreadyHandedOver(of: shard) else { continue }
             let text = KeyRange.text(from: keys.lower, to: keys.upper)
             throw StorageError(.foreign, "\(shard.name) has given the keys '\(text)' to another shard: restore the backup of all shards")
         }
@@ -48,7 +48,7 @@ package struct RangeCheck {
             }
             guard let receiver = cluster.shards.first(where: { $0.id.rawValue == transfer.receiver }) else { continue }
             if !hasOwned(transfer.keys, shard, transfers) {
-                let isOpenForIt = (shards[receiver.id] ?? nil)?.transfers.incoming?.attempt == transfer.attempt
+                let isOpenForIt = (shards[receiver.id] ?? nil)?.keyTransfers.incoming?.attempt == transfer.attempt
                 guard receiver.source == shard.id || isOpenForIt else { continue }
                 return
                     "release 0.2.0 has split \(receiver.name) off \(shard.name), which did not have its keys: see \"Splits out of order\" in docs/upgrading.md"
@@ -92,26 +92,26 @@ package struct RangeCheck {
             "a split has given \(shard.name) the keys '\(text)', and the cluster file says '\(shard.keys.text)': write its former range again"
     }
 
-    private func keyOutOfRange(of shard: ShardDescription, _ stored: StoredKeys) throws(StorageError) -> String? {
-        var hidden = stored.transfers.servedRanges
+    private func keyOutOfRange(of shard: ShardDescription, _ stored: StoredKeyLookup) throws(StorageError) -> String? {
+        var hidden = stored.keyTransfers.servedRanges
         for stretch in stretches where stretch.holders.contains(shard.id) {
             hidden = hidden.flatMap { $0.subtracting(KeyBounds(stretch.keys)) }
         }
-        var found = try stored.key(in: hidden)
-        if found == nil { found = try stored.loggedKey(in: hidden) }
+        var found = try stored.anyTableKey(in: hidden)
+        if found == nil { found = try stored.anyUnappliedLogKey(in: hidden) }
         guard let key = found else { return nil }
         let owner = cluster.ordinal(owning: key).map { cluster.shards[$0] }
         let fact =
             "\(shard.name) has the key \(KeyText.quoted(Database.name(of: key))), which the cluster file gives to \(owner?.name ?? "no shard")"
-        if stored.transfers.incoming == nil, try mayShareKeys(shard, stored, with: owner, in: hidden) {
+        if stored.keyTransfers.incoming == nil, try mayShareKeys(shard, stored, with: owner, in: hidden) {
             return "\(fact): clients do not find it"
         }
         let split = owner.map { ", or write from: \(shard.name) for \($0.name)" } ?? ""
         throw StorageError(.foreign, "\(fact): give \(shard.name) its former range again\(split)")
     }
 
-    private func keyBeforeSplit(of shard: ShardDescription, _ stored: StoredKeys) throws(StorageError) -> String? {
-        guard let key = try stored.key(in: [.all]) else { return nil }
+    private func keyBeforeSplit(of shard: ShardDescription, _ stored: StoredKeyLookup) throws(StorageError) -> String? {
+        guard let key = try stored.anyTableKey(in: [.all]) else { return nil }
         let fact =
             "\(shard.name) has keys of its own, such as \(KeyText.quoted(Database.name(of: key))), so it can't get any from another shard"
         guard try hasNoKeys(shard.source, in: [KeyBounds(shard.keys)]) else {
@@ -122,18 +122,18 @@ package struct RangeCheck {
 
     /// Whether no boundary between the two would show all their keys, as far as this node can tell.
     private func mayShareKeys(
-        _ shard: ShardDescription, _ stored: StoredKeys, with owner: ShardDescription?, in ranges: [KeyBounds]
+        _ shard: ShardDescription, _ stored: StoredKeyLookup, with owner: ShardDescription?, in ranges: [KeyBounds]
     ) throws(StorageError) -> Bool {
         guard let owner, let files = shards[owner.id] else { return true }
-        guard let other = files, try other.key(in: ranges) != nil else { return false }
+        guard let other = files, try other.anyTableKey(in: ranges) != nil else { return false }
         let (lower, upper) = shard.keys.lower.precedes(owner.keys.lower) ? (stored, other) : (other, stored)
-        guard let first = try upper.key(in: [.all]) else { return false }
-        return try lower.key(in: [KeyBounds(lower: first, upper: nil)]) != nil
+        guard let first = try upper.anyTableKey(in: [.all]) else { return false }
+        return try lower.anyTableKey(in: [KeyBounds(lower: first, upper: nil)]) != nil
     }
 
     /// False also if the shard is not here.
     private func hasNoKeys(_ id: ShardID?, in ranges: [KeyBounds]) throws(StorageError) -> Bool {
         guard let id, let files = shards[id] else { return false }
-        return try files?.key(in: ranges) == nil
+        return try files?.anyTableKey(in: ranges) == nil
     }
 }

@@ -15,7 +15,7 @@ package protocol CommandService: AnyObject {
     func execute(inOrder commands: [PipelinedCommand], connection: ConnectionID)
     /// Checks whether this node holds a lease that lets it read the key's shard locally, and stores the result in `checked`. Does nothing
     /// if `checked` already holds the result for that shard. Sets `checked` to nil if no shard owns the key.
-    func checkLease(of key: Key, _ checked: inout CheckedLease?)
+    func checkReadLease(of key: Key, _ checked: inout CachedLeaseCheck?)
     /// Answers a short read-only script or transaction synchronously, and also returns its shard's index in the cluster's list of shards.
     /// Returns nil if it has to take the normal, asynchronous path (see `CommandExecutor`).
     func answerInline(_ procedure: Procedure) -> (outcome: Outcome, shard: Int)?
@@ -23,20 +23,20 @@ package protocol CommandService: AnyObject {
     func administer(_ request: AdministrationRequest, completion: @escaping (AdministrationReply) -> Void)
     /// Returns the address at which the named node accepts clients, or nil if the cluster has no such node.
     func clientAddress(ofNode name: String) -> Address?
-    func placement(of keys: [Key]) -> KeyPlacement
+    func shardPlacement(of keys: [Key]) -> KeyPlacement
     var transactionCounts: TransactionCounts { get }
     /// The commands that are waiting in this event loop's coordinator and shards, for `DECREE WAITS`.
-    var waits: [Wait] { get }
+    var waitingCommands: [WaitingCommand] { get }
     /// Returns a feature level that the key's shard is known to have reached, or 0 if this node knows none. If `key` is nil, it returns the
     /// level of the first shard.
     func featureLevel(of key: [UInt8]?) -> UInt16
     /// Whether this node is known to keep its own copy of the data of the key's shard.
-    func hasTable(for key: [UInt8]) -> Bool
+    func hasLocalTable(for key: [UInt8]) -> Bool
     var shardCount: Int { get }
     /// The minimum, over all shards, of how many nodes besides the leader have a write on disk once it is acknowledged.
-    var guaranteedReplicaCount: Int { get }
+    var followersWithEachWriteMin: Int { get }
     /// Sets whether the shards report their changed keys to this node, for client-side caching and keyspace notifications.
-    func reportChanges(_ isWanted: Bool)
+    func setKeyChangeReporting(_ isWanted: Bool)
     /// A JSON document that describes the node, its replicas and its peers, as the node sees them.
     func statusJSON(completion: @escaping (String) -> Void)
     /// The fields of `INFO` as name and value, in order, by section.
@@ -46,31 +46,33 @@ package protocol CommandService: AnyObject {
 }
 
 extension CommandService {
-    package func checkLease(of key: Key, _ checked: inout CheckedLease?) {}
+    package func checkReadLease(of key: Key, _ checked: inout CachedLeaseCheck?) {}
     package func answerInline(_ procedure: Procedure) -> (outcome: Outcome, shard: Int)? { nil }
     package var transactionCounts: TransactionCounts { TransactionCounts() }
-    package var waits: [Wait] { [] }
+    package var waitingCommands: [WaitingCommand] { [] }
     package func resetStatistics() {}
     package func clientAddress(ofNode name: String) -> Address? { nil }
 
     /// Executes a request that comes from the node itself, and not from a client's connection.
     @discardableResult package func execute(_ request: ServiceRequest, completion: @escaping (ServiceReply) -> Void) -> Int? {
-        execute(request, connection: .node, completion: completion)
+        execute(request, connection: .nodeInternal, completion: completion)
     }
 
     /// Sends each command on its own, without batching. That keeps their order if none spans several shards, since each shard executes its
     /// commands in the order in which they were sent.
-    package func execute(inOrder commands: [PipelinedCommand], connection: ConnectionID) { executeEach(commands, connection: connection) }
+    package func execute(inOrder commands: [PipelinedCommand], connection: ConnectionID) {
+        executeWithoutBatching(commands, connection: connection)
+    }
 
-    func executeEach(_ commands: [PipelinedCommand], connection: ConnectionID) {
+    func executeWithoutBatching(_ commands: [PipelinedCommand], connection: ConnectionID) {
         for (command, completion) in commands { execute(.command(command), connection: connection, completion: completion) }
     }
 
     /// Whether the command is a read that involves at most one shard, and so needs no transaction coordinator.
-    package func isPlainRead(_ command: Command) -> Bool {
+    package func isSingleShardRead(_ command: Command) -> Bool {
         guard case .query = command else { return false }
         guard shardCount > 1, case .several(let keys) = command.keys else { return true }
-        return placement(of: keys) != .severalShards
+        return shardPlacement(of: keys) != .severalShards
     }
 }
 
@@ -79,27 +81,27 @@ package typealias PipelinedCommand = (command: Command, completion: (ServiceRepl
 package enum KeyPlacement: Hashable, Sendable {
     case oneShard
     case severalShards
-    case unowned(ServiceFailure)
+    case keyWithoutShard(ServiceFailure)
 }
 
 extension ServiceReply {
     /// The reply when a script or transaction has stopped, without any effect, because it needs a key of another shard. It is encoded as a
     /// `ProcedureReply`. The leading 0 is its number of attachments, such as Pub/Sub messages.
-    package static let needsOtherShard: ServiceReply = .outcome(.value([0] + Procedure.needsOtherShardReply))
+    package static let procedureNeedsOtherShard: ServiceReply = .outcome(.value([0] + Procedure.needsOtherShardReply))
 }
 
 package enum ServiceRequest: Hashable, Sendable {
     case command(Command)
     /// Runs a script or transaction across shards, after its first attempt in one shard has found that it needs another shard's key.
-    case needsOtherShard(Procedure)
+    case crossShardProcedure(Procedure)
     /// A read that this node's own replica answers, without asking the leader. The answer can be stale, up to a configured limit.
-    case localQuery(Query)
+    case localReplicaQuery(Query)
     /// A page of `SCAN` over all shards. The cursor is opaque and starts at 0.
     case scan(cursor: UInt64, count: Int, pattern: [UInt8]?, isLocal: Bool, kind: KeyKind? = nil, in: Database = .first)
     /// The number of keys in all shards.
-    case count(isLocal: Bool, in: Database = .first)
+    case totalKeyCount(isLocal: Bool, in: Database = .first)
     /// The statistics for `INFO keyspace`, summed over all shards. They come from this node's own replicas where it has any.
-    case keyCounts
+    case keyspaceStatistics
     /// A random key of any shard.
     case randomKey(isLocal: Bool, in: Database = .first)
 }

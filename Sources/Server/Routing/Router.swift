@@ -9,7 +9,7 @@ package import DecreeSharding
 /// The clocks and the timer with which a router delays, retries and times out commands.
 package struct RouterClock {
     /// While keys are being handed over from one shard to another, the delay before a refused request is sent again.
-    static let retryDelay: TimeSpan = .milliseconds(5)
+    static let keyHandOverRetryDelay: TimeSpan = .milliseconds(5)
 
     let now: () -> Instant
     /// Calls the closure after the given delay.
@@ -56,15 +56,15 @@ extension NodeDescriber {
 /// - `Administration`: the requests of operators.
 package final class Router: CommandService {
     private(set) var cluster: ClusterDescription
-    private var keyOwners: KeyOwners
-    private let routes: KeyRoutes
+    private var shardByKeyLookup: KeyOwners
+    private let keyRoutes: KeyRoutes
     /// The executor for the Paxos group that stores the cluster map, which lists the nodes and shards. That group owns no keys, so only
     /// operators' requests reach it.
-    package var mapGroupExecutor: (any CommandExecutor)?
+    package var clusterMapGroupExecutor: (any CommandExecutor)?
     private let clock: RouterClock
     /// Carries out the operators' requests that change this node, such as adding a replica. Nil if the node does not support them.
-    package weak var host: (any NodeHost)?
-    private var reportsChanges = false
+    package weak var nodeAdministrator: (any NodeAdministrator)?
+    private var reportsKeyChanges = false
     private let random: () -> UInt64
     private let nodeDescriber: any NodeDescriber
     /// Runs the commands whose keys lie in several shards. Nil until `enableCoordinator` is called.
@@ -73,92 +73,96 @@ package final class Router: CommandService {
     /// larger cluster, a flush is atomic only within each shard.
     private static let atomicFlushShardsMax: Int = 64
     /// How many shards `RANDOMKEY` tries before it answers nil.
-    private static let randomKeyDrawsMax: Int = 8
+    private static let randomKeyShardsTriedMax: Int = 8
 
     package init(
         cluster: ClusterDescription, shards: [any CommandExecutor], nodeDescriber: any NodeDescriber, random: @escaping () -> UInt64,
         clock: RouterClock
     ) {
         self.cluster = cluster
-        keyOwners = cluster.keyOwners
+        shardByKeyLookup = cluster.keyOwners
         self.nodeDescriber = nodeDescriber
         self.random = random
         self.clock = clock
-        routes = KeyRoutes(clock: clock)
-        switchMap(cluster, shards: shards)
+        keyRoutes = KeyRoutes(clock: clock)
+        switchClusterMap(cluster, shards: shards)
     }
 
     /// Switches to a new cluster map. `executors` has one executor for each shard in `next.shards`. Commands in flight keep their order.
-    package func switchMap(_ next: ClusterDescription, shards executors: [any CommandExecutor]) {
+    package func switchClusterMap(_ next: ClusterDescription, shards executors: [any CommandExecutor]) {
         invariant(next.shards.count == executors.count && !executors.isEmpty, "every shard of the cluster has an executor")
-        if reportsChanges {
-            for (shard, executor) in zip(next.shards, executors) where routes.shards[shard.id] == nil { executor.reportChanges(true) }
-            for shard in next.removedShards { routes.shards[shard.id]?.reportChanges(false) }
+        if reportsKeyChanges {
+            for (shard, executor) in zip(next.shards, executors) where keyRoutes.executorByShardID[shard.id] == nil {
+                executor.setKeyChangeReporting(true)
+            }
+            for shard in next.removedShards { keyRoutes.executorByShardID[shard.id]?.setKeyChangeReporting(false) }
         }
         cluster = next
-        keyOwners = next.keyOwners
-        routes.switchMap(next, executors: executors, timeMax: handOverWaitMax)
-        guaranteedReplicaCount = (next.shards.map { next.nodes(of: $0).count }.min() ?? 1) / 2
+        shardByKeyLookup = next.keyOwners
+        keyRoutes.switchClusterMap(next, executors: executors, keyHandOverTimeout: keyHandOverTimeout)
+        followersWithEachWriteMin = (next.shards.map { next.nodes(of: $0).count }.min() ?? 1) / 2
     }
 
     /// The executors to which commands are sent. First comes one for each shard, in the order of `cluster.shards`, and then one for each
     /// key range that a merge adds to a shard.
-    private var laneExecutors: [any CommandExecutor] { routes.laneExecutors }
+    private var keyRangeExecutors: [any CommandExecutor] { keyRoutes.keyRangeExecutors }
 
-    private func laneIndex(of key: Key, isLocal: Bool = false) -> Int? {
-        keyOwners.ordinal(of: key).map { routes.laneIndex(of: key, ordinal: $0, isLocal: isLocal) }
+    private func executorIndex(of key: Key, isLocal: Bool = false) -> Int? {
+        shardByKeyLookup.ordinal(of: key).map { keyRoutes.executorIndex(of: key, ownerOrdinal: $0, isLocal: isLocal) }
     }
 
     /// Creates the coordinator, so that commands with keys in several shards can run atomically.
     package func enableCoordinator(with port: any CrossShardPort) {
-        coordinator = Coordinator(self, port: port, clock: clock, identity: random())
+        coordinator = Coordinator(self, commandRunner: port, clock: clock, coordinatorID: random())
     }
 
-    package var transactionCounts: TransactionCounts { coordinator?.counts ?? TransactionCounts() }
+    package var transactionCounts: TransactionCounts { coordinator?.transactionCounts ?? TransactionCounts() }
 
-    package var waits: [Wait] {
-        let inShards: [Wait] = cluster.shards.flatMap { shard in
-            (routes.shards[shard.id]?.waits ?? []).map { wait in
-                var named: Wait = wait
-                named.shard = shard.name
+    package var waitingCommands: [WaitingCommand] {
+        let inShards: [WaitingCommand] = cluster.shards.flatMap { shard in
+            (keyRoutes.executorByShardID[shard.id]?.waitingCommands ?? []).map { wait in
+                var named: WaitingCommand = wait
+                named.shardName = shard.name
                 return named
             }
         }
-        return (coordinator?.waits ?? []) + inShards
+        return (coordinator?.waitingCommands ?? []) + inShards
     }
 
-    func layout() -> ShardLayout { ShardLayout(cluster, routes: routes.routes) }
+    func currentShardLayout() -> ShardLayout { ShardLayout(cluster, routes: keyRoutes.routes) }
 
     /// The longest time that a command waits while a split or a merge hands its keys over to another shard.
-    var handOverWaitMax: TimeSpan { cluster.settings.requestTimeout / 2 }
+    var keyHandOverTimeout: TimeSpan { cluster.settings.requestTimeout / 2 }
 
     /// Sends test reads to the named shards. `completion` gets the names of those whose keys could not be read within `timeout`.
-    package func probe(shards names: Set<String>, within timeout: TimeSpan, completion: @escaping ([String]) -> Void) {
+    package func findUnreadableShards(shards names: Set<String>, within timeout: TimeSpan, completion: @escaping ([String]) -> Void) {
         let shards: [ShardDescription] = cluster.shards.filter { names.contains($0.name) }
-        routes.probe(Set(shards.map(\.id)), within: timeout, clock) { ids in completion(shards.filter { ids.contains($0.id) }.map(\.name)) }
+        keyRoutes.findUnreadableShards(Set(shards.map(\.id)), within: timeout, clock) { ids in
+            completion(shards.filter { ids.contains($0.id) }.map(\.name))
+        }
     }
 
     /// For each shard that may still be waiting to receive its keys, the shard that sends them, both by name. Such a shard can have a
     /// leader and yet serve no keys, so only `findUnreadableShards` shows whether it is available.
-    package var awaitedSources: [String: String] {
-        routes.awaitedSources.reduce(into: [:]) { names, pair in
+    package var sourceByShardAwaitingKeys: [String: String] {
+        keyRoutes.sourceByShardAwaitingKeys.reduce(into: [:]) { names, pair in
             if let owner = cluster.history[pair.key] { names[owner.name] = cluster.history[pair.value]?.name }
         }
     }
 
     /// Returns the executor that always sends to this very shard, even while a split or a merge has its keys served by another one.
-    package func directExecutor(_ id: ShardID) -> (any CommandExecutor)? { routes.shards[id] }
+    package func nonRedirectingExecutor(_ id: ShardID) -> (any CommandExecutor)? { keyRoutes.executorByShardID[id] }
 
     /// Returns the Paxos group at this index. Indexes below `shardCount` are the shards, and `shardCount` is the group that stores the
     /// cluster map.
-    package func group(_ ordinal: Int) -> ShardDescription { ordinal < shardCount ? cluster.shards[ordinal] : cluster.map }
+    package func paxosGroup(_ ordinal: Int) -> ShardDescription { ordinal < shardCount ? cluster.shards[ordinal] : cluster.map }
 
     func ordinal(ofGroup name: String) -> Int? {
-        mapGroupExecutor != nil && name == ClusterDescription.mapName ? shardCount : cluster.shards.firstIndex { $0.name == name }
+        clusterMapGroupExecutor != nil && name == ClusterDescription.mapName ? shardCount : cluster.shards.firstIndex { $0.name == name }
     }
 
     func executor(ofGroup ordinal: Int) -> any CommandExecutor {
-        (ordinal == shardCount ? mapGroupExecutor : nil) ?? laneExecutors[ordinal]
+        (ordinal == shardCount ? clusterMapGroupExecutor : nil) ?? keyRangeExecutors[ordinal]
     }
 
     @discardableResult package func execute(
@@ -166,76 +170,85 @@ package final class Router: CommandService {
     ) -> Int? {
         switch request {
         case .command(let command): return route(command, isLocal: false, connection, completion: completion)
-        case .needsOtherShard(let procedure):
-            coordinate(.mutation(.procedure(procedure)), connection, completion) { completion(.failed(.needsOtherShardBelowLevel)) }
-        case .localQuery(let query): return route(.query(query), isLocal: true, connection, completion: completion)
-        case .scan(let cursor, let count, let pattern, let isLocal, let kind, let database):
-            func read(_ step: ScanStep, count: Int, completion: @escaping (ServiceReply) -> Void) {
-                let query: Query = .scan(after: step.afterRowID, count: count, pattern: pattern, kind: kind, in: database)
-                execute(.query(query), at: step.ordinal, isLocal: isLocal, connection: connection, completion: completion)
+        case .crossShardProcedure(let procedure):
+            executeAtCoordinator(.mutation(.procedure(procedure)), connection, completion) {
+                completion(.failed(.crossShardScriptUnsupported))
             }
-            ScanPage(count: count, begunAt: clock.now(), now: clock.now, cluster: { self.cluster }, read: read, completion: completion)
-                .fill(from: cursor)
-        case .count(let isLocal, let database):
+        case .localReplicaQuery(let query): return route(.query(query), isLocal: true, connection, completion: completion)
+        case .scan(let cursor, let count, let pattern, let isLocal, let kind, let database):
+            func read(_ step: ScanPosition, count: Int, completion: @escaping (ServiceReply) -> Void) {
+                let query: Query = .scan(after: step.afterRowID, count: count, pattern: pattern, kind: kind, in: database)
+                executeInShard(.query(query), at: step.shardOrdinal, isLocal: isLocal, connection: connection, completion: completion)
+            }
+            ScanPageReader(
+                requestedKeyCount: count, begunAt: clock.now(), now: clock.now, cluster: { self.cluster }, scanShard: read,
+                completion: completion
+            )
+            .fillPage(from: cursor)
+        case .totalKeyCount(let isLocal, let database):
             countKeysPerShard(isLocal: isLocal, in: database, connection, failure: completion) {
                 completion(.outcome(.integer($0.reduce(0, &+))))
             }
-        case .keyCounts: gatherKeyCounts(completion: completion)
+        case .keyspaceStatistics: sumKeyspaceStatistics(completion: completion)
         case .randomKey(let isLocal, let database): drawRandomKey(isLocal: isLocal, in: database, completion: completion)
         }
         return nil
     }
 
     package func execute(inOrder commands: [PipelinedCommand], connection: ConnectionID) {
-        guard commands.count > 1, let coordinator else { return executeEach(commands, connection: connection) }
-        PipelineRun(commands, of: connection, self, coordinator).advance()
+        guard commands.count > 1, let coordinator else { return executeWithoutBatching(commands, connection: connection) }
+        CrossShardPipeline(commands, of: connection, self, coordinator).startReadyCommands()
     }
 
-    package func placement(of keys: [Key]) -> KeyPlacement {
+    package func shardPlacement(of keys: [Key]) -> KeyPlacement {
         var first: Int? = nil
         var placement: KeyPlacement = .oneShard
         for key in keys {
-            guard let lane = laneIndex(of: key) else { return .unowned(noShardFailure(key)) }
+            guard let lane = executorIndex(of: key) else { return .keyWithoutShard(noShardFailure(key)) }
             if lane != first ?? lane { placement = .severalShards }
             first = lane
         }
         // A `SORT` pattern appears in `keys` as the lowest and the highest key that it can match, so also check the shards between those
         // two. Ordinary keys can be mistaken for such a pair, but a needless `severalShards` only costs time.
-        let isDivided: Bool = keys.count > 2 && KeyPattern.bounds(shardBounds, beyond: keys).contains { laneIndex(of: $0) != first }
+        let isDivided: Bool =
+            keys.count > 2 && KeyPattern.bounds(shardBoundaryKeys, beyond: keys).contains { executorIndex(of: $0) != first }
         return isDivided ? .severalShards : placement
     }
 
-    private var shardBounds: [Key] { cluster.shards.map(\.keys.lower) + cluster.shards.compactMap(\.keys.upper) }
+    private var shardBoundaryKeys: [Key] { cluster.shards.map(\.keys.lower) + cluster.shards.compactMap(\.keys.upper) }
 
     package func featureLevel(of key: [UInt8]?) -> UInt16 {
-        guard let key else { return laneExecutors[0].featureLevel }
-        return laneIndex(of: key).map { laneExecutors[$0].featureLevel } ?? 0
+        guard let key else { return keyRangeExecutors[0].featureLevel }
+        return executorIndex(of: key).map { keyRangeExecutors[$0].featureLevel } ?? 0
     }
 
-    package func hasTable(for key: [UInt8]) -> Bool { laneIndex(of: key).map { laneExecutors[$0].hasTable } ?? false }
+    package func hasLocalTable(for key: [UInt8]) -> Bool { executorIndex(of: key).map { keyRangeExecutors[$0].hasLocalTable } ?? false }
 
-    package func checkLease(of key: Key, _ checked: inout CheckedLease?) {
-        guard let ordinal = keyOwners.ordinal(of: key) else { return checked = nil }
-        let lane: Int = routes.laneIndex(of: key, ordinal: ordinal)
-        if checked?.lane != lane { checked = CheckedLease(lane: lane, shard: ordinal, table: laneExecutors[lane].leasedTable()) }
+    package func checkReadLease(of key: Key, _ checked: inout CachedLeaseCheck?) {
+        guard let ordinal = shardByKeyLookup.ordinal(of: key) else { return checked = nil }
+        let lane: Int = keyRoutes.executorIndex(of: key, ownerOrdinal: ordinal)
+        if checked?.routerExecutorIndex != lane {
+            checked = CachedLeaseCheck(
+                routerExecutorIndex: lane, shardOrdinal: ordinal, readableTable: keyRangeExecutors[lane].tableForLeaseReads())
+        }
     }
 
     package func answerInline(_ procedure: Procedure) -> (outcome: Outcome, shard: Int)? {
-        guard let key = procedure.keys.first, procedure.keys.count == 1 || placement(of: procedure.keys) == .oneShard,
-            let ordinal = keyOwners.ordinal(of: key)
+        guard let key = procedure.keys.first, procedure.keys.count == 1 || shardPlacement(of: procedure.keys) == .oneShard,
+            let ordinal = shardByKeyLookup.ordinal(of: key)
         else { return nil }
-        return laneExecutors[routes.laneIndex(of: key, ordinal: ordinal)].answerInline(procedure).map { ($0, ordinal) }
+        return keyRangeExecutors[keyRoutes.executorIndex(of: key, ownerOrdinal: ordinal)].answerInline(procedure).map { ($0, ordinal) }
     }
 
     package var shardCount: Int { cluster.shards.count }
-    package private(set) var guaranteedReplicaCount = 0
+    package private(set) var followersWithEachWriteMin = 0
 
     package func statusJSON(completion: @escaping (String) -> Void) { nodeDescriber.statusJSON(completion: completion) }
 
-    package func reportChanges(_ isWanted: Bool) {
-        guard isWanted != reportsChanges else { return }
-        reportsChanges = isWanted
-        for shard in laneExecutors.prefix(shardCount) { shard.reportChanges(isWanted) }
+    package func setKeyChangeReporting(_ isWanted: Bool) {
+        guard isWanted != reportsKeyChanges else { return }
+        reportsKeyChanges = isWanted
+        for shard in keyRangeExecutors.prefix(shardCount) { shard.setKeyChangeReporting(isWanted) }
     }
 
     package func info(completion: @escaping ([(section: String, fields: [(String, String)])]) -> Void) {
@@ -248,25 +261,25 @@ package final class Router: CommandService {
     {
         switch command.keys {
         case .one(let key):
-            guard let ordinal = keyOwners.ordinal(of: key) else {
+            guard let ordinal = shardByKeyLookup.ordinal(of: key) else {
                 completion(.failed(noShardFailure(key)))
                 return nil
             }
-            laneExecutors[routes.laneIndex(of: key, ordinal: ordinal, isLocal: isLocal)].execute(
+            keyRangeExecutors[keyRoutes.executorIndex(of: key, ownerOrdinal: ordinal, isLocal: isLocal)].execute(
                 command, isLocal: isLocal, connection: connection, completion: completion)
             return ordinal
         case .several(var keys):
-            for key in command.patternKeys(among: shardBounds) { keys.append(key) }
+            for key in command.patternKeys(among: shardBoundaryKeys) { keys.append(key) }
             return route(command, keys: keys, isLocal: isLocal, connection, completion: completion)
         case .none:
             if case .mutation(let mutation) = command, mutation.isClusterWide {
                 executeClusterWide(mutation, connection, completion: completion)
-            } else if shardCount > 1, command.flushesInTransaction {
-                coordinate(command, connection, completion) { completion(.failed(.allKeysBelowLevel)) }
+            } else if shardCount > 1, command.isTransactionOnAllKeys {
+                executeAtCoordinator(command, connection, completion) { completion(.failed(.allKeysTransactionUnsupported)) }
             } else {
                 // Other commands without keys, such as `SCAN`, normally have their own `ServiceRequest` case. If one still gets here, send
                 // it to the first shard.
-                execute(command, at: 0, isLocal: isLocal, connection: connection, completion: completion)
+                executeInShard(command, at: 0, isLocal: isLocal, connection: connection, completion: completion)
             }
         }
         return nil
@@ -275,7 +288,8 @@ package final class Router: CommandService {
     private func executeClusterWide(_ mutation: Mutation, _ connection: ConnectionID, completion: @escaping (ServiceReply) -> Void) {
         let inEachShard: (@escaping (ServiceReply) -> Void) -> Void = { [self] done in
             ClusterWideChange(
-                mutation, cluster: cluster, timeMax: handOverWaitMax, clock: clock, executor: routes.shardExecutor, completion: done
+                mutation, cluster: cluster, timeMax: keyHandOverTimeout, clock: clock, executorForShard: keyRoutes.shardExecutor,
+                completion: done
             )
             .begin()
         }
@@ -284,15 +298,15 @@ package final class Router: CommandService {
             return coordinator.changeLibraries(change, of: connection, by: inEachShard, completion: completion)
         }
         guard shardCount <= Self.atomicFlushShardsMax else { return inEachShard(completion) }
-        coordinate(.mutation(mutation), connection, completion) { inEachShard(completion) }
+        executeAtCoordinator(.mutation(mutation), connection, completion) { inEachShard(completion) }
     }
 
-    private func coordinate(
+    private func executeAtCoordinator(
         _ command: Command, _ connection: ConnectionID, _ completion: @escaping (ServiceReply) -> Void, orBelowLevel: @escaping () -> Void
     ) {
         guard let coordinator else { return orBelowLevel() }
         coordinator.execute(command, of: connection) { reply in
-            if reply == .belowTransactionLevel { orBelowLevel() } else { completion(reply) }
+            if reply == .crossShardUnsupported { orBelowLevel() } else { completion(reply) }
         }
     }
 
@@ -302,18 +316,18 @@ package final class Router: CommandService {
         var ordinals: [Int] = []
         ordinals.reserveCapacity(keys.count)
         for key in keys {
-            guard let lane = laneIndex(of: key, isLocal: isLocal) else {
+            guard let lane = executorIndex(of: key, isLocal: isLocal) else {
                 completion(.failed(noShardFailure(key)))
                 return nil
             }
             ordinals.append(lane)
         }
-        if shardCount > 1, command.flushesInTransaction {
-            coordinate(command, connection, completion) { completion(.failed(.allKeysBelowLevel)) }
+        if shardCount > 1, command.isTransactionOnAllKeys {
+            executeAtCoordinator(command, connection, completion) { completion(.failed(.allKeysTransactionUnsupported)) }
         } else if let other = ordinals.firstIndex(where: { $0 != ordinals[0] }) {
             executeAcrossShards(command, keys, ordinals, other: other, isLocal: isLocal, connection, completion: completion)
         } else {
-            execute(command, at: ordinals.first ?? 0, isLocal: isLocal, connection: connection, completion: completion)
+            executeInShard(command, at: ordinals.first ?? 0, isLocal: isLocal, connection: connection, completion: completion)
             return ordinals.first.flatMap { $0 < shardCount ? $0 : nil }
         }
         return nil
@@ -327,54 +341,61 @@ package final class Router: CommandService {
     ) {
         if case .query(.script) = command { return completion(.outcome(ScriptRead.needsEntry)) }
         let cluster: ClusterDescription = cluster
-        let executors: [any CommandExecutor] = laneExecutors
-        if let wait = FanOutWait(command, ordinals: ordinals) { return wait.execute(at: executors, clock: clock, completion: completion) }
+        let executors: [any CommandExecutor] = keyRangeExecutors
+        if let wait = MultiShardBlockingWait(command, ordinals: ordinals) {
+            return wait.execute(at: executors, clock: clock, completion: completion)
+        }
         let split: () -> FanOutCommand? = { FanOutCommand(command, keys: keys, ordinals: ordinals) }
         // Two kinds of read need no transaction, and are split by shard: `WATCH`, which need not begin at the same instant for all keys,
         // and a read after `READONLY`, which promises no consistency across shards.
         let isWatch: Bool = if case .query(.modifiedSlots) = command { true } else { false }
         if isWatch || isLocal, let split = split() { return split.execute(at: executors, isLocal: isLocal, completion: completion) }
-        coordinate(command, connection, completion) {
+        executeAtCoordinator(command, connection, completion) {
             if let split = split() { return split.execute(at: executors, isLocal: false, completion: completion) }
-            completion(.failed(.crossShardBelowLevel(keys[0], keys[other], in: cluster)))
+            completion(.failed(.crossShardUnsupported(keys[0], keys[other], in: cluster)))
         }
     }
 
-    private func execute(
-        _ command: Command, at ordinal: Int, isLocal: Bool, connection: ConnectionID = .node, completion: @escaping (ServiceReply) -> Void
+    private func executeInShard(
+        _ command: Command, at ordinal: Int, isLocal: Bool, connection: ConnectionID = .nodeInternal,
+        completion: @escaping (ServiceReply) -> Void
     ) {
-        let executor = laneExecutors[ordinal]
+        let executor = keyRangeExecutors[ordinal]
         if case .mutation(.procedure(let procedure)) = command {
             return executeProcedure(command, naming: procedure.keys, at: ordinal, connection, completion: completion)
         }
         guard command.concernsAllKeys else {
             return executor.execute(command, isLocal: isLocal, connection: connection, completion: completion)
         }
-        guard isLocal else { return execute(onAllKeys: command, at: ordinal, isLocal: false, connection, completion: completion) }
+        guard isLocal else {
+            return executeInWholeShard(onAllKeys: command, at: ordinal, isLocal: false, connection, completion: completion)
+        }
         // During a merge, there is a moment when neither of this node's replicas of the two shards lists the moving keys. So a read from
         // the local replicas first waits until one of them serves those keys.
         let shard: ShardID = cluster.shards[ordinal].id
-        routes.locateMergedKeys(of: ordinal) { [self] failure in
+        keyRoutes.awaitMergingKeysLocally(ofShard: ordinal) { [self] failure in
             guard failure == nil, let ordinal = cluster.shards.firstIndex(where: { $0.id == shard }) else {
                 return completion(failure ?? .keysElsewhere)
             }
-            execute(onAllKeys: command, at: ordinal, isLocal: true, connection, completion: completion)
+            executeInWholeShard(onAllKeys: command, at: ordinal, isLocal: true, connection, completion: completion)
         }
     }
 
     /// Executes a command that covers all keys of a shard, such as `SCAN` or `DBSIZE`. It then asks the shard whether keys have moved to a
     /// new shard that this node does not know yet. If so, the command has missed those keys, and fails.
-    private func execute(
+    private func executeInWholeShard(
         onAllKeys command: Command, at ordinal: Int, isLocal: Bool, _ connection: ConnectionID, completion: @escaping (ServiceReply) -> Void
     ) {
-        let executor: any CommandExecutor = laneExecutors[ordinal]
+        let executor: any CommandExecutor = keyRangeExecutors[ordinal]
         executor.execute(command, isLocal: isLocal, connection: connection) { [shard = cluster.shards[ordinal]] reply in
             if case .outcome(.page(next: 1..., _)) = reply { return completion(reply) }
             guard case .outcome = reply, !reply.isDefiniteFailure else { return completion(reply) }
             let hasWritten = if case .mutation = command { true } else { false }
             executor.execute(.query(.transfers), isLocal: isLocal) { answer in
-                guard let transfers = answer.transfers else { return completion(hasWritten ? .failed(.partlyApplied) : answer) }
-                completion(transfers.handedOverPart(of: shard) != nil ? .failed(.outdatedMap(shard, hasWritten: hasWritten)) : reply)
+                guard let transfers = answer.decodedKeyTransfers else { return completion(hasWritten ? .failed(.partlyApplied) : answer) }
+                completion(
+                    transfers.rangeAlreadyHandedOver(of: shard) != nil ? .failed(.outdatedClusterMap(shard, hasWritten: hasWritten)) : reply
+                )
             }
         }
     }
@@ -385,16 +406,16 @@ package final class Router: CommandService {
     private func executeProcedure(
         _ script: Command, naming named: [Key], at ordinal: Int, _ connection: ConnectionID, completion: @escaping (ServiceReply) -> Void
     ) {
-        let executor = laneExecutors[ordinal]
+        let executor = keyRangeExecutors[ordinal]
         executor.execute(script, isLocal: false, connection: connection) {
             [hasMerges = cluster.history.hasMerges] reply in
             guard case .outcome(.failed(.keysElsewhere)) = reply else { return completion(reply) }
             // If the cluster has ever merged shards, its feature level is high enough for the coordinator to find any key. So leave the
             // command to the coordinator, without checking which keys have moved.
-            guard !hasMerges else { return completion(.needsOtherShard) }
+            guard !hasMerges else { return completion(.procedureNeedsOtherShard) }
             executor.execute(.query(.transfers), isLocal: false) { answer in
-                guard answer.transfers?.leavesInPlace(named) == true else { return completion(reply) }
-                completion(.needsOtherShard)
+                guard answer.decodedKeyTransfers?.keepsKeysInShard(named) == true else { return completion(reply) }
+                completion(.procedureNeedsOtherShard)
             }
         }
     }
@@ -403,12 +424,12 @@ package final class Router: CommandService {
 }
 
 extension Command {
-    fileprivate var flushesInTransaction: Bool { if case .mutation(.transaction) = self { concernsAllKeys } else { false } }
+    fileprivate var isTransactionOnAllKeys: Bool { if case .mutation(.transaction) = self { concernsAllKeys } else { false } }
 }
 
 extension ServiceFailure {
     static func noShard(_ key: Key, in cluster: ClusterDescription) -> ServiceFailure {
-        .noShard(cluster.textForUnowned(Database.name(of: key)))
+        .noShardForKey(cluster.textForUnowned(Database.name(of: key)))
     }
 }
 
@@ -417,9 +438,9 @@ extension Router {
     private typealias Completion = (ServiceReply) -> Void
 
     /// Adds up the `INFO keyspace` statistics of all shards. It reads this node's own replicas where it has any.
-    private func gatherKeyCounts(completion: @escaping Completion) {
-        gather(shardCount) {
-            laneExecutors[$0].execute(.query(.keyCounts), isLocal: true, completion: $1)
+    private func sumKeyspaceStatistics(completion: @escaping Completion) {
+        gatherReplies(shardCount) {
+            keyRangeExecutors[$0].execute(.query(.keyCounts), isLocal: true, completion: $1)
         } then: { replies in
             var sum = KeyCounts()
             for reply in replies {
@@ -433,12 +454,12 @@ extension Router {
     /// Picks a shard at random, weighted by its number of keys so that every key is equally likely, and asks it for a random key. A shard
     /// can turn out empty because its keys have just moved away. It is then added to `empty`, and another shard is picked.
     private func drawRandomKey(isLocal: Bool, in database: Database, empty: Set<ShardID> = [], completion: @escaping Completion) {
-        countKeysPerShard(isLocal: isLocal, in: database, .node, failure: completion) { [self] numbers in
+        countKeysPerShard(isLocal: isLocal, in: database, .nodeInternal, failure: completion) { [self] numbers in
             let weights: [Int64] = zip(cluster.shards, numbers).map { empty.contains($0.id) ? 0 : $1 }
             guard let ordinal = Self.weightedRandomIndex(from: weights, by: random()) else { return completion(.outcome(.value(nil))) }
             let tried: Set<ShardID> = empty.union([cluster.shards[ordinal].id])
-            laneExecutors[ordinal].execute(.query(.randomKey(seed: random(), in: database)), isLocal: isLocal) { [self] reply in
-                guard reply == .outcome(.value(nil)), tried.count < min(shardCount, Self.randomKeyDrawsMax) else {
+            keyRangeExecutors[ordinal].execute(.query(.randomKey(seed: random(), in: database)), isLocal: isLocal) { [self] reply in
+                guard reply == .outcome(.value(nil)), tried.count < min(shardCount, Self.randomKeyShardsTriedMax) else {
                     return completion(reply)
                 }
                 drawRandomKey(isLocal: isLocal, in: database, empty: tried, completion: completion)
@@ -461,8 +482,8 @@ extension Router {
                 return countKeysPerShard(isLocal: isLocal, in: database, connection, failure: failure, success: success)
             }
             guard let ordinals = stages.first else { return success(numbers) }
-            gather(ordinals.count) {
-                execute(.query(question), at: ordinals[$0], isLocal: isLocal, connection: connection, completion: $1)
+            gatherReplies(ordinals.count) {
+                executeInShard(.query(question), at: ordinals[$0], isLocal: isLocal, connection: connection, completion: $1)
             } then: { replies in
                 for (ordinal, reply) in zip(ordinals, replies) {
                     switch reply {
@@ -476,7 +497,7 @@ extension Router {
                 ask(stages.dropFirst())
             }
         }
-        ask(routes.stagesInMoveOrder(of: cluster, isLocal: isLocal)[...])
+        ask(keyRoutes.shardOrdinalsSourcesFirst(of: cluster, isLocal: isLocal)[...])
     }
 
     private static func weightedRandomIndex(from counts: [Int64], by random: UInt64) -> Int? {

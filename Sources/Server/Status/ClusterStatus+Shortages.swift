@@ -10,7 +10,7 @@ extension ClusterStatus {
             let short: [StatusDocument.Shard] = node.status?.shards.filter { $0.snapshotLacks != nil && names.contains($0.name) } ?? []
             let lacks: [StatusDocument.Shortage] = short.compactMap(\.snapshotLacks)
             guard let bytes = lacks.map(\.bytes).max(), let inodes = lacks.map(\.inodes).max() else { return nil }
-            return "\(node.name) needs \(DiskShortage(bytes: bytes, inodes: inodes)) on its disk to "
+            return "\(node.name) needs \(DiskShortage(missingBytes: bytes, missingInodes: inodes)) on its disk to "
                 + "\(short.allSatisfy { $0.fetching != nil } ? "receive" : "make") a snapshot of \(NameList.text(short.map(\.name)))"
         }
     }

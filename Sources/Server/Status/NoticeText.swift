@@ -5,32 +5,33 @@ package import DecreeSharding
 /// Texts for a node's log: a replica's elections, its group's bootstrapping and members, and problems with tables and snapshots.
 package enum NoticeText {
     private static func names(_ dispute: TableDispute, _ cluster: ClusterDescription) -> String {
-        dispute.tables.map { cluster.node($0.node)?.name ?? "\($0.node)" }.joined(separator: " AND ")
+        dispute.reportedHashes.map { cluster.node($0.node)?.name ?? "\($0.node)" }.joined(separator: " AND ")
     }
 
     package static func of(_ problem: ShardProblem, _ cluster: ClusterDescription) -> String {
         switch problem {
-        case .tableDiffers(let node, let slot):
+        case .tableDiffersFromQuorum(let node, let slot):
             """
             THE TABLE OF \(cluster.node(node)?.name ?? "\(node)") DIFFERS from those of a quorum at slot \(slot): it went wrong there, \
             takes itself out of service, and is rebuilt
             """
-        case .tablesDisputed(let dispute):
+        case .tablesDifferWithoutQuorum(let dispute):
             """
             THE TABLES OF \(names(dispute, cluster)) DIFFER at slot \(dispute.slot), and no majority has the same: nobody can tell \
             which is right; compare them with sqlite3, then run decree trust --node with the name of the node whose table is right
             """
-        case .snapshotContradicted(let slot, let isByQuorum):
+        case .snapshotDiffersFromPeers(let slot, let isByQuorum):
             isByQuorum
                 ? "a majority had other rows at slot \(slot) than this replica's table: it went wrong, and is made again"
                 : "others had other rows at slot \(slot) than this replica's table: nobody gets a snapshot of it"
-        case .tooOldForSnapshot(let node):
+        case .releaseTooOldForSnapshot(let node):
             """
             \(cluster.node(node)?.name ?? "\(node)") needs a snapshot, and its release can't read this one's: it gets one from a node of its \
             own release, or once it has been upgraded
             """
-        case .clockAhead(let lead): "the shard's time is \(ClusterStatus.effect(ofClockLead: lead)). \(ClusterStatus.clockAdvice)"
-        case .snapshotLacksSpace(let shortage): "the disk needs \(shortage) for a snapshot, which a backup or a replica waits for"
+        case .expiryClockAheadOfWallClocks(let lead):
+            "the shard's time is \(ClusterStatus.effect(ofClockLead: lead)). \(ClusterStatus.clockAdvice)"
+        case .noDiskSpaceForSnapshot(let shortage): "the disk needs \(shortage) for a snapshot, which a backup or a replica waits for"
         case .snapshotRefused(let slot, let text): "the snapshot at slot \(slot) was refused, another is fetched: \(text)"
         }
     }

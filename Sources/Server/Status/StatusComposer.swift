@@ -38,7 +38,7 @@ package struct StatusComposer {
             view.nodes = cluster.nodes(of: shard).map(name)
             view.reads = cluster.reads(of: shard).rawValue
             view.fileBytes = group.fileBytes
-            view.clockLeadMilliseconds = group.report?.clockLeadMilliseconds
+            view.clockLeadMilliseconds = group.report?.millisecondsAheadOfWallClock
             return view
         }
         var map = map ?? StatusDocument.Map()
@@ -57,49 +57,55 @@ package struct StatusComposer {
         StatusDocument.Shard(
             name: shard.name, keys: shard.keys.text, role: report.role.rawValue, leader: report.leader.map(name),
             preferredLeader: shard.preferredLeader.map(name),
-            promised: .init(round: report.promised.round, node: name(report.promised.node)), chosenUpTo: report.chosenUpTo.rawValue,
-            appliedUpTo: report.appliedUpTo.rawValue, lastSlot: report.lastSlot.rawValue,
+            promised: .init(round: report.promisedBallot.round, node: name(report.promisedBallot.node)),
+            chosenUpTo: report.chosenUpTo.rawValue,
+            appliedUpTo: report.appliedUpTo.rawValue, lastSlot: report.lastSlotInLog.rawValue,
             tableHash: report.tableHash.map { .init(slot: $0.slot.rawValue, hash: hexadecimal($0.value)) },
-            dispute: report.dispute.map { dispute in
-                .init(slot: dispute.slot.rawValue, tables: dispute.tables.map { .init(node: name($0.node), hash: hexadecimal($0.hash)) })
+            dispute: report.tableHashDispute.map { dispute in
+                .init(
+                    slot: dispute.slot.rawValue,
+                    tables: dispute.reportedHashes.map { .init(node: name($0.node), hash: hexadecimal($0.hash)) })
             },
-            incarnation: report.incarnation.description, boot: report.boot.count, configuration: report.configurationNumber,
-            voters: report.members.filter(\.isVoter).map { name($0.node) }, waitingFor: report.awaitedMembers.map(name),
-            holdsLease: report.holdsLease, isHandingOver: report.isHandingOver, isQuiescent: report.isQuiescent,
-            stalenessMilliseconds: report.staleness?.milliseconds,
+            incarnation: report.incarnation.description, boot: report.processBoot.count, configuration: report.configurationNumber,
+            voters: report.members.filter(\.isVoter).map { name($0.node) }, waitingFor: report.membersAwaitedForBootstrap.map(name),
+            holdsLease: report.holdsLeaderLease, isHandingOver: report.isHandingOverLeadership, isQuiescent: report.isQuiescent,
+            stalenessMilliseconds: report.tableStaleness?.milliseconds,
             members: report.members.map {
                 .init(node: name($0.node), incarnation: $0.incarnation.description, isVoter: $0.isVoter)
-            }, isConfigurationPending: report.isConfigurationPending, compactedUpTo: report.compactedUpTo.rawValue,
-            hasRoom: report.hasFreeSpace,
+            }, isConfigurationPending: report.isMemberChangePending, compactedUpTo: report.logCompactedUpTo.rawValue,
+            hasRoom: report.hasFreeDiskSpace,
             fetching: report.snapshotFetchProgress.map { progress in
                 .init(
-                    source: progress.source.map(name), slot: progress.slot.rawValue, storedBytes: progress.storedBytes,
-                    byteCount: progress.byteCount)
+                    source: progress.sourceNode.map(name), slot: progress.snapshotSlot.rawValue, storedBytes: progress.storedBytes,
+                    byteCount: progress.totalBytes)
             },
             snapshot: report.newestSnapshot.map {
-                .init(slot: $0.slot.rawValue, byteCount: $0.byteCount, hash: hexadecimal($0.hash))
+                .init(slot: $0.slot.rawValue, byteCount: $0.byteCount, hash: hexadecimal($0.fileHash))
             },
-            snapshotLacks: report.snapshotShortage.map { StatusDocument.Shortage(bytes: $0.bytes, inodes: $0.inodes) },
+            snapshotLacks: report.snapshotDiskShortage.map { StatusDocument.Shortage(bytes: $0.missingBytes, inodes: $0.missingInodes) },
             followers: report.peers.map { peer in
                 let acknowledged = min(peer.acknowledged, report.chosenUpTo)
                 return .init(
                     node: name(peer.node), acknowledgedUpTo: peer.acknowledged.rawValue, appliedUpTo: peer.appliedUpTo.rawValue,
                     lag: report.chosenUpTo.rawValue - acknowledged.rawValue)
-            }, featureLevel: report.level.rawValue, alpha: report.alpha, isDispensable: report.isDispensable,
-            olderCopy: report.olderCopyReporter.map { NoticeText.olderCopy(rememberedBy: $0, cluster) },
+            }, featureLevel: report.featureLevel.rawValue, alpha: report.paxosAlphaWindow, isDispensable: report.isRemovedFromGroup,
+            olderCopy: report.peerThatDetectedRollback.map { NoticeText.olderCopy(rememberedBy: $0, cluster) },
             keyMoves: report.keyMoves.isEmpty ? nil : report.keyMoves.map(keyMove), isWitness: report.incarnation.isWitness ? true : nil,
             undecidedCount: report.overdueTransactions.isEmpty ? nil : report.overdueTransactions.count,
             undecided: report.overdueTransactions.isEmpty ? nil : report.overdueTransactions.prefix(Self.transactionsMax).map(transaction),
             genesis: report.genesisChecksum == 0 ? nil : hexadecimal(report.genesisChecksum),
-            isConfigurationStored: report.isConfigurationStored, slowSyncMilliseconds: report.slowSyncTime.map { Int($0.milliseconds) },
-            unsyncedMilliseconds: report.ledgerStall.map { Int($0.milliseconds) },
-            tableStallMilliseconds: report.tableStall.map { Int($0.milliseconds) }, holdsReadLease: report.holdsReadLease,
+            isConfigurationStored: report.isMemberChangeDurable,
+            slowSyncMilliseconds: report.syncDurationIfDiskIsSlow.map { Int($0.milliseconds) },
+            unsyncedMilliseconds: report.ledgerStallDuration.map { Int($0.milliseconds) },
+            tableStallMilliseconds: report.tableStallDuration.map { Int($0.milliseconds) }, holdsReadLease: report.holdsReadLease,
             readLeaseHolders: report.readLeaseHolders.isEmpty ? nil : report.readLeaseHolders.map(name),
             forwardedReadCount: report.forwardedReadCount,
-            bootstrapObstacle: report.bootstrapBlocker.map { NoticeText.of($0, name: name) }, recentElections: report.unstableElectionCount,
-            timeoutFactor: report.timeoutFactor > 1 ? Int(report.timeoutFactor) : nil,
-            handoverDelaySeconds: report.handoverDelay.map { Int(($0.milliseconds / 1000).rounded(.up)) },
-            slowsWritesFor: report.slowsWritesFor.map(name), rangeWaitMilliseconds: report.keyRangeWaitTime.map { Int($0.milliseconds) })
+            bootstrapObstacle: report.bootstrapBlocker.map { NoticeText.of($0, name: name) },
+            recentElections: report.electionCountIfUnstable,
+            timeoutFactor: report.timeoutBackoffFactor > 1 ? Int(report.timeoutBackoffFactor) : nil,
+            handoverDelaySeconds: report.timeUntilLeaderHandover.map { Int(($0.milliseconds / 1000).rounded(.up)) },
+            slowsWritesFor: report.followerThrottlingWrites.map(name),
+            rangeWaitMilliseconds: report.timeWaitingToLearnKeyRange.map { Int($0.milliseconds) })
     }
 
     private static let transactionsMax: Int = 16
@@ -107,7 +113,7 @@ package struct StatusComposer {
     private func transaction(_ overdue: OverdueTransaction) -> StatusDocument.Transaction {
         StatusDocument.Transaction(
             id: overdue.transaction.id.description, participants: overdue.transaction.participants.map(\.shard),
-            waitingFor: overdue.awaitedShards,
+            waitingFor: overdue.unansweredShardNames,
             keys: overdue.transaction.locks.locks.prefix(4).map { $0.key.map { KeyText.quoted(Database.name(of: $0)) } ?? "all keys" },
             ageSeconds: Int(overdue.age.milliseconds / 1000))
     }

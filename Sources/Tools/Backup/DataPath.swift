@@ -33,7 +33,7 @@ package enum DataPath: Hashable {
 
     private static func directory(_ path: String) throws -> DataPath {
         let names = try FileLookup.names(in: path)
-        if names.contains(ClusterDescription.mapName) || RestoreMark.exists(in: path) { return .node(path) }
+        if names.contains(ClusterDescription.mapName) || UnfinishedRestoreMarker.exists(in: path) { return .node(path) }
         if names.contains(where: { $0 == FollowManifest.name || FollowManifest.isGeneration($0) }) { return .followed(path) }
         if names.contains(BackupManifest.name) { return .backup(path) }
         if ReplicaPaths.isReplica(path) { return .replica(path) }
@@ -54,15 +54,16 @@ package enum DataPath: Hashable {
         let isInReplica = manifest == nil && !isFollowed && ReplicaPaths.hasLedger(folder)
         if isInReplica, isPart(name, ofReplica: folder) { return .replica(folder) }
         try TarReader.refuseArchive(at: path)
-        let header = try FileHeader(path: path)
+        let header = try SQLiteFileHeader(path: path)
         switch header.kind {
         case .ledger: throw ExitFailure.usage("\(given) is a copy of a ledger, which only sqlite3 reads: name the directory of its node")
-        case .foreign: throw ExitFailure.inputOutput("\(given) is an SQLite file of another program: name a node's directory, or a backup")
+        case .nonDecreeDatabase:
+            throw ExitFailure.inputOutput("\(given) is an SQLite file of another program: name a node's directory, or a backup")
         case .unknown where !name.contains(".sqlite") && (manifest != nil || isFollowed || FileLookup.mayExist("\(folder)/LOCK")):
             throw ExitFailure.usage("\(given) is only a part of \(folder): name that directory")
         case .table, .unknown: break
         }
-        let hasFrames = try StorageEnvironment.operatingSystem().fileSystem.byteCount(of: path + "-wal") ?? 0 > 0
+        let hasFrames = try StorageEnvironment.onRealFileSystem().fileSystem.byteCount(of: path + "-wal") ?? 0 > 0
         if isFollowed || isInReplica || hasFrames || name.hasSuffix(".part") { return .tableWithoutLog(path) }
         if let shards = manifest?.shards, shards.count > 1, shards.contains(where: { $0.file == name }) {
             return .file(path, caveat: "\(given) has only one of the \(shards.count) shards of \(folder)")

@@ -47,7 +47,7 @@ final class ImportTarget {
     /// Accepts what the nodes accept.
     var parser: CommandParser {
         var limits = GatewayLimits()
-        limits.raiseToFit(cluster.settings)
+        limits.raiseToFitLargestValues(cluster.settings)
         return CommandParser(cluster.settings, limits, wallClockMicroseconds: { 0 }, random: { 0 })
     }
 

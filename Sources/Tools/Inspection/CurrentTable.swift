@@ -69,7 +69,7 @@ final class CurrentTable {
     var haveKeysMoved: Bool {
         guard copy == nil, let latest = try? StoredTable(path: original) else { return false }
         func stages(_ transfers: KeyTransfers) -> [KeyTransfer.Stage] { transfers.all.filter { !$0.isFirstRange }.map(\.stage) }
-        return stages(latest.transfers) != stages(progress.transfers)
+        return stages(latest.keyTransfers) != stages(progress.keyTransfers)
     }
 
     private var goal: Slot { tail.writes.last?.slot ?? Slot.none }
@@ -77,8 +77,8 @@ final class CurrentTable {
     private var isCurrent: Bool { isDecided && !hasUnfinishedCommand }
 
     private var hasUnfinishedCommand: Bool {
-        guard mayChange, let slot = progress.firstDeferredSlot else { return false }
-        return slot <= decidedAt ?? slot || progress.hasFlushedRows
+        guard mayChange, let slot = progress.oldestUnfinishedCommandSlot else { return false }
+        return slot <= decidedAt ?? slot || progress.hasUndeletedFlushedKeys
     }
 
     /// Whether the fate of a write has been unknown for `longestWait` already.
@@ -89,7 +89,7 @@ final class CurrentTable {
 
     private var mayChange: Bool {
         guard let key else { return true }
-        return (0..<Int64(Database.count)).compactMap { Database($0) }.contains { progress.mayChange($0.stored(key)) }
+        return (0..<Int64(Database.count)).compactMap { Database($0) }.contains { progress.unfinishedCommandsMayChange($0.stored(key)) }
     }
 
     // MARK: Catching up
@@ -135,8 +135,8 @@ final class CurrentTable {
     func finish(committing decided: [TransactionID: [PreparedSlot]]) throws {
         guard hasUnfinishedCommand || !decided.isEmpty || !progress.hasCurrentSchema else { return }
         try changeCopy { table in
-            loggedUpTo = try table.position().slot
-            try table.settleKeepingUndecided(committing: decided)
+            loggedUpTo = try table.appliedPosition().slot
+            try table.resolveAllButUndecided(committing: decided)
             commits = decided
             progress = try StoredTable(path: table.path)
         }
@@ -146,8 +146,8 @@ final class CurrentTable {
     private func replay(through end: Slot) throws {
         guard let replica, loggedUpTo < end else { return }
         try changeCopy { table in
-            let log = BackupLog(path: table.path + "-log", after: try table.position().slot, environment: Self.environment)
-            try replica.log.forEachPage(after: log.baseSlot) { (entries) throws(StorageError) in
+            let log = BackupLog(path: table.path + "-log", after: try table.appliedPosition().slot, environment: Self.environment)
+            try replica.log.forEachEntryBatch(after: log.slotBeforeFirstEntry) { (entries) throws(StorageError) in
                 let next: Slot = log.lastSlot.next
                 try log.append(entries.enumerated().prefix { $1.slot == next.advanced(by: $0) && $1.slot <= end }.map(\.element))
             }

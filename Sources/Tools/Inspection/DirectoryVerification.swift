@@ -11,16 +11,18 @@ package struct DirectoryVerification {
     /// One line for each item that was checked.
     package let lines: [String]
     private let replicaCount: Int
-    private let severities: [Finding.Severity]
+    private let severities: [VerificationFinding.Severity]
 
     /// `path` is the directory of a node, or of one replica in it. A stopped node can't start during the check.
     package init(of path: String, isReplica: Bool) throws(ExitFailure) {
         let nodeDirectory = isReplica ? DataPath.node(ofReplica: path) : path
         let map = Self.unreadableMap(in: path).isEmpty ? ["\(path)/\(ReplicaPaths.mapFolder)"].filter(ReplicaPaths.isReplica) : []
-        guard !RestoreMark.exists(in: nodeDirectory) else { throw .inputOutput(RestoreMark.unfinishedRestoreMessage(nodeDirectory)) }
+        guard !UnfinishedRestoreMarker.exists(in: nodeDirectory) else {
+            throw .inputOutput(UnfinishedRestoreMarker.unfinishedRestoreMessage(nodeDirectory))
+        }
         let replicas = isReplica ? [path] : try DataPath.replicas(ofNode: path)
-        var lock: NodeLock?
-        do throws(StorageError) { lock = try NodeLock(reading: nodeDirectory) } catch {
+        var lock: NodeDirectoryLock?
+        do throws(StorageError) { lock = try NodeDirectoryLock(reading: nodeDirectory) } catch {
             guard error.kind == .inUse else { throw ExitFailure(error) }
         }
         let isRunning = lock == nil
@@ -37,7 +39,7 @@ package struct DirectoryVerification {
     package var passes: Bool { severities.allSatisfy { $0 <= .repairable } }
 
     package var summary: String {
-        let names: [(severity: Finding.Severity, text: String)] = [
+        let names: [(severity: VerificationFinding.Severity, text: String)] = [
             (.damaged, "damaged"), (.needsPeer, "that only a peer can repair"), (.repairable, "that the node repairs by itself"),
             (.unchecked, "that could not be checked"),
         ]
@@ -48,7 +50,7 @@ package struct DirectoryVerification {
         return "\(counted(replicaCount, "replica")): \(counts.isEmpty ? "sound" : counts.joined(separator: ", "))"
     }
 
-    private static func text(_ finding: Finding) -> String {
+    private static func text(_ finding: VerificationFinding) -> String {
         switch finding.severity {
         case .intact: "ok          \(finding)"
         case .repairable: "repairable  \(finding)"
@@ -58,38 +60,38 @@ package struct DirectoryVerification {
         }
     }
 
-    private static func findings(ofReplica replica: String, isRunning: Bool) -> [Finding] {
+    private static func findings(ofReplica replica: String, isRunning: Bool) -> [VerificationFinding] {
         let ledger = LedgerVerification.findings(inReplica: replica, isRunning: isRunning)
         let table = isRunning ? TableVerification.findings(inRunningReplica: replica) : TableVerification.findings(inReplica: replica)
         return ledger + table + SnapshotVerification.findings(inReplica: replica)
     }
 
-    private static func unreadableMap(in directory: String) -> [Finding] {
+    private static func unreadableMap(in directory: String) -> [VerificationFinding] {
         let path: String = "\(directory)/\(ReplicaPaths.mapFolder)"
         guard access(path, R_OK | X_OK) != 0, errno == EACCES else { return [] }
-        return [Finding(.unchecked, path, "only the node's user may read it: run this as that user")]
+        return [VerificationFinding(.unchecked, path, "only the node's user may read it: run this as that user")]
     }
 
     /// Checks the files beside the replicas, and that no replica is gone.
-    private static func findings(ofNode directory: String, _ replicas: [String]) -> [Finding] {
+    private static func findings(ofNode directory: String, _ replicas: [String]) -> [VerificationFinding] {
         let folder = "\(directory)/\(ClusterDescription.mapName)"
         var findings = unreadableMap(in: directory)
         func check(_ path: String, _ body: () throws -> Void) {
             guard FileLookup.mayExist(path) else { return }
             do {
                 try body()
-                findings.append(Finding(.intact, path, "sound"))
+                findings.append(VerificationFinding(.intact, path, "sound"))
             } catch {
-                findings.append(Finding(access(path, R_OK) == 0 ? .damaged : .unchecked, path, "\(error)"))
+                findings.append(VerificationFinding(access(path, R_OK) == 0 ? .damaged : .unchecked, path, "\(error)"))
             }
         }
         var cluster: ClusterDescription?
         check(MapCopy.path(directory)) { cluster = try MapCopy.read(directory)?.map.rows.cluster(source: "the map") }
         check("\(folder)/\(SavedUsers.name)") { _ = try SavedUsers(in: folder) }
         let held = HeldReplicas(in: directory)
-        do { try held.checkIsReadable() } catch { findings.append(Finding(.unchecked, held.folder, "\(error)")) }
+        do { try held.checkIsReadable() } catch { findings.append(VerificationFinding(.unchecked, held.folder, "\(error)")) }
         for name in held.lost(by: replicas.lazy.compactMap { try? StoredReplica(directory: $0).owner.nodeName }.first) {
-            findings.append(Finding(.damaged, "\(directory)/\(name)", held.problem(name, in: cluster)))
+            findings.append(VerificationFinding(.damaged, "\(directory)/\(name)", held.problem(name, in: cluster)))
         }
         return findings
     }

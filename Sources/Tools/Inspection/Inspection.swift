@@ -46,19 +46,19 @@ package enum Inspection {
         row("owner", "cluster \(owner.cluster), node \(owner.nodeName), shard \(owner.shardName)")
         row("incarnation", "\(replica.identity.incarnation), started \(counted(replica.identity.boot.count, "time"))")
         if replica.identity.incarnation.isWitness { row("role", "witness: keeps the log, and has no keys") }
-        row("stage", text(replica.stage))
+        row("stage", text(replica.membershipStage))
         row("promise", replica.promise == .zero ? "none" : text(replica.promise, nodeNames))
         row("chosen up to", "\(replica.chosenUpTo)")
-        let log = replica.lastSlot == replica.compactedUpTo ? "empty" : "slots \(replica.compactedUpTo.next) to \(replica.lastSlot)"
+        let log = replica.lastLogSlot == replica.compactedUpTo ? "empty" : "slots \(replica.compactedUpTo.next) to \(replica.lastLogSlot)"
         row("log", log + (replica.compactedUpTo == .none ? "" : ", compacted up to \(replica.compactedUpTo)"))
         let newest = replica.configurations.max { $0.configuration.number < $1.configuration.number }
-        let members = newest?.configuration.members ?? replica.firstMembers
+        let members = newest?.configuration.members ?? replica.recordedBootstrapMembers
         let names = members.map {
             "\(nodeNames[$0.node] ?? "\($0.node)")\($0.isWitness ? " (witness)" : "")" + ($0.isVoter ? "" : " (learner)")
         }.joined(
             separator: ", ")
         row("members", names.isEmpty ? "not known yet" : "configuration \(newest?.configuration.number ?? 0): \(names)")
-        if let table = try StoredTable.ifPresent(replica.tablePath) {
+        if let table = try StoredTable.readIfPresent(replica.tablePath) {
             row("table", table.path)
             row("applied up to", "\(table.appliedUpTo)")
             row("keys", "\(table.keyCount)")
@@ -76,14 +76,16 @@ package enum Inspection {
         throws(StorageError) -> String
     {
         var rows: [Slot: [[String]]] = [:]
-        let damage = try replica.log.scan(after: Slot(replica.lastSlot.rawValue - min(replica.lastSlot.rawValue, UInt64(entriesMax)))) {
+        let damage = try replica.log.scanEntriesAndDamage(
+            after: Slot(replica.lastLogSlot.rawValue - min(replica.lastLogSlot.rawValue, UInt64(entriesMax)))
+        ) {
             page in
             for row in page { rows[row.slot] = cells(row.entry, names) }
         }
-        for slots in damage.chosenSlots + damage.openSlots {
+        for slots in damage.damagedChosenSlots + damage.damagedUndecidedSlots {
             rows[slots.lowerBound] = [["DAMAGED: is missing, or does not match its checksum"]]
         }
-        if !(damage.chosenSlots + damage.openSlots).isEmpty {
+        if !(damage.damagedChosenSlots + damage.damagedUndecidedSlots).isEmpty {
             failures.append(.inputOutput("\(replica.ledgerPath) has damaged rows: see decree verify"))
         }
         var entries = TextTable()

@@ -7,7 +7,7 @@ import DecreeStorage
 /// Finds the writes in the chosen entries of one shard, without the commands that its table has refused. It applies nothing.
 struct LoggedWrites {
     struct Write {
-        let origin: KeyWatch.Origin
+        let origin: KeyChangeTracer.OriginEntry
         /// One write of a client, or the removal of expired keys.
         let mutation: Mutation
         /// Its place among the commands of a transaction or of a shared entry.
@@ -18,14 +18,14 @@ struct LoggedWrites {
         var lockedAt: Slot?
     }
 
-    var refusals: RefusalTable
+    var refusals: RefusedCommandTable
     private let key: Key?
     /// A transaction across shards counts at its commit.
     private var prepared: [TransactionID: [Write]] = [:]
     private var locks: [TransactionID: Slot] = [:]
 
     /// With `key`, it leaves out the commands that do not name that key in any database.
-    init(key: Key?, _ refusals: RefusalTable) {
+    init(key: Key?, _ refusals: RefusedCommandTable) {
         self.key = key
         self.refusals = refusals
     }
@@ -35,7 +35,7 @@ struct LoggedWrites {
         guard refusals[entry.slot] != .all, case .command(let bytes) = entry.entry.content, !SessionCommand.isTransfer(bytes),
             let command = try? SessionCommand(bytes: bytes)
         else { return [] }
-        let origin = KeyWatch.Origin(slot: entry.slot, stamp: entry.entry.stamp, of: command)
+        let origin = KeyChangeTracer.OriginEntry(slot: entry.slot, stamp: entry.entry.stamp, of: command)
         switch command.mutation {
         case .write(let write) where write.operation.mayChange(key): return [Write(origin: origin, mutation: command.mutation)]
         case .removeExpired(let keys, _) where keys.contains { key == nil || Database.name(of: $0) == key }:
@@ -43,7 +43,8 @@ struct LoggedWrites {
         case .shared(let shared):
             return writes(of: Transaction(conditions: [], commands: shared.writes.map { .mutation(.write($0)) }), origin)
         case .transaction(let transaction):
-            return writes(of: transaction, origin, isDoubtful: !transaction.conditions.isEmpty && entry.slot <= refusals.unknownUpTo)
+            return writes(
+                of: transaction, origin, isDoubtful: !transaction.conditions.isEmpty && entry.slot <= refusals.refusalsUnknownUpTo)
         case .twoPhase(.lock(let id, _, _)): locks[id] = locks[id] ?? entry.slot
         case .twoPhase(.prepare(let request)):
             prepared[request.id] = writes(of: request.transaction, origin, lockedAt: locks.removeValue(forKey: request.id) ?? entry.slot)
@@ -60,7 +61,8 @@ struct LoggedWrites {
         (prepared.removeValue(forKey: id) ?? []).filter { refusal?.covers($0.position) != true }
     }
 
-    private func writes(of transaction: Transaction, _ origin: KeyWatch.Origin, isDoubtful: Bool = false, lockedAt: Slot? = nil) -> [Write]
+    private func writes(of transaction: Transaction, _ origin: KeyChangeTracer.OriginEntry, isDoubtful: Bool = false, lockedAt: Slot? = nil)
+        -> [Write]
     {
         transaction.commands.enumerated().compactMap { position, command in
             guard case .mutation(.write(let write)) = command, write.operation.mayChange(key),

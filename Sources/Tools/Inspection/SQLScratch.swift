@@ -15,7 +15,7 @@ final class SQLScratch {
 
     /// A path for a new file. A node may have its files on the same disk, so as much again has to stay free.
     func path(forBytes byteCount: UInt64 = 0) throws(StorageError) -> String {
-        if let free = StorageEnvironment.operatingSystem().fileSystem.freeBytes(in: parent), free / 2 < byteCount {
+        if let free = StorageEnvironment.onRealFileSystem().fileSystem.freeBytes(in: parent), free / 2 < byteCount {
             throw StorageError(.full, "\(parent) needs \(byteCount >> 19 + 1) MiB free: set TMPDIR to a directory with room")
         }
         guard fileCount > 0 || mkdir(directory, 0o700) == 0 else {

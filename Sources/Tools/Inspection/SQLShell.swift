@@ -95,14 +95,14 @@ package struct SQLShell {
         if only.isEmpty, let holder = try tables.holder(of: lookUp.key) { return holder }
         let all: [Part] = try tables.all(only: only, isPartial: isPartial, key: lookUp.key)
         let holders: [Part] = all.filter { part in
-            (part.ranges ?? part.table.progress.transfers.servedRanges).contains { $0.contains(lookUp.key) }
+            (part.ranges ?? part.table.progress.keyTransfers.servedRanges).contains { $0.contains(lookUp.key) }
         }
         // A view needs a table, also to find nothing.
         return holders.isEmpty ? Array(all.prefix(1)) : holders
     }
 
     private func logBytes(of parts: [Part]) throws -> UInt64 {
-        let files: any StorageFileSystem = StorageEnvironment.operatingSystem().fileSystem
+        let files: any StorageFileSystem = StorageEnvironment.onRealFileSystem().fileSystem
         if source.generation != nil {
             let names = try FileManager.default.subpathsOfDirectory(atPath: source.path)
             return try names.compactMap { try files.byteCount(of: "\(source.path)/\($0)") }.reduce(0, +)

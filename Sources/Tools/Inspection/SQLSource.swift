@@ -68,8 +68,10 @@ struct SQLSource {
     }
 
     private mutating func readNode(_ path: String, isReplica: Bool) throws {
-        guard !RestoreMark.exists(in: path) else { throw ExitFailure.configuration(RestoreMark.unfinishedRestoreMessage(path)) }
-        do throws(StorageError) { try NodeLock(reading: isReplica ? DataPath.node(ofReplica: path) : path).release() } catch {
+        guard !UnfinishedRestoreMarker.exists(in: path) else {
+            throw ExitFailure.configuration(UnfinishedRestoreMarker.unfinishedRestoreMessage(path))
+        }
+        do throws(StorageError) { try NodeDirectoryLock(reading: isReplica ? DataPath.node(ofReplica: path) : path).release() } catch {
             isRunning = error.kind == .inUse
         }
         directories = try isReplica ? [path] : DataPath.replicas(ofNode: path)
@@ -86,7 +88,7 @@ struct SQLSource {
         let replicas: [StoredReplica] = try directories.map { try replica(in: $0) }.filter {
             !removed.contains($0.owner.shardName)
         }
-        return (backupShards + replicas.compactMap(Self.shard), replicas.filter { !$0.hasKeys }.map(\.owner.shardName))
+        return (backupShards + replicas.compactMap(Self.shard), replicas.filter { !$0.holdsShardData }.map(\.owner.shardName))
     }
 
     /// The shard to which the node's map gives this key, if it is here.
@@ -102,7 +104,7 @@ struct SQLSource {
     }
 
     private static func shard(of replica: StoredReplica) -> Shard? {
-        replica.hasKeys ? Shard(name: replica.owner.shardName, path: replica.tablePath, replica: replica) : nil
+        replica.holdsShardData ? Shard(name: replica.owner.shardName, path: replica.tablePath, replica: replica) : nil
     }
 
     /// The cluster's shards of which these tables lack keys. The source of a split that has not finished still has those of the new shard.

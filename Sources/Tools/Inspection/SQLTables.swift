@@ -25,7 +25,7 @@ struct SQLTables {
     /// The one table that has `key`, found without opening the others. Nil if the map and the table leave any doubt.
     func holder(of key: [UInt8]) throws -> [Part]? {
         guard let shard = try source.owner(of: key), let table = try current([shard], key: key).first else { return nil }
-        let transfers: KeyTransfers = table.progress.transfers
+        let transfers: KeyTransfers = table.progress.keyTransfers
         guard !Self.isMoving(transfers), transfers.servedRanges.contains(where: { $0.contains(key) }),
             source.lacking([table.name: transfers])?.contains(table.name) != true
         else { return nil }
@@ -42,7 +42,7 @@ struct SQLTables {
             throw ExitFailure.configuration("\(source.path) has no table with keys: it is a witness, or has not joined its groups yet")
         }
         let tables: [CurrentTable] = try current(shards.filter { only.isEmpty || only.contains($0.name) }, key: key)
-        let transfers: [String: KeyTransfers] = Dictionary(tables.map { ($0.name, $0.progress.transfers) }) { $1 }
+        let transfers: [String: KeyTransfers] = Dictionary(tables.map { ($0.name, $0.progress.keyTransfers) }) { $1 }
         if only.isEmpty, !isPartial, case let lacking = source.lacking(transfers) ?? withoutKeys, !lacking.isEmpty {
             throw ExitFailure.configuration(
                 "this node lacks the keys of \(NameList.text(lacking)): ask a backup, or add --partial or --shard NAME before the directory"
@@ -51,7 +51,7 @@ struct SQLTables {
         if let keys = source.past?.keys { return tables.map { ($0, keys.ranges[$0.name] ?? []) } }
         let holders: KeyHolders = source.cluster.map { KeyHolders(transfers, laggingIn: $0) } ?? KeyHolders(transfers)
         return tables.map { table in
-            let hasOtherRows: Bool = Self.isMoving(table.progress.transfers) || holders.lagging.contains(table.name)
+            let hasOtherRows: Bool = Self.isMoving(table.progress.keyTransfers) || holders.lagging.contains(table.name)
             return (table, hasOtherRows ? holders.ranges[table.name] ?? [] : nil)
         }
     }

@@ -62,7 +62,7 @@ struct SQLViews {
             let advice = replicas.isEmpty ? "only a node has a ledger: ask the view writes" : "run decree sql --shard SHARD for its ledger"
             return Self.ledgerViews.map { Self.refusal(of: $0, advice) }
         }
-        return replicas.enumerated().map { attach($1.ledgerPath, hasWAL: $1.hasWAL, as: "ledger.\($0)") }
+        return replicas.enumerated().map { attach($1.ledgerPath, hasWAL: $1.ledgerHasWAL, as: "ledger.\($0)") }
             + Self.ledgerViews.map { view in
                 let selects = replicas.enumerated().map {
                     "SELECT *, \(Self.quoted($1.owner.shardName)) AS shard FROM 'ledger.\($0)'.\(view)"

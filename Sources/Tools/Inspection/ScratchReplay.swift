@@ -9,10 +9,10 @@ final class ScratchReplay {
     /// Writes to a temporary file are not paced, and its caches are small.
     static let environment: StorageEnvironment = {
         var limits = StorageLimits()
-        limits.cachedBytesMax = 28 << 20
-        limits.unwrittenBytesMax = 12 << 20
-        limits.batchPageBytes = 24 << 20
-        return StorageEnvironment(vfs: LayeredVFS.plain, fileSystem: StorageEnvironment.operatingSystem().fileSystem, limits: limits)
+        limits.rowCacheBytesMax = 28 << 20
+        limits.bytesPerBatchMax = 12 << 20
+        limits.batchPageCacheBytesMax = 24 << 20
+        return StorageEnvironment(vfs: LayeredVFS.plain, fileSystem: StorageEnvironment.onRealFileSystem().fileSystem, limits: limits)
     }()
 
     /// The caller makes it the table that the next log continues.
@@ -21,22 +21,24 @@ final class ScratchReplay {
 
     init(_ scratch: SQLScratch) throws { table = BackupTable(path: try scratch.path(), environment: Self.environment) }
 
-    func run(_ log: BackupLog, through end: Slot, of shard: String, _ observer: BackupTable.Observer) throws {
+    func run(_ log: BackupLog, through end: Slot, of shard: String, _ observer: BackupTable.ReplayObserver) throws {
         var observer = observer
-        observer.onProgress = { [self] slot in
-            progress.print("\(shard): has replayed \(log.baseSlot.distance(to: slot)) of \(log.baseSlot.distance(to: end)) entries")
+        observer.onSlotApplied = { [self] slot in
+            progress.print(
+                "\(shard): has replayed \(log.slotBeforeFirstEntry.distance(to: slot)) of \(log.slotBeforeFirstEntry.distance(to: end)) entries"
+            )
         }
         try table.rollForward(log, through: end, observer)
     }
 
     /// The entries of `settling` cancel the writes that still wait at `end`.
-    func refusals(in log: BackupLog, through end: Slot, settling: [SlottedEntry], of shard: String) throws -> RefusalTable {
-        var refusals = RefusalTable()
-        var observer = BackupTable.Observer()
-        observer.onRefusal = { refusals.add($1, at: $0) }
+    func refusals(in log: BackupLog, through end: Slot, settling: [SlottedEntry], of shard: String) throws -> RefusedCommandTable {
+        var refusals = RefusedCommandTable()
+        var observer = BackupTable.ReplayObserver()
+        observer.onCommandsRefused = { refusals.add($1, at: $0) }
         try run(log, through: end, of: shard, observer)
-        try table.applySettlingEntries(settling, observer)
-        try StoredTable(path: table.path).addUnreportedRefusals(to: &refusals)
+        try table.applyResolutionEntries(settling, observer)
+        try StoredTable(path: table.path).addDeferredCommandRefusals(to: &refusals)
         return refusals
     }
 }

@@ -16,8 +16,8 @@ struct UnwrittenLog {
     /// A backup has no `replica`. With `key`, only the writes of that key count, in any database.
     init(of replica: StoredReplica?, after table: StoredTable, key: Key?) throws(StorageError) {
         end = table.appliedUpTo
-        let tableMayExpire: Bool = table.mayExpireKeys || !table.openTransactions.isEmpty || table.firstDeferredSlot != nil
-        try replica?.log.forEachPage(after: table.appliedUpTo) { entries in
+        let tableMayExpire: Bool = table.mayHaveExpiringKeys || !table.openTransactions.isEmpty || table.oldestUnfinishedCommandSlot != nil
+        try replica?.log.forEachEntryBatch(after: table.appliedUpTo) { entries in
             for row in entries {
                 end = max(end, row.slot)
                 // An earlier write may have set a TTL.

@@ -15,7 +15,7 @@ final class WritesView {
     private static let commandBytesMax = 4_000
 
     let path: String
-    private let file: WritesFile
+    private let file: WriteHistoryDatabase
     private let key: Key?
     private let scratch: SQLScratch
     private var hasFlush = false
@@ -23,7 +23,7 @@ final class WritesView {
     /// With `key`, it leaves out the commands that do not name that key.
     init(key: Key?, _ scratch: SQLScratch) throws {
         path = try scratch.path()
-        file = try WritesFile(path: path)
+        file = try WriteHistoryDatabase(path: path)
         self.key = key
         self.scratch = scratch
     }
@@ -32,15 +32,17 @@ final class WritesView {
     func add(_ tables: [CurrentTable]) throws {
         var starts: [(shard: String, stamp: Stamp)] = []
         for case (let table, let replica?) in zip(tables, tables.map(\.replica)) {
-            var writes = LoggedWrites(key: key, try table.progress.refusals())
+            var writes = LoggedWrites(key: key, try table.progress.refusedCommands())
             let names = try replica.nodeNames()
             var first: SlottedEntry?
-            try replica.log.forEachPage { (entries) throws(StorageError) in
+            try replica.log.forEachEntryBatch { (entries) throws(StorageError) in
                 first = first ?? entries.first
                 try add(entries.filter { $0.slot <= table.loggedUpTo }.flatMap { writes.writes(of: $0) }, of: table.name, names)
             }
             try add(table.commits.keys.flatMap { writes.commit($0) }, of: table.name, names)
-            if first?.slot != Slot(1), table.loggedUpTo > .none { starts.append((table.name, first?.entry.stamp ?? table.progress.stamp)) }
+            if first?.slot != Slot(1), table.loggedUpTo > .none {
+                starts.append((table.name, first?.entry.stamp ?? table.progress.lastAppliedStamp))
+            }
         }
         if let (shard, stamp) = starts.max(by: { $0.stamp < $1.stamp }) {
             printWarning(
@@ -56,7 +58,7 @@ final class WritesView {
         let replay = try ScratchReplay(scratch)
         let shards = Set(logs.generations.flatMap { $0.stretches.map(\.shard) }).filter { only.isEmpty || only.contains($0) }
         for shard in shards.sorted() {
-            var writes = LoggedWrites(key: key, RefusalTable())
+            var writes = LoggedWrites(key: key, RefusedCommandTable())
             let own = logs.generations.flatMap { all in
                 all.stretches.filter { $0.shard == shard }.map { ($0, all.cluster?.nodeNames ?? [:]) }
             }
@@ -67,7 +69,7 @@ final class WritesView {
                 try stretch.copySnapshot(replay.table)
                 let settling = index < firstToCut ? [] : rewind.added[shard] ?? []
                 writes.refusals = try replay.refusals(in: stretch.log, through: end, settling: settling, of: shard)
-                try stretch.log.forEachPage(after: stretch.repeatedUpTo ?? .none, through: end) { (entries) throws(StorageError) in
+                try stretch.log.forEachEntryBatch(after: stretch.repeatedUpTo ?? .none, through: end) { (entries) throws(StorageError) in
                     try add(entries.flatMap { writes.writes(of: $0) }, of: shard, names)
                 }
             }
@@ -84,22 +86,25 @@ final class WritesView {
         try file.add(writes.map { row(of: $0, node: names[NodeID(rawValue: $0.origin.session.node)]) }, of: shard)
     }
 
-    private func row(of write: LoggedWrites.Write, node: String?) -> WritesFile.Row {
-        func named(_ keys: [Key]) -> WritesFile.Row.Keys { .named(keys.map { (Database(of: $0).number, Database.name(of: $0)) }) }
+    private func row(of write: LoggedWrites.Write, node: String?) -> WriteHistoryDatabase.LoggedCommand {
+        func named(_ keys: [Key]) -> WriteHistoryDatabase.LoggedCommand.WrittenKeys {
+            .individual(keys.map { (Database(of: $0).number, Database.name(of: $0)) })
+        }
         guard case .write(let erased) = write.mutation else {
-            return WritesFile.Row(
-                write.origin, position: write.position, node: nil, keys: named(write.mutation.keys.all), command: "expired",
-                redisCommand: "# expired")
+            return WriteHistoryDatabase.LoggedCommand(
+                write.origin, indexInLogEntry: write.position, originNodeName: nil, writtenKeys: named(write.mutation.keys.all),
+                displayText: "expired",
+                redisSyntaxText: "# expired")
         }
         let operation = erased.operation
         let text = operation.text(Quoting(countMax: Self.wordsMax, Self.word)).utf8.prefix(Self.commandBytesMax)
         let flush = operation.isFlush ? operation as? Flush : nil
         hasFlush = hasFlush || flush != nil
-        return WritesFile.Row(
-            write.origin, position: write.position, node: node,
-            keys: flush.map { .flushed(database: $0.database?.number) } ?? named(operation.writtenKeys),
-            command: String(decoding: text, as: UTF8.self),
-            redisCommand: operation.redisText + (write.isDoubtful ? "\n# unless WATCH has aborted it" : ""))
+        return WriteHistoryDatabase.LoggedCommand(
+            write.origin, indexInLogEntry: write.position, originNodeName: node,
+            writtenKeys: flush.map { .wholeDatabase(database: $0.database?.number) } ?? named(operation.writtenKeys),
+            displayText: String(decoding: text, as: UTF8.self),
+            redisSyntaxText: operation.redisText + (write.isDoubtful ? "\n# unless WATCH has aborted it" : ""))
     }
 
     private static func word(_ bytes: Bytes) -> String {

@@ -60,7 +60,7 @@ package struct CallChecks: Sendable {
     private func outcome(of call: ClientCall) -> KeyModel.Call.Outcome? {
         switch (call.reply, call.answeredAt) {
         case (.outcome?, let at?): return call.result.map { .returned($0, at: UInt64(at.nanoseconds)) }
-        case (.failed(let failure)?, _) where failure.isDefinite: return nil
+        case (.failed(let failure)?, _) where failure.isDefinitelyNotApplied: return nil
         default: return call.isRead ? nil : .unknown
         }
     }
@@ -102,7 +102,7 @@ package struct CallChecks: Sendable {
     }
 
     private static func fates(_ calls: [ClientCall]) -> (acknowledged: Int, refused: Int) {
-        let refused = calls.count { if case .failed(let failure)? = $0.reply { failure.isDefinite } else { false } }
+        let refused = calls.count { if case .failed(let failure)? = $0.reply { failure.isDefinitelyNotApplied } else { false } }
         return (calls.count(where: \.isAcknowledged), refused)
     }
 

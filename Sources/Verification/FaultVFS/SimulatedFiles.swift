@@ -22,7 +22,7 @@ package struct SimulatedFiles: StorageFileSystem {
         try storing("list directory", directory) { () throws(DiskError) in try process.names(in: directory) }
     }
 
-    package func rewriteInPlace(_ path: String, _ chunk: ([UInt8]) -> Void) throws(StorageError) -> Bool {
+    package func readAndRewriteUnchanged(_ path: String, _ chunk: ([UInt8]) -> Void) throws(StorageError) -> Bool {
         try storing("renew", path) { () throws(DiskError) in
             do throws(DiskError) { try process.renew(path, chunk) } catch {
                 guard error == .missing else { throw error }
@@ -53,7 +53,7 @@ package struct SimulatedFiles: StorageFileSystem {
     }
 
     /// Links are only for other programs, and a simulated disk has none.
-    package func linkDatabase(_ path: String, to target: String) {}
+    package func symlinkDatabase(_ path: String, to target: String) {}
 
     package func delete(_ path: String) throws(StorageError) {
         try storing("delete", path) { () throws(DiskError) in
@@ -72,13 +72,13 @@ package struct SimulatedFiles: StorageFileSystem {
 
     package func freeInodes(in directory: String) -> UInt64? { freeInodeCount }
 
-    package func reserveSpace(_ path: String, byteCount: UInt64) -> Bool {
+    package func preallocateFile(_ path: String, byteCount: UInt64) -> Bool {
         let isTaken = (try? process.fill(path, byteCount: Int(byteCount))) != nil
-        if !isTaken { _ = releaseSpace(path) }
+        if !isTaken { _ = tryDeleteFile(path) }
         return isTaken
     }
 
-    package func releaseSpace(_ path: String) -> Bool { (try? process.delete(path)) != nil }
+    package func tryDeleteFile(_ path: String) -> Bool { (try? process.delete(path)) != nil }
     package func lockHolders(of path: String) -> [LockHolder] { [] }
 
     private func storing<Result>(_ action: String, _ path: String, _ body: () throws(DiskError) -> Result) throws(StorageError) -> Result {

@@ -15,7 +15,7 @@ package final class InlineExecutor: StorageExecutor {
 
     package init() {}
 
-    package func readIfIdle(_ work: () -> Bool) -> Bool { allowsReads.load(ordering: .relaxed) && work() }
+    package func runReadOnlyIfIdle(_ work: () -> Bool) -> Bool { allowsReads.load(ordering: .relaxed) && work() }
 
     package func enqueue(_ work: @escaping @Sendable () -> Void) {
         let isHeld = held.withLock { held in
@@ -38,7 +38,7 @@ package final class InlineExecutor: StorageExecutor {
     }
 
     /// How far a step of maintenance gets must not depend on the machine's speed.
-    package func measure(_ work: () -> Void) -> TimeSpan {
+    package func measureDuration(_ work: () -> Void) -> TimeSpan {
         work()
         return workTime.withLock { $0 }
     }

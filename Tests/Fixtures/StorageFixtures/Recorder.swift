@@ -36,7 +36,7 @@ package final class Recorder: Sendable {
         package var rowsHashes: [TableHash?] = []
         package var droppedReadCount = 0
         package var hasWaitedForReader = false
-        package var expiries: [TableExpiry] = []
+        package var expiries: [KeyExpiryReport] = []
     }
 
     private let state = Mutex(Seen())
@@ -54,33 +54,33 @@ package final class Recorder: Sendable {
                 self.state.withLock { seen in
                     switch event {
                     case .ledgerCommitted(let receipt): seen.receipts.append(receipt.upTo)
-                    case .ledgerEntries(_, let rows):
+                    case .ledgerEntriesRead(_, let rows):
                         seen.entries.append(rows.entries)
                         seen.compactedUpTo.append(rows.compactedUpTo)
                     case .freeSpaceChanged(let hasFreeSpace): seen.room.append(hasFreeSpace)
-                    case .applied(let upTo, let outcomes):
+                    case .entriesApplied(let upTo, let outcomes):
                         seen.appliedUpTo.append(upTo)
                         seen.outcomes += outcomes
-                    case .tableHashed(let hash): seen.hashes.append(hash)
-                    case .rowsHashed(let hash): seen.rowsHashes.append(hash)
-                    case .answers(let answers): seen.answers += answers
+                    case .periodicTableHashReady(let hash): seen.hashes.append(hash)
+                    case .requestedTableHashReady(let hash): seen.rowsHashes.append(hash)
+                    case .readsAnswered(let answers): seen.answers += answers
                     case .readsDropped(let count): seen.droppedReadCount += count
-                    case .tableWaitsForReader: seen.hasWaitedForReader = true
-                    case .expiry(let expiry): seen.expiries.append(expiry)
+                    case .tableWriteBlockedByReader: seen.hasWaitedForReader = true
+                    case .keyExpiryReported(let expiry): seen.expiries.append(expiry)
                     case .tableDurable(let upTo): seen.durableUpTo.append(upTo)
-                    case .snapshotSealed(let slot): seen.sealed.append(slot)
-                    case .snapshotOffered(let offer): seen.offers.append(offer)
-                    case .snapshotRead(_, let chunk): seen.chunks.append(chunk)
-                    case .snapshotStored(_, let upTo): seen.storedUpTo.append(upTo)
+                    case .snapshotSlotFixed(let slot): seen.sealed.append(slot)
+                    case .snapshotReadyToSend(let offer): seen.offers.append(offer)
+                    case .snapshotChunkRead(_, let chunk): seen.chunks.append(chunk)
+                    case .snapshotBytesStored(_, let upTo): seen.storedUpTo.append(upTo)
                     case .snapshotInstalled(let installed): seen.installed.append(installed)
                     case .snapshotRefused(_, let line): seen.refusals.append(line)
-                    case .longAnswer(_, let outcome): seen.longAnswers.append(outcome)
-                    case .snapshotLacksSpace(let shortage): seen.shortages.append(shortage)
+                    case .longReadAnswered(_, let outcome): seen.longAnswers.append(outcome)
+                    case .noDiskSpaceForSnapshot(let shortage): seen.shortages.append(shortage)
                     case .tableDamaged(let line):
                         seen.damages.append(line)
                         seen.failures.append(StorageError(.damaged, line))
-                    case .loggedReadAnswered(let command): seen.longAnswers.append(command.outcome)
-                    case .jobDone, .viewOpened, .stepWantedChanged, .transactionRecordsChanged: break
+                    case .readThroughLogAnswered(let command): seen.longAnswers.append(command.outcome)
+                    case .tableJobDone, .rowsViewOpened, .longCommandNeedsStep, .transactionRecordsChanged: break
                     }
                 }
                 if case .ledgerCommitted = event { self.receipt.signal() }
@@ -88,7 +88,7 @@ package final class Recorder: Sendable {
             onStall: { stall in
                 self.state.withLock { $0.stalls.append(stall) }
                 self.stall.signal()
-            }, onNotice: { notice in self.state.withLock { $0.notices.append(notice) } })
+            }, onOperatorNotice: { notice in self.state.withLock { $0.notices.append(notice) } })
     }
 
     // Only a failing test reaches the time limit.

@@ -22,10 +22,10 @@ package struct Replicas {
     package let directory = TemporaryDirectory()
     package var owner: ReplicaOwner
     package var limits: StorageLimits
-    package var writeBudget = WriteBudget(memoryLimit: nil)
-    package var checkSupervisor: StorageEnvironment.CheckSupervisor?
+    package var writeBudget = WriteMemoryBudget(memoryLimit: nil)
+    package var checkSupervisor: StorageEnvironment.IntegrityCheckHandler?
     package let executor = InlineExecutor()
-    package let expiredTotals = ExpiredTotals()
+    package let expiredTotals = KeyExpiryStatistics()
 
     package init(owner: ReplicaOwner = Replicas.owner(), limits: StorageLimits = StorageLimits()) {
         (self.owner, self.limits) = (owner, limits)
@@ -43,10 +43,10 @@ package struct Replicas {
     package func open(_ recorder: Recorder = Recorder(), incarnation: UInt64 = 0xABC, reader: InlineExecutor? = nil)
         throws(StorageError) -> OpenReplica
     {
-        var environment = StorageEnvironment.operatingSystem(limits: limits)
-        environment.writeBudget = writeBudget
-        environment.expiredTotals = expiredTotals
-        environment.checkSupervisor = checkSupervisor
+        var environment = StorageEnvironment.onRealFileSystem(limits: limits)
+        environment.writeMemoryBudget = writeBudget
+        environment.keyExpiryStatistics = expiredTotals
+        environment.onIntegrityCheckProgress = checkSupervisor
         return try ReplicaDirectory(nodeDirectory: directory.path, owner: owner).open(
             ledgerExecutor: executor, tableExecutor: executor, writerExecutor: executor, snapshotExecutor: executor,
             readerExecutor: reader, handlers: recorder.handlers, environment: environment, random: { incarnation })

@@ -22,8 +22,9 @@ final class FuzzedNode {
         settings.valueBytesMax = EncodingService.valueBytesMax
         let loops = LoopSet([eventLoop])
         gateway = Gateway(
-            loop: Loop(0, of: loops), shared: SharedGateway(loops: loops, settings: settings, limits: GatewayLimits()), service: service,
-            address: Address(host: "127.0.0.1", port: 7001), version: "0", wallClockMicroseconds: { 1_000_000 },
+            loop: Loop(0, of: loops), shared: SharedGatewayState(loops: loops, settings: settings, limits: GatewayLimits()),
+            service: service,
+            clientPortAddress: Address(host: "127.0.0.1", port: 7001), version: "0", wallClockMicroseconds: { 1_000_000 },
             random: { 0x9E37_79B9_7F4A_7C15 })
     }
 
@@ -93,7 +94,7 @@ final class EncodingService: CommandService {
     private var hasGrantedTurn: Bool = false
 
     let shardCount: Int = 1
-    let guaranteedReplicaCount: Int = 1
+    let followersWithEachWriteMin: Int = 1
 
     init() { _ = reply(to: .mutation(.openSession(timeToLive: .max))) }
 
@@ -154,22 +155,22 @@ final class EncodingService: CommandService {
             completion(hasGrantedTurn ? .outcome(.integer(1)) : .failed(.unavailable("no element")))
         case .command(.mutation(.procedure)): completion(.failed(.unavailable("no scripts")))
         case .command(let command): completion(reply(to: command))
-        case .localQuery(let query): completion(reply(to: .query(query)))
-        case .needsOtherShard: completion(.failed(.crossShard("there is one shard")))
+        case .localReplicaQuery(let query): completion(reply(to: .query(query)))
+        case .crossShardProcedure: completion(.failed(.keysSpanShards("there is one shard")))
         case .scan(let cursor, let count, let pattern, _, let kind, let database):
             completion(reply(to: .query(.scan(after: cursor, count: count, pattern: pattern, kind: kind, in: database))))
-        case .count: completion(reply(to: .query(.count)))
-        case .keyCounts: completion(reply(to: .query(.keyCounts)))
+        case .totalKeyCount: completion(reply(to: .query(.count)))
+        case .keyspaceStatistics: completion(reply(to: .query(.keyCounts)))
         case .randomKey(_, let database): completion(reply(to: .query(.randomKey(seed: table.appliedUpTo, in: database))))
         }
         return 0
     }
 
     func administer(_ request: AdministrationRequest, completion: @escaping (AdministrationReply) -> Void) { completion(.done) }
-    func placement(of keys: [[UInt8]]) -> KeyPlacement { .oneShard }
+    func shardPlacement(of keys: [[UInt8]]) -> KeyPlacement { .oneShard }
     func featureLevel(of key: [UInt8]?) -> UInt16 { .max }
-    func hasTable(for key: [UInt8]) -> Bool { true }
-    func reportChanges(_ isWanted: Bool) {}
+    func hasLocalTable(for key: [UInt8]) -> Bool { true }
+    func setKeyChangeReporting(_ isWanted: Bool) {}
     func statusJSON(completion: @escaping (String) -> Void) { completion("{}") }
     func info(completion: @escaping ([(section: String, fields: [(String, String)])]) -> Void) { completion([]) }
 }

@@ -94,7 +94,7 @@ struct ClusterPubSubTests {
     @Test func aLossOnManyChannelsSparesOnlyTheListenersToTheirOwnNode() throws {
         var limits = PubSubLimits()
         limits.backlogBytesMax = 1
-        limits.lostChannelBytesMax = 100
+        limits.lossReportBytesMax = 100
         let network = try PubSubNetwork(count: 2, limits: limits)
         let any = try network.subscriber(at: 1, "SUBSCRIBE", "0")
         let own = try network.subscriber(at: 1, "SUBSCRIBE", "+switch-master", "__keyevent@0__:del")
@@ -110,7 +110,7 @@ struct ClusterPubSubTests {
     @Test func aRestartedNodeGetsMoreCountsThanTheBacklogHolds() throws {
         var limits = PubSubLimits()
         limits.backlogBytesMax = 1000
-        limits.windowBytes = 1000
+        limits.sendWindowBytes = 1000
         let network = try PubSubNetwork(count: 2, limits: limits)
         let client = try TestClient(beside: network[0])
         try client.send(request(["SUBSCRIBE"] + (0..<1000).map { String(repeating: "x", count: 300) + "\($0)" }))

@@ -22,8 +22,8 @@ struct PubSubFaultTests {
         var limits = PubSubLimits()
         if seed % 2 == 1 {
             limits.backlogBytesMax = 1500
-            limits.windowBytes = 600
-            limits.lostChannelBytesMax = seed % 4 == 1 ? 80 : 1000
+            limits.sendWindowBytes = 600
+            limits.lossReportBytesMax = seed % 4 == 1 ? 80 : 1000
         }
         let count = 3 + Int(seed % 3)
         let network = try PubSubNetwork(count: count, seed: seed, limits: limits)

@@ -49,17 +49,17 @@ final class PubSubNetwork {
         let client = try TestClient()
         client.channel.embeddedEventLoop.advanceTime(by: .seconds(Int64(1 + random.number(below: 1000 as Int))))
         client.gateway.pubSub = PubSubExchange(
-            client.gateway, node: Self.id(node), processID: random.next(), limits: limits,
-            runsOlderRelease: { [unowned self] in olderNodes.contains(Int($0.rawValue) - 1) },
+            client.gateway, ownNodeID: Self.id(node), ownProcessID: random.next(), limits: limits,
+            peerRunsOlderRelease: { [unowned self] in olderNodes.contains(Int($0.rawValue) - 1) },
             send: { [unowned self] in send($0, from: node, to: Int($1.rawValue) - 1) })
         client.gateway.pubSub?.setPeers(nodes: nodes.indices.map(Self.id))
         nodes[node] = client
-        for other in neighbours(of: node) { self[other].gateway.pubSub?.peerConnected() }
+        for other in neighbours(of: node) { self[other].gateway.pubSub?.handlePeerReconnect() }
     }
 
     /// The transports notice the present cuts and dead nodes.
     func reportStreams() {
-        for node in nodes.indices { nodes[node]?.gateway.pubSub?.streamsChanged(with: neighbours(of: node).map(Self.id)) }
+        for node in nodes.indices { nodes[node]?.gateway.pubSub?.directConnectionsChanged(to: neighbours(of: node).map(Self.id)) }
     }
 
     func cut(_ links: Set<Set<Int>>) {

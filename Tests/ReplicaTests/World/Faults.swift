@@ -74,7 +74,7 @@ final class Faults: FaultSource {
             later(100...1_500) { leaderOrAny.tableDelay = 20...600 }
         case 10:
             guard let life = world.leader?.life, life.canTakeCommands else { return }
-            life.perform { life.server.handOver {} }
+            life.perform { life.server.handOverLeadership {} }
         default:
             if jumpsClocks {
                 world.note("\(machine.node)'s wall clock jumps")

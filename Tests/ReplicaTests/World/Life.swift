@@ -28,7 +28,7 @@ final class Life: TimingPort {
         let table = SimulatedTable(life: self)
         server = ShardServer(
             settings: ShardServer.Settings(
-                shard: world.shard, node: machine.node, nodes: world.nodes, cluster: world.cluster, limits: world.limits),
+                shard: world.shard, localNode: machine.node, clusterNodes: world.nodes, cluster: world.cluster, limits: world.limits),
             recovered: recovered, appliedUpTo: machine.disk.table.appliedUpTo, ledger: SimulatedLedger(life: self), table: table,
             snapshots: NoSnapshots(), procedures: QuickScripts(), network: self, timing: self, client: ShardClients.init)
         server.onNotice = { [unowned self] in world.note("\(machine.node) \($0)") }
@@ -71,11 +71,11 @@ final class Life: TimingPort {
 
     var now: Instant { machine.clock.local(world.now) }
 
-    var stamp: Stamp { Stamp(rawValue: UInt64(1_800_000_000_000 + world.now.nanoseconds / 1_000_000 + machine.stampSkew)) }
+    var wallClockStamp: Stamp { Stamp(rawValue: UInt64(1_800_000_000_000 + world.now.nanoseconds / 1_000_000 + machine.stampSkew)) }
 
     func random() -> UInt64 { world.random.next() }
 
-    func requestIteration() {
+    func scheduleEndOfIteration() {
         guard !isIterationRequested else { return }
         isIterationRequested = true
         world.after(world.random.span(1...30)) { [weak self] in
@@ -85,7 +85,7 @@ final class Life: TimingPort {
                 isIterationRequested = false
                 idleIterations = idle + 1
                 if idleIterations > 60 { world.fail("\(machine.node) keeps requesting iterations, and nothing happens") }
-                server.endIteration()
+                server.endEventLoopIteration()
             }
         }
     }
@@ -107,7 +107,7 @@ final class Life: TimingPort {
         }
         windowWakes += 1
         if windowWakes > 500 { world.fail("\(machine.node) wakes \(windowWakes) times in 10 ms: a deadline that does not move") }
-        server.woke()
+        server.wakeTimerFired()
     }
 }
 

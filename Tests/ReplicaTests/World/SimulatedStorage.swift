@@ -57,11 +57,11 @@ final class SimulatedLedger: LedgerPort {
         life.machine.disk.inFlight = write
         worker.add { [unowned life] in
             life.machine.disk.sync()
-            life.perform { life.server.completed(.ledgerCommitted(SyncReceipt(committed: write))) }
+            life.perform { life.server.handleStorageEvent(.ledgerCommitted(SyncReceipt(committed: write))) }
         }
     }
 
-    func read(_ request: LedgerRead) {
+    func read(_ request: LedgerReadRequest) {
         worker.add { [unowned life] in
             var rows: [SlottedEntry] = []
             var bytes = 0
@@ -72,24 +72,24 @@ final class SimulatedLedger: LedgerPort {
                 rows.append(SlottedEntry(slot: slot, entry: entry))
                 slot = slot.next
             }
-            life.perform { life.server.completed(.ledgerEntries(request, LogRows(entries: rows, compactedUpTo: .none))) }
+            life.perform { life.server.handleStorageEvent(.ledgerEntriesRead(request, LogRows(entries: rows, compactedUpTo: .none))) }
         }
     }
 }
 
 /// These simulations keep the whole log, so they need no snapshots.
 final class NoSnapshots: SnapshotPort {
-    func offer(atLeast: Slot, isFresh: Bool) {}
-    func read(_ request: ChunkRequest) {}
+    func findOrMakeSnapshot(atLeast: Slot, mustBeNew isFresh: Bool) {}
+    func read(_ request: SnapshotChunkRequest) {}
     func store(_ chunk: SnapshotChunk) {}
     func install(slot: Slot, replayThrough: Slot) {}
-    func recordJudgement(_ slot: Slot, _ judgement: SnapshotJudgement) {}
+    func recordVerificationResult(_ slot: Slot, _ judgement: SnapshotVerificationResult) {}
 }
 
 /// These simulations have no slow scripts.
 final class QuickScripts: ProcedurePort {
-    var budgetedPort: (any BudgetedProcedurePort)? { Scripts() }
-    func text(of source: Procedure.Source) -> Bytes? { source.text }
+    var tableThreadEngine: (any BudgetedProcedurePort)? { Scripts() }
+    func scriptText(of source: Procedure.Source) -> Bytes? { source.text }
     func run(_ procedure: Procedure, at time: UInt64, rows: any ProcedureRows, completion: @escaping (ProcedureResult?) -> Void) {}
 }
 
@@ -99,7 +99,7 @@ extension SimulatedLedger {
 
 final class SimulatedTable: TablePort {
     /// The shards of this world serve any key.
-    let hasKeyRange = false
+    let knowsServedKeyRange = false
     private unowned let life: Life
     private let worker: Worker
 
@@ -118,14 +118,17 @@ final class SimulatedTable: TablePort {
             }
             if life.world.random.isTrue(perMille: 30) { machine.disk.checkpointTable() }
             let slot = machine.disk.table.appliedUpTo
-            life.perform { life.server.completed(.applied(upTo: slot, applied)) }
+            life.perform { life.server.handleStorageEvent(.entriesApplied(upTo: slot, applied)) }
         }
     }
 
-    func findExpired(at time: UInt64, fromStart: Bool, onlyDebt: Bool) {
+    func findExpiredKeys(at time: UInt64, includingReported fromStart: Bool, onlyToKeepUp onlyDebt: Bool) {
         worker.add { [unowned life] in
             let time = life.machine.disk.table.reference.rows.time
-            life.perform { life.server.completed(.expiry(TableExpiry(time: time, nextExpiry: nil, expiredKeys: []))) }
+            life.perform {
+                life.server.handleStorageEvent(
+                    .keyExpiryReported(KeyExpiryReport(newestAppliedEntryTime: time, nextKeyExpiryTime: nil, expiredKeys: [])))
+            }
         }
     }
 
@@ -135,31 +138,32 @@ final class SimulatedTable: TablePort {
             let answers: [Outcome] = queries.map { query in
                 let keys = query.keys.all
                 if keys.contains(where: { $0 == life.machine.lockedKey }) { return .failed(.locked) }
-                let hasExpired = keys.contains { isDue(table.rows.state(of: $0)?.expiresAt, at: time.time) }
-                let outcome = time.requiresLoggedExpiry && hasExpired ? .failed(.expiryPending) : (try? table.answer(query)) ?? .value(nil)
+                let hasExpired = keys.contains { isDue(table.rows.state(of: $0)?.expiresAt, at: time.groupClockMilliseconds) }
+                let outcome =
+                    time.failsIfExpiryIsNotYetInLog && hasExpired ? .failed(.expiryPending) : (try? table.answer(query)) ?? .value(nil)
                 guard keys.contains(where: { $0 == life.machine.longKey }) else { return outcome }
                 life.machine.world.after(.milliseconds(100)) { [life] in
-                    life.perform { life.server.completed(.longAnswer(number: 0, outcome)) }
+                    life.perform { life.server.handleStorageEvent(.longReadAnswered(number: 0, outcome)) }
                 }
                 return .failed(.takesLong)
             }
-            life.perform { life.server.completed(.answers(answers)) }
+            life.perform { life.server.handleStorageEvent(.readsAnswered(answers)) }
         }
     }
 
-    func answerInline(_ query: Query, at point: ReadPoint) -> Outcome? {
-        life.machine.disk.table.appliedUpTo < point.slot ? nil : try? life.machine.disk.table.reference.answer(query)
+    func answerInline(_ query: Query, at point: InlineReadRequirements) -> Outcome? {
+        life.machine.disk.table.appliedUpTo < point.requiredAppliedSlot ? nil : try? life.machine.disk.table.reference.answer(query)
     }
 
     func run(_ job: any TableJob) {
         worker.add { [unowned life] in
             let table = life.machine.disk.table.reference
             try? job.run(on: table.rows, table.machine)
-            life.perform { life.server.completed(.jobDone) }
+            life.perform { life.server.handleStorageEvent(.tableJobDone) }
         }
     }
 
-    func openView() { life.perform { [life] in life.server.completed(.viewOpened(nil, StateMachine())) } }
+    func openRowsView() { life.perform { [life] in life.server.handleStorageEvent(.rowsViewOpened(nil, StateMachine())) } }
 
     func checkForDamage(_ missing: MissingRows) {}
     func hashRows(at slot: Slot) {}

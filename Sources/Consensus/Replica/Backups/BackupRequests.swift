@@ -7,47 +7,48 @@ import DecreeShardState
 /// (docs/internals/backups.md). It also keeps those entries from being compacted while the backup needs them.
 final class BackupRequests {
     /// The limit on pending requests. It applies separately to reads of the log and to queries for its end.
-    private static let requestsMax: Int = 8
+    private static let pendingRequestsPerKindMax: Int = 8
     /// The node ID under which this type reads. No real node has it, so its query IDs never collide with a client's.
-    private static let readerNodeID = NodeID(rawValue: 0)
+    private static let pseudoNodeIDForReads = NodeID(rawValue: 0)
 
-    private let shard: String
+    private let shardName: String
     private let replica: Replica
     private let snapshots: SnapshotExchange
-    private var logHolds = LogHolds()
+    private var logHolds = LogRetentionHolds()
     /// For each snapshot that is being made, the first slot that it may lack. The log is kept from there without a time limit, since making
     /// a large snapshot can outlast a hold in `logHolds`.
-    private var slotsHeldForPendingSnapshots: [UInt64: Slot] = [:]
-    private var logEndCompletions: [QueryID: (AdministrationReply) -> Void] = [:]
-    private var logReadCount: Int = 0
-    private var lastToken: UInt64 = 0
+    private var retainedLogStartsByRequest: [UInt64: Slot] = [:]
+    private var findLogEndCompletions: [QueryID: (AdministrationReply) -> Void] = [:]
+    private var logReadsInFlight: Int = 0
+    private var lastRequestToken: UInt64 = 0
 
-    init(shard: String, _ replica: Replica, _ snapshots: SnapshotExchange) {
-        self.shard = shard
+    init(shardName: String, _ replica: Replica, _ snapshots: SnapshotExchange) {
+        self.shardName = shardName
         self.replica = replica
         self.snapshots = snapshots
     }
 
     /// The slots from which backups will still read the log. Compaction has to keep the entries from each of them on.
-    var neededSlots: [Slot] { logHolds.neededSlots(at: replica.timing.now) + slotsHeldForPendingSnapshots.values }
+    var retainedLogStarts: [Slot] { logHolds.retainedLogStarts(at: replica.timing.now) + retainedLogStartsByRequest.values }
 
-    private var snapshotsBusyReply: AdministrationReply { .busy("\(shard) is making or reading other snapshots; try again") }
-    private var logBusyReply: AdministrationReply { .busy("other backups are reading the log of \(shard); try again") }
+    private var snapshotsBusyReply: AdministrationReply { .busy("\(shardName) is making or reading other snapshots; try again") }
+    private var logBusyReply: AdministrationReply { .busy("other backups are reading the log of \(shardName); try again") }
 
     func makeSnapshot(completion: @escaping (AdministrationReply) -> Void) {
-        lastToken += 1
-        let token: UInt64 = lastToken
-        slotsHeldForPendingSnapshots[token] = replica.group.appliedUpTo.next
-        let isTaken: Bool = snapshots.makeSnapshot { [weak self, shard] offer in
+        lastRequestToken += 1
+        let token: UInt64 = lastRequestToken
+        retainedLogStartsByRequest[token] = replica.group.appliedUpTo.next
+        let isTaken: Bool = snapshots.makeSnapshot { [weak self, shardName] offer in
             self?.snapshotFinished(offer, token)
-            completion(offer.map(AdministrationReply.snapshot) ?? Self.refusal(of: shard, self?.snapshots.shortage))
+            completion(
+                offer.map(AdministrationReply.snapshot) ?? Self.snapshotFailureReply(of: shardName, self?.snapshots.recentDiskShortage))
         }
         guard !isTaken else { return }
         snapshotFinished(nil, token)
         completion(snapshotsBusyReply)
     }
 
-    private static func refusal(of shard: String, _ shortage: DiskShortage?) -> AdministrationReply {
+    private static func snapshotFailureReply(of shard: String, _ shortage: DiskShortage?) -> AdministrationReply {
         if let shortage { return .unavailable("this node needs \(shortage) on its disk to make a snapshot of \(shard)") }
         return .unavailable(
             "this node's replica of \(shard) has no table to copy, or one that others contradict: look with decree status, and ask another node"
@@ -55,21 +56,21 @@ final class BackupRequests {
     }
 
     private func snapshotFinished(_ offer: SnapshotOffer?, _ token: UInt64) {
-        slotsHeldForPendingSnapshots[token] = nil
-        if let offer { logHolds.holdLog(from: offer.slot.next, at: replica.timing.now) }
+        retainedLogStartsByRequest[token] = nil
+        if let offer { logHolds.retainLog(from: offer.slot.next, at: replica.timing.now) }
     }
 
     func readSnapshot(slot: Slot, offset: UInt64, completion: @escaping (AdministrationReply) -> Void) {
         let gone: AdministrationReply = .error("the snapshot at slot \(slot) is not kept any more: make a new one")
-        let isTaken: Bool = snapshots.readSnapshot(slot: slot, offset: offset) { completion($0.map { .bytes($0.bytes) } ?? gone) }
+        let isTaken: Bool = snapshots.readSnapshot(slot: slot, offset: offset) { completion($0.map { .encodedResult($0.bytes) } ?? gone) }
         if !isTaken { completion(snapshotsBusyReply) }
     }
 
     /// Has storage check a snapshot for damage. Answers 1 if it is intact, and 0 if it is gone or was discarded. The check itself gives no
     /// answer, so a read of the first chunk follows it: storage works in order, so that read's result is the check's. The limit on pending
     /// reads thus limits checks too.
-    func checkSnapshot(slot: Slot, completion: @escaping (AdministrationReply) -> Void) {
-        let isTaken = snapshots.readSnapshot(slot: slot, offset: 0, isDoubted: true) { completion(.count($0 == nil ? 0 : 1)) }
+    func checkSnapshotForDamage(slot: Slot, completion: @escaping (AdministrationReply) -> Void) {
+        let isTaken = snapshots.readSnapshot(slot: slot, offset: 0, isDoubted: true) { completion(.integerResult($0 == nil ? 0 : 1)) }
         if !isTaken { completion(snapshotsBusyReply) }
     }
 
@@ -79,15 +80,19 @@ final class BackupRequests {
         guard replica.status.leads == nil, replica.status.leader != nil, replica.status.level >= .v3 else {
             return findLogEnd(completion: completion)
         }
-        clients.execute(.query(.logEnd), of: .node) { reply in
-            if case .outcome(.integer(let slot)) = reply { completion(.count(Int(clamping: slot))) } else { completion(.notLeader(nil)) }
+        clients.execute(.query(.logEnd), of: .nodeInternal) { reply in
+            if case .outcome(.integer(let slot)) = reply {
+                completion(.integerResult(Int(clamping: slot)))
+            } else {
+                completion(.notLeader(nil))
+            }
         }
     }
 
     /// Answers a follower's query for the slot at which the log ends.
-    func findLogEnd(for token: UInt64, send: @escaping (ServiceMessage) -> Void) {
+    func answerLogEndQuery(token: UInt64, send: @escaping (ServiceMessage) -> Void) {
         findLogEnd { [replica] reply in
-            guard case .count(let slot) = reply else {
+            guard case .integerResult(let slot) = reply else {
                 return send(.queryRefused(token: token, replica.status.leads == nil ? replica.notLeaderRefusal : .busy))
             }
             send(.answer(token: token, .integer(Int64(slot))))
@@ -97,39 +102,39 @@ final class BackupRequests {
     /// Answers with the last chosen slot, after a linearizable read has confirmed that this replica still leads. A deposed leader would
     /// name too early a slot.
     private func findLogEnd(completion: @escaping (AdministrationReply) -> Void) {
-        guard logEndCompletions.count < Self.requestsMax else { return completion(logBusyReply) }
-        lastToken += 1
-        let id = QueryID(node: Self.readerNodeID, token: lastToken)
-        logEndCompletions[id] = completion
+        guard findLogEndCompletions.count < Self.pendingRequestsPerKindMax else { return completion(logBusyReply) }
+        lastRequestToken += 1
+        let id = QueryID(node: Self.pseudoNodeIDForReads, requestToken: lastRequestToken)
+        findLogEndCompletions[id] = completion
         replica.read(.transfers, for: id)
     }
 
     /// Completes the `findLogEnd` request whose read this answer belongs to. Returns false if there is none.
-    func consumeAnswer(_ answer: ReplicaAnswer) -> Bool {
-        guard !logEndCompletions.isEmpty else { return false }
+    func handleAnswerIfOwn(_ answer: ReplicaAnswer) -> Bool {
+        guard !findLogEndCompletions.isEmpty else { return false }
         let id: QueryID
         let reply: AdministrationReply
         switch answer {
-        case .read(let read, _): (id, reply) = (read, .count(Int(clamping: replica.status.chosenUpTo.rawValue)))
+        case .readAnswered(let read, _): (id, reply) = (read, .integerResult(Int(clamping: replica.status.chosenUpTo.rawValue)))
         case .readRefused(let read, _): (id, reply) = (read, .notLeader(replica.status.leads == nil ? replica.status.leader : nil))
-        case .applied, .refused: return false
+        case .commandApplied, .proposalRefused: return false
         }
-        guard let completion = logEndCompletions.removeValue(forKey: id) else { return false }
+        guard let completion = findLogEndCompletions.removeValue(forKey: id) else { return false }
         completion(reply)
         return true
     }
 
     func readLog(from slot: Slot, completion: @escaping (AdministrationReply) -> Void) {
-        guard logReadCount < Self.requestsMax else { return completion(logBusyReply) }
-        logHolds.holdLog(from: slot, at: replica.timing.now)
+        guard logReadsInFlight < Self.pendingRequestsPerKindMax else { return completion(logBusyReply) }
+        logHolds.retainLog(from: slot, at: replica.timing.now)
         // Return only entries that have been passed to the table. Beyond those, the ledger may still have a value that was not chosen.
         let last: Slot = replica.group.handedUpTo
-        guard slot <= last else { return completion(.bytes(LogPage([], availableUpTo: last).bytes)) }
-        let gone: AdministrationReply = .error("this node's log of \(shard) does not have slot \(slot) any more: ask another node")
-        logReadCount += 1
+        guard slot <= last else { return completion(.encodedResult(LogPage([], lastAvailableSlot: last).bytes)) }
+        let gone: AdministrationReply = .error("this node's log of \(shardName) does not have slot \(slot) any more: ask another node")
+        logReadsInFlight += 1
         replica.log.read(from: slot, through: last) { [weak self] entries in
-            self?.logReadCount -= 1
-            completion(entries.isEmpty ? gone : .bytes(LogPage(entries, availableUpTo: last).bytes))
+            self?.logReadsInFlight -= 1
+            completion(entries.isEmpty ? gone : .encodedResult(LogPage(entries, lastAvailableSlot: last).bytes))
         }
     }
 }

@@ -4,12 +4,12 @@ package import DecreeRows
 /// Chosen entries of a shard, as `DECREE LOG READ` gives them.
 package struct LogPage: Hashable, Sendable {
     /// The last slot that the replica could have returned. The page may end earlier.
-    package let availableUpTo: Slot
+    package let lastAvailableSlot: Slot
     /// The entries, ascending and without a gap. Their ballots are left out, since replicas accept the same value at different ballots.
     package let entries: [SlottedEntry]
 
-    package init(_ entries: [SlottedEntry], availableUpTo: Slot) {
-        self.availableUpTo = availableUpTo
+    package init(_ entries: [SlottedEntry], lastAvailableSlot: Slot) {
+        self.lastAvailableSlot = lastAvailableSlot
         self.entries = entries.map {
             SlottedEntry(slot: $0.slot, entry: Entry(ballot: .zero, stamp: $0.entry.stamp, content: $0.entry.content))
         }
@@ -22,7 +22,7 @@ extension LogPage: ByteForm {
     package var byteCount: Int { entries.reduce(16) { $0 + $1.entry.byteCount } }
 
     package func write(to writer: inout ByteWriter) {
-        writer.write(availableUpTo.rawValue)
+        writer.write(lastAvailableSlot.rawValue)
         writer.write(list: entries) { writer, row in
             writer.write(row.slot.rawValue)
             writer.write(row.entry.stamp.rawValue)
@@ -33,7 +33,7 @@ extension LogPage: ByteForm {
     }
 
     package init(from reader: inout ByteReader) throws(CodingError) {
-        availableUpTo = Slot(try reader.read(UInt64.self))
+        lastAvailableSlot = Slot(try reader.read(UInt64.self))
         entries = try reader.readList(Self.entry(from:))
         let hasGap: Bool = zip(entries, entries.dropFirst()).contains { $0.slot.next != $1.slot }
         guard !hasGap else { throw .malformed("a page of the log, which has a gap") }

@@ -8,73 +8,76 @@ import DecreeShardState
 ///
 /// A change of leader loses nothing: the nodes send their requests again to the new one, with the times at which their clients blocked.
 final class BlockedClients {
-    private static let questionsPerCheckMax: Int = 256
-    static let retryDelay: TimeSpan = .milliseconds(50)
+    private static let conditionsPerCheckMax: Int = 256
+    static let checkRetryDelay: TimeSpan = .milliseconds(50)
 
     /// Unowned to avoid a cycle: the replica retains the completions of `readLocalTable`, which retain this object.
     private unowned let replica: Replica
-    private let loopback: Loopback
-    private let read: (Query, @escaping (Outcome?) -> Void) -> Void
+    private let messageTransport: Loopback
+    private let readLocalTable: (Query, @escaping (Outcome?) -> Void) -> Void
 
     private var queues = WaiterQueues()
-    private var reservations = Reservations()
-    private(set) lazy var typeChecks = TypeChecks(replica) { [unowned self] in answer($0, isWoken: true) }
+    private var reservations = ElementReservations()
+    private(set) lazy var typeChecks = BlockedKeyTypeChecks(replica) { [unowned self] in answer($0, isWoken: true) }
     /// When to check the keys again, after the table has failed to answer a check. Nil otherwise.
-    private var retryAt: Instant?
-    private var isChecking = false
+    private var retryCheckAt: Instant?
+    private var isElementCheckInFlight = false
 
-    init(_ replica: Replica, loopback: Loopback, read: @escaping (Query, @escaping (Outcome?) -> Void) -> Void) {
+    init(_ replica: Replica, messageTransport: Loopback, readLocalTable: @escaping (Query, @escaping (Outcome?) -> Void) -> Void) {
         self.replica = replica
-        self.loopback = loopback
-        self.read = read
+        self.messageTransport = messageTransport
+        self.readLocalTable = readLocalTable
     }
 
     /// Whether the table has to report changed keys: clients are waiting, or a reserved element has not been taken yet.
-    var needsKeyChanges: Bool { !queues.isEmpty || !reservations.isEmpty }
+    var needsKeyChangeReports: Bool { !queues.isEmpty || !reservations.isEmpty }
 
     func addWaiter(_ token: UInt64, from node: NodeID, _ command: AwaitElements) {
-        let id = QueryID(node: node, token: token)
+        let id = QueryID(node: node, requestToken: token)
         guard replica.status.leads != nil else { return refuse(id) }
-        let waiter = Waiter(id, command, expiresAt: replica.timing.now + ShardLimits.longPollTime)
+        let waiter = Waiter(id, command, expiresAt: replica.timing.now + ShardLimits.blockingCommandPollTimeout)
         for earlier in queues.waiters(of: waiter.client) where earlier.id == id { queues.remove(earlier) }
         // A client that sends another request has failed to take any element that was reserved for it. Release that element for other
         // clients.
         releaseReservations(command.keys, of: waiter.client)
         queues.insert(waiter)
-        checkForElements()
-        if waiter.needsTypeCheck { typeChecks.add(waiter) }
+        checkForAvailableElements()
+        if waiter.needsKeyTypeCheck { typeChecks.add(waiter) }
     }
 
     /// Removes a client that has timed out or disconnected. Another client can then have the element that was reserved for it.
     func removeClient(_ node: NodeID, _ command: StopAwaiting) {
-        let client = Waiter.Client(node: node, arrival: command.arrival)
+        let client = Waiter.ClientID(node: node, blockedAtMicroseconds: command.arrival)
         for waiter in queues.waiters(of: client) { answer(waiter, isWoken: false) }
         releaseReservations(command.keys, of: client)
-        checkForElements()
+        checkForAvailableElements()
     }
 
-    private func releaseReservations(_ keys: [Key], of client: Waiter.Client) {
-        for key in keys where reservations.end(key, for: client) { queues.recheck(key: key) }
+    private func releaseReservations(_ keys: [Key], of client: Waiter.ClientID) {
+        for key in keys where reservations.end(key, for: client) { queues.scheduleElementCheck(key: key) }
     }
 
     /// Answers the waiter's request with one of three integers. 1 wakes the client. 0 tells its node to send the request again, and to
     /// ignore keys of the wrong type from now on. -1 tells it to send the request again, and that the types of its keys are still
     /// unchecked.
     private func answer(_ waiter: Waiter, isWoken: Bool) {
-        guard !waiter.isRemoved else { return }
+        guard !waiter.isRemovedFromQueues else { return }
         queues.remove(waiter)
-        loopback.send(.answer(token: waiter.id.token, .integer(isWoken ? 1 : waiter.needsTypeCheck ? -1 : 0)), to: waiter.id.node)
+        messageTransport.send(
+            .answer(token: waiter.id.requestToken, .integer(isWoken ? 1 : waiter.needsKeyTypeCheck ? -1 : 0)), to: waiter.id.node)
     }
 
-    private func refuse(_ id: QueryID) { loopback.send(.queryRefused(token: id.token, replica.notLeaderRefusal), to: id.node) }
+    private func refuse(_ id: QueryID) {
+        messageTransport.send(.queryRefused(token: id.requestToken, replica.notLeaderRefusal), to: id.node)
+    }
 
     // MARK: Changes of leader, changed keys and timeouts
 
     /// Refuses all waiting requests if this replica no longer leads, so that their nodes retry at the new leader. Only a leader wakes
     /// clients.
     func refuseAllUnlessLeader() {
-        guard needsKeyChanges, replica.status.leads == nil else { return }
-        reservations = Reservations()
+        guard needsKeyChangeReports, replica.status.leads == nil else { return }
+        reservations = ElementReservations()
         for waiter in queues.allWaiters {
             queues.remove(waiter)
             refuse(waiter.id)
@@ -85,30 +88,30 @@ final class BlockedClients {
 
     /// Ends the reservations of elements that were taken, and rechecks the changed keys. `changes` is nil if any key may have changed.
     func keysChanged(_ changes: KeyChanges?) {
-        guard needsKeyChanges else { return }
+        guard needsKeyChangeReports else { return }
         guard let changes, !changes.isFlushed else {
-            queues.recheckAll()
-            return checkForElements()
+            queues.scheduleAllElementChecks()
+            return checkForAvailableElements()
         }
         for change in changes.changes {
             if change.events.isEmpty || change.events.contains(where: { Self.popEventNames.contains($0.name) }) {
                 reservations.endOldest(of: change.key)
             }
-            queues.recheck(key: change.key)
+            queues.scheduleElementCheck(key: change.key)
         }
-        checkForElements()
+        checkForAvailableElements()
     }
 
     var deadline: Instant {
-        min(queues.nextToExpire?.expiresAt ?? .distantFuture, reservations.deadline, retryAt ?? .distantFuture, typeChecks.deadline)
+        min(queues.nextToExpire?.expiresAt ?? .distantFuture, reservations.deadline, retryCheckAt ?? .distantFuture, typeChecks.deadline)
     }
 
     func tick() {
         let now = replica.timing.now
         while let waiter = queues.nextToExpire, waiter.expiresAt <= now { answer(waiter, isWoken: false) }
-        while let key = reservations.endOneExpired(at: now) { queues.recheck(key: key) }
-        if now >= retryAt ?? .distantFuture { retryAt = nil }
-        checkForElements()
+        while let key = reservations.endOneExpired(at: now) { queues.scheduleElementCheck(key: key) }
+        if now >= retryCheckAt ?? .distantFuture { retryCheckAt = nil }
+        checkForAvailableElements()
         typeChecks.tick()
     }
 
@@ -116,48 +119,50 @@ final class BlockedClients {
 
     /// How many elements are available for each key and kind of wait. Nil means that the client's command would fail, such as on a key of
     /// the wrong type.
-    private typealias ElementCounts = [AwaitElements: Int64?]
+    private typealias AvailableElementCounts = [AwaitElements: Int64?]
 
-    private func checkForElements() {
-        guard !isChecking, retryAt == nil else { return }
-        let questions: [AwaitElements] = queues.takeQuestionsToCheck(atMost: Self.questionsPerCheckMax)
+    private func checkForAvailableElements() {
+        guard !isElementCheckInFlight, retryCheckAt == nil else { return }
+        let questions: [AwaitElements] = queues.takeWakeConditionsToCheck(atMost: Self.conditionsPerCheckMax)
         guard !questions.isEmpty else { return }
-        isChecking = true
-        read(.transaction(Transaction(conditions: [], commands: questions.map { .query(.read($0)) }))) { [weak self] outcome in
+        isElementCheckInFlight = true
+        readLocalTable(.transaction(Transaction(conditions: [], commands: questions.map { .query(.read($0)) }))) { [weak self] outcome in
             // This object may be gone: the read may have been passed to the node's `ClientPort`, which outlives the replica.
             guard let self else { return }
-            isChecking = false
+            isElementCheckInFlight = false
             if outcome == .failed(.keysElsewhere) {
                 // Some of the keys have moved to another shard. End the requests, so that the clients' nodes send them again, to the right
                 // shard.
-                for waiter in questions.flatMap(queues.waiters(asking:)) { answer(waiter, isWoken: false) }
-                return checkForElements()
+                for waiter in questions.flatMap(queues.waiters(waitingFor:)) { answer(waiter, isWoken: false) }
+                return checkForAvailableElements()
             }
             guard case .transaction(let outcomes?) = outcome, outcomes.count == questions.count else {
-                for question in questions { queues.recheck(question) }
-                retryAt = replica.timing.now + Self.retryDelay
-                return replica.timing.requestIteration()
+                for question in questions { queues.scheduleElementCheck(question) }
+                retryCheckAt = replica.timing.now + Self.checkRetryDelay
+                return replica.timing.scheduleEndOfIteration()
             }
-            var answers: ElementCounts = [:]
+            var answers: AvailableElementCounts = [:]
             for case (let question, .integers(let counts)) in zip(questions, outcomes) { answers[question] = counts.first }
-            wake(asking: questions, answers)
-            checkForElements()
+            wakeClients(waitingFor: questions, answers)
+            checkForAvailableElements()
         }
     }
 
     /// Wakes one client for each element, and those first that have waited longest.
-    private func wake(asking questions: [AwaitElements], _ answers: ElementCounts) {
+    private func wakeClients(waitingFor questions: [AwaitElements], _ answers: AvailableElementCounts) {
         // First wake all clients that will get an error, or that only read a stream. They take no element from the others, so they need no
         // reservation.
         for question in questions where answers[question] == .some(nil) || !question.takesElement && answers[question] != 0 {
-            for waiter in queues.waiters(asking: question) { answer(waiter, isWoken: true) }
+            for waiter in queues.waiters(waitingFor: question) { answer(waiter, isWoken: true) }
         }
         func hasElement(_ question: AwaitElements) -> Bool { (answers[question] ?? 0) ?? 0 > reservations.count(of: question.keys[0]) }
         var open = questions.filter(hasElement)
-        while let waiter = open.compactMap(queues.first(asking:)).min(by: { $0.client.arrival < $1.client.arrival }),
-            let question = waiter.questions.first(where: hasElement)
+        while let waiter = open.compactMap(queues.firstWaiter(waitingFor:)).min(by: {
+            $0.client.blockedAtMicroseconds < $1.client.blockedAtMicroseconds
+        }),
+            let question = waiter.wakeConditions.first(where: hasElement)
         {
-            reservations.add(question.keys[0], for: waiter.client, at: replica.timing.now)
+            reservations.reserveElement(question.keys[0], for: waiter.client, at: replica.timing.now)
             answer(waiter, isWoken: true)
             open = open.filter(hasElement)
         }

@@ -4,23 +4,23 @@ package import DecreePaxos
 /// groups began their elections together, all of them would time out. It also spaces out handovers and the first elections of new groups.
 /// The replicas of one event loop share one limiter.
 package final class ElectionLimiter {
-    private let candidatesMax: Int
-    private let awakeLeadersMax: Int
-    package let candidates = SharedCount()
+    private let concurrentCandidatesMax: Int
+    private let heartbeatingLeadersMax: Int
+    package let candidates = ReplicaCounter()
     /// Counts the replicas that lead an active group. Only these send heartbeats of their own, since idle (quiescent) groups share the
     /// node's.
-    fileprivate let awakeLeaders = SharedCount()
+    fileprivate let heartbeatingLeaders = ReplicaCounter()
     /// Counts the replicas that lead a newly created group, from its first election until it falls idle.
-    fileprivate let newGroupLeaders = SharedCount()
+    fileprivate let leadersOfNewGroups = ReplicaCounter()
     /// Counts the replicas whose chosen index has advanced, and is not written to their ledgers yet.
-    let ledgersLackingChosenIndex = SharedCount()
+    let replicasWithUnsavedChosenIndex = ReplicaCounter()
     /// When each node last won an election, in any group.
-    private var electedAt: [NodeID: Instant] = [:]
+    private var lastElectionWonAt: [NodeID: Instant] = [:]
 
-    private static let newGroupsMax: Int = 16
+    private static let concurrentNewGroupsMax: Int = 16
     /// A node that has won an election this recently is probably campaigning in its groups one after another. So a group whose preferred
     /// leader is that node waits for it, instead of electing another.
-    private static let electionSeriesGapMax = TimeSpan.milliseconds(500)
+    private static let waitAfterPreferredPeerWins = TimeSpan.milliseconds(500)
     /// A group without a leader waits at most this long for its preferred leader to campaign, before other replicas do.
     private static let preferredLeaderWaitMax = TimeSpan.milliseconds(20_000)
 
@@ -33,64 +33,64 @@ package final class ElectionLimiter {
     private var nextHandoverAt = Instant.zero
     private static let handoverInterval = TimeSpan.milliseconds(10)
 
-    package init(candidatesMax: Int = 32, awakeLeadersMax: Int = 64) {
-        self.candidatesMax = candidatesMax
-        self.awakeLeadersMax = awakeLeadersMax
+    package init(concurrentCandidatesMax: Int = 32, heartbeatingLeadersMax: Int = 64) {
+        self.concurrentCandidatesMax = concurrentCandidatesMax
+        self.heartbeatingLeadersMax = heartbeatingLeadersMax
     }
 
     /// Records that this node took `span` to open its files at startup. Peers that started together with it need about as long, so
     /// elections wait another `span / 2` for them.
-    package func recordStartup(within span: TimeSpan, at now: Instant) { peerStartupEndsAt = now + span / 2 }
+    package func recordNodeStartup(took span: TimeSpan, at now: Instant) { peerStartupEndsAt = now + span / 2 }
 
-    package func recordElection(_ node: NodeID, at now: Instant) { electedAt[node] = now }
+    package func recordElectionWinner(_ node: NodeID, at now: Instant) { lastElectionWonAt[node] = now }
 
     /// Whether a replica may become a candidate now. If its group prefers another node as leader, that peer gets time to campaign first: if
     /// this node won, it would soon have to hand leadership over.
-    package func mayCampaign(for preferred: NodeID?, since: Instant, at now: Instant) -> Bool {
-        guard candidates.value < candidatesMax else { return false }
+    package func mayCampaign(preferredPeer preferred: NodeID?, leaderlessSince since: Instant, at now: Instant) -> Bool {
+        guard candidates.replicaCount < concurrentCandidatesMax else { return false }
         guard let preferred, now - since < Self.preferredLeaderWaitMax else { return true }
-        return now >= peerStartupEndsAt && electedAt[preferred].map { now - $0 >= Self.electionSeriesGapMax } ?? true
+        return now >= peerStartupEndsAt && lastElectionWonAt[preferred].map { now - $0 >= Self.waitAfterPreferredPeerWins } ?? true
     }
 
     /// Whether another newly created group may hold its first election. Each such group is busy for a while afterwards, and hundreds of
     /// them together would delay heartbeats and cause further elections. Candidates count towards the limit too, but never block on their
     /// own, since they may lack a majority and never win.
     fileprivate var hasCapacityForNewGroup: Bool {
-        newGroupLeaders.value == 0 || newGroupLeaders.value + candidates.value < Self.newGroupsMax
+        leadersOfNewGroups.replicaCount == 0 || leadersOfNewGroups.replicaCount + candidates.replicaCount < Self.concurrentNewGroupsMax
     }
 
     /// Whether so many leaders send heartbeats of their own that this takes much of a processor. The threshold is divided by `backoff`, the
     /// node's overload factor, since an overloaded node has less processor time to spare.
-    func hasManyActiveLeaders(backoff: Int64) -> Bool { awakeLeaders.value * Int(backoff) > awakeLeadersMax }
+    func hasManyHeartbeatingLeaders(backoff: Int64) -> Bool { heartbeatingLeaders.replicaCount * Int(backoff) > heartbeatingLeadersMax }
 
-    package func mayHandOver(at now: Instant) -> Bool { now >= nextHandoverAt }
+    package func mayHandOverLeadership(at now: Instant) -> Bool { now >= nextHandoverAt }
 
     /// Records that a handover of leadership begins, and sets the earliest moment for the next. A node that is starved of processor time
     /// runs only in short bursts, so it is allowed a burst of handovers too: up to a peer's limit on concurrent candidates.
     package func recordHandover(at now: Instant, backoff: Int64 = 1, isStarving: Bool = false) {
         let interval = Self.handoverInterval * backoff
-        let missedMax = isStarving ? interval * Int64(candidatesMax - 1) : .zero
+        let missedMax = isStarving ? interval * Int64(concurrentCandidatesMax - 1) : .zero
         nextHandoverAt = max(min(nextHandoverAt, now), now - missedMax) + interval
     }
 }
 
 /// Registers one replica's state with the node's `ElectionLimiter`, and asks that limiter whether the replica may campaign.
 struct ElectionGate {
-    private struct CountTokens {
-        var candidate: SharedCount.Token?
-        var awakeLeader: SharedCount.Token?
-        var ledgerLackingChosenIndex: SharedCount.Token?
+    private struct LimiterRegistrations {
+        var asCandidate: ReplicaCounter.Registration?
+        var asHeartbeatingLeader: ReplicaCounter.Registration?
+        var asReplicaWithUnsavedChosenIndex: ReplicaCounter.Registration?
         /// Counts the replica as the leader of a newly created group, until the group falls idle. The count ends at `endsAt` at the latest,
         /// since a group with steady writes never falls idle.
-        var newGroupLeader: (token: SharedCount.Token, endsAt: Instant)?
+        var asLeaderOfNewGroup: (token: ReplicaCounter.Registration, endsAt: Instant)?
     }
 
     let limiter: ElectionLimiter
     /// When the group last had a leader, or this replica started.
     private var lastHadLeaderAt: Instant
-    private var tokens = CountTokens()
+    private var limiterRegistrations = LimiterRegistrations()
 
-    private static let newGroupPeriodMax: TimeSpan = .milliseconds(1000)
+    private static let timeCountedAsNewGroupMax: TimeSpan = .milliseconds(1000)
 
     init(_ limiter: ElectionLimiter, at now: Instant) {
         self.limiter = limiter
@@ -98,25 +98,27 @@ struct ElectionGate {
     }
 
     func mayCampaign(_ status: GroupStatus, preferredPeer: NodeID?, at now: Instant) -> Bool {
-        guard status.leads == nil else { return limiter.mayHandOver(at: now) }
+        guard status.leads == nil else { return limiter.mayHandOverLeadership(at: now) }
         return (status.chosenUpTo > .none || limiter.hasCapacityForNewGroup)
-            && limiter.mayCampaign(for: preferredPeer, since: lastHadLeaderAt, at: now)
+            && limiter.mayCampaign(preferredPeer: preferredPeer, leaderlessSince: lastHadLeaderAt, at: now)
     }
 
     mutating func recordStatusChange(from old: GroupStatus, to new: GroupStatus, _ clocks: any TimingPort) {
-        limiter.candidates.update(&tokens.candidate, isCounted: new.isCandidate)
-        limiter.awakeLeaders.update(&tokens.awakeLeader, isCounted: new.leads != nil && !new.isQuiescent)
-        limiter.ledgersLackingChosenIndex.update(&tokens.ledgerLackingChosenIndex, isCounted: new.owesChosenIndex)
-        if let end = tokens.newGroupLeader?.endsAt, new.leads == nil || new.isQuiescent || clocks.now >= end { tokens.newGroupLeader = nil }
+        limiter.candidates.update(&limiterRegistrations.asCandidate, isCounted: new.isCandidate)
+        limiter.heartbeatingLeaders.update(&limiterRegistrations.asHeartbeatingLeader, isCounted: new.leads != nil && !new.isQuiescent)
+        limiter.replicasWithUnsavedChosenIndex.update(&limiterRegistrations.asReplicaWithUnsavedChosenIndex, isCounted: new.owesChosenIndex)
+        if let end = limiterRegistrations.asLeaderOfNewGroup?.endsAt, new.leads == nil || new.isQuiescent || clocks.now >= end {
+            limiterRegistrations.asLeaderOfNewGroup = nil
+        }
         if old.leads == nil, new.leads != nil, old.chosenUpTo == .none {
-            tokens.newGroupLeader = (limiter.newGroupLeaders.makeToken(), clocks.now + Self.newGroupPeriodMax)
+            limiterRegistrations.asLeaderOfNewGroup = (limiter.leadersOfNewGroups.register(), clocks.now + Self.timeCountedAsNewGroupMax)
         }
         guard let leader = new.leader else { return }
         lastHadLeaderAt = clocks.now
-        if leader != old.leader { limiter.recordElection(leader, at: lastHadLeaderAt) }
+        if leader != old.leader { limiter.recordElectionWinner(leader, at: lastHadLeaderAt) }
     }
 
     /// Removes this replica from the limiter's counts now. Deallocation would do that too, but pending callbacks may keep a closed replica
     /// in memory for a while.
-    mutating func close() { tokens = CountTokens() }
+    mutating func close() { limiterRegistrations = LimiterRegistrations() }
 }

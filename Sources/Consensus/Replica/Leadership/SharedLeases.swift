@@ -6,46 +6,46 @@ import Synchronization
 package final class SharedLeases: Sendable {
     private struct State {
         var leases: NodeLeases
-        var pauses = PauseWatch()
-        var pauseCount = 0
-        var backoff = BackoffFactor.timeouts
-        var starvation = BackoffFactor.timeouts
-        var tickedAt: Instant?
+        var machinePauseDetector = MachinePauseDetector()
+        var machinePauseCount = 0
+        var overloadBackoff = BackoffFactor.timeouts
+        var starvationBackoff = BackoffFactor.timeouts
+        var lastTickAt: Instant?
         /// The node-local numbers (ordinals) of the shards that have had a replica in this process.
-        var groupOrdinals: Set<Int> = []
+        var hostedShardOrdinals: Set<Int> = []
         /// The longest delay that replicas have passed to `recordOverloadDelay` since the last tick.
-        var longestDelay = TimeSpan.zero
+        var longestDelaySinceLastTick = TimeSpan.zero
 
-        mutating func checkForPause(_ clocks: any Clocks) {
-            guard pauses.detectPause(clocks) else { return }
-            pauseCount += 1
+        mutating func checkForMachinePause(_ clocks: any Clocks) {
+            guard machinePauseDetector.detectPause(clocks) else { return }
+            machinePauseCount += 1
             leases.pauseNoticed(at: clocks.now)
         }
     }
 
     /// How often the node has to call `tick`.
     package let tickInterval: TimeSpan
-    package let absences: AbsenceWatch
+    package let nodeStallMeter: NodeStallMeter
     private let state: Mutex<State>
     /// A copy of the factor by which timeouts are lengthened. It is atomic so that replicas can read it for every input without the lock.
-    private let backoffFactor = Atomic<Int64>(1)
-    private let starvationFactor = Atomic<Int64>(1)
+    private let atomicTimeoutBackoffFactor = Atomic<Int64>(1)
+    private let atomicProcessorStarvationFactor = Atomic<Int64>(1)
     /// A node whose process does not run for longer than this counts as starved: with the usual timeouts, its groups would elect other
     /// leaders.
-    private let starvationThreshold: TimeSpan
+    private let stallTimeForStarvation: TimeSpan
     /// The longest scheduling or network delay that the usual timeouts tolerate. Longer delays make the node lengthen its timeouts.
-    private let toleratedDelayMax: TimeSpan
+    private let delayWithoutBackoffMax: TimeSpan
     /// A node with at most this many groups never lengthens its timeouts under overload. Elections in so few groups are cheap, and they can
     /// move leadership to a node that is not overloaded.
-    private let groupsWithoutBackoffMax: Int
+    private let groupCountWithoutBackoffMax: Int
 
     /// `process` identifies this run of the node: a random number that differs at each start.
-    package init(process: UInt64, settings: Settings = Settings(), groupsWithoutBackoffMax: Int = 16) {
-        self.groupsWithoutBackoffMax = groupsWithoutBackoffMax
+    package init(process: UInt64, settings: Settings = Settings(), groupCountWithoutBackoffMax: Int = 16) {
+        self.groupCountWithoutBackoffMax = groupCountWithoutBackoffMax
         tickInterval = settings.heartbeatInterval
-        absences = AbsenceWatch(timerInterval: settings.heartbeatInterval)
-        starvationThreshold = settings.electionTimeout
-        toleratedDelayMax = settings.electionTimeout / 3
+        nodeStallMeter = NodeStallMeter(timerInterval: settings.heartbeatInterval)
+        stallTimeForStarvation = settings.electionTimeout
+        delayWithoutBackoffMax = settings.electionTimeout / 3
         state = Mutex(State(leases: NodeLeases(process: process, settings: settings)))
     }
 
@@ -53,54 +53,56 @@ package final class SharedLeases: Sendable {
     /// by their shards' node-local numbers.
     package func tick(_ clocks: any Clocks) -> NodeLeases.Output {
         state.withLock { state in
-            state.checkForPause(clocks)
+            state.checkForMachinePause(clocks)
             let now: Instant = clocks.now
-            let lateness: TimeSpan = now - (exchange(&state.tickedAt, with: now) ?? now) - tickInterval
-            let delay: TimeSpan = max(lateness, exchange(&state.longestDelay, with: .zero))
-            let needed: Int64 = 1 + delay.nanoseconds / toleratedDelayMax.nanoseconds
-            absences.recordActivity(at: now)
-            let absence = absences.takeAbsence()
-            if state.groupOrdinals.count > groupsWithoutBackoffMax {
-                state.backoff.recordFailure(needing: needed, at: now)
-                if absence > starvationThreshold { state.starvation.recordFailure(at: now) }
+            let lateness: TimeSpan = now - (exchange(&state.lastTickAt, with: now) ?? now) - tickInterval
+            let delay: TimeSpan = max(lateness, exchange(&state.longestDelaySinceLastTick, with: .zero))
+            let needed: Int64 = 1 + delay.nanoseconds / delayWithoutBackoffMax.nanoseconds
+            nodeStallMeter.recordActivity(at: now)
+            let absence = nodeStallMeter.takeTotalStallTime()
+            if state.hostedShardOrdinals.count > groupCountWithoutBackoffMax {
+                state.overloadBackoff.recordFailure(needing: needed, at: now)
+                if absence > stallTimeForStarvation { state.starvationBackoff.recordFailure(at: now) }
             }
-            starvationFactor.store(state.starvation.value(at: now), ordering: .relaxed)
-            backoffFactor.store(state.backoff.value(at: now), ordering: .relaxed)
-            return state.leases.tick(at: now, backoff: backoff, starvation: starvation)
+            atomicProcessorStarvationFactor.store(state.starvationBackoff.value(at: now), ordering: .relaxed)
+            atomicTimeoutBackoffFactor.store(state.overloadBackoff.value(at: now), ordering: .relaxed)
+            return state.leases.tick(at: now, backoff: timeoutBackoffFactor, starvation: processorStarvationFactor)
         }
     }
 
     /// The factor by which this node's replicas lengthen their timeouts, because the node is overloaded. Normally 1.
-    package var backoff: Int64 { backoffFactor.load(ordering: .relaxed) }
+    package var timeoutBackoffFactor: Int64 { atomicTimeoutBackoffFactor.load(ordering: .relaxed) }
 
     /// Normally 1. It is higher while this node's process is repeatedly stalled for longer than an election timeout.
-    package var starvation: Int64 { starvationFactor.load(ordering: .relaxed) }
+    package var processorStarvationFactor: Int64 { atomicProcessorStarvationFactor.load(ordering: .relaxed) }
 
     /// Records a sign of overload that the lateness of `tick` does not show: a delay on another event loop, or in peers' replies. The next
     /// tick lengthens the timeouts accordingly.
-    func record(delay: TimeSpan) { state.withLock { $0.longestDelay = max($0.longestDelay, delay) } }
+    func recordOverloadDelay(_ delay: TimeSpan) {
+        state.withLock { $0.longestDelaySinceLastTick = max($0.longestDelaySinceLastTick, delay) }
+    }
 
     package func received(_ message: NodeMessage, from node: NodeID, _ clocks: any Clocks) -> NodeLeases.Output {
         state.withLock { $0.leases.received(message, from: node, at: clocks.now) }
     }
 
-    package func ticket(ofShard ordinal: Int) -> GroupTicket {
+    package func heartbeatTicket(ofShard ordinal: Int) -> GroupTicket {
         state.withLock { state in
-            state.groupOrdinals.insert(ordinal)
+            state.hostedShardOrdinals.insert(ordinal)
             return state.leases.ticket(UInt16(ordinal))
         }
     }
 
-    func add(_ group: Group) { state.withLock { $0.leases.add(group) } }
-    func remove(_ group: inout Group) { state.withLock { $0.leases.remove(&group) } }
-    func update(_ group: inout Group) { state.withLock { $0.leases.update(&group) } }
+    func addQuiescentGroup(_ group: Group) { state.withLock { $0.leases.add(group) } }
+    func removeQuiescentGroup(_ group: inout Group) { state.withLock { $0.leases.remove(&group) } }
+    func copyRenewedLeaseToGroup(_ group: inout Group) { state.withLock { $0.leases.update(&group) } }
 
     /// Checks the clocks, and returns how many pauses of the machine, as by a hypervisor, have been detected. The node counts them for all
     /// replicas, since an idle replica reads the clocks too rarely to tell a pause from drift.
-    func pauseCount(_ clocks: any Clocks) -> Int {
+    func countMachinePauses(_ clocks: any Clocks) -> Int {
         state.withLock { state in
-            state.checkForPause(clocks)
-            return state.pauseCount
+            state.checkForMachinePause(clocks)
+            return state.machinePauseCount
         }
     }
 }

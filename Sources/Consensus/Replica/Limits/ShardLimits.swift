@@ -7,50 +7,50 @@ import DecreeShardState
 package struct ShardLimits: Hashable, Sendable {
     /// The limit on proposals that wait for the leader's next batch. The leader's limits are high enough for eight nodes that each send as
     /// many commands as they accept from their clients.
-    package var proposalsMax = 32768
-    package var proposalBytesMax = 192 << 20
+    package var queuedProposalsMax = 32768
+    package var queuedProposalBytesMax = 192 << 20
     /// The largest encoded command. Together with the fields around it, it fits into a message of release 0.3.0 or later.
-    package var encodedBytesMax: Int = (65 << 20) - (64 << 10)
+    package var encodedCommandBytesMax: Int = (65 << 20) - (64 << 10)
     /// The largest encoded command that fits into a message of every release. This limit applies below feature level 3.
-    package static let legacyEncodedBytesMax: Int = (16 << 20) - 1024
+    package static let legacyEncodedCommandBytesMax: Int = (16 << 20) - 1024
     /// The limit on reads that wait for the table, or for a quorum to confirm leadership.
-    package var readsMax = 32768
+    package var readsWaitingAtReplicaMax = 32768
     /// The largest answer to a read that one node sends another, in bytes. It is below the size limit of a message between nodes.
-    package var remoteAnswerBytesMax = Outcome.bytesMax + Outcome.excessBytes
+    package var remoteReadAnswerBytesMax = Outcome.bytesMax + Outcome.excessBytes
     /// The largest answer to a write that the leader sends to a node without a table. It is below the limit for reads, so that a node of
     /// release 0.2.0 can receive it.
-    package var remoteOutcomeBytesMax: Int = ServiceMessage.earlierAnswerBytesMax
+    package var remoteWriteAnswerBytesMax: Int = ServiceMessage.earlierAnswerBytesMax
     /// The limit on writes of this node's clients that wait for an answer. It is below the number of outcomes that a session can remember
     /// for retries.
-    package var writesMax = 8000
-    package var queriesMax = 16384
+    package var unansweredClientWritesMax = 8000
+    package var unansweredClientReadsMax = 16384
     /// The limit on procedures, such as scripts, that wait to run at the leader.
-    package var proceduresMax = 4096
+    package var queuedProceduresMax = 4096
     /// The limit on a script's Lua instructions, roughly counted, while it runs on the table's thread. This many take about 10 ms.
-    package var procedureStepsMax: Int = 1_000_000
+    package var procedureInstructionsMax: Int = 1_000_000
     /// A script on the slow-script thread sends this many reads to the table's thread, at four thread switches each. It then opens a
     /// `RowsView`, and reads the rows directly. It does not do so from the start, because opening a view may have to wait for a commit.
-    package var threadSwitchesBeforeView = 128
+    package var scriptReadsBeforeOpeningView = 128
     /// A long command is applied in steps, so that other commands can run in between. This is the work limit of one step, in units of about
     /// a microsecond. The command's first entry gets twice as much, so that fewer commands need steps.
-    package var stepWorkMax: UInt16 = 12_000
+    package var longCommandStepWorkUnitsMax: UInt16 = 12_000
     /// The most elements of a collection that one read fetches, when a split or merge copies keys to another shard.
-    package var movedElementsMax = 4096
-    /// The most bytes of rows in one log entry, when a split or merge copies keys to another shard. `StepSize` raises this while clients
+    package var keyMoveElementsPerReadMax = 4096
+    /// The most bytes of rows in one log entry, when a split or merge copies keys to another shard. `TransferStepSize` raises this while clients
     /// wait for the copy.
-    package var movedBytesMax: Int = 256 << 10
+    package var keyMoveBytesPerEntryMax: Int = 256 << 10
     /// How long a node's session with the shard lasts without a command, measured by the timestamps of log entries. The node renews an idle
     /// session after a third of this time.
     package var sessionTimeToLive = TimeSpan.milliseconds(600_000)
 
     /// How many chosen slots stay in the log for replicas that fall behind.
-    package var logTailSlots = 65_536
+    package var logSlotsKeptForCatchUp = 65_536
 
     /// How long the leader holds a node's request for a blocking command such as `BLPOP`. It then answers even if no element has come, and
     /// the node asks again. Otherwise the node could not detect a lost request.
-    package static let longPollTime: TimeSpan = .milliseconds(4000)
+    package static let blockingCommandPollTimeout: TimeSpan = .milliseconds(4000)
 
     package init() {}
 
-    var entryWorkMax: UInt16 { UInt16(clamping: 2 * Int(stepWorkMax)) }
+    var workUnitsPerLogEntryMax: UInt16 { UInt16(clamping: 2 * Int(longCommandStepWorkUnitsMax)) }
 }

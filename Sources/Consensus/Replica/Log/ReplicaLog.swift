@@ -5,53 +5,53 @@ import DecreePaxos
 /// peers that catch up, and decides when old entries are deleted (compaction).
 final class ReplicaLog {
     /// Compaction keeps no entries for a follower that has been silent for this long.
-    private static let followerTimeout: TimeSpan = .milliseconds(30_000)
+    private static let followerSilenceMax: TimeSpan = .milliseconds(30_000)
 
     private let ledger: any LedgerPort
     private var compaction: CompactionPolicy
-    private let readBytesMax: Int
+    private let bytesPerLedgerReadMax: Int
     /// The writes that have arrived since the last commit began, merged into one.
-    private var batch: LedgerWrite?
+    private var pendingWrite: LedgerWrite?
     /// Whether `pendingWrite` is set. This is a separate flag because each turn of the event loop checks it, and comparing `pendingWrite`
     /// with nil would copy the write.
-    private(set) var hasBatch: Bool = false
+    private(set) var hasPendingWrite: Bool = false
     private(set) var isCommitting: Bool = false
-    private var peerReads: [UInt64: LogRequest] = [:]
-    private var localReads: [UInt64: ([SlottedEntry]) -> Void] = [:]
-    private var lastToken: UInt64 = 0
+    private var peerRequestsByReadToken: [UInt64: LogRequest] = [:]
+    private var localCompletionsByReadToken: [UInt64: ([SlottedEntry]) -> Void] = [:]
+    private var lastReadToken: UInt64 = 0
     /// The slot up to which the table is durable, as it last reported.
-    private(set) var durableUpTo = Slot.none
+    private(set) var tableDurableUpTo = Slot.none
     /// The ledger has deleted its rows up to here, or soon will.
     private(set) var compactedUpTo: Slot
     /// The chosen index that a restart would find in the ledger.
-    private(set) var syncedChosenUpTo: Slot
+    private(set) var durableChosenIndex: Slot
     /// Whether this replica's own disk has free space.
-    private(set) var hasFreeSpace: Bool = true
-    private(set) var catchUpCost = CatchUpCost()
+    private(set) var hasFreeDiskSpace: Bool = true
+    private(set) var catchUpCost = CatchUpCostModel()
 
-    init(_ ledger: any LedgerPort, recovered: LedgerState, tailSlots: Int, readBytesMax: Int) {
+    init(_ ledger: any LedgerPort, recovered: LedgerState, tailSlots: Int, bytesPerLedgerReadMax: Int) {
         self.ledger = ledger
         compactedUpTo = recovered.compactedUpTo
-        syncedChosenUpTo = recovered.recordedChosenUpTo
-        self.readBytesMax = readBytesMax
-        compaction = CompactionPolicy(tailSlots: tailSlots)
+        durableChosenIndex = recovered.recordedChosenUpTo
+        self.bytesPerLedgerReadMax = bytesPerLedgerReadMax
+        compaction = CompactionPolicy(slotsKeptForCatchUp: tailSlots)
     }
 
-    var readCount: Int { peerReads.count }
+    var pendingPeerReadCount: Int { peerRequestsByReadToken.count }
 
-    func add(_ write: LedgerWrite) {
-        if hasBatch { batch?.merge(write) } else { batch = write }
-        hasBatch = true
+    func addToPendingWrite(_ write: LedgerWrite) {
+        if hasPendingWrite { pendingWrite?.merge(write) } else { pendingWrite = write }
+        hasPendingWrite = true
     }
 
     /// Commits the pending write to the ledger, unless a commit is in flight.
     func commit(afterFlushing network: any NetworkPort, _ timing: any TimingPort) {
-        guard !isCommitting, hasBatch, let write = batch.take() else { return }
-        hasBatch = false
+        guard !isCommitting, hasPendingWrite, let write = pendingWrite.take() else { return }
+        hasPendingWrite = false
         isCommitting = true
-        compaction.record(write.entries)
+        compaction.recordWrittenEntries(write.entries)
         // Wait until the other shards on this thread have queued their messages too, so that one flush of the network sends them all.
-        timing.afterIterations { [ledger] in
+        timing.runAfterAllShardsEndIteration { [ledger] in
             // Send the entries first, so that the followers commit in parallel with this replica. If the commit began first, its thread
             // could preempt this one and delay the messages.
             network.flush()
@@ -59,36 +59,37 @@ final class ReplicaLog {
         }
     }
 
-    func read(_ request: LogRequest) {
-        lastToken += 1
-        peerReads[lastToken] = request
-        ledger.read(LedgerRead(token: lastToken, from: request.from, through: request.through, byteLimit: readBytesMax))
+    func readForPeer(_ request: LogRequest) {
+        lastReadToken += 1
+        peerRequestsByReadToken[lastReadToken] = request
+        ledger.read(
+            LedgerReadRequest(requestID: lastReadToken, from: request.from, through: request.through, byteLimit: bytesPerLedgerReadMax))
     }
 
     /// Reads entries for this node itself, and not for a peer. `completion` gets none if `from` has been compacted.
     func read(from: Slot, through: Slot, completion: @escaping ([SlottedEntry]) -> Void) {
-        lastToken += 1
-        localReads[lastToken] = completion
-        ledger.read(LedgerRead(token: lastToken, from: from, through: through, byteLimit: readBytesMax))
+        lastReadToken += 1
+        localCompletionsByReadToken[lastReadToken] = completion
+        ledger.read(LedgerReadRequest(requestID: lastReadToken, from: from, through: through, byteLimit: bytesPerLedgerReadMax))
     }
 
     /// Removes and returns the peer's request that a completed ledger read answers. Nil if the read was for this node itself.
-    func takeRequest(of read: LedgerRead) -> LogRequest? { peerReads.removeValue(forKey: read.token) }
+    func takePeerRequest(of read: LedgerReadRequest) -> LogRequest? { peerRequestsByReadToken.removeValue(forKey: read.requestID) }
 
-    func completed(_ event: StorageEvent) {
+    func handleStorageEvent(_ event: StorageEvent) {
         switch event {
         case .ledgerCommitted(let receipt):
             invariant(isCommitting, "each receipt belongs to the one commit in flight")
             isCommitting = false
-            syncedChosenUpTo = max(syncedChosenUpTo, receipt.chosenUpTo ?? .none)
-        case .ledgerEntries(let read, let rows):
-            catchUpCost.recordRowSizes(rows.entries)
-            localReads.removeValue(forKey: read.token)?(rows.entries)
-        case .snapshotOffered(let offer): catchUpCost.recordSnapshot(offer)
+            durableChosenIndex = max(durableChosenIndex, receipt.chosenUpTo ?? .none)
+        case .ledgerEntriesRead(let read, let rows):
+            catchUpCost.recordEntrySizes(rows.entries)
+            localCompletionsByReadToken.removeValue(forKey: read.requestID)?(rows.entries)
+        case .snapshotReadyToSend(let offer): catchUpCost.recordSnapshot(offer)
         case .snapshotInstalled(let snapshot):
             compactedUpTo = max(compactedUpTo, snapshot.slot)
-            syncedChosenUpTo = max(syncedChosenUpTo, snapshot.appliedUpTo)
-        case .freeSpaceChanged(let hasFreeSpace): self.hasFreeSpace = hasFreeSpace
+            durableChosenIndex = max(durableChosenIndex, snapshot.appliedUpTo)
+        case .freeSpaceChanged(let hasFreeSpace): self.hasFreeDiskSpace = hasFreeSpace
         default: break
         }
     }
@@ -96,18 +97,18 @@ final class ReplicaLog {
     /// Deletes the entries that nobody needs, now that the table is durable up to `slot`. `neededSlots` are the first slots that backups,
     /// and peers that are fetching a snapshot, will still ask for.
     func compact(durable slot: Slot, tableBytes: Int, neededSlots: [Slot], of group: Group, at now: Instant) {
-        let followers = group.peerProgress.filter { peer in peer.heardAt.map { now <= $0 + Self.followerTimeout } ?? false }
+        let followers = group.peerProgress.filter { peer in peer.heardAt.map { now <= $0 + Self.followerSilenceMax } ?? false }
         // Keep the entries that any live follower has not both acknowledged and applied. A follower that waits for a snapshot has
         // acknowledged nothing to a new leader, so the whole log is kept for it.
         let needed = followers.map { min($0.acknowledged, $0.appliedUpTo).next } + neededSlots
-        let upTo = compaction.lastDeletableSlot(durable: slot, chosen: group.chosenUpTo, needed: needed, hasFreeSpace: hasFreeSpace)
+        let upTo = compaction.lastDeletableSlot(durable: slot, chosen: group.chosenUpTo, needed: needed, hasFreeSpace: hasFreeDiskSpace)
         invariant(upTo <= min(slot, group.chosenUpTo), "the log keeps what the table's file lacks, and what is not chosen")
         // While a peer is behind, raise the log's size limit by twice the table's size. The log has to keep all writes that arrive during a
         // snapshot's transfer, and that takes longer for a larger table. An even longer log would take the peer longer than another
-        // snapshot (`CatchUpCost`).
-        let isAnyBehind: Bool = needed.contains { $0 <= durableUpTo }
-        ledger.extendLog(byBytes: isAnyBehind ? 2 * tableBytes : 0)
-        durableUpTo = slot
+        // snapshot (`CatchUpCostModel`).
+        let isAnyBehind: Bool = needed.contains { $0 <= tableDurableUpTo }
+        ledger.raiseLogSizeLimit(byBytes: isAnyBehind ? 2 * tableBytes : 0)
+        tableDurableUpTo = slot
         compactedUpTo = max(compactedUpTo, min(upTo, group.storedByAll ?? upTo))
         ledger.compact(upTo: compactedUpTo, durableUpTo: slot)
     }

@@ -9,30 +9,30 @@ package protocol CommandExecutor: AnyObject {
     var featureLevel: UInt16 { get }
     /// Whether this node is known to apply the shard's log. If so, it gets its commands' outcomes from its own table, and not from the
     /// leader.
-    var hasTable: Bool { get }
+    var hasLocalTable: Bool { get }
     /// The commands that are held up in this shard, for `DECREE WAITS`. It lists only those that this node knows of on this thread.
-    var waits: [Wait] { get }
+    var waitingCommands: [WaitingCommand] { get }
 
     /// Runs a command, and calls `completion` with its reply. The writes of one connection take effect in their order. With `isLocal`, a
     /// read may come from this node's table, with bounded staleness.
     func execute(_ command: Command, isLocal: Bool, connection: ConnectionID, completion: @escaping (ServiceReply) -> Void)
     /// Returns the table for linearizable reads on the caller's thread, or nil unless this node's replica holds a lease. The lease is
     /// checked only now, so the result must not be used for requests that arrive later.
-    func leasedTable() -> LeasedTable?
+    func tableForLeaseReads() -> LeasedTable?
     /// Runs a short read-only script on the caller's thread, and returns its linearizable answer. Returns nil, with no effect, if the
     /// script has to take the usual path instead.
     func answerInline(_ procedure: Procedure) -> Outcome?
-    func reportChanges(_ isWanted: Bool)
-    func administer(_ task: ShardTask, completion: @escaping (AdministrationReply) -> Void)
+    func setKeyChangeReporting(_ isWanted: Bool)
+    func administer(_ task: ShardOperatorTask, completion: @escaping (AdministrationReply) -> Void)
 }
 
 extension CommandExecutor {
     /// Runs a command that the node issues itself, and that belongs to no client's connection.
     package func execute(_ command: Command, isLocal: Bool, completion: @escaping (ServiceReply) -> Void) {
-        execute(command, isLocal: isLocal, connection: .node, completion: completion)
+        execute(command, isLocal: isLocal, connection: .nodeInternal, completion: completion)
     }
 
-    package func leasedTable() -> LeasedTable? { nil }
+    package func tableForLeaseReads() -> LeasedTable? { nil }
     package func answerInline(_ procedure: Procedure) -> Outcome? { nil }
 }
 
@@ -47,26 +47,26 @@ package protocol ClientPort: AnyObject {
     /// How many of this node's client reads have been forwarded to a leader on another node.
     var forwardedReadCount: Int { get }
     /// This node's writes that are in the log, but wait there for locked keys.
-    var waits: [Wait] { get }
+    var waitingCommands: [WaitingCommand] { get }
     /// Called with the changed keys while `setKeyChangeSubscription` is on. The argument is nil if any key may have changed.
-    var onChanges: (KeyChanges?) -> Void { get set }
+    var onKeysChanged: (KeyChanges?) -> Void { get set }
     /// The next moment at which `tick` has something to do.
-    var deadline: Instant { get }
-    var writeCount: Int { get }
-    var queryCount: Int { get }
-    var awaitingLevelCount: Int { get }
+    var nextTickAt: Instant { get }
+    var unansweredWriteCount: Int { get }
+    var unansweredQueryCount: Int { get }
+    var commandsAwaitingFeatureLevel: Int { get }
 
     func execute(_ command: Command, of connection: ConnectionID, completion: @escaping (ServiceReply) -> Void)
     func received(_ message: ServiceMessage, from node: NodeID)
     /// Adopts changed settings: the peers, or the key ranges that move to other shards.
     func updateSettings(_ settings: ShardServer.Settings)
-    func raiseLevel(to level: FeatureLevel)
+    func raiseFeatureLevel(to level: FeatureLevel)
     /// Takes the current leader and the state of the read lease from the status of this node's replica. If the node has no replica, or one
     /// that is not a member, it also asks the peers who leads.
-    func followReplicaStatus(_ status: GroupStatus?)
+    func learnLeaderFromStatus(_ status: GroupStatus?)
     /// Sets whether the client subscribes to a peer's reports of changed keys. A node needs that if it does not apply the shard's log.
-    func watchChanges(_ isWanted: Bool)
+    func setKeyChangeSubscription(_ isWanted: Bool)
     func tick()
     /// Sends the writes that were held back so that several could share one log entry.
-    func flush()
+    func flushBatchedWrites()
 }

@@ -8,33 +8,35 @@ package import DecreeShardState
 /// expiry is not in the log yet.
 package protocol InlineTable: AnyObject {
     /// Returns the query's outcome, or nil if the table refuses to read inline.
-    func answerInline(_ query: Query, at point: ReadPoint) -> Outcome?
+    func answerInline(_ query: Query, at point: InlineReadRequirements) -> Outcome?
     /// Calls `body` with the key's string value without copying it, or with nil if the key does not exist. The bytes are valid only during
     /// the call. Returns false if the table refuses, or if the value is a collection or longer than `borrowedValueBytesMax`.
-    func lendString(of key: Key, at point: ReadPoint, to body: (UnsafeRawBufferPointer?) -> Void) -> Bool
+    func withStringValue(of key: Key, at point: InlineReadRequirements, to body: (UnsafeRawBufferPointer?) -> Void) -> Bool
     /// Runs `read` on the table's rows and returns its result, or nil if the table refuses. The rows are valid only during the call, and an
     /// access to them throws once the read has taken too long.
-    func readInline(at point: ReadPoint, _ read: (any ReadableRows, StateMachine) -> Outcome?) -> Outcome?
+    func readInline(at point: InlineReadRequirements, _ read: (any ReadableRows, StateMachine) -> Outcome?) -> Outcome?
 }
 
 extension InlineTable {
-    package func answerInline(_ query: Query, at point: ReadPoint) -> Outcome? { nil }
-    package func lendString(of key: Key, at point: ReadPoint, to body: (UnsafeRawBufferPointer?) -> Void) -> Bool { false }
-    package func readInline(at point: ReadPoint, _ read: (any ReadableRows, StateMachine) -> Outcome?) -> Outcome? { nil }
+    package func answerInline(_ query: Query, at point: InlineReadRequirements) -> Outcome? { nil }
+    package func withStringValue(of key: Key, at point: InlineReadRequirements, to body: (UnsafeRawBufferPointer?) -> Void) -> Bool {
+        false
+    }
+    package func readInline(at point: InlineReadRequirements, _ read: (any ReadableRows, StateMachine) -> Outcome?) -> Outcome? { nil }
 }
 
 /// What a read on the caller's thread requires of the table: the slot that it must have applied, and the time as of which keys expire.
-package struct ReadPoint: Hashable, Sendable {
+package struct InlineReadRequirements: Hashable, Sendable {
     /// The longest value that `withStringValue` passes on. The limit is low because the table stays locked while the caller uses the bytes.
-    package static let lentBytesMax: Int = 1024
+    package static let borrowedValueBytesMax: Int = 1024
 
     /// The table refuses the read unless it has applied this slot.
-    package let slot: Slot
-    package let time: ReadTime
+    package let requiredAppliedSlot: Slot
+    package let readTime: ReadTime
 
-    package init(slot: Slot = .none, time: ReadTime = ReadTime()) {
-        self.slot = slot
-        self.time = time
+    package init(requiredAppliedSlot: Slot = .none, readTime: ReadTime = ReadTime()) {
+        self.requiredAppliedSlot = requiredAppliedSlot
+        self.readTime = readTime
     }
 }
 
@@ -42,15 +44,18 @@ package struct ReadPoint: Hashable, Sendable {
 package struct ReadTime: Hashable, Sendable {
     /// The time on the replicas' shared clock for TTLs, in milliseconds since 1970. 0 if it is not known: keys then expire as of the newest
     /// time in an applied entry.
-    package let time: UInt64
+    package let groupClockMilliseconds: UInt64
     /// If set, a read fails with `expiryPending` when it meets a key that has expired by `groupClockMilliseconds`, but not by the newest
     /// time in an applied entry. Reporting that key as gone would be unsafe, since a later leader with a slower clock could still find it.
-    package let requiresLoggedExpiry: Bool
-    package let wait: DeferredCommands.Wait
+    package let failsIfExpiryIsNotYetInLog: Bool
+    package let deferredCommandsToAwait: DeferredCommands.Wait
 
-    package init(time: UInt64 = 0, requiresLoggedExpiry: Bool = false, wait: DeferredCommands.Wait = .writers) {
-        self.wait = wait
-        self.time = time
-        self.requiresLoggedExpiry = requiresLoggedExpiry
+    package init(
+        groupClockMilliseconds: UInt64 = 0, failsIfExpiryIsNotYetInLog: Bool = false,
+        deferredCommandsToAwait: DeferredCommands.Wait = .writers
+    ) {
+        self.deferredCommandsToAwait = deferredCommandsToAwait
+        self.groupClockMilliseconds = groupClockMilliseconds
+        self.failsIfExpiryIsNotYetInLog = failsIfExpiryIsNotYetInLog
     }
 }

@@ -5,29 +5,29 @@ import DequeModule
 /// Carries commands and answers between the node that sends a command and the shard's leader. Messages to other nodes go over the network,
 /// and those to this node through a queue.
 final class Loopback {
-    private let node: NodeID
+    private let localNode: NodeID
     private let shard: ShardID
     private let network: any NetworkPort
     private let timing: any TimingPort
-    private var queue: Deque<ServiceMessage> = []
+    private var localMessages: Deque<ServiceMessage> = []
 
-    init(node: NodeID, shard: ShardID, network: any NetworkPort, timing: any TimingPort) {
-        self.node = node
+    init(localNode: NodeID, shard: ShardID, network: any NetworkPort, timing: any TimingPort) {
+        self.localNode = localNode
         self.shard = shard
         self.network = network
         self.timing = timing
     }
 
     func send(_ message: ServiceMessage, to destination: NodeID) {
-        if destination == node {
-            queue.append(message)
-            timing.requestIteration()
+        if destination == localNode {
+            localMessages.append(message)
+            timing.scheduleEndOfIteration()
         } else {
             network.send(message, to: destination, shard: shard)
         }
     }
 
-    var count: Int { queue.count }
+    var queuedMessageCount: Int { localMessages.count }
 
-    func takeNextMessage() -> ServiceMessage? { queue.popFirst() }
+    func takeNextMessage() -> ServiceMessage? { localMessages.popFirst() }
 }

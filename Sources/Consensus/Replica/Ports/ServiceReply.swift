@@ -11,7 +11,7 @@ package enum ServiceReply: Hashable, Sendable {
 
     /// This reply, with `indeterminate` replaced by `unavailable`. This is for reads that went through the log: a read changes nothing even
     /// if it was applied, so it is always safe to retry.
-    package var adjustedForLoggedRead: ServiceReply {
+    package var withIndeterminateAsUnavailable: ServiceReply {
         if case .failed(.indeterminate) = self {
             .failed(.unavailable("no answer to this read came from its shard; try again"))
         } else {
@@ -21,7 +21,7 @@ package enum ServiceReply: Hashable, Sendable {
 
     /// Decodes the answer to `Query.transfers`, which lists a shard's moves of keys to or from other shards. Nil if the query has failed. A
     /// group whose feature level is too low for that query has never moved keys, so its refusal counts as an empty list.
-    package var transfers: KeyTransfers? {
+    package var decodedKeyTransfers: KeyTransfers? {
         switch self {
         case .outcome(.values(let found)): KeyTransfers(found.compactMap { $0.flatMap { try? KeyTransfer(bytes: $0) } })
         case .outcome: KeyTransfers()
@@ -33,9 +33,9 @@ package enum ServiceReply: Hashable, Sendable {
 /// Why a command has no outcome. Except for `indeterminate`, the command has not been applied and never will be.
 package enum ServiceFailure: Hashable, Sendable {
     /// No shard owns the key. The text names the shards and their ranges.
-    case noShard(String)
+    case noShardForKey(String)
     /// The keys of an atomic command lie in several shards.
-    case crossShard(String)
+    case keysSpanShards(String)
     /// Nothing happened: no leader was reached before the request timed out.
     case unavailable(String)
     /// The command may have been applied: a leader received it, and no answer came before the request timed out.
@@ -47,9 +47,9 @@ package enum ServiceFailure: Hashable, Sendable {
     /// Nothing happened: the command, or the answer to a read, exceeds the size limit of a message between nodes.
     case tooLarge(String)
     /// A read from this node's own table, as after `READONLY`, was refused because the table is older than the staleness bound.
-    case stale(String)
+    case replicaTooStale(String)
 
-    package var isDefinite: Bool {
+    package var isDefinitelyNotApplied: Bool {
         if case .indeterminate = self { false } else { true }
     }
 
@@ -80,14 +80,14 @@ extension ServiceFailure {
 
     package var codeAndText: (code: StaticString, text: String) {
         switch self {
-        case .noShard(let text): ("NOSHARD", text)
-        case .crossShard(let text): ("CROSSSHARD", text)
+        case .noShardForKey(let text): ("NOSHARD", text)
+        case .keysSpanShards(let text): ("CROSSSHARD", text)
         case .unavailable(let text): ("UNAVAILABLE", text)
         case .indeterminate(let text): ("INDETERMINATE", text)
         case .busy(let text): ("BUSY", text)
         case .diskFull(let text): ("DISKFULL", text)
         case .tooLarge(let text): ("ERR", text)
-        case .stale(let text): ("STALE", text)
+        case .replicaTooStale(let text): ("STALE", text)
         }
     }
 }
@@ -95,8 +95,9 @@ extension ServiceFailure {
 extension ServiceFailure {
     /// The failure of a read from this node's own table, if that is older than the staleness bound. `age` is nil if the table's age is
     /// unknown.
-    static func stale(_ shard: String, age: TimeSpan?, bound: TimeSpan) -> ServiceFailure {
+    static func replicaTooStale(_ shard: String, age: TimeSpan?, bound: TimeSpan) -> ServiceFailure {
         let state: String = age.map { "is \(Int($0.milliseconds)) ms old" } ?? "can't tell how old it is"
-        return .stale("this datacenter's copy of \(shard) \(state); the bound is \(Int(bound.milliseconds)) ms: READWRITE asks the leader")
+        return .replicaTooStale(
+            "this datacenter's copy of \(shard) \(state); the bound is \(Int(bound.milliseconds)) ms: READWRITE asks the leader")
     }
 }

@@ -6,9 +6,9 @@ package import DecreeShardState
 package protocol SnapshotPort: AnyObject {
     /// Provides the newest snapshot at slot `atLeast` or above. Makes one now if there is none, or if `mustBeNew` is set. The event
     /// `snapshotReadyToSend` follows, with nil if none can be made: the table is below `atLeast`, or the disk lacks free space.
-    func offer(atLeast: Slot, isFresh: Bool)
+    func findOrMakeSnapshot(atLeast: Slot, mustBeNew isFresh: Bool)
     /// Reads a chunk of a local snapshot. The event `snapshotChunkRead` follows, with nil if the snapshot has been deleted.
-    func read(_ request: ChunkRequest)
+    func read(_ request: SnapshotChunkRequest)
     /// Stores a chunk of a peer's snapshot. The event `snapshotBytesStored` follows. The file is synced every few chunks. A chunk of a
     /// different snapshot than the last one begins a new transfer.
     func store(_ chunk: SnapshotChunk)
@@ -16,14 +16,14 @@ package protocol SnapshotPort: AnyObject {
     /// event `snapshotInstalled` follows, or `snapshotRefused` if the snapshot was invalid and has been deleted.
     func install(slot: Slot, replayThrough: Slot)
     /// Tells storage whether the rows of the local snapshot at `slot` match the other replicas' tables. No event follows.
-    func recordJudgement(_ slot: Slot, _ judgement: SnapshotJudgement)
+    func recordVerificationResult(_ slot: Slot, _ judgement: SnapshotVerificationResult)
 }
 
-package enum SnapshotJudgement: Hashable, Sendable {
+package enum SnapshotVerificationResult: Hashable, Sendable {
     /// A quorum had the same rows at the snapshot's slot. So the snapshot is trusted, and can be used to rebuild this replica's own table.
     case confirmedByQuorum
     /// Other replicas' tables contradict the snapshot, or each other, and no quorum agrees. The snapshot is deleted.
-    case disputed
+    case disputedWithoutQuorum
     /// A quorum had other rows. The snapshot is deleted, and the table that it was made from is discarded.
     case contradictedByQuorum
     /// A backup tool has reported damaged rows in the snapshot. The replica reads the snapshot itself, and if it finds the damage too,
@@ -31,14 +31,14 @@ package enum SnapshotJudgement: Hashable, Sendable {
     case damageSuspected
 }
 
-package struct ChunkRequest: Hashable, Sendable {
-    package let token: UInt64
-    package let slot: Slot
+package struct SnapshotChunkRequest: Hashable, Sendable {
+    package let requestID: UInt64
+    package let snapshotSlot: Slot
     package let offset: UInt64
 
-    package init(token: UInt64, slot: Slot, offset: UInt64) {
-        self.token = token
-        self.slot = slot
+    package init(requestID: UInt64, snapshotSlot: Slot, offset: UInt64) {
+        self.requestID = requestID
+        self.snapshotSlot = snapshotSlot
         self.offset = offset
     }
 }
@@ -46,14 +46,14 @@ package struct ChunkRequest: Hashable, Sendable {
 package struct SnapshotOffer: Hashable, Sendable {
     package let slot: Slot
     package let byteCount: UInt64
-    package let hash: UInt64
+    package let fileHash: UInt64
     /// The hash of the snapshot's rows, which still has to be compared with other replicas. Nil once a quorum has confirmed it.
-    package let unconfirmedRowsHash: TableHash?
+    package let rowsHashAwaitingQuorum: TableHash?
 
-    package init(slot: Slot, byteCount: UInt64, hash: UInt64, unconfirmedRowsHash: TableHash? = nil) {
+    package init(slot: Slot, byteCount: UInt64, fileHash: UInt64, rowsHashAwaitingQuorum: TableHash? = nil) {
         self.slot = slot
         self.byteCount = byteCount
-        self.hash = hash
-        self.unconfirmedRowsHash = unconfirmedRowsHash
+        self.fileHash = fileHash
+        self.rowsHashAwaitingQuorum = rowsHashAwaitingQuorum
     }
 }

@@ -7,33 +7,33 @@ package import DecreeShardState
 /// back as these events, in the order of the calls to each of the three.
 package enum StorageEvent: Sendable {
     case ledgerCommitted(SyncReceipt)
-    case ledgerEntries(LedgerRead, LogRows)
-    case applied(upTo: Slot, [AppliedCommand])
+    case ledgerEntriesRead(LedgerReadRequest, LogRows)
+    case entriesApplied(upTo: Slot, [AppliedCommand])
     /// The table has reached one of the slots at which it hashes its rows, so that replicas can compare their tables.
-    case tableHashed(TableHash)
+    case periodicTableHashReady(TableHash)
     /// Answers `TablePort.hashRows`. The hash is nil if the slot has not been applied yet, or is so old that its hash is no longer kept.
-    case rowsHashed(TableHash?)
-    case answers([Outcome])
+    case requestedTableHashReady(TableHash?)
+    case readsAnswered([Outcome])
     /// The table has dropped this many of its oldest pending reads, so no `readsAnswered` event will cover them.
     case readsDropped(Int)
     /// The result of a read that was too long for the table's thread, and was first answered with `takesLong`. These events come in the
     /// order of the reads, numbered consecutively. The outcome is nil if the read was dropped.
-    case longAnswer(number: UInt64, Outcome?)
+    case longReadAnswered(number: UInt64, Outcome?)
     /// The outcome of a read that was a log entry, and took so long that it finished on another thread. It comes after the `entriesApplied`
     /// event for that entry.
-    case loggedReadAnswered(AppliedCommand)
+    case readThroughLogAnswered(AppliedCommand)
     /// Whether the table has unfinished long commands, and is ready to continue them. The leader then proposes a `Mutation.step`, the entry
     /// that lets it do so. The event comes whenever the value changes.
-    case stepWantedChanged(Bool)
+    case longCommandNeedsStep(Bool)
     /// The table's records of transactions across shards have changed. The event comes before the answers to any later read.
     case transactionRecordsChanged(TransactionRecordChanges)
-    case expiry(TableExpiry)
-    case jobDone
+    case keyExpiryReported(KeyExpiryReport)
+    case tableJobDone
     /// Answers `openRowsView`. The view is nil if a second SQLite connection to the table's file can't be opened.
-    indirect case viewOpened((any RowsView)?, StateMachine)
+    indirect case rowsViewOpened((any RowsView)?, StateMachine)
     /// The table can't write its next batch until another SQLite connection has finished reading its file. The event repeats while that
     /// lasts.
-    case tableWaitsForReader
+    case tableWriteBlockedByReader
     /// The table is damaged, as the text describes, and answers nothing more. The replica has to be closed and opened again, which checks
     /// or rebuilds the table.
     case tableDamaged(String)
@@ -43,15 +43,15 @@ package enum StorageEvent: Sendable {
     case freeSpaceChanged(hasFreeSpace: Bool)
     /// The snapshot that is being made will hold the table as of this slot, which the table has just applied. Until now its slot was
     /// undecided.
-    case snapshotSealed(Slot)
+    case snapshotSlotFixed(Slot)
     /// The disk lacks the space for a snapshot. If the snapshot was to be made here, `snapshotReadyToSend` follows with nil. If it comes
     /// from a peer, the transfer waits and this event repeats.
-    case snapshotLacksSpace(DiskShortage)
-    case snapshotOffered(SnapshotOffer?)
-    case snapshotRead(ChunkRequest, SnapshotChunk?)
+    case noDiskSpaceForSnapshot(DiskShortage)
+    case snapshotReadyToSend(SnapshotOffer?)
+    case snapshotChunkRead(SnapshotChunkRequest, SnapshotChunk?)
     /// The snapshot that is being received is stored up to the byte offset `upTo`, where an interrupted transfer would resume. After a
     /// restart it resumes from the last sync, which is at most 4 MiB earlier.
-    case snapshotStored(slot: Slot, upTo: UInt64)
+    case snapshotBytesStored(slot: Slot, upTo: UInt64)
     case snapshotInstalled(InstalledSnapshot)
     /// A received snapshot was unusable, or its transfer was abandoned, and it has been deleted. The text is for an operator.
     case snapshotRefused(slot: Slot, String)
@@ -60,16 +60,16 @@ package enum StorageEvent: Sendable {
 /// The outcome of a command that the table has applied. Log entries that hold no command produce none.
 package struct AppliedCommand: Hashable, Sendable {
     package enum Kind: Sendable {
-        case entry
+        case ordinaryCommand
         /// The entry was a `Mutation.step`, which lets the table continue its unfinished long commands.
-        case step
+        case longCommandStep
         /// A command that could not finish at its own slot, because it was long or its keys were locked, has now finished.
-        case deferredOutcome
+        case deferredCommandFinished
         /// No command has finished. The value only reports the keys that a command has changed after its own slot, such as a long command.
-        case changes
+        case keyChangesOnly
     }
 
-    package static let step = AppliedCommand(session: .none, sequence: 0, outcome: .done, kind: .step)
+    package static let longCommandStep = AppliedCommand(session: .none, sequence: 0, outcome: .done, kind: .longCommandStep)
 
     package let kind: Kind
     package let session: SessionID
@@ -78,7 +78,7 @@ package struct AppliedCommand: Hashable, Sendable {
     /// The keys that the command has changed. Nil if there are none, or if `setKeyChangeReporting` is off.
     package let changes: KeyChanges?
 
-    package init(session: SessionID, sequence: UInt64, outcome: Outcome, changes: KeyChanges? = nil, kind: Kind = .entry) {
+    package init(session: SessionID, sequence: UInt64, outcome: Outcome, changes: KeyChanges? = nil, kind: Kind = .ordinaryCommand) {
         self.kind = kind
         self.session = session
         self.sequence = sequence
@@ -87,30 +87,30 @@ package struct AppliedCommand: Hashable, Sendable {
     }
 
     package init(_ id: CommandID, late outcome: Outcome) {
-        self.init(session: id.session, sequence: id.sequence, outcome: outcome, kind: .deferredOutcome)
+        self.init(session: id.session, sequence: id.sequence, outcome: outcome, kind: .deferredCommandFinished)
     }
-    package init(_ changes: KeyChanges) { self.init(session: .none, sequence: 0, outcome: .done, changes: changes, kind: .changes) }
+    package init(_ changes: KeyChanges) { self.init(session: .none, sequence: 0, outcome: .done, changes: changes, kind: .keyChangesOnly) }
 }
 
 /// The table's report on expiring keys, from which the leader schedules their removal. Its times are those of `GroupClock`, in milliseconds
 /// since 1970.
-package struct TableExpiry: Hashable, Sendable {
+package struct KeyExpiryReport: Hashable, Sendable {
     /// The newest time that an applied entry has carried. The table expires keys as of this time.
-    package let time: UInt64
+    package let newestAppliedEntryTime: UInt64
     /// When the next key expires, or somewhat earlier. Nil if no key has a TTL.
-    package let nextExpiry: UInt64?
+    package let nextKeyExpiryTime: UInt64?
     /// The expired keys that `findExpiredKeys` has found. Nil if the table sends this report on its own, without a search.
     package let expiredKeys: [[UInt8]]?
     /// For the hashes among `expiredKeys`: how many of their fields are to be removed.
-    package var fieldCounts: [Key: Int] = [:]
+    package var expiredHashFieldCounts: [Key: Int] = [:]
     /// Whether recent writes have set TTLs while expired keys awaited removal. The next search then finds extra keys, so that removal keeps
     /// up with those writes (`KeyRemovalCost`).
-    package var hasDebt: Bool = false
-    package var clockOffset: ClockOffset = .zero
+    package var areRemovalsBehindWrites: Bool = false
+    package var clockResetOffset: ClockOffset = .zero
 
-    package init(time: UInt64, nextExpiry: UInt64?, expiredKeys: [[UInt8]]?) {
-        self.time = time
-        self.nextExpiry = nextExpiry
+    package init(newestAppliedEntryTime: UInt64, nextKeyExpiryTime: UInt64?, expiredKeys: [[UInt8]]?) {
+        self.newestAppliedEntryTime = newestAppliedEntryTime
+        self.nextKeyExpiryTime = nextKeyExpiryTime
         self.expiredKeys = expiredKeys
     }
 }
@@ -120,12 +120,12 @@ package struct TableHash: Hashable, Sendable {
     package let slot: Slot
     package let value: UInt64
     /// Whether the table was installed from a peer's snapshot, and no quorum has confirmed its hash since.
-    package let isCopy: Bool
+    package let isOfUnverifiedPeerCopy: Bool
 
-    package init(slot: Slot, value: UInt64, isCopy: Bool = false) {
+    package init(slot: Slot, value: UInt64, isOfUnverifiedPeerCopy: Bool = false) {
         self.slot = slot
         self.value = value
-        self.isCopy = isCopy
+        self.isOfUnverifiedPeerCopy = isOfUnverifiedPeerCopy
     }
 }
 
@@ -134,15 +134,15 @@ package struct TransactionRecordChanges: Sendable {
     /// The new record of each changed transaction. The value is nil if the record has been removed.
     let records: [TransactionID: OpenTransaction?]
     /// Whether `records` lists all open transactions, so that any other one has ended.
-    let isComplete: Bool
+    let listsAllOpenTransactions: Bool
 
     package init(_ parts: [TransactionID: OpenTransaction?]) {
         self.records = parts
-        isComplete = false
+        listsAllOpenTransactions = false
     }
 
     package init(all: [OpenTransaction]) {
         records = Dictionary(uniqueKeysWithValues: all.map { ($0.id, $0) })
-        isComplete = true
+        listsAllOpenTransactions = true
     }
 }

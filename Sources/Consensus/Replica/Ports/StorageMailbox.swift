@@ -10,13 +10,13 @@ package final class StorageMailbox: Sendable {
     private struct State {
         var completions: [Completion] = []
         /// The kinds of completion that each shard waits for, indexed by the shard's node-local number.
-        var awaited: [AwaitedCompletions] = []
-        var notify: (@Sendable () -> Void)?
+        var awaitedByShardOrdinal: [AwaitedCompletions] = []
+        var wakeEventLoop: (@Sendable () -> Void)?
         /// Whether the event loop has been woken, and has not taken the completions yet. It then need not be woken again.
-        var isNotified = false
+        var isEventLoopNotified = false
 
         func isAwaited(_ completion: Completion) -> Bool {
-            completion.ordinal >= awaited.count || awaited[completion.ordinal].contains(completion.event)
+            completion.ordinal >= awaitedByShardOrdinal.count || awaitedByShardOrdinal[completion.ordinal].contains(completion.event)
         }
     }
 
@@ -25,36 +25,36 @@ package final class StorageMailbox: Sendable {
 
     package init() {}
 
-    package func post(_ event: StorageEvent, from ordinal: Int) {
+    package func post(_ event: StorageEvent, fromShard ordinal: Int) {
         let notify: (@Sendable () -> Void)? = state.withLock { state in
             let completion = (ordinal: ordinal, event: event)
             state.completions.append(completion)
-            guard !state.isNotified, state.isAwaited(completion), let notify = state.notify else { return nil }
-            state.isNotified = true
+            guard !state.isEventLoopNotified, state.isAwaited(completion), let notify = state.wakeEventLoop else { return nil }
+            state.isEventLoopNotified = true
             return notify
         }
         notify?()
     }
 
     /// From now on, calls `notify` when a completion arrives that a replica waits for. The call can come on any thread.
-    package func open(_ notify: @escaping @Sendable () -> Void) {
+    package func startNotifying(_ notify: @escaping @Sendable () -> Void) {
         let isWaiting = state.withLock { state in
-            state.notify = notify
-            state.isNotified = !state.completions.isEmpty
-            return state.isNotified
+            state.wakeEventLoop = notify
+            state.isEventLoopNotified = !state.completions.isEmpty
+            return state.isEventLoopNotified
         }
         if isWaiting { notify() }
     }
 
-    package func close() {
-        state.withLock { $0.notify = nil }
+    package func stopNotifying() {
+        state.withLock { $0.wakeEventLoop = nil }
     }
 
     /// Removes and returns the completions of the replicas that exist. The others stay queued, since storage may report on a directory
     /// before its replica has been created.
-    package func take(for exists: (_ ordinal: Int) -> Bool = { _ in true }) -> [Completion] {
+    package func takeCompletions(ofShardsWhere exists: (_ ordinal: Int) -> Bool = { _ in true }) -> [Completion] {
         state.withLock { state in
-            state.isNotified = false
+            state.isEventLoopNotified = false
             guard !state.completions.isEmpty else { return [] }
             let completions: [Completion] = exchange(&state.completions, with: [])
             guard completions.indices.contains(where: { !exists(completions[$0].ordinal) }) else { return completions }
@@ -64,20 +64,20 @@ package final class StorageMailbox: Sendable {
     }
 
     /// Drops the queued completions of a replica whose storage is closed.
-    package func discard(_ ordinal: Int) {
+    package func discardCompletions(_ ordinal: Int) {
         state.withLock { state in
             state.completions.removeAll { $0.ordinal == ordinal }
-            if ordinal < state.awaited.count { state.awaited[ordinal] = .all }
+            if ordinal < state.awaitedByShardOrdinal.count { state.awaitedByShardOrdinal[ordinal] = .all }
         }
     }
 
     /// Sets which kinds of completion wake the event loop for this shard. Returns true if such a completion is already queued: the caller
     /// then has to take it immediately, since no notification is certain to follow.
-    package func setAwaited(_ awaited: AwaitedCompletions, of ordinal: Int) -> Bool {
+    package func setAwaitedCompletions(_ awaited: AwaitedCompletions, ofShard ordinal: Int) -> Bool {
         state.withLock { state in
-            while state.awaited.count <= ordinal { state.awaited.append(.all) }
-            guard state.awaited[ordinal] != awaited else { return false }
-            state.awaited[ordinal] = awaited
+            while state.awaitedByShardOrdinal.count <= ordinal { state.awaitedByShardOrdinal.append(.all) }
+            guard state.awaitedByShardOrdinal[ordinal] != awaited else { return false }
+            state.awaitedByShardOrdinal[ordinal] = awaited
             return state.completions.contains { $0.ordinal == ordinal && state.isAwaited($0) }
         }
     }
@@ -109,12 +109,13 @@ package struct AwaitedCompletions: Hashable, Sendable {
     package func contains(_ event: StorageEvent) -> Bool {
         switch event {
         case .ledgerCommitted: includesLedgerCommits
-        case .applied: includesAppliedEntries
-        case .ledgerEntries, .tableHashed, .rowsHashed, .answers, .readsDropped, .longAnswer, .loggedReadAnswered, .stepWantedChanged,
+        case .entriesApplied: includesAppliedEntries
+        case .ledgerEntriesRead, .periodicTableHashReady, .requestedTableHashReady, .readsAnswered, .readsDropped, .longReadAnswered,
+            .readThroughLogAnswered, .longCommandNeedsStep,
             .transactionRecordsChanged,
-            .expiry, .tableDurable, .tableWaitsForReader, .freeSpaceChanged,
-            .snapshotSealed, .snapshotLacksSpace, .snapshotOffered,
-            .snapshotRead, .snapshotStored, .snapshotInstalled, .snapshotRefused, .jobDone, .viewOpened, .tableDamaged:
+            .keyExpiryReported, .tableDurable, .tableWriteBlockedByReader, .freeSpaceChanged,
+            .snapshotSlotFixed, .noDiskSpaceForSnapshot, .snapshotReadyToSend,
+            .snapshotChunkRead, .snapshotBytesStored, .snapshotInstalled, .snapshotRefused, .tableJobDone, .rowsViewOpened, .tableDamaged:
             true
         }
     }

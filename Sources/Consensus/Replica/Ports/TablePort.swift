@@ -9,30 +9,30 @@ package protocol TablePort: InlineTable {
     var byteCount: Int { get }
     /// Whether the table has applied the entry that records which keys the shard serves. This turns true before the `entriesApplied` event
     /// for that entry arrives.
-    var hasKeyRange: Bool { get }
+    var knowsServedKeyRange: Bool { get }
     /// Applies chosen entries. The event `entriesApplied` follows.
     func apply(_ entries: [SlottedEntry])
     /// Runs the queries. The event `readsAnswered` follows, with their outcomes in the same order. A read that waits behind a slow one may
     /// also see entries that the table was given after it.
     func read(_ queries: [Query], at time: ReadTime)
     /// Drops the oldest reads that have not begun, until at most `count` are left. The event `readsDropped` follows if any were dropped.
-    func dropReads(keeping count: Int)
+    func dropOldestReads(keeping count: Int)
     /// Lets the table skip the long reads, which it runs on other threads and numbers consecutively, up to this number. Each still gets its
     /// `longReadAnswered` event, which has no outcome if the read was skipped.
-    func dropLongReads(through number: UInt64)
+    func dropLongReads(throughReadNumber number: UInt64)
     /// Runs the job on the table's thread, in order with entries and reads. The event `tableJobDone` follows.
     func run(_ job: any TableJob)
     /// Opens a read-only view of the rows that includes all entries given to the table so far. The event `rowsViewOpened` follows.
-    func openView()
+    func openRowsView()
     /// Searches for keys that have expired by `time`, so that the leader can propose their removal. The event `keyExpiryReported` follows.
     /// After the first call, the table also sends that event on its own when a key will expire earlier than last reported.
     ///
     /// Each key is reported only once, unless `includingReported` is set. A new leader sets it, since the previous leader may not have
     /// deleted the reported keys. The search finds enough keys to keep up with recent writes of TTLs (`KeyRemovalCost`). Unless
     /// `onlyToKeepUp` is set, it adds as many as one log entry can remove.
-    func findExpired(at time: UInt64, fromStart: Bool, onlyDebt: Bool)
+    func findExpiredKeys(at time: UInt64, includingReported fromStart: Bool, onlyToKeepUp onlyDebt: Bool)
     /// Sets whether `entriesApplied` events list the keys that the commands have changed.
-    func reportChanges(_ isWanted: Bool)
+    func setKeyChangeReporting(_ isWanted: Bool)
     /// Asks for the hash that the table's rows had at this slot. The event `requestedTableHashReady` follows, in the order of the calls.
     func hashRows(at slot: Slot)
     /// Checks whether rows that should exist, but that a read did not find, were lost through damage to the file. If so, the table reports
@@ -42,9 +42,9 @@ package protocol TablePort: InlineTable {
 
 extension TablePort {
     package var byteCount: Int { 0 }
-    package func reportChanges(_ isWanted: Bool) {}
-    package func dropReads(keeping count: Int) {}
-    package func dropLongReads(through number: UInt64) {}
+    package func setKeyChangeReporting(_ isWanted: Bool) {}
+    package func dropOldestReads(keeping count: Int) {}
+    package func dropLongReads(throughReadNumber number: UInt64) {}
 
     /// Runs the queries without a clock: keys expire as of the newest time in an applied entry.
     package func read(_ queries: [Query]) { read(queries, at: ReadTime()) }
@@ -53,7 +53,7 @@ extension TablePort {
 /// Work that runs on the table's thread and reads its rows synchronously. The job stores its own results.
 package protocol TableJob: Sendable {
     /// The keys that the job will probably read. The table fetches them first.
-    var keys: [Key] { get }
+    var keysToPrefetch: [Key] { get }
 
     /// Runs the job. It throws only the errors that reading `rows` throws. The job must not retain `rows`, since the table's next write
     /// would then have to copy all its in-memory data (copy-on-write).

@@ -5,41 +5,41 @@ package import DecreeSharding
 
 /// The members that all interfaces to a node's Lua engine share.
 package protocol ScriptPort: AnyObject {
-    var history: ScriptHistory { get }
+    var runHistory: ScriptHistory { get }
     /// The number of `SCRIPT KILL` calls so far.
-    var killCount: Int { get }
+    var scriptKillCallCount: Int { get }
 }
 
 extension ScriptPort {
-    package var history: ScriptHistory { ScriptHistory() }
-    package var killCount: Int { 0 }
+    package var runHistory: ScriptHistory { ScriptHistory() }
+    package var scriptKillCallCount: Int { 0 }
 }
 
 /// The script engine as a shard's leader uses it to run procedures.
 package protocol ProcedurePort: ScriptPort {
     /// The interface that runs short procedures on the table's thread, within a budget of Lua steps. Nil if all procedures have to go
     /// through `run`, on their own thread.
-    var budgetedPort: (any BudgetedProcedurePort)? { get }
+    var tableThreadEngine: (any BudgetedProcedurePort)? { get }
     /// Returns the script's text. If `source` has the text, this also adds it to the node's script cache. Otherwise it looks the hash up
     /// there, and returns nil on a miss.
-    func text(of source: Procedure.Source) -> Bytes?
+    func scriptText(of source: Procedure.Source) -> Bytes?
     /// Sets the key ranges that this shard may serve. A procedure that uses a key outside them needs another shard.
     func setServedRanges(keys: [KeyRange])
     /// Runs a procedure on the shard's script thread, one at a time. `time` is the current time for the script, in Unix milliseconds. Calls
     /// `completion` once, on the replica's event loop. It gets nil if the rows could not be read, and the procedure has then had no effect.
     func run(_ procedure: Procedure, at time: UInt64, rows: any ProcedureRows, completion: @escaping (ProcedureResult?) -> Void)
     /// Runs `work` on the shard's script thread, and then `completion` on the replica's event loop.
-    func encode(_ work: @escaping @Sendable () -> Bytes, completion: @escaping (Bytes) -> Void)
+    func encodeOnScriptThread(_ work: @escaping @Sendable () -> Bytes, completion: @escaping (Bytes) -> Void)
 }
 
 extension ProcedurePort {
-    package func encode(_ work: @escaping @Sendable () -> Bytes, completion: @escaping (Bytes) -> Void) { completion(work()) }
+    package func encodeOnScriptThread(_ work: @escaping @Sendable () -> Bytes, completion: @escaping (Bytes) -> Void) { completion(work()) }
     package func setServedRanges(keys: [KeyRange]) {}
 
     /// Returns the procedure with the texts of its scripts; nil if this node lacks one.
-    func addingTexts(to sent: Procedure) -> Procedure? {
+    func addingScriptTexts(to sent: Procedure) -> Procedure? {
         var procedure = sent
-        procedure.sources = sent.sources.map { Procedure.Source(hash: $0.hash, text: text(of: $0)) }
+        procedure.sources = sent.sources.map { Procedure.Source(hash: $0.hash, text: scriptText(of: $0)) }
         return procedure.sources.allSatisfy { $0.text != nil } ? procedure : nil
     }
 }
@@ -57,86 +57,87 @@ package protocol BudgetedProcedurePort: Sendable {
 package protocol ProcedureRows: AnyObject {
     /// The group's feature level, which decides what some commands do.
     var featureLevel: UInt16 { get }
-    var threadSwitchesBeforeView: Int { get }
+    var readsBeforeOpeningTableView: Int { get }
     /// Tracks the extra time that the script earns beyond its time limit. Nil if the limit can't be extended.
-    var overtime: ScriptOvertime? { get }
+    var timeLimitExtension: ScriptTimeLimitExtension? { get }
     /// Fetches the rows of `keys`. The completion gets nil if the rows can't be read now.
-    func find(_ keys: [[UInt8]], completion: @escaping ([FetchedRow]?) -> Void)
+    func fetchRows(_ keys: [[UInt8]], completion: @escaping ([FetchedRow]?) -> Void)
     /// Answers a query that is not for the row of a key: for a fetched collection's elements, for a list or count of all keys, for the
     /// function libraries, or for the versions of watched keys. The completion gets nil if the rows can't be read now.
     func answer(_ query: Query, completion: @escaping (Outcome?) -> Void)
     /// Opens a fixed snapshot of the table, which the script reads on its own thread, without a thread switch for each read. The completion
     /// gets nil if none can be opened.
-    func openView(completion: @escaping (ScriptView?) -> Void)
+    func openTableView(completion: @escaping (ScriptTableView?) -> Void)
 }
 
 extension ProcedureRows {
-    package var threadSwitchesBeforeView: Int { .max }
-    package var overtime: ScriptOvertime? { nil }
+    package var readsBeforeOpeningTableView: Int { .max }
+    package var timeLimitExtension: ScriptTimeLimitExtension? { nil }
 
-    package func openView(completion: @escaping (ScriptView?) -> Void) { completion(nil) }
+    package func openTableView(completion: @escaping (ScriptTableView?) -> Void) { completion(nil) }
 }
 
 package struct FetchedRow: Sendable {
     /// The key's row; nil if the key does not exist. Collection IDs are unique within a run, even if the rows come from several shards.
     package let row: FoundRow?
     /// The time by which keys expire in this key's shard, in Unix milliseconds. It is fixed when the run first reads from that shard.
-    package let time: UInt64
+    package let expiryClockMilliseconds: UInt64
     /// All elements in ascending order, if the row is a small collection that was fetched whole.
-    package let elements: [Element]?
+    package let prefetchedElements: [Element]?
     /// Whether the row was not read, and the key is just assumed to be absent. A dry run does that to learn which keys a script needs, and
     /// its result is discarded.
-    package let isGuess: Bool
+    package let isDryRunPlaceholder: Bool
 
-    package init(row: FoundRow?, time: UInt64, elements: [Element]? = nil, isGuess: Bool = false) {
+    package init(row: FoundRow?, expiryClockMilliseconds: UInt64, prefetchedElements: [Element]? = nil, isDryRunPlaceholder: Bool = false) {
         self.row = row
-        self.time = time
-        self.elements = elements
-        self.isGuess = isGuess
+        self.expiryClockMilliseconds = expiryClockMilliseconds
+        self.prefetchedElements = prefetchedElements
+        self.isDryRunPlaceholder = isDryRunPlaceholder
     }
 }
 
 package final class ProcedureResult: Sendable {
-    package typealias KeyRow = (key: Key, row: FoundRow?)
+    package typealias KeyAndRow = (key: Key, row: FoundRow?)
 
     /// The procedure's writes and reply. `transactionForLog` adds the conditions that the rows in `foundRows` are unchanged.
-    package let effects: Transaction
-    private let foundRows: (rows: [KeyRow], level: UInt16)?
+    package let writesAndReply: Transaction
+    private let foundRows: (rows: [KeyAndRow], level: UInt16)?
     /// The new rows of the keys that the procedure has written. Only filled if it ran on its own thread, and has not flushed a database.
-    package let writtenRows: [KeyRow]
+    package let writtenRows: [KeyAndRow]
     /// The rows and elements that the procedure has changed, if it ran on the table's thread. Nil for a run on its own thread.
-    let changes: StagedChanges?
+    let stagedChanges: StagedChanges?
     /// Whether the procedure was interrupted, such as at its time limit. Its error reply does not depend on the rows that it has read, so a
     /// change of those rows causes no retry.
-    package let isStopped: Bool
+    package let wasInterrupted: Bool
 
     /// `foundRows` has the rows that the procedure has read: its log entry takes effect only if they are unchanged. `level` is the feature
     /// level, which decides how that condition is encoded.
     package init(
-        transaction: Transaction, foundRows: (rows: [KeyRow], level: UInt16)? = nil, writtenRows: [KeyRow] = [],
-        changes: StagedChanges? = nil,
-        isStopped: Bool = false
+        transaction: Transaction, foundRows: (rows: [KeyAndRow], level: UInt16)? = nil, writtenRows: [KeyAndRow] = [],
+        stagedChanges: StagedChanges? = nil,
+        wasInterrupted: Bool = false
     ) {
-        effects = transaction
+        writesAndReply = transaction
         self.foundRows = foundRows
         self.writtenRows = writtenRows
-        self.changes = changes
-        self.isStopped = isStopped
+        self.stagedChanges = stagedChanges
+        self.wasInterrupted = wasInterrupted
     }
 
     /// Whether the result is so large that encoding its log entry, or listing its keys, would block an event loop for more than a few
     /// milliseconds.
-    var isSlowToEncode: Bool { (foundRows?.rows.count ?? 0) + writtenRows.count + effects.commands.count > 4096 }
+    var isSlowToEncode: Bool { (foundRows?.rows.count ?? 0) + writtenRows.count + writesAndReply.commands.count > 4096 }
 
     /// The transaction for the log: the writes, the reply, and the conditions that the rows which were read are unchanged. It is built on
     /// demand, since that hashes each long value, and a procedure that only reads may need no log entry.
-    package var transaction: Transaction {
+    package var transactionForLog: Transaction {
         var expected: [ExpectedRow] = []
         if let (rows, level) = foundRows {
             expected = rows.map { ExpectedRow(key: $0.key, content: $0.row?.content, expiresAt: $0.row?.expiresAt, atLevel: level) }
         }
-        expected += effects.expected
-        return Transaction(conditions: effects.conditions, expected: expected, commands: effects.commands, reply: effects.reply)
+        expected += writesAndReply.expected
+        return Transaction(
+            conditions: writesAndReply.conditions, expected: expected, commands: writesAndReply.commands, reply: writesAndReply.reply)
     }
 }
 

@@ -7,17 +7,17 @@ package final class ScriptHistory: Sendable {
     package struct Record: Sendable {
         /// Whether the script has always used the keys of only one shard. Nil until it has run once. Only if this is true may the later
         /// commands of a pipeline be sent before the script has answered.
-        package var staysInShard: Bool?
+        package var usesOnlyOneShard: Bool?
         /// How many more runs have to write nothing before the script is presumed to be read-only, and is sent as a read. Nil until it has
         /// run once.
-        package private(set) var readOnlyRunsNeeded: Int?
+        package private(set) var runsUntilPresumedReadOnly: Int?
 
-        private static let readOnlyRunsNeededAfterWrite = 8
+        private static let readOnlyRunsToForgetWrite = 8
 
-        package var isReader: Bool { readOnlyRunsNeeded == 0 }
+        package var isPresumedReadOnly: Bool { runsUntilPresumedReadOnly == 0 }
 
-        package mutating func addRun(isRead: Bool) {
-            readOnlyRunsNeeded = isRead ? max((readOnlyRunsNeeded ?? 0) - 1, 0) : Self.readOnlyRunsNeededAfterWrite
+        package mutating func recordRun(isRead: Bool) {
+            runsUntilPresumedReadOnly = isRead ? max((runsUntilPresumedReadOnly ?? 0) - 1, 0) : Self.readOnlyRunsToForgetWrite
         }
     }
 

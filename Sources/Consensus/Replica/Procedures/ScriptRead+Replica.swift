@@ -8,25 +8,25 @@ extension ScriptRead {
     /// writes, or can't safely count as a read, it answers `needsEntry`, and the node sends the script again as a write. Like any read, it
     /// has to wait until the table has applied the slot that `horizon` requires for its declared keys.
     init(_ procedure: Procedure, port: any BudgetedProcedurePort, below horizon: ReadHorizon, level: FeatureLevel, stepsMax: Int) {
-        let reached = horizon.requiredSlot(for: procedure.keys)
+        let reached = horizon.slotToAwait(for: procedure.keys)
         self.init(procedure) { applied, machine, readTime in
             let time = max(readTime, applied.time)
             let rows = BudgetedRows(over: applied, machine, at: time, level: level, stepsMax: stepsMax)
             var usedKeys: Set<Key> = []
             var hasExpiredRow = false
-            rows.onRow = { key, row in
-                if reached < horizon.horizonSlot { usedKeys.insert(key) }
+            rows.onRowRead = { key, row in
+                if reached < horizon.lastPossiblyChosenSlot { usedKeys.insert(key) }
                 if row?.hasExpiredKeyOrField(at: time) == true { hasExpiredRow = true }
             }
-            let effects = try rows.run(procedure, with: port)?.effects
+            let effects = try rows.run(procedure, with: port)?.writesAndReply
 
             // Two more cases need a log entry. The script may have used an undeclared key with an unapplied write, which another replica
             // may have shown to a client already. Or it may have seen a row as expired before the log has recorded that time, so that a
             // later leader might still find the row.
             usedKeys.subtract(procedure.keys)
-            let missesOpenWrite = !usedKeys.isEmpty && horizon.requiredSlot(for: usedKeys) > reached
+            let missesOpenWrite = !usedKeys.isEmpty && horizon.slotToAwait(for: usedKeys) > reached
             let isRead = effects?.isReadOnly == true && !missesOpenWrite && !hasExpiredRow
-            return (isRead ? .value(effects?.reply) : Self.needsEntry, stepsMax - rows.stepsLeft)
+            return (isRead ? .value(effects?.reply) : Self.needsEntry, stepsMax - rows.luaStepsLeft)
         }
     }
 }

@@ -3,53 +3,55 @@ import DecreeShardState
 
 /// Thrown when a procedure can't run on the table's thread: it exceeds its budget of Lua steps, or needs data that can't be computed ahead
 /// of the table, such as a list of all keys.
-struct NeedsOwnThread: Error {}
+struct NeedsOwnThreadError: Error {}
 
 /// A table's rows, overlaid in memory with the changes that unapplied commands will make to some keys. The rows of that overlay are called
 /// staged. Each call is charged to a budget of Lua steps, and throws `NeedsOwnThreadError` once that is used up. Confined to the table's
 /// thread.
 final class StagedTable: Rows {
     /// The in-memory changes on top of the table's rows. They pass from one `ProcedureJob` to the next.
-    struct Memory: Sendable {
+    struct Overlay: Sendable {
         /// The row that each changed key will have. The value is nil for a key that will not exist.
         fileprivate var rows: [HashedKey: FoundRow?] = [:]
-        fileprivate var elements: [UInt64: SortedMap] = [:]
-        fileprivate var nextCollection: UInt64 = ExpectedRow.firstProvisionalID
+        fileprivate var elementsByCollectionID: [UInt64: SortedMap] = [:]
+        fileprivate var nextCollectionID: UInt64 = ExpectedRow.firstProvisionalID
     }
 
     /// The table's own rows, below the overlay.
-    let base: any ReadableRows
-    private(set) var memory: Memory
+    let appliedRows: any ReadableRows
+    private(set) var overlay: Overlay
     var time: UInt64 = 0
-    var stepsLeft: Int = 0
+    var luaStepsLeft: Int = 0
 
     // What reads and writes cost a script's budget. A Lua step is about one Lua instruction.
-    private static let stepsPerRow: Int = 100
-    private static let stepsPerElement: Int = 30
-    private static let bytesPerStep: Int = 32
+    private static let rowCostInLuaSteps: Int = 100
+    private static let elementCostInLuaSteps: Int = 30
+    private static let bytesPerLuaStep: Int = 32
 
-    init(_ memory: Memory, over base: any ReadableRows) {
-        self.memory = memory
-        self.base = base
+    init(_ memory: Overlay, over base: any ReadableRows) {
+        self.overlay = memory
+        self.appliedRows = base
     }
 
-    var nextCollection: UInt64 { memory.nextCollection }
+    var nextCollection: UInt64 { overlay.nextCollectionID }
 
-    func reserveCollection() -> UInt64 { exchange(&memory.nextCollection, with: memory.nextCollection + 1) }
+    func reserveCollection() -> UInt64 { exchange(&overlay.nextCollectionID, with: overlay.nextCollectionID + 1) }
 
     /// Drops the key's row and elements from the overlay, so that reads see those of the table again.
-    func unstage(_ key: HashedKey) {
-        if case .collection(let collection)? = memory.rows.removeValue(forKey: key)??.content { memory.elements[collection.id] = nil }
+    func discardStagedRow(_ key: HashedKey) {
+        if case .collection(let collection)? = overlay.rows.removeValue(forKey: key)??.content {
+            overlay.elementsByCollectionID[collection.id] = nil
+        }
     }
 
-    func unstageAll() {
-        memory.rows = [:]
-        memory.elements = [:]
+    func discardAllStagedRows() {
+        overlay.rows = [:]
+        overlay.elementsByCollectionID = [:]
     }
 
-    func charge(_ steps: Int) throws(NeedsOwnThread) {
-        stepsLeft -= min(steps, stepsLeft + 1)
-        if stepsLeft < 0 { throw NeedsOwnThread() }
+    func chargeLuaSteps(_ steps: Int) throws(NeedsOwnThreadError) {
+        luaStepsLeft -= min(steps, luaStepsLeft + 1)
+        if luaStepsLeft < 0 { throw NeedsOwnThreadError() }
     }
 
     // MARK: Reading rows and elements
@@ -57,12 +59,12 @@ final class StagedTable: Rows {
     /// Returns the key's row from the overlay, or else from the table. It does not filter out a row that has expired between
     /// `appliedRows.time` and `time`.
     func row(of key: Key) throws -> FoundRow? {
-        try charge(Self.stepsPerRow)
-        if !memory.rows.isEmpty, let row = memory.rows[HashedKey(key)] { return row }
-        guard let row = try base.found(at: key, reading: .max) else { return nil }
+        try chargeLuaSteps(Self.rowCostInLuaSteps)
+        if !overlay.rows.isEmpty, let row = overlay.rows[HashedKey(key)] { return row }
+        guard let row = try appliedRows.found(at: key, reading: .max) else { return nil }
         // Charge by length only for a string that is stored in one block. One that is stored in pages costs little: its digest is already
         // known, and a change copies only a few pages.
-        if case .string(.flat(let value)) = row.content { try charge(value.count / Self.bytesPerStep) }
+        if case .string(.flat(let value)) = row.content { try chargeLuaSteps(value.count / Self.bytesPerLuaStep) }
         return row
     }
 
@@ -70,7 +72,7 @@ final class StagedTable: Rows {
 
     func string(of key: Key, reading byteCount: Int) throws -> StringValue? {
         guard let value = try unexpiredRow(key)?.string() else { return nil }
-        if value.isPaged { try charge(min(value.count, byteCount) / Self.bytesPerStep) }
+        if value.isPaged { try chargeLuaSteps(min(value.count, byteCount) / Self.bytesPerLuaStep) }
         return value
     }
 
@@ -81,40 +83,42 @@ final class StagedTable: Rows {
     /// Returns the key's metadata. A row from the overlay reports 0 as the slot of its last change: it has no slot yet, and no client can
     /// have watched it.
     func state(of key: Key) throws -> KeyState? {
-        try charge(Self.stepsPerRow)
-        let staged = memory.rows[HashedKey(key)].map { row in
+        try chargeLuaSteps(Self.rowCostInLuaSteps)
+        let staged = overlay.rows[HashedKey(key)].map { row in
             row.map { KeyState(modifiedSlot: 0, expiresAt: $0.expiresAt, kind: $0.content.kind) }
         }
-        return try (staged ?? base.state(of: key)).flatMap { isDue($0.expiresAt, at: time) ? nil : $0 }
+        return try (staged ?? appliedRows.state(of: key)).flatMap { isDue($0.expiresAt, at: time) ? nil : $0 }
     }
 
     func element(at subkey: Bytes, of collection: UInt64) throws -> Bytes? {
-        try charge(Self.stepsPerRow)
-        if let change = memory.elements[collection]?[subkey] { return change }
-        guard collection < ExpectedRow.firstProvisionalID, let value = try base.element(at: subkey, of: collection) else { return nil }
-        try charge(value.count / Self.bytesPerStep)
+        try chargeLuaSteps(Self.rowCostInLuaSteps)
+        if let change = overlay.elementsByCollectionID[collection]?[subkey] { return change }
+        guard collection < ExpectedRow.firstProvisionalID, let value = try appliedRows.element(at: subkey, of: collection) else {
+            return nil
+        }
+        try chargeLuaSteps(value.count / Self.bytesPerLuaStep)
         return value
     }
 
     func elements(in range: ElementRange, of collection: UInt64, limit: Int) throws -> [Element] {
-        try charge(Self.stepsPerRow)
+        try chargeLuaSteps(Self.rowCostInLuaSteps)
         // Read no more than the budget pays for. If that cuts the result short, the charge below throws, so no caller sees a partial
         // result.
-        let limit = min(limit, stepsLeft / Self.stepsPerElement + 1)
-        let layers = memory.elements[collection].map { [$0] } ?? []
+        let limit = min(limit, luaStepsLeft / Self.elementCostInLuaSteps + 1)
+        let layers = overlay.elementsByCollectionID[collection].map { [$0] } ?? []
         let found = try LayeredElements(layers).elements(in: range, limit: limit) { range, limit in
-            collection < ExpectedRow.firstProvisionalID ? try base.elements(in: range, of: collection, limit: limit) : []
+            collection < ExpectedRow.firstProvisionalID ? try appliedRows.elements(in: range, of: collection, limit: limit) : []
         }
-        try charge(found.reduce(0) { $0 + Self.stepsPerElement + ($1.subkey.count + $1.value.count) / Self.bytesPerStep })
+        try chargeLuaSteps(found.reduce(0) { $0 + Self.elementCostInLuaSteps + ($1.subkey.count + $1.value.count) / Self.bytesPerLuaStep })
         return found
     }
 
     // These four ignore the overlay, which is safe because no write in it depends on them: a command that lists keys changes none, and a
     // flush is never run in advance.
     func keys(after id: UInt64, limit: Int) -> [(id: UInt64, key: Key)] { [] }
-    var count: UInt64 { base.count }
-    var others: OtherDatabases { base.others }
-    var largestID: UInt64 { base.largestID }
+    var count: UInt64 { appliedRows.count }
+    var others: OtherDatabases { appliedRows.others }
+    var largestID: UInt64 { appliedRows.largestID }
 
     // MARK: Writing to the overlay
 
@@ -124,14 +128,14 @@ final class StagedTable: Rows {
 
     func put(_ key: Key, _ value: StringValue, expiry: Expiry, slot: UInt64) throws {
         let keptBytes: Int = try value.isPaged && state(of: key)?.kind == nil ? length(of: key) ?? 0 : 0
-        try charge(max(value.count - keptBytes, 0) / Self.bytesPerStep)
+        try chargeLuaSteps(max(value.count - keptBytes, 0) / Self.bytesPerLuaStep)
         let expiresAt = try expiryTime(expiry, of: key)
-        unstage(HashedKey(key))
-        memory.rows[HashedKey(key)] = FoundRow(content: .string(value), expiresAt: expiresAt)
+        discardStagedRow(HashedKey(key))
+        overlay.rows[HashedKey(key)] = FoundRow(content: .string(value), expiresAt: expiresAt)
     }
 
     func put(_ key: Key, _ collection: Collection, expiry: Expiry, slot: UInt64) throws {
-        if collection.id == nextCollection { memory.nextCollection += 1 }
+        if collection.id == nextCollection { overlay.nextCollectionID += 1 }
         let expiresAt = try expiryTime(expiry, of: key)
         var stored = collection
         // If a hash has fields that expire, its stored row also encodes the key's own expiry. Encode it so here, since a script's log entry
@@ -139,7 +143,7 @@ final class StagedTable: Rows {
         if collection.kind == .hash, !collection.details.isEmpty {
             stored = Collection(kind: .hash, bytes: RowContent.collection(collection).row(expiresAt: expiresAt).value.bytes) ?? collection
         }
-        memory.rows[HashedKey(key)] = FoundRow(content: .collection(stored), expiresAt: expiresAt)
+        overlay.rows[HashedKey(key)] = FoundRow(content: .collection(stored), expiresAt: expiresAt)
     }
 
     private func expiryTime(_ expiry: Expiry, of key: Key) throws -> UInt64? {
@@ -152,24 +156,24 @@ final class StagedTable: Rows {
 
     func remove(_ key: Key) throws -> Bool {
         let existed = try state(of: key) != nil
-        unstage(HashedKey(key))
+        discardStagedRow(HashedKey(key))
         release(key)
         return existed
     }
 
-    func release(_ key: Key) { memory.rows[HashedKey(key)] = .some(nil) }
+    func release(_ key: Key) { overlay.rows[HashedKey(key)] = .some(nil) }
 
     func putElement(_ value: Bytes, at subkey: Bytes, of collection: UInt64) throws {
-        try charge(Self.stepsPerElement)
-        memory.elements[collection, default: SortedMap()].update(value, for: subkey)
+        try chargeLuaSteps(Self.elementCostInLuaSteps)
+        overlay.elementsByCollectionID[collection, default: SortedMap()].update(value, for: subkey)
     }
 
     func removeElement(at subkey: Bytes, of collection: UInt64) throws {
-        try charge(Self.stepsPerElement)
-        memory.elements[collection, default: SortedMap()].update(nil, for: subkey)
+        try chargeLuaSteps(Self.elementCostInLuaSteps)
+        overlay.elementsByCollectionID[collection, default: SortedMap()].update(nil, for: subkey)
     }
 
-    func removeElements(of collection: Collection) { memory.elements[collection.id] = nil }
+    func removeElements(of collection: Collection) { overlay.elementsByCollectionID[collection.id] = nil }
 
     // These four are required by `Rows`, and do nothing here. `LogTail` sets `time` directly. Only flushes and key transfers call the other
     // three, and those are never run in advance.

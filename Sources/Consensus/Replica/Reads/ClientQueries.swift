@@ -10,33 +10,34 @@ final class ClientQueries {
     weak var executor: (any CommandExecutor)?
     /// The clients that wait in commands such as `BLPOP`. Nil until the first one blocks.
     private(set) var blockedClients: BlockedClients?
-    private var levelSentAt: [NodeID: Instant] = [:]
-    private let node: NodeID
+    private var featureLevelSentAt: [NodeID: Instant] = [:]
+    private let ownNodeID: NodeID
     private let remoteAnswerBytesMax: Int
     private let replica: Replica
-    private let transactions: TransactionRecovery
+    private let transactionRecovery: TransactionRecovery
     private let backups: BackupRequests
-    private let changes: ChangeReporting
-    private let clients: any ClientPort
-    private let loopback: Loopback
+    private let changeReporting: KeyChangeReporting
+    private let localClientPort: any ClientPort
+    private let messageTransport: Loopback
     private lazy var watches = WatchRequests(
         execute: { [weak self] in self?.executor?.execute($0, isLocal: false, completion: $1) },
-        deliver: { [weak self] in self?.deliver($0) })
-    private lazy var keyListReads = KeyListReads(
-        transactions, read: { [unowned replica] in replica.read($0, for: $1, in: $2) }, deliver: { [weak self] in self?.deliver($0) })
+        deliverAnswer: { [weak self] in self?.deliver($0) })
+    private lazy var keyListReads = AllKeysReads(
+        transactionRecovery, startRead: { [unowned replica] in replica.read($0, for: $1, in: $2) },
+        deliverAnswer: { [weak self] in self?.deliver($0) })
 
     init(
         _ settings: ShardServer.Settings, _ replica: Replica, _ transactions: TransactionRecovery, _ backups: BackupRequests,
-        _ changes: ChangeReporting, clients: any ClientPort, loopback: Loopback
+        _ changes: KeyChangeReporting, localClientPort: any ClientPort, messageTransport: Loopback
     ) {
-        node = settings.node
-        remoteAnswerBytesMax = settings.limits.remoteAnswerBytesMax
+        ownNodeID = settings.localNode
+        remoteAnswerBytesMax = settings.limits.remoteReadAnswerBytesMax
         self.replica = replica
-        self.transactions = transactions
+        self.transactionRecovery = transactions
         self.backups = backups
-        self.changes = changes
-        self.clients = clients
-        self.loopback = loopback
+        self.changeReporting = changes
+        self.localClientPort = localClientPort
+        self.messageTransport = messageTransport
     }
 
     // MARK: Receiving queries
@@ -44,28 +45,28 @@ final class ClientQueries {
     func handleQuery(_ query: Query, token: UInt64, from origin: NodeID, connection: UInt64? = nil) {
         switch query {
         case .read(let wait as AwaitElements):
-            blockedClientQueue.addWaiter(token, from: origin, wait)
-            changes.updateReporting()
+            blockedClientsCreatedOnDemand.addWaiter(token, from: origin, wait)
+            changeReporting.switchReportingAsNeeded()
         case .read(let stop as StopAwaiting):
             blockedClients?.removeClient(origin, stop)
-            loopback.send(.answer(token: token, .done), to: origin)
+            messageTransport.send(.answer(token: token, .done), to: origin)
         case .modifiedSlots where replica.status.level == .v1, .part where replica.status.level < .v3:
             handleQueryAboveFeatureLevel(token, from: origin)
         case .modifiedSlots where query == .featureLevel && replica.status.level >= .v4 && replica.status.leads != nil:
-            loopback.send(.answer(token: token, .integer(Int64(replica.status.level.rawValue))), to: origin)
-        case .logEnd: backups.findLogEnd(for: token) { [loopback] in loopback.send($0, to: origin) }
+            messageTransport.send(.answer(token: token, .integer(Int64(replica.status.level.rawValue))), to: origin)
+        case .logEnd: backups.answerLogEndQuery(token: token) { [messageTransport] in messageTransport.send($0, to: origin) }
         default:
-            let id = QueryID(node: origin, token: token)
-            if case .part(let read) = query, let holder = read.holder { transactions.renew(holder) }
+            let id = QueryID(node: origin, requestToken: token)
+            if case .part(let read) = query, let holder = read.holder { transactionRecovery.postponeRecovery(holder) }
             // Ignore a duplicate. A node repeats overdue reads, and the first copy's answer serves both.
             guard !replica.reads.contains(id) else { return }
             // Releases 0.4.0 to 0.6.0 send reads without a connection ID just after a reconnect. Refuse this read while such reads are
             // unanswered: one of them may come from the same client, and this read must not overtake it.
-            if origin != node, connection != nil, replica.reads.hasReadsWithoutConnectionID(of: origin) {
+            if origin != ownNodeID, connection != nil, replica.reads.hasReadsWithoutConnectionID(of: origin) {
                 return refuse(id, .notLeader(nil))
             }
-            if case .modifiedSlots(let keys) = query, replica.status.level >= .v3 { watches.trackRead(keys, for: id) }
-            let pipeline = connection == ConnectionID.node.rawValue ? nil : ReadPipeline.ID(node: origin, connection: connection)
+            if case .modifiedSlots(let keys) = query, replica.status.level >= .v3 { watches.recordWatchedKeys(keys, for: id) }
+            let pipeline = connection == ConnectionID.nodeInternal.rawValue ? nil : ReadPipeline.ID(node: origin, connection: connection)
             if Command.query(query).concernsAllKeys {
                 keyListReads.begin(query, for: id, in: pipeline)
             } else {
@@ -78,16 +79,16 @@ final class ClientQueries {
     /// answered. A node that has no replica of the shard, and sends only reads, has no other way to learn it.
     func sendFeatureLevel(to origin: NodeID) {
         let now: Instant = replica.timing.now
-        guard replica.status.level >= .v4, levelSentAt[origin].map({ now - $0 >= .milliseconds(1000) }) ?? true else { return }
-        levelSentAt[origin] = now
-        loopback.send(.level(replica.status.level.rawValue), to: origin)
+        guard replica.status.level >= .v4, featureLevelSentAt[origin].map({ now - $0 >= .milliseconds(1000) }) ?? true else { return }
+        featureLevelSentAt[origin] = now
+        messageTransport.send(.level(replica.status.level.rawValue), to: origin)
     }
 
     func openTransactionsChanged() { keyListReads.openTransactionsChanged() }
 
-    private var blockedClientQueue: BlockedClients {
+    private var blockedClientsCreatedOnDemand: BlockedClients {
         if let blockedClients { return blockedClients }
-        let queue = BlockedClients(replica, loopback: loopback) { [weak self] query, completion in
+        let queue = BlockedClients(replica, messageTransport: messageTransport) { [weak self] query, completion in
             self?.executor?.execute(.query(query), isLocal: true) { completion($0.outcome) }
         }
         blockedClients = queue
@@ -99,37 +100,37 @@ final class ClientQueries {
         guard replica.status.level == .v1 else { return handleQuery(.count, token: token, from: origin) }
         // Refuse, so that the node retries. A new or restored shard is at level 1 only for a moment, which a node without a replica can't
         // know. An answer now would leave its `WATCH` without the versions of its keys.
-        loopback.send(.queryRefused(token: token, replica.notLeaderRefusal), to: origin)
+        messageTransport.send(.queryRefused(token: token, replica.notLeaderRefusal), to: origin)
     }
 
     // MARK: Sending answers
 
     /// Offers the table's answer to the helpers for `WATCH`, reads of all keys, backups and blocked clients. Returns true if one of them
     /// has taken it. Otherwise the caller has to deliver it.
-    func consumeAnswer(_ answer: ReplicaAnswer) -> Bool {
-        watches.consumeAnswer(answer) || keyListReads.consumeAnswer(answer) || backups.consumeAnswer(answer)
-            || blockedClients?.typeChecks.consumeAnswer(answer) == true
+    func offerAnswerToHelpers(_ answer: ReplicaAnswer) -> Bool {
+        watches.handleAnswerIfOwn(answer) || keyListReads.withholdAnswerIfPremature(answer) || backups.handleAnswerIfOwn(answer)
+            || blockedClients?.typeChecks.handleAnswerIfOwn(answer) == true
     }
 
     func answer(_ id: QueryID, with outcome: Outcome) {
-        guard id.node != node else { return clients.received(.answer(token: id.token, outcome), from: id.node) }
+        guard id.node != ownNodeID else { return localClientPort.received(.answer(token: id.requestToken, outcome), from: id.node) }
         let byteCount: Int = outcome.byteCount
         let message: ServiceMessage =
             byteCount <= remoteAnswerBytesMax
-            ? .answer(token: id.token, outcome) : .answerTooLarge(token: id.token, byteCount: UInt64(byteCount))
-        loopback.send(message, to: id.node)
+            ? .answer(token: id.requestToken, outcome) : .answerTooLarge(token: id.requestToken, byteCount: UInt64(byteCount))
+        messageTransport.send(message, to: id.node)
     }
 
     func refuse(_ id: QueryID, _ refusal: Refusal) {
-        let message: ServiceMessage = .queryRefused(token: id.token, refusal)
-        if id.node == node { clients.received(message, from: id.node) } else { loopback.send(message, to: id.node) }
+        let message: ServiceMessage = .queryRefused(token: id.requestToken, refusal)
+        if id.node == ownNodeID { localClientPort.received(message, from: id.node) } else { messageTransport.send(message, to: id.node) }
     }
 
     private func deliver(_ result: ReplicaAnswer) {
         switch result {
-        case .read(let id, let outcome): answer(id, with: outcome)
+        case .readAnswered(let id, let outcome): answer(id, with: outcome)
         case .readRefused(let id, let refusal): refuse(id, refusal)
-        case .applied, .refused: break
+        case .commandApplied, .proposalRefused: break
         }
     }
 }

@@ -14,15 +14,19 @@ final class HorizonGuardedTable: InlineTable {
         self.horizon = horizon
     }
 
-    func answerInline(_ query: Query, at point: ReadPoint) -> Outcome? {
-        table.answerInline(query, at: readPoint(point, to: horizon.requiredSlot(for: query)))
+    func answerInline(_ query: Query, at point: InlineReadRequirements) -> Outcome? {
+        table.answerInline(query, at: readPoint(point, requiring: horizon.slotToAwait(for: query)))
     }
 
-    func lendString(of key: Key, at point: ReadPoint, to body: (UnsafeRawBufferPointer?) -> Void) -> Bool {
-        table.lendString(of: key, at: readPoint(point, to: horizon.requiredSlot(for: CollectionOfOne(key))), to: body)
+    func withStringValue(of key: Key, at point: InlineReadRequirements, to body: (UnsafeRawBufferPointer?) -> Void) -> Bool {
+        table.withStringValue(of: key, at: readPoint(point, requiring: horizon.slotToAwait(for: CollectionOfOne(key))), to: body)
     }
 
-    private func readPoint(_ point: ReadPoint, to slot: Slot) -> ReadPoint {
-        ReadPoint(slot: slot, time: ReadTime(time: max(point.time.time, horizon.time), requiresLoggedExpiry: true))
+    private func readPoint(_ point: InlineReadRequirements, requiring slot: Slot) -> InlineReadRequirements {
+        InlineReadRequirements(
+            requiredAppliedSlot: slot,
+            readTime: ReadTime(
+                groupClockMilliseconds: max(point.readTime.groupClockMilliseconds, horizon.latestEntryTimeMilliseconds),
+                failsIfExpiryIsNotYetInLog: true))
     }
 }

@@ -10,17 +10,17 @@ struct Read {
     }
 
     let query: Query
-    let reader: Reader
+    let requester: ReadRequester
     let arrivedAt: Instant
     /// The ballot under which this replica led, or held a read lease, when the read arrived. Nil if the read need not be linearizable.
-    var ballot: Ballot?
+    var ballotAtArrival: Ballot?
     /// The read starts only once the log up to this slot has been passed to the table to be applied.
-    var requiredSlot: Slot = .none
+    var slotToAwait: Slot = .none
     /// A lower bound for the time that this read compares expiry times with, in Unix milliseconds. Another replica may already have told a
     /// client of keys that had expired by then.
-    var timeMin: UInt64 = 0
+    var expiryClockMillisecondsMin: UInt64 = 0
     /// The time that this read compares expiry times with. Nil to use the time at which the read is sent to the table.
-    var time: ReadTime?
+    var expiryClockOverride: ReadTime?
     /// Whether the read waits at this replica if its keys are locked, as the node's internal reads do. Any other read fails with `locked`,
     /// and its sender takes over: a client's read is sent again through the log, and a script runs again.
     var waitsForLocks = false
@@ -30,13 +30,13 @@ struct Read {
 /// Identifies a query: the node that has sent it, and the token by which that node matches the answer.
 struct QueryID: Hashable {
     let node: NodeID
-    let token: UInt64
+    let requestToken: UInt64
 }
 
 /// The receiver of a read's answer.
-enum Reader {
+enum ReadRequester {
     /// A client of some node, perhaps of this one. Its read is linearizable.
     case client(QueryID)
     /// A caller on this node. It reads this replica's table with bounded staleness, whichever node leads.
-    case local((ServiceReply) -> Void)
+    case localCaller((ServiceReply) -> Void)
 }

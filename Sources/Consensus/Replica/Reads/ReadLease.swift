@@ -13,20 +13,20 @@ package final class ReadLease: Sendable {
     struct Terms: Equatable {
         let endsAt: Instant
         let chosenUpTo: Slot
-        let horizon: Slot
-        let level: FeatureLevel
+        let lastPossiblyChosenSlot: Slot
+        let featureLevel: FeatureLevel
         /// Converts this node's monotonic clock to the time that the replicas share, by which keys expire. Nil if only the timestamps in
         /// the log make keys expire.
-        let clockLead: GroupClock.Lead?
+        let groupClockOffset: GroupClock.OffsetFromMonotonic?
         /// How many pauses of this machine, such as a suspended VM, had been detected when `endsAt` was computed. A further one voids the
         /// lease, since the clock may have stood still during it.
-        let pauseCount: Int
+        let knownMachinePauseCount: Int
     }
 
     private struct State {
         var terms: Terms?
         var horizon = ReadHorizon()
-        var checkedAt: Instant = .zero
+        var lastUsedAt: Instant = .zero
     }
 
     private let state = Mutex<State>(State())
@@ -35,7 +35,7 @@ package final class ReadLease: Sendable {
     init(_ leases: SharedLeases) { self.leases = leases }
 
     /// When a client has last read under this lease.
-    var checkedAt: Instant { state.withLock { $0.checkedAt } }
+    var lastUsedAt: Instant { state.withLock { $0.lastUsedAt } }
 
     /// Replaces the lease's terms. Nil ends the lease.
     func publish(_ terms: Terms?, below horizon: ReadHorizon = ReadHorizon()) {
@@ -47,46 +47,50 @@ package final class ReadLease: Sendable {
 
     /// Returns a table for linearizable reads, or nil if the lease does not hold. Use it only for requests that arrived before this call:
     /// the lease may have ended by the time that a later one arrives.
-    package func check(for table: any InlineTable, _ clocks: any Clocks) -> LeasedTable? {
-        let pauseCount: Int = leases.pauseCount(clocks)
+    package func leasedTableIfValid(wrapping table: any InlineTable, _ clocks: any Clocks) -> LeasedTable? {
+        let pauseCount: Int = leases.countMachinePauses(clocks)
         var guarded: HorizonGuardedTable?
         // Read the clock while holding the lock, so that the lease can't be replaced or ended between reading its terms and reading the
         // time.
         let checked: (terms: Terms, now: Instant)? = state.withLock { state in
             guard let terms = state.terms else { return nil }
-            if terms.horizon > terms.chosenUpTo { guarded = HorizonGuardedTable(table, below: state.horizon) }
-            state.checkedAt = clocks.now
-            return (terms, state.checkedAt)
+            if terms.lastPossiblyChosenSlot > terms.chosenUpTo { guarded = HorizonGuardedTable(table, below: state.horizon) }
+            state.lastUsedAt = clocks.now
+            return (terms, state.lastUsedAt)
         }
-        guard let (terms, now) = checked, terms.pauseCount == pauseCount, now < terms.endsAt else { return nil }
-        let time: ReadTime = terms.clockLead.map { ReadTime(time: $0.time(at: now), requiresLoggedExpiry: true) } ?? ReadTime()
-        return LeasedTable(table: guarded ?? table, point: ReadPoint(slot: terms.chosenUpTo, time: time), level: terms.level)
+        guard let (terms, now) = checked, terms.knownMachinePauseCount == pauseCount, now < terms.endsAt else { return nil }
+        let time: ReadTime =
+            terms.groupClockOffset.map { ReadTime(groupClockMilliseconds: $0.unixMilliseconds(at: now), failsIfExpiryIsNotYetInLog: true) }
+            ?? ReadTime()
+        return LeasedTable(
+            table: guarded ?? table, readPoint: InlineReadRequirements(requiredAppliedSlot: terms.chosenUpTo, readTime: time),
+            featureLevel: terms.featureLevel)
     }
 }
 
 /// A table whose lease has just been checked. It gives linearizable answers to the requests that arrived before that check.
 package struct LeasedTable {
     private let table: any InlineTable
-    let point: ReadPoint
-    private let level: FeatureLevel
+    let readPoint: InlineReadRequirements
+    private let featureLevel: FeatureLevel
 
-    package init(table: any InlineTable, point: ReadPoint, level: FeatureLevel) {
+    package init(table: any InlineTable, readPoint: InlineReadRequirements, featureLevel: FeatureLevel) {
         self.table = table
-        self.point = point
-        self.level = level
+        self.readPoint = readPoint
+        self.featureLevel = featureLevel
     }
 
     /// Answers the query directly, on the calling thread. Returns nil, without any effect, if it has to go through the replica's queue
     /// instead.
-    package func answer(_ query: Query) -> Outcome? { isAllowedAtFeatureLevel(query) ? table.answerInline(query, at: point) : nil }
+    package func answer(_ query: Query) -> Outcome? { isAllowedAtFeatureLevel(query) ? table.answerInline(query, at: readPoint) : nil }
 
-    /// Passes the key's string to `body` without a copy, as `InlineTable.lendString` does. Returns false if the read has to go through the
+    /// Passes the key's string to `body` without a copy, as `InlineTable.withStringValue` does. Returns false if the read has to go through the
     /// replica's queue.
     package func lendString(of key: Key, to body: (UnsafeRawBufferPointer?) -> Void) -> Bool {
-        (level >= .newest || isAllowedAtFeatureLevel(.get(key: key))) && table.lendString(of: key, at: point, to: body)
+        (featureLevel >= .newest || isAllowedAtFeatureLevel(.get(key: key))) && table.withStringValue(of: key, at: readPoint, to: body)
     }
 
     private func isAllowedAtFeatureLevel(_ query: Query) -> Bool {
-        level >= .newest || level.allows(.query(query))
+        featureLevel >= .newest || featureLevel.allows(.query(query))
     }
 }

@@ -14,54 +14,57 @@ final class ReadPipeline {
 
     /// Refers to a read that is on its way to the table, so that its result can be recorded. After `pause` it refers to no read any more,
     /// and the result is dropped.
-    struct Ticket {
+    struct StartedRead {
         let pipeline: ReadPipeline
-        fileprivate let number: Int
+        fileprivate let sequenceNumber: Int
         let arrivedAt: Instant
 
-        var read: Read? { index.map { pipeline.reads[$0] } }
-        private var index: Int? { number < pipeline.firstTicketNumber ? nil : number - pipeline.firstTicketNumber }
+        var read: Read? { indexInPipeline.map { pipeline.reads[$0] } }
+        private var indexInPipeline: Int? {
+            sequenceNumber < pipeline.firstSequenceNumber ? nil : sequenceNumber - pipeline.firstSequenceNumber
+        }
 
-        func record(_ result: Read.Result) { if let index { pipeline.reads[index].result = result } }
+        func record(_ result: Read.Result) { if let indexInPipeline { pipeline.reads[indexInPipeline].result = result } }
     }
 
     /// The connection that the reads come from. Nil for a single read that keeps no order with others.
     let id: ID?
     private(set) var reads: Deque<Read> = []
-    private var firstTicketNumber = 0
-    private var startedCount = 0
+    private var firstSequenceNumber = 0
+    private var startedReadCount = 0
     private var isPaused = false
 
     init(id: ID?) { self.id = id }
 
-    var nextToStart: Read? { isPaused || startedCount == reads.count ? nil : reads[startedCount] }
+    var nextToStart: Read? { isPaused || startedReadCount == reads.count ? nil : reads[startedReadCount] }
 
     func append(_ read: Read) { reads.append(read) }
 
-    func startNext() -> Ticket {
-        invariant(startedCount < reads.count, "only a read that waits can start")
-        defer { startedCount += 1 }
-        return Ticket(pipeline: self, number: firstTicketNumber + startedCount, arrivedAt: reads[startedCount].arrivedAt)
+    func startNext() -> StartedRead {
+        invariant(startedReadCount < reads.count, "only a read that waits can start")
+        defer { startedReadCount += 1 }
+        return StartedRead(
+            pipeline: self, sequenceNumber: firstSequenceNumber + startedReadCount, arrivedAt: reads[startedReadCount].arrivedAt)
     }
 
     func removeFirst() -> Read {
-        invariant(startedCount > 0, "only a read that has started is answered")
-        firstTicketNumber += 1
-        startedCount -= 1
+        invariant(startedReadCount > 0, "only a read that has started is answered")
+        firstSequenceNumber += 1
+        startedReadCount -= 1
         return reads.removeFirst()
     }
 
     /// Pauses the pipeline, because its first read has to be repeated. Drops the results of all started reads, also those that are yet to
     /// come, since they would show an older state than the repeated read before them.
     func pause() {
-        for index in 0..<startedCount { reads[index].result = nil }
-        firstTicketNumber += exchange(&startedCount, with: 0)
+        for index in 0..<startedReadCount { reads[index].result = nil }
+        firstSequenceNumber += exchange(&startedReadCount, with: 0)
         isPaused = true
     }
 
-    func resume(at time: (Read) -> ReadTime) {
+    func resume(withExpiryClock time: (Read) -> ReadTime) {
         invariant(isPaused, "a pipeline waits in one place")
-        for index in reads.indices { reads[index].time = time(reads[index]) }
+        for index in reads.indices { reads[index].expiryClockOverride = time(reads[index]) }
         isPaused = false
     }
 }

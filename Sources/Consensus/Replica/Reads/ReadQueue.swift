@@ -10,43 +10,43 @@ import DequeModule
 struct ReadQueue {
     /// Once this many queries have gathered, they go to the table without waiting for more. The table's thread then works while the event
     /// loop still receives requests.
-    static let batchSize = 16
+    static let queriesPerTableBatch = 16
 
     private var pipelines: [ReadPipeline.ID: ReadPipeline] = [:]
     /// The IDs of the clients' reads in all pipelines.
     private var clientQueryIDs: Set<QueryID> = []
     private var pipelinedReadCount = 0
     /// The pipelines whose next read waits until the log up to the slot `needs` has been passed to the table, ascending by that slot.
-    private var awaitingSlot: Deque<(needs: Slot, ballot: Ballot?, pipeline: ReadPipeline)> = []
+    private var pipelinesAwaitingSlot: Deque<(needs: Slot, ballot: Ballot?, pipeline: ReadPipeline)> = []
     /// The started reads, in the order in which the table answers. The last ones have not been sent to it yet: their queries are in
     /// `queriesForNextBatch`.
-    private var startedReads: Deque<ReadPipeline.Ticket> = []
-    private(set) var unsentQueries: [Query] = []
+    private var startedReads: Deque<ReadPipeline.StartedRead> = []
+    private(set) var queriesForNextBatch: [Query] = []
     /// A lower bound for the time that the next batch compares expiry times with, in Unix milliseconds: the highest bound of its
     /// linearizable reads. Nil if it has none.
-    private(set) var unsentTimeMin: UInt64?
+    private(set) var batchExpiryClockMin: UInt64?
     /// When the table last answered a read, or was sent one while it was idle.
-    private var tableProgressAt: Instant = .zero
+    private var lastTableProgressAt: Instant = .zero
     /// The reads that take too long for the table's thread. Another thread answers them, in this order.
-    var longReads: Deque<ReadPipeline.Ticket> = []
+    var readsOnBackgroundThread: Deque<ReadPipeline.StartedRead> = []
     /// The pipelines whose first read has found a key that has expired by the clock, but not yet by the timestamps in the log. They are
     /// paused until a log entry with a later time is applied, so that no later leader can bring the key back.
-    var awaitingLogTime: [ReadPipeline] = []
+    var pipelinesAwaitingExpiryEntry: [ReadPipeline] = []
     /// The pipelines that are paused because their first read has met locked keys.
-    var awaitingLocks: [ReadPipeline] = []
+    var pipelinesAwaitingLocks: [ReadPipeline] = []
     /// The reads that the table has answered while no lease held. They wait until a quorum confirms that this replica still leads.
-    var awaitingConfirmation: Deque<(read: Read, outcome: Outcome)> = []
-    var isConfirmationWanted = false
+    var awaitingLeadershipCheck: Deque<(read: Read, outcome: Outcome)> = []
+    var needsLeadershipCheck = false
 
-    var count: Int { pipelinedReadCount + awaitingConfirmation.count }
-    var hasReadsAwaitingSlot: Bool { !awaitingSlot.isEmpty }
+    var count: Int { pipelinedReadCount + awaitingLeadershipCheck.count }
+    var hasReadsAwaitingSlot: Bool { !pipelinesAwaitingSlot.isEmpty }
 
     /// Since when reads have been waiting at the table without any being answered. Nil if none waits there.
-    var tableBusySince: Instant? { startedReads.count > unsentQueries.count ? tableProgressAt : nil }
+    var tableBusySince: Instant? { startedReads.count > queriesForNextBatch.count ? lastTableProgressAt : nil }
 
-    var localCompletions: [(ServiceReply) -> Void] {
-        ((longReads + startedReads).compactMap(\.read) + awaitingLocks.flatMap(\.reads)).compactMap {
-            if case .local(let completion) = $0.reader { completion } else { nil }
+    var localCallerCompletions: [(ServiceReply) -> Void] {
+        ((readsOnBackgroundThread + startedReads).compactMap(\.read) + pipelinesAwaitingLocks.flatMap(\.reads)).compactMap {
+            if case .localCaller(let completion) = $0.requester { completion } else { nil }
         }
     }
 
@@ -60,14 +60,14 @@ struct ReadQueue {
         let open = id.flatMap { pipelines[$0] }
         let pipeline = open ?? ReadPipeline(id: id)
         if open == nil, let id { pipelines[id] = pipeline }
-        if case .client(let query) = read.reader { clientQueryIDs.insert(query) }
+        if case .client(let query) = read.requester { clientQueryIDs.insert(query) }
         pipelinedReadCount += 1
         pipeline.append(read)
         return pipeline
     }
 
     mutating func removeFirst(of pipeline: ReadPipeline) {
-        if case .client(let query) = pipeline.removeFirst().reader { clientQueryIDs.remove(query) }
+        if case .client(let query) = pipeline.removeFirst().requester { clientQueryIDs.remove(query) }
         if pipeline.reads.isEmpty, let id = pipeline.id { pipelines[id] = nil }
         pipelinedReadCount -= 1
         invariant(pipelinedReadCount >= 0, "each read leaves its pipeline once")
@@ -76,43 +76,43 @@ struct ReadQueue {
     // MARK: Waiting for log slots to reach the table
 
     mutating func awaitSlot(of read: Read, in pipeline: ReadPipeline) {
-        let before = awaitingSlot.lastIndex { $0.needs <= read.requiredSlot }
-        awaitingSlot.insert((read.requiredSlot, read.ballot, pipeline), at: before.map { $0 + 1 } ?? 0)
+        let before = pipelinesAwaitingSlot.lastIndex { $0.needs <= read.slotToAwait }
+        pipelinesAwaitingSlot.insert((read.slotToAwait, read.ballotAtArrival, pipeline), at: before.map { $0 + 1 } ?? 0)
     }
 
     /// Removes and returns a pipeline that need not wait any longer: the log up to its read's slot has been passed to the table, or the
     /// ballot under which that read arrived has ended. Nil if there is none.
-    mutating func takeReady(handedUpTo: Slot, under ballot: Ballot?) -> ReadPipeline? {
-        guard let first = awaitingSlot.first, first.needs <= handedUpTo || first.ballot != ballot else { return nil }
-        return awaitingSlot.removeFirst().pipeline
+    mutating func takeReadyPipeline(handedUpTo: Slot, under ballot: Ballot?) -> ReadPipeline? {
+        guard let first = pipelinesAwaitingSlot.first, first.needs <= handedUpTo || first.ballot != ballot else { return nil }
+        return pipelinesAwaitingSlot.removeFirst().pipeline
     }
 
     // MARK: Reading the table
 
-    mutating func addToBatch(_ read: Read, as ticket: ReadPipeline.Ticket) {
+    mutating func addToBatch(_ read: Read, as ticket: ReadPipeline.StartedRead) {
         startedReads.append(ticket)
-        unsentQueries.append(read.query)
-        if read.ballot != nil { unsentTimeMin = max(unsentTimeMin ?? 0, read.timeMin) }
+        queriesForNextBatch.append(read.query)
+        if read.ballotAtArrival != nil { batchExpiryClockMin = max(batchExpiryClockMin ?? 0, read.expiryClockMillisecondsMin) }
     }
 
     mutating func sendBatch(to table: any TablePort, at time: ReadTime, now: Instant) {
-        tableProgressAt = tableBusySince ?? now
-        table.read(unsentQueries, at: time)
-        unsentQueries.removeAll(keepingCapacity: true)
-        unsentTimeMin = nil
+        lastTableProgressAt = tableBusySince ?? now
+        table.read(queriesForNextBatch, at: time)
+        queriesForNextBatch.removeAll(keepingCapacity: true)
+        batchExpiryClockMin = nil
     }
 
     /// Removes and returns the oldest read that was sent to the table. The table answers in order, so its next answer belongs to this read.
-    mutating func takeAnswered(at now: Instant) -> ReadPipeline.Ticket {
-        invariant(startedReads.count > unsentQueries.count, "the table answers only reads that it was given")
-        tableProgressAt = now
+    mutating func takeNextAnsweredRead(at now: Instant) -> ReadPipeline.StartedRead {
+        invariant(startedReads.count > queriesForNextBatch.count, "the table answers only reads that it was given")
+        lastTableProgressAt = now
         return startedReads.removeFirst()
     }
 
     /// Tells the table to drop the reads at the front of its queue that arrived before `moment`.
     func dropOverdueReads(arrivedBefore moment: Instant, at table: any TablePort) {
-        let handedCount = startedReads.count - unsentQueries.count
+        let handedCount = startedReads.count - queriesForNextBatch.count
         let overdueCount = startedReads.prefix(handedCount).prefix { $0.arrivedAt < moment }.count
-        if overdueCount > 0 { table.dropReads(keeping: handedCount - overdueCount) }
+        if overdueCount > 0 { table.dropOldestReads(keeping: handedCount - overdueCount) }
     }
 }

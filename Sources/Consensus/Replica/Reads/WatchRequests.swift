@@ -9,68 +9,74 @@ import DecreeShardState
 final class WatchRequests {
     /// The keys of each `WATCH` whose read is in flight. If the client's node has sent the request again, there is one list of keys for
     /// each time that it came.
-    private var keysOfReadsInFlight: [QueryID: [[[UInt8]]]] = [:]
+    private var watchedKeysByQuery: [QueryID: [[[UInt8]]]] = [:]
     /// Carries out a command as if a client of this node had sent it.
     private let execute: (Command, @escaping (ServiceReply) -> Void) -> Void
-    private let deliver: (ReplicaAnswer) -> Void
+    private let deliverAnswer: (ReplicaAnswer) -> Void
 
-    init(execute: @escaping (Command, @escaping (ServiceReply) -> Void) -> Void, deliver: @escaping (ReplicaAnswer) -> Void) {
+    init(execute: @escaping (Command, @escaping (ServiceReply) -> Void) -> Void, deliverAnswer: @escaping (ReplicaAnswer) -> Void) {
         self.execute = execute
-        self.deliver = deliver
+        self.deliverAnswer = deliverAnswer
     }
 
-    func trackRead(_ keys: [[UInt8]], for id: QueryID) { keysOfReadsInFlight[id, default: []].append(keys) }
+    func recordWatchedKeys(_ keys: [[UInt8]], for id: QueryID) { watchedKeysByQuery[id, default: []].append(keys) }
 
     /// Returns true if the answer belongs to a `WATCH`. This type then takes over delivering it, perhaps after giving absent keys a
     /// version.
-    func consumeAnswer(_ answer: ReplicaAnswer) -> Bool {
-        guard !keysOfReadsInFlight.isEmpty else { return false }
+    func handleAnswerIfOwn(_ answer: ReplicaAnswer) -> Bool {
+        guard !watchedKeysByQuery.isEmpty else { return false }
         switch answer {
-        case .read(let id, let outcome):
-            guard let keys = takeKeys(of: id) else { return false }
-            if outcome == .failed(.locked) { readInLog(keys, for: id) } else { assignMissingVersionsAndDeliver(outcome, of: keys, for: id) }
+        case .readAnswered(let id, let outcome):
+            guard let keys = takeWatchedKeys(of: id) else { return false }
+            if outcome == .failed(.locked) {
+                readVersionsThroughLog(keys, for: id)
+            } else {
+                versionAbsentKeysAndReply(outcome, of: keys, for: id)
+            }
             return true
-        case .readRefused(let id, _): _ = takeKeys(of: id)
-        case .applied, .refused: break
+        case .readRefused(let id, _): _ = takeWatchedKeys(of: id)
+        case .commandApplied, .proposalRefused: break
         }
         return false
     }
 
-    private func takeKeys(of id: QueryID) -> [[UInt8]]? {
-        let keys = keysOfReadsInFlight[id]?.popLast()
-        if keysOfReadsInFlight[id]?.isEmpty == true { keysOfReadsInFlight[id] = nil }
+    private func takeWatchedKeys(of id: QueryID) -> [[UInt8]]? {
+        let keys = watchedKeysByQuery[id]?.popLast()
+        if watchedKeysByQuery[id]?.isEmpty == true { watchedKeysByQuery[id] = nil }
         return keys
     }
 
     /// Reads the versions of locked keys through the log. A plain read might never find the keys free, but in the log it waits only for the
     /// commands before it.
-    private func readInLog(_ keys: [[UInt8]], for id: QueryID) {
+    private func readVersionsThroughLog(_ keys: [[UInt8]], for id: QueryID) {
         let read = Transaction(conditions: [], commands: [.query(.modifiedSlots(keys: keys))])
         execute(.mutation(.transaction(read))) { [self] reply in
             guard case .outcome(.transaction(let outcomes?)) = reply, let first = outcomes.first else {
-                return deliver(Self.answer(reply, to: id))
+                return deliverAnswer(Self.answer(reply, to: id))
             }
-            assignMissingVersionsAndDeliver(first, of: keys, for: id)
+            versionAbsentKeysAndReply(first, of: keys, for: id)
         }
     }
 
-    private func assignMissingVersionsAndDeliver(_ outcome: Outcome, of keys: [[UInt8]], for id: QueryID) {
-        guard case .integers(let found) = outcome, found.count == keys.count, found.contains(0) else { return deliver(.read(id, outcome)) }
+    private func versionAbsentKeysAndReply(_ outcome: Outcome, of keys: [[UInt8]], for id: QueryID) {
+        guard case .integers(let found) = outcome, found.count == keys.count, found.contains(0) else {
+            return deliverAnswer(.readAnswered(id, outcome))
+        }
         let absent = found.indices.filter { found[$0] == 0 }
-        execute(.mutation(.watchAbsent(keys: absent.map { keys[$0] }))) { [deliver] reply in
+        execute(.mutation(.watchAbsent(keys: absent.map { keys[$0] }))) { [deliverAnswer] reply in
             switch reply {
             case .outcome(.integers(let given)) where given.count == absent.count:
                 var versions = found
                 for (index, version) in zip(absent, given) { versions[index] = version }
-                deliver(.read(id, .integers(versions)))
-            default: deliver(Self.answer(reply, to: id))
+                deliverAnswer(.readAnswered(id, .integers(versions)))
+            default: deliverAnswer(Self.answer(reply, to: id))
             }
         }
     }
 
     private static func answer(_ reply: ServiceReply, to id: QueryID) -> ReplicaAnswer {
         switch reply {
-        case .outcome(let outcome): .read(id, outcome)
+        case .outcome(let outcome): .readAnswered(id, outcome)
         case .failed(.unavailable), .failed(.indeterminate): .readRefused(id, .notLeader(nil))
         case .failed: .readRefused(id, .busy)
         }

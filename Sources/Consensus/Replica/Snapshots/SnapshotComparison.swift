@@ -4,56 +4,62 @@ package import DecreePaxos
 /// keeps a corrupt table from spreading.
 package struct SnapshotComparison: Hashable {
     /// The time after which replicas that have not answered are asked again.
-    package static let retryInterval = TimeSpan.milliseconds(200)
+    package static let hashRequestRetryInterval = TimeSpan.milliseconds(200)
     /// How long to wait for the other replicas' hashes. After that, a snapshot that none of them contradicts is served unverified. A table
     /// that is installed from it then has no vote of its own in later comparisons.
     package static let answerTimeout = TimeSpan.milliseconds(1000)
 
     package enum Verdict: Hashable {
         /// A quorum of replicas had the same rows as the snapshot.
-        case agreed
+        case confirmedByQuorum
         /// A quorum of replicas agrees on rows that differ from the snapshot's.
-        case isWrong
+        case contradictedByQuorum
         /// Some replicas had other rows, and no hash has a quorum.
-        case disputed
+        case contradictedWithoutQuorum
         /// Too few replicas have answered, and none has contradicted the snapshot.
         case unverified
     }
 
-    package enum Step: Hashable {
-        case ask([NodeID])
+    package enum NextAction: Hashable {
+        case requestHashes([NodeID])
         case decided(Verdict)
     }
 
-    package let offer: SnapshotOffer
+    package let comparedSnapshot: SnapshotOffer
     private let ownRowsHash: TableHash
     private let begunAt: Instant
-    private var askedAt: Instant?
+    private var hashesRequestedAt: Instant?
     private var tally = HashTally()
 
     package init(_ offer: SnapshotOffer, ownRowsHash: TableHash, of node: NodeID, at now: Instant) {
-        self.offer = offer
+        self.comparedSnapshot = offer
         self.ownRowsHash = ownRowsHash
         begunAt = now
         _ = tally.add(ownRowsHash, from: node)
     }
 
     /// The hashes that the replicas have reported so far, in the form in which an operator is shown a disagreement.
-    var dispute: TableDispute { TableDispute(slot: ownRowsHash.slot, tally, isOfRows: true) }
+    var hashesAsDispute: TableDispute { TableDispute(slot: ownRowsHash.slot, tally, isOfRows: true) }
 
-    package var deadline: Instant { min(begunAt + Self.answerTimeout, askedAt.map { $0 + Self.retryInterval } ?? begunAt) }
+    package var deadline: Instant {
+        min(begunAt + Self.answerTimeout, hashesRequestedAt.map { $0 + Self.hashRequestRetryInterval } ?? begunAt)
+    }
 
     package mutating func add(_ hash: TableHash, from node: NodeID) {
         if hash.slot == ownRowsHash.slot { _ = tally.add(hash, from: node) }
     }
 
     /// Returns the verdict, or the replicas that have to be asked for their hashes. Nil while it is too early for either.
-    package mutating func step(_ electorate: Electorate, at now: Instant) -> Step? {
-        if let agreed = tally.agreedHash(electorate) { return .decided(agreed == ownRowsHash.value ? .agreed : .isWrong) }
+    package mutating func nextAction(_ electorate: TableHashVoters, at now: Instant) -> NextAction? {
+        if let agreed = tally.agreedHash(electorate) {
+            return .decided(agreed == ownRowsHash.value ? .confirmedByQuorum : .contradictedByQuorum)
+        }
         let silent = electorate.voters.filter { node in !tally.votes.contains { $0.node == node } }
-        guard !silent.isEmpty, now < begunAt + Self.answerTimeout else { return .decided(tally.hasDifference ? .disputed : .unverified) }
-        guard askedAt.map({ now >= $0 + Self.retryInterval }) ?? true else { return nil }
-        askedAt = now
-        return .ask(silent)
+        guard !silent.isEmpty, now < begunAt + Self.answerTimeout else {
+            return .decided(tally.hasDifferingHashes ? .contradictedWithoutQuorum : .unverified)
+        }
+        guard hashesRequestedAt.map({ now >= $0 + Self.hashRequestRetryInterval }) ?? true else { return nil }
+        hashesRequestedAt = now
+        return .requestHashes(silent)
     }
 }

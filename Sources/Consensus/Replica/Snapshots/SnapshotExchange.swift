@@ -8,60 +8,64 @@ import DequeModule
 /// (`SnapshotComparison`). Confined to its shard's thread.
 final class SnapshotExchange {
     /// The limit on a backup's or an operator's requests that wait for the disk. It applies separately to making and to reading snapshots.
-    static let requestsMax = 8
+    static let pendingBackupRequestsMax = 8
 
     private let replica: Replica
     var peers: [NodeID]
-    private let port: any SnapshotPort
-    private let loopback: Loopback
+    private let snapshotStorage: any SnapshotPort
+    private let messageTransport: Loopback
     private var fetch: SnapshotFetch
     private var serving = SnapshotServing()
     /// Who has asked for each snapshot that storage is preparing, in the order in which storage answers.
-    private var offerRecipients: Deque<Recipient> = []
-    private var localReads: [UInt64: (SnapshotChunk?) -> Void] = [:]
-    private var localToken: UInt64 = 1 << 63
+    private var snapshotRequesters: Deque<SnapshotRequester> = []
+    private var localChunkReadsByToken: [UInt64: (SnapshotChunk?) -> Void] = [:]
+    private var lastLocalReadToken: UInt64 = 1 << 63
     /// The newest snapshot that storage has reported as ready, whether it was newly made or existed already.
-    private(set) var newestOffer: SnapshotOffer?
+    private(set) var newestSnapshot: SnapshotOffer?
     private var isLeader = false
     /// Snapshots that are withheld until their rows have been compared with the other replicas' rows.
-    private var comparisons: [(comparison: SnapshotComparison, recipient: Recipient)] = []
+    private var comparisons: [(comparison: SnapshotComparison, recipient: SnapshotRequester)] = []
     /// The last time that replicas reported different hashes for a snapshot's rows, and no hash had a quorum.
-    private var lastDispute: (dispute: TableDispute, at: Instant)?
+    private var lastHashDispute: (dispute: TableDispute, at: Instant)?
     /// How much free space the disk lacked for the last snapshot, and when. Nil once a later snapshot has had enough.
-    private var lastShortage: (shortage: DiskShortage, at: Instant)?
+    private var lastDiskShortage: (shortage: DiskShortage, at: Instant)?
     /// How long a disagreement on hashes, or a lack of disk space, stays in the status after it last occurred. A node that lacks a snapshot
     /// keeps asking, so a problem that lasts would recur within this time.
-    private static let problemRetention = TimeSpan.milliseconds(30_000)
+    private static let problemReportDuration = TimeSpan.milliseconds(30_000)
     /// The peers whose release is too old to read this node's snapshots. Kept so that each is reported only once.
-    private var outdatedPeers: Set<NodeID> = []
+    private var peersTooOldForSnapshots: Set<NodeID> = []
     /// Peers that have asked for log entries which were already dropped because the log was too large.
     private var peersBehindTruncatedLog: Set<NodeID> = []
     var onProblem: (ShardProblem) -> Void = { _ in }
 
-    private enum Recipient {
+    private enum SnapshotRequester {
         case peers
-        case sizeEstimate
-        case local((SnapshotOffer?) -> Void)
+        case catchUpCostEstimate
+        case localCaller((SnapshotOffer?) -> Void)
     }
 
-    init(_ replica: Replica, peers: [NodeID], port: any SnapshotPort, loopback: Loopback) {
-        fetch = SnapshotFetch(supportedLevel: replica.group.settings.supportedLevel, isWitness: replica.isWitness)
+    init(_ replica: Replica, peers: [NodeID], snapshotStorage: any SnapshotPort, messageTransport: Loopback) {
+        fetch = SnapshotFetch(supportedFeatureLevel: replica.group.settings.supportedLevel, isWitness: replica.isWitness)
         self.replica = replica
         self.peers = peers
-        self.port = port
-        self.loopback = loopback
+        self.snapshotStorage = snapshotStorage
+        self.messageTransport = messageTransport
     }
 
     private var timing: any TimingPort { replica.timing }
     /// The replicas whose hashes a snapshot is compared with. Nil while some member runs a release that is too old to report such hashes.
-    private var electorate: Electorate? { replica.status.level >= .v2 ? replica.tableElectorate : nil }
+    private var hashVoters: TableHashVoters? { replica.status.level >= .v2 ? replica.votersWithTables : nil }
 
     var deadline: Instant { comparisons.reduce(fetch.deadline) { min($0, $1.comparison.deadline) } }
-    var progress: SnapshotFetch.Progress? { fetch.progress }
-    var shortage: DiskShortage? { lastShortage.flatMap { timing.now < $0.at + Self.problemRetention ? $0.shortage : nil } }
-    var pendingRequestCount: Int { serving.pendingRequestCount + offerRecipients.count + comparisons.count + localReads.count }
+    var fetchProgress: SnapshotFetch.Progress? { fetch.progress }
+    var recentDiskShortage: DiskShortage? {
+        lastDiskShortage.flatMap { timing.now < $0.at + Self.problemReportDuration ? $0.shortage : nil }
+    }
+    var pendingRequestCount: Int {
+        serving.pendingRequestCount + snapshotRequesters.count + comparisons.count + localChunkReadsByToken.count
+    }
     /// The slots from which peers will need the log after their snapshots. Compaction has to keep the entries from each of them on.
-    var neededSlots: [Slot] { serving.neededSlots(at: timing.now) }
+    var retainedLogStarts: [Slot] { serving.retainedLogStarts(at: timing.now) }
 
     func setIsLeader(_ isLeader: Bool) { self.isLeader = isLeader }
 
@@ -76,7 +80,7 @@ final class SnapshotExchange {
 
     // MARK: Fetching, messages from peers, and events from storage
 
-    var isFetching: Bool { fetch.need != nil }
+    var isFetching: Bool { fetch.requiredSnapshot != nil }
 
     func startFetch(_ need: SnapshotNeed) { perform(fetch.start(need, others: peers, leader: replica.status.leader, at: timing.now)) }
 
@@ -89,18 +93,18 @@ final class SnapshotExchange {
         case .snapshotWanted(let request) where request.isOfWitness:
             let start = replica.group.logStart(
                 for: node, atLeast: Slot(request.atLeast), isLogFull: peersBehindTruncatedLog.remove(node) != nil)
-            loopback.send(start.map { .snapshotChunk(SnapshotChunk($0)) } ?? .snapshotUnavailable, to: node)
+            messageTransport.send(start.map { .snapshotChunk(SnapshotChunk($0)) } ?? .snapshotUnavailable, to: node)
         case .snapshotWanted(let request) where request.supportedLevel < replica.group.settings.supportedLevel.rawValue:
             // The peer's release is too old to read this node's snapshot. It gets one from a node of its own release, or after its upgrade.
-            loopback.send(.snapshotUnavailable, to: node)
-            if outdatedPeers.insert(node).inserted { onProblem(.tooOldForSnapshot(node)) }
+            messageTransport.send(.snapshotUnavailable, to: node)
+            if peersTooOldForSnapshots.insert(node).inserted { onProblem(.releaseTooOldForSnapshot(node)) }
         case .snapshotWanted(let request):
             perform(serving.handleRequest(request, by: node, isLeader: isLeader, at: timing.now))
         case .snapshotChunk(let chunk): perform(fetch.received(chunk, from: node, at: timing.now))
         case .snapshotUnavailable: perform(fetch.peerHasNoSnapshot(from: node, at: timing.now))
         case .rowsHash(let slot, let hash, let isCopy):
             for index in comparisons.indices {
-                comparisons[index].comparison.add(TableHash(slot: Slot(slot), value: hash, isCopy: isCopy), from: node)
+                comparisons[index].comparison.add(TableHash(slot: Slot(slot), value: hash, isOfUnverifiedPeerCopy: isCopy), from: node)
             }
             advanceComparisons()
         default: break
@@ -109,132 +113,135 @@ final class SnapshotExchange {
 
     func handleStorageEvent(_ event: StorageEvent) {
         switch event {
-        case .snapshotSealed(let slot):
+        case .snapshotSlotFixed(let slot):
             // Ask the replicas now for the hashes of their rows at this slot, since they keep only those of recent slots. A replica holds
             // on to a hash once it was asked for it, so the later comparison finds it however long the snapshot takes to finish.
-            for node in electorate?.voters ?? [] { loopback.send(.rowsHashWanted(slot: slot.rawValue), to: node) }
-        case .snapshotLacksSpace(let lacking):
-            if shortage == nil { onProblem(.snapshotLacksSpace(lacking)) }
-            lastShortage = (lacking, timing.now)
-        case .snapshotOffered(let offer): snapshotOffered(offer)
-        case .snapshotRead(let request, let chunk):
-            if let completion = localReads.removeValue(forKey: request.token) { return completion(chunk) }
+            for node in hashVoters?.voters ?? [] { messageTransport.send(.rowsHashWanted(slot: slot.rawValue), to: node) }
+        case .noDiskSpaceForSnapshot(let lacking):
+            if recentDiskShortage == nil { onProblem(.noDiskSpaceForSnapshot(lacking)) }
+            lastDiskShortage = (lacking, timing.now)
+        case .snapshotReadyToSend(let offer): snapshotBecameReady(offer)
+        case .snapshotChunkRead(let request, let chunk):
+            if let completion = localChunkReadsByToken.removeValue(forKey: request.requestID) { return completion(chunk) }
             if let actions = serving.chunkWasRead(request, chunk, isLeader: isLeader) { perform(actions) }
-        case .snapshotStored(let slot, let upTo):
-            lastShortage = nil
+        case .snapshotBytesStored(let slot, let upTo):
+            lastDiskShortage = nil
             perform(fetch.chunksStored(slot: slot, upTo: upTo, at: timing.now))
         case .snapshotRefused(let slot, let text):
             onProblem(.snapshotRefused(slot, text))
-            perform(fetch.snapshotRefused(at: timing.now))
+            perform(fetch.storageRejectedSnapshot(at: timing.now))
         default: break
         }
     }
 
-    private func snapshotOffered(_ offer: SnapshotOffer?) {
-        if let offer { (newestOffer, lastShortage) = (offer, nil) }
-        guard let recipient = offerRecipients.popFirst() else { return }
-        guard let offer, let rows = offer.unconfirmedRowsHash, electorate != nil else { return deliverOffer(offer, to: recipient) }
+    private func snapshotBecameReady(_ offer: SnapshotOffer?) {
+        if let offer { (newestSnapshot, lastDiskShortage) = (offer, nil) }
+        guard let recipient = snapshotRequesters.popFirst() else { return }
+        guard let offer, let rows = offer.rowsHashAwaitingQuorum, hashVoters != nil else { return deliverSnapshot(offer, to: recipient) }
         comparisons.append((SnapshotComparison(offer, ownRowsHash: rows, of: replica.group.identity.node, at: timing.now), recipient))
         advanceComparisons()
     }
 
-    private func deliverOffer(_ offer: SnapshotOffer?, to recipient: Recipient) {
+    private func deliverSnapshot(_ offer: SnapshotOffer?, to recipient: SnapshotRequester) {
         switch recipient {
-        case .peers: perform(serving.snapshotOffered(offer, isLeader: isLeader))
-        case .local(let completion): completion(offer)
-        case .sizeEstimate: break
+        case .peers: perform(serving.snapshotBecameReady(offer, isLeader: isLeader))
+        case .localCaller(let completion): completion(offer)
+        case .catchUpCostEstimate: break
         }
     }
 
     // MARK: Comparing a snapshot's hash with the other replicas'
 
-    var dispute: TableDispute? {
-        lastDispute.flatMap { timing.now < $0.at + Self.problemRetention ? $0.dispute : nil }
+    var recentHashDispute: TableDispute? {
+        lastHashDispute.flatMap { timing.now < $0.at + Self.problemReportDuration ? $0.dispute : nil }
     }
 
     private func advanceComparisons() {
         guard !comparisons.isEmpty else { return }
-        let electorate = self.electorate
-        var decided: [(SnapshotOffer, SnapshotComparison.Verdict, Recipient)] = []
+        let electorate = self.hashVoters
+        var decided: [(SnapshotOffer, SnapshotComparison.Verdict, SnapshotRequester)] = []
         for index in comparisons.indices.reversed() {
             // There are no voters to compare with if a member of a release that reports no hashes has joined meanwhile. The snapshot then
             // stays unverified.
-            switch electorate.map({ comparisons[index].comparison.step($0, at: timing.now) }) ?? .decided(.unverified) {
+            switch electorate.map({ comparisons[index].comparison.nextAction($0, at: timing.now) }) ?? .decided(.unverified) {
             case nil: break
-            case .ask(let nodes):
-                for node in nodes { loopback.send(.rowsHashWanted(slot: comparisons[index].comparison.offer.slot.rawValue), to: node) }
+            case .requestHashes(let nodes):
+                for node in nodes {
+                    messageTransport.send(.rowsHashWanted(slot: comparisons[index].comparison.comparedSnapshot.slot.rawValue), to: node)
+                }
             case .decided(let verdict):
                 let (comparison, recipient) = comparisons.remove(at: index)
-                if verdict == .disputed { lastDispute = (comparison.dispute, timing.now) }
-                if verdict == .agreed { lastDispute = nil }
-                decided.append((comparison.offer, verdict, recipient))
+                if verdict == .contradictedWithoutQuorum { lastHashDispute = (comparison.hashesAsDispute, timing.now) }
+                if verdict == .confirmedByQuorum { lastHashDispute = nil }
+                decided.append((comparison.comparedSnapshot, verdict, recipient))
             }
         }
         for (offer, verdict, recipient) in decided.reversed() { applyVerdict(offer, verdict, recipient) }
-        timing.requestIteration()
+        timing.scheduleEndOfIteration()
     }
 
-    private func applyVerdict(_ offer: SnapshotOffer, _ verdict: SnapshotComparison.Verdict, _ recipient: Recipient) {
+    private func applyVerdict(_ offer: SnapshotOffer, _ verdict: SnapshotComparison.Verdict, _ recipient: SnapshotRequester) {
         switch verdict {
-        case .agreed: port.recordJudgement(offer.slot, .confirmedByQuorum)
+        case .confirmedByQuorum: snapshotStorage.recordVerificationResult(offer.slot, .confirmedByQuorum)
         case .unverified: break
-        case .disputed, .isWrong:
-            onProblem(.snapshotContradicted(offer.slot, byQuorum: verdict == .isWrong))
-            if newestOffer?.slot == offer.slot { newestOffer = nil }
-            port.recordJudgement(offer.slot, verdict == .isWrong ? .contradictedByQuorum : .disputed)
-            return deliverOffer(nil, to: recipient)
+        case .contradictedWithoutQuorum, .contradictedByQuorum:
+            onProblem(.snapshotDiffersFromPeers(offer.slot, byQuorum: verdict == .contradictedByQuorum))
+            if newestSnapshot?.slot == offer.slot { newestSnapshot = nil }
+            snapshotStorage.recordVerificationResult(
+                offer.slot, verdict == .contradictedByQuorum ? .contradictedByQuorum : .disputedWithoutQuorum)
+            return deliverSnapshot(nil, to: recipient)
         }
-        deliverOffer(offer, to: recipient)
+        deliverSnapshot(offer, to: recipient)
     }
 
     // MARK: Snapshots for backups, and for estimating the cost of a catch-up
 
     /// Makes a snapshot of the table as it is now; false if too many requests wait.
     func makeSnapshot(completion: @escaping (SnapshotOffer?) -> Void) -> Bool {
-        guard offerRecipients.count < Self.requestsMax else { return false }
-        offerRecipients.append(.local(completion))
-        port.offer(atLeast: .none, isFresh: true)
+        guard snapshotRequesters.count < Self.pendingBackupRequestsMax else { return false }
+        snapshotRequesters.append(.localCaller(completion))
+        snapshotStorage.findOrMakeSnapshot(atLeast: .none, mustBeNew: true)
         return true
     }
 
     /// Reads the snapshot's chunk at `offset`. With `isDoubted`, storage first checks the snapshot for damage. Returns false if too many
     /// requests wait.
     func readSnapshot(slot: Slot, offset: UInt64, isDoubted: Bool = false, completion: @escaping (SnapshotChunk?) -> Void) -> Bool {
-        guard localReads.count < Self.requestsMax else { return false }
-        if isDoubted { port.recordJudgement(slot, .damageSuspected) }
-        localToken += 1
-        localReads[localToken] = completion
-        port.read(ChunkRequest(token: localToken, slot: slot, offset: offset))
+        guard localChunkReadsByToken.count < Self.pendingBackupRequestsMax else { return false }
+        if isDoubted { snapshotStorage.recordVerificationResult(slot, .damageSuspected) }
+        lastLocalReadToken += 1
+        localChunkReadsByToken[lastLocalReadToken] = completion
+        snapshotStorage.read(SnapshotChunkRequest(requestID: lastLocalReadToken, snapshotSlot: slot, offset: offset))
         return true
     }
 
     /// Has storage provide a snapshot at `slot` or later, only to learn its size. The size decides whether a lagging peer gets a snapshot
     /// or the log.
-    func requestSize(atLeast slot: Slot) {
-        guard offerRecipients.isEmpty, comparisons.isEmpty, shortage == nil else { return }
-        offerRecipients.append(.sizeEstimate)
-        port.offer(atLeast: slot, isFresh: false)
+    func requestSnapshotToLearnSize(atLeast slot: Slot) {
+        guard snapshotRequesters.isEmpty, comparisons.isEmpty, recentDiskShortage == nil else { return }
+        snapshotRequesters.append(.catchUpCostEstimate)
+        snapshotStorage.findOrMakeSnapshot(atLeast: slot, mustBeNew: false)
     }
 
     private func perform(_ actions: [SnapshotFetch.Action]) {
         for action in actions {
             switch action {
-            case .ask(let node, let request): loopback.send(.snapshotWanted(request), to: node)
-            case .store(let chunk): port.store(chunk)
-            case .install(let slot, let replayThrough): port.install(slot: slot, replayThrough: replayThrough)
+            case .sendRequest(let node, let request): messageTransport.send(.snapshotWanted(request), to: node)
+            case .store(let chunk): snapshotStorage.store(chunk)
+            case .install(let slot, let replayThrough): snapshotStorage.install(slot: slot, replayThrough: replayThrough)
             }
         }
-        if !actions.isEmpty { timing.requestIteration() }
+        if !actions.isEmpty { timing.scheduleEndOfIteration() }
     }
 
     private func perform(_ actions: [SnapshotServing.Action]) {
         for action in actions {
             switch action {
-            case .offer(let atLeast):
-                offerRecipients.append(.peers)
-                port.offer(atLeast: atLeast, isFresh: false)
-            case .read(let request): port.read(request)
-            case .send(let message, let node): loopback.send(message, to: node)
+            case .prepareSnapshot(let atLeast):
+                snapshotRequesters.append(.peers)
+                snapshotStorage.findOrMakeSnapshot(atLeast: atLeast, mustBeNew: false)
+            case .read(let request): snapshotStorage.read(request)
+            case .send(let message, let node): messageTransport.send(message, to: node)
             }
         }
     }

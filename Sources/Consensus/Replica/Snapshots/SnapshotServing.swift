@@ -5,33 +5,33 @@ import DequeModule
 /// The sending side of snapshot transfers. It reads chunks from disk as peers request them, a few at a time. A slow peer sends few
 /// requests, and costs nothing.
 package struct SnapshotServing {
-    package static let readsMax = 8
-    package static let readsPerPeerMax = 2
+    package static let chunkReadsInFlightMax = 8
+    package static let chunkReadsPerPeerMax = 2
     /// The most unanswered requests of one peer. Further ones are dropped, and the peer repeats them.
-    package static let requestsPerPeerMax = 32
+    package static let queuedRequestsPerPeerMax = 32
     /// How long the log entries that follow a snapshot are kept for the peer that fetches it, counted from that peer's last request.
-    package static let logRetention = TimeSpan.milliseconds(30_000)
+    package static let logRetentionAfterLastRequest = TimeSpan.milliseconds(30_000)
 
     package enum Action: Hashable {
         /// Storage has to provide a snapshot at this slot or above. The caller has to report the result to `snapshotBecameReady`.
-        case offer(atLeast: Slot)
-        case read(ChunkRequest)
+        case prepareSnapshot(atLeast: Slot)
+        case read(SnapshotChunkRequest)
         case send(ServiceMessage, NodeID)
     }
 
     /// The peers that have asked for snapshots, ascending by node.
     private var requesters: [Requester] = []
     private var peersByReadToken: [UInt64: NodeID] = [:]
-    private var isAwaitingOffer = false
-    private var nextToken: UInt64 = 0
+    private var isSnapshotBeingPrepared = false
+    private var lastReadToken: UInt64 = 0
 
     private struct Requester {
         let node: NodeID
         /// The peer's unanswered requests, in order of arrival. A request with the slot 0 starts a new transfer, and gets a real slot once
         /// storage has a snapshot ready.
         var requests: Deque<SnapshotRequest> = []
-        var readCount = 0
-        var slot = Slot.none
+        var chunkReadsInFlight = 0
+        var snapshotSlot = Slot.none
         var lastRequestAt: Instant
     }
 
@@ -41,8 +41,8 @@ package struct SnapshotServing {
 
     /// The slot that follows each snapshot which a peer has recently been fetching. The log has to be kept from there, since the peer needs
     /// it after installing the snapshot.
-    package func neededSlots(at now: Instant) -> [Slot] {
-        requesters.filter { $0.slot > .none && now < $0.lastRequestAt + Self.logRetention }.map(\.slot.next)
+    package func retainedLogStarts(at now: Instant) -> [Slot] {
+        requesters.filter { $0.snapshotSlot > .none && now < $0.lastRequestAt + Self.logRetentionAfterLastRequest }.map(\.snapshotSlot.next)
     }
 
     package mutating func handleRequest(_ request: SnapshotRequest, by node: NodeID, isLeader: Bool, at now: Instant) -> [Action] {
@@ -52,15 +52,17 @@ package struct SnapshotServing {
             // This is a new transfer, so the peer no longer waits for the chunks of the old one.
             requesters[index].requests.removeAll()
         }
-        guard requesters[index].requests.count < Self.requestsPerPeerMax, !requesters[index].requests.contains(request) else { return [] }
+        guard requesters[index].requests.count < Self.queuedRequestsPerPeerMax, !requesters[index].requests.contains(request) else {
+            return []
+        }
         requesters[index].requests.append(request)
         return serveQueuedRequests(isLeader: isLeader)
     }
 
     /// Handles storage's answer to a `prepareSnapshot` action, and has to be called once for each. `offer` describes the snapshot, and is
     /// nil if none can be made.
-    package mutating func snapshotOffered(_ offer: SnapshotOffer?, isLeader: Bool) -> [Action] {
-        isAwaitingOffer = false
+    package mutating func snapshotBecameReady(_ offer: SnapshotOffer?, isLeader: Bool) -> [Action] {
+        isSnapshotBeingPrepared = false
         var actions: [Action] = []
         for index in requesters.indices {
             guard let first = requesters[index].requests.first, first.slot == 0 else { continue }
@@ -71,7 +73,7 @@ package struct SnapshotServing {
                 }
                 continue
             }
-            requesters[index].slot = offer.slot
+            requesters[index].snapshotSlot = offer.slot
             requesters[index].requests[0] = SnapshotRequest(
                 atLeast: first.atLeast, slot: offer.slot.rawValue, offset: 0, supportedLevel: first.supportedLevel)
         }
@@ -80,11 +82,11 @@ package struct SnapshotServing {
 
     /// Sends a chunk that storage has read to its peer, and starts further reads. `chunk` is nil if the snapshot is not kept any more.
     /// Returns nil if the token does not come from a `read` action.
-    package mutating func chunkWasRead(_ request: ChunkRequest, _ chunk: SnapshotChunk?, isLeader: Bool) -> [Action]? {
-        guard let node = peersByReadToken.removeValue(forKey: request.token) else { return nil }
+    package mutating func chunkWasRead(_ request: SnapshotChunkRequest, _ chunk: SnapshotChunk?, isLeader: Bool) -> [Action]? {
+        guard let node = peersByReadToken.removeValue(forKey: request.requestID) else { return nil }
         let message = chunk.map(ServiceMessage.snapshotChunk) ?? .snapshotUnavailable
         if let index = requesters.firstIndex(where: { $0.node == node }) {
-            requesters[index].readCount -= 1
+            requesters[index].chunkReadsInFlight -= 1
             if chunk == nil { requesters[index].requests.removeAll() }
         }
         return [.send(message, node)] + serveQueuedRequests(isLeader: isLeader)
@@ -93,25 +95,29 @@ package struct SnapshotServing {
     /// Starts as many reads as the limits allow, and asks for a snapshot if a peer waits for one. A leader reads only one chunk at a time,
     /// so that its disk has time for its log.
     private mutating func serveQueuedRequests(isLeader: Bool) -> [Action] {
-        let readsMax = isLeader ? 1 : Self.readsMax
+        let readsMax = isLeader ? 1 : Self.chunkReadsInFlightMax
         var actions: [Action] = []
         var hasStartedRead = true
         while hasStartedRead {
             hasStartedRead = false
-            for index in requesters.indices where peersByReadToken.count < readsMax && requesters[index].readCount < Self.readsPerPeerMax {
+            for index in requesters.indices
+            where peersByReadToken.count < readsMax && requesters[index].chunkReadsInFlight < Self.chunkReadsPerPeerMax {
                 guard let request = requesters[index].requests.first, request.slot != 0 else { continue }
                 requesters[index].requests.removeFirst()
-                requesters[index].readCount += 1
-                requesters[index].slot = Slot(request.slot)
-                nextToken += 1
-                peersByReadToken[nextToken] = requesters[index].node
-                actions.append(.read(ChunkRequest(token: nextToken, slot: Slot(request.slot), offset: request.offset)))
+                requesters[index].chunkReadsInFlight += 1
+                requesters[index].snapshotSlot = Slot(request.slot)
+                lastReadToken += 1
+                peersByReadToken[lastReadToken] = requesters[index].node
+                actions.append(
+                    .read(SnapshotChunkRequest(requestID: lastReadToken, snapshotSlot: Slot(request.slot), offset: request.offset)))
                 hasStartedRead = true
             }
         }
-        if !isAwaitingOffer, let atLeast = requesters.compactMap({ $0.requests.first }).filter({ $0.slot == 0 }).map(\.atLeast).max() {
-            isAwaitingOffer = true
-            actions.append(.offer(atLeast: Slot(atLeast)))
+        if !isSnapshotBeingPrepared,
+            let atLeast = requesters.compactMap({ $0.requests.first }).filter({ $0.slot == 0 }).map(\.atLeast).max()
+        {
+            isSnapshotBeingPrepared = true
+            actions.append(.prepareSnapshot(atLeast: Slot(atLeast)))
         }
         return actions
     }

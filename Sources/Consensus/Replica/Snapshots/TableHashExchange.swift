@@ -6,56 +6,57 @@ import DequeModule
 /// hash that a quorum agrees on to the log.
 final class TableHashExchange {
     /// The most requests of peers that may wait for the table to hash its rows. Further ones are dropped, and the peers retry.
-    private static let requestersMax: Int = 16
+    private static let rowsHashRequestsMax: Int = 16
 
     private let replica: Replica
     private let table: any TablePort
-    private let client: any ClientPort
-    private let loopback: Loopback
+    private let localClientPort: any ClientPort
+    private let messageTransport: Loopback
     private var votes = TableHashVotes()
     /// The peers that have asked for a hash of the rows, in the order in which the table answers.
-    private var requesters: Deque<NodeID> = []
-    private(set) var newestHash: TableHash?
+    private var rowsHashRequesters: Deque<NodeID> = []
+    private(set) var newestOwnHash: TableHash?
 
-    init(_ replica: Replica, table: any TablePort, client: any ClientPort, loopback: Loopback) {
+    init(_ replica: Replica, table: any TablePort, localClientPort: any ClientPort, messageTransport: Loopback) {
         self.replica = replica
         self.table = table
-        self.client = client
-        self.loopback = loopback
+        self.localClientPort = localClientPort
+        self.messageTransport = messageTransport
     }
 
     var deadline: Instant { votes.deadline }
-    var dispute: TableDispute? { replica.status.leads == nil ? nil : votes.dispute }
+    var hashDispute: TableDispute? { replica.status.leads == nil ? nil : votes.hashDispute }
 
     func tick(report: (ShardProblem) -> Void) {
-        if let dispute = votes.tick(at: replica.timing.now), replica.status.leads != nil { report(.tablesDisputed(dispute)) }
+        if let dispute = votes.tick(at: replica.timing.now), replica.status.leads != nil { report(.tablesDifferWithoutQuorum(dispute)) }
     }
 
     /// Sends the table's hash to the leader, which may be this replica.
     func tableWasHashed(_ hash: TableHash) {
         guard !replica.isWitness else { return }
-        newestHash = hash
+        newestOwnHash = hash
         guard let leader = replica.group.leader else { return }
-        loopback.send(.tableHash(slot: hash.slot.rawValue, hash: hash.value, isCopy: hash.isCopy), to: leader)
+        messageTransport.send(.tableHash(slot: hash.slot.rawValue, hash: hash.value, isCopy: hash.isOfUnverifiedPeerCopy), to: leader)
     }
 
     func received(_ hash: TableHash, from node: NodeID, report: (ShardProblem) -> Void) {
-        guard replica.group.leads != nil, let electorate = replica.tableElectorate else { return }
+        guard replica.group.leads != nil, let electorate = replica.votersWithTables else { return }
         let result = votes.add(hash, from: node, electorate, at: replica.timing.now)
-        for node in result.differingNodes { report(.tableDiffers(node, at: hash.slot)) }
-        guard let agreement = result.agreement else { return }
-        client.execute(.mutation(.compareTables(slot: agreement.slot.rawValue, hash: agreement.value)), of: .node) { _ in }
+        for node in result.nodesWithWrongHash { report(.tableDiffersFromQuorum(node, at: hash.slot)) }
+        guard let agreement = result.agreedHashToLog else { return }
+        localClientPort.execute(.mutation(.compareTables(slot: agreement.slot.rawValue, hash: agreement.value)), of: .nodeInternal) { _ in }
     }
 
     /// Settles a disagreement on hashes, for an operator: declares the table of `node` to be the right one. The replicas whose tables
     /// differ from it discard and rebuild them.
-    func trust(_ node: NodeID, in dispute: TableDispute, completion: @escaping (AdministrationReply) -> Void) {
-        guard let hash = dispute.tables.first(where: { $0.node == node })?.hash else {
+    func declareTableCorrect(_ node: NodeID, in dispute: TableDispute, completion: @escaping (AdministrationReply) -> Void) {
+        guard let hash = dispute.reportedHashes.first(where: { $0.node == node })?.hash else {
             return completion(.error("that node's table is not among those that differ"))
         }
         let slot = dispute.slot.rawValue
-        client.execute(
-            .mutation(dispute.coversRowsOnly ? .compareRows(slot: slot, hash: hash) : .compareTables(slot: slot, hash: hash)), of: .node
+        localClientPort.execute(
+            .mutation(dispute.areHashesOfRowsOnly ? .compareRows(slot: slot, hash: hash) : .compareTables(slot: slot, hash: hash)),
+            of: .nodeInternal
         ) {
             completion($0.outcome == nil ? .busy("this could not be written; try again") : .done)
         }
@@ -63,13 +64,13 @@ final class TableHashExchange {
 
     /// Asks the table for the hash that its rows had at `slot`. The peer `node` needs it to verify its snapshot.
     func hashRows(at slot: Slot, for node: NodeID) {
-        guard !replica.isWitness, requesters.count < Self.requestersMax else { return }
-        requesters.append(node)
+        guard !replica.isWitness, rowsHashRequesters.count < Self.rowsHashRequestsMax else { return }
+        rowsHashRequesters.append(node)
         table.hashRows(at: slot)
     }
 
     func sendRowsHash(_ hash: TableHash?) {
-        guard let node = requesters.popFirst(), let hash else { return }
-        loopback.send(.rowsHash(slot: hash.slot.rawValue, hash: hash.value, isCopy: hash.isCopy), to: node)
+        guard let node = rowsHashRequesters.popFirst(), let hash else { return }
+        messageTransport.send(.rowsHash(slot: hash.slot.rawValue, hash: hash.value, isCopy: hash.isOfUnverifiedPeerCopy), to: node)
     }
 }

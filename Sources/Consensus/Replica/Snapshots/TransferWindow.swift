@@ -11,27 +11,27 @@ package struct TransferWindow: Hashable {
     private var chunkCountMax = TransferWindow.chunkCountMax
     /// Throughput is being measured over the bytes from `measurementStartOffset` to `measurementEndOffset`. The disk reached the first of
     /// these offsets at `measurementStartedAt`.
-    private var startOffset: UInt64 = 0
-    private var startedAt: Instant
-    private var endOffset: UInt64 = 0
+    private var measurementStartOffset: UInt64 = 0
+    private var measurementStartedAt: Instant
+    private var measurementEndOffset: UInt64 = 0
     /// The throughput in the last completed measurement.
-    private var bytesPerSecond: Double = 0
+    private var measuredBytesPerSecond: Double = 0
 
-    package init(at now: Instant) { startedAt = now }
+    package init(at now: Instant) { measurementStartedAt = now }
 
     /// Records that the disk has stored the bytes below `upTo`, and doubles the window if throughput has risen by a quarter. `asked` is the
     /// offset up to which chunks have been requested.
-    package mutating func recordStored(upTo: UInt64, asked: UInt64, at now: Instant) {
-        guard upTo >= endOffset, upTo > startOffset else { return }
-        let seconds = (now - startedAt).milliseconds / 1000
-        if endOffset > 0, seconds > 0 {
-            let rate = Double(upTo - startOffset) / seconds
-            if rate > bytesPerSecond * 1.25 { chunkCount = min(chunkCount * 2, chunkCountMax) }
-            bytesPerSecond = rate
+    package mutating func recordStoredBytes(upTo: UInt64, asked: UInt64, at now: Instant) {
+        guard upTo >= measurementEndOffset, upTo > measurementStartOffset else { return }
+        let seconds = (now - measurementStartedAt).milliseconds / 1000
+        if measurementEndOffset > 0, seconds > 0 {
+            let rate = Double(upTo - measurementStartOffset) / seconds
+            if rate > measuredBytesPerSecond * 1.25 { chunkCount = min(chunkCount * 2, chunkCountMax) }
+            measuredBytesPerSecond = rate
         }
-        startOffset = upTo
-        startedAt = now
-        endOffset = max(asked, upTo + 1)
+        measurementStartOffset = upTo
+        measurementStartedAt = now
+        measurementEndOffset = max(asked, upTo + 1)
     }
 
     /// Halves the window after a lost chunk, and keeps it from growing again. The sender may be of Decree's first release, which drops

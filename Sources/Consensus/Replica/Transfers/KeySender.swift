@@ -18,83 +18,84 @@ package final class KeySender {
         case copying
         /// This shard can't stop serving the keys yet, because long commands or transactions have locked some. Changes are still copied
         /// meanwhile.
-        case awaitingLocks(LockWait)
+        case awaitingLockRelease(HandOverLockWait)
         /// No shard serves the keys, and their last changes are being copied. `time` is this shard's expiry clock, and `slotsUsed` its
         /// count of log slots, from when it stopped serving them. The receiver continues from both, so that expired keys stay expired, and
         /// `WATCH` versions never go back.
         case handedOver(time: UInt64, slotsUsed: UInt64)
         /// The receiver serves the keys, and this shard deletes its rows of them.
-        case removingRows
+        case deletingMovedRows
     }
 
     private static let retryDelay: TimeSpan = .milliseconds(100)
-    private static let lockedRetryDelay: TimeSpan = .milliseconds(10)
-    private static let undecidedRetryDelay: TimeSpan = .milliseconds(1000)
-    private static let upgradeRetryDelay: TimeSpan = .milliseconds(1000)
+    private static let retryDelayIfLocked: TimeSpan = .milliseconds(10)
+    private static let retryDelayIfTransactionStalled: TimeSpan = .milliseconds(1000)
+    private static let retryDelayIfUpgradeNeeded: TimeSpan = .milliseconds(1000)
     /// The most retries of a write of rows that fails at the receiver. After that, the transfer starts over.
-    private static let retriesMax: Int = 20
+    private static let sendRetriesMax: Int = 20
     /// The limit is lower once this shard has stopped serving the keys: no shard serves them then, and starting over lets this shard serve
     /// them again sooner.
-    private static let retriesAfterHandOverMax: Int = 2
+    private static let sendRetriesAfterHandOverMax: Int = 2
 
     let receiver: ShardDescription
-    let keys: KeyBounds
+    let movingKeys: KeyBounds
     private let timing: any TimingPort
-    private let writeHoldMax: TimeSpan
+    private let clientWriteDelayMax: TimeSpan
     private let requests: TransferRequests
-    private let reader: RowReader
-    private let rowPass = RowPass()
+    private let reader: TransferRowReader
+    private let rowScanLimit = RowScanLimit()
 
     /// The stage that the transfer has reached. Nil if it has not begun, as far as this node knows.
     package private(set) var stage: KeyTransfer.Stage?
     /// Why the keys can't move until an operator acts. Nil if nothing has ruled the move out.
-    package private(set) var refusal: CommandFailure?
+    package private(set) var reasonKeysCannotMove: CommandFailure?
     private var phase: Phase = .stopped
     /// The number of the current attempt to move the keys: the slot at which this shard's log has recorded its start.
-    private var attempt: UInt64 = 0
+    private var attemptNumber: UInt64 = 0
     /// How many writes of rows to the receiver have failed in a row.
-    private var retryCount: Int = 0
+    private var sendRetryCount: Int = 0
     /// The function libraries (`FUNCTION LOAD`) that the current attempt has sent to the receiver.
-    private var libraries: [FunctionLibrary]?
+    private var sentLibraries: [FunctionLibrary]?
 
     /// `clientWriteDelayMax` is the longest time for which a client's write is delayed so that the copy can catch up.
     package init(
-        _ receiver: ShardDescription, _ access: TransferAccess, _ timing: any TimingPort, limits: ShardLimits, writeHoldMax: TimeSpan,
+        _ receiver: ShardDescription, _ access: TransferEndpoints, _ timing: any TimingPort, limits: ShardLimits,
+        clientWriteDelayMax: TimeSpan,
         electionTimeout: TimeSpan
     ) {
         self.receiver = receiver
         self.timing = timing
-        self.writeHoldMax = writeHoldMax
-        keys = KeyBounds(receiver.keys)
+        self.clientWriteDelayMax = clientWriteDelayMax
+        movingKeys = KeyBounds(receiver.keys)
         requests = TransferRequests(access, timing)
-        reader = RowReader(
-            keys, requests, rowPass, sizes: BatchSizes(limits, electionTimeout: electionTimeout),
-            throttle: WriteThrottle(holdMax: writeHoldMax))
+        reader = TransferRowReader(
+            movingKeys, requests, rowScanLimit, sizes: TransferBatchSizes(limits, electionTimeout: electionTimeout),
+            throttle: WriteThrottle(writeDelayMax: clientWriteDelayMax))
         requests.onFailure = { [weak self] in self?.handle($0) }
     }
 
-    var access: TransferAccess { requests.access }
-    var copiedKeyCount: Int { reader.keyCount }
+    var endpoints: TransferEndpoints { requests.endpoints }
+    var copiedKeyCount: Int { reader.readKeyCount }
     /// How many elements have been copied, counting only the collections that are too large for one batch.
-    var copiedElementCount: Int { reader.elementCount }
+    var copiedElementCount: Int { reader.readElementCount }
 
     /// Whether the table has to report each changed key, so that it can be copied again.
-    var needsChanges: Bool { isRunning && (stage ?? .copying) < .handedOver }
+    var needsKeyChangeReports: Bool { isRunning && (stage ?? .copying) < .handedOver }
 
     /// Whether the leader has to delay the clients' writes to the moving keys, so that the copy can catch up.
-    package var holdsWrites: Bool { reader.throttle.holdsUntil != nil }
+    package var delaysClientWrites: Bool { reader.throttle.delaysWritesUntil != nil }
 
     /// Whether the clients' writes have been delayed for the longest time allowed, and have to be let through.
-    package var hasWriteHoldExpired: Bool { reader.throttle.holdsUntil.map { timing.now >= $0 } ?? false }
+    package var hasClientWriteDelayExpired: Bool { reader.throttle.delaysWritesUntil.map { timing.now >= $0 } ?? false }
 
     /// Whether the leader has to refuse new locks on the moving keys. They can pass to the receiver only at a moment when none is locked.
-    package var refusesNewLocks: Bool { lockWait?.refusesNewLocks(at: timing.now) ?? false }
+    package var refusesLocksOnMovingKeys: Bool { lockWait?.refusesNewLocks(at: timing.now) ?? false }
 
-    package var deadline: Instant { min(requests.deadline, reader.throttle.holdsUntil ?? .distantFuture) }
+    package var deadline: Instant { min(requests.deadline, reader.throttle.delaysWritesUntil ?? .distantFuture) }
 
     private var isRunning: Bool { if case .stopped = phase { false } else { true } }
-    private var isHandedOver: Bool { if case .handedOver = phase { true } else { false } }
-    private var lockWait: LockWait? { if case .awaitingLocks(let wait) = phase { wait } else { nil } }
+    private var hasHandedOverKeys: Bool { if case .handedOver = phase { true } else { false } }
+    private var lockWait: HandOverLockWait? { if case .awaitingLockRelease(let wait) = phase { wait } else { nil } }
 
     // MARK: Starting, stopping, and events from the replica
 
@@ -116,17 +117,17 @@ package final class KeySender {
     }
 
     /// Stops the transfer for good. This changes only the state in memory: the cancellation has to be in the log already.
-    func callOff() {
+    func markAsCalledOff() {
         stage = .calledOff
         stop()
     }
 
-    package func endWriteHold() { reader.throttle.endHold() }
+    package func endClientWriteDelay() { reader.throttle.endWriteDelay() }
 
     package func tick() {
-        if refusesNewLocks, access.hasLocks(keys), var wait = lockWait {
-            wait.extendLockRefusal(at: timing.now)
-            phase = .awaitingLocks(wait)
+        if refusesLocksOnMovingKeys, endpoints.hasTransactionLocks(movingKeys), var wait = lockWait {
+            wait.keepRefusingNewLocks(at: timing.now)
+            phase = .awaitingLockRelease(wait)
         }
         requests.tick()
     }
@@ -134,48 +135,48 @@ package final class KeySender {
     /// Queues changed keys to be copied again. After a flush, or if `changes` is nil because any key may have changed, the copy starts
     /// over.
     package func keysChanged(_ changes: KeyChanges?) {
-        guard needsChanges else { return }
+        guard needsKeyChangeReports else { return }
         guard let changes, !changes.isFlushed else { return beginAttempt() }
         reader.add(changes)
     }
 
     package func longCommandHasEnded() {
         guard var wait = lockWait else { return }
-        wait.hasLongCommandEnded = true
-        phase = .awaitingLocks(wait)
+        wait.didLongCommandEndDuringWait = true
+        phase = .awaitingLockRelease(wait)
     }
 
     // MARK: Preparing the receiver
 
     private func beginAttempt() {
         requests.cancelAll()
-        refusal = nil
+        reasonKeysCannotMove = nil
         resetAttempt(to: .copying)
-        requests.write(.begin(receiver: receiver.id.rawValue, keys)) { [self] outcome in
+        requests.writeToOwnShard(.begin(receiver: receiver.id.rawValue, movingKeys)) { [self] outcome in
             guard case .integers(let numbers) = outcome, numbers.count == 2, let number = numbers[0], let code = numbers[1],
                 let reached = KeyTransfer.Stage(rawValue: UInt8(clamping: code))
             else { return retryLater() }
-            attempt = UInt64(clamping: number)
+            attemptNumber = UInt64(clamping: number)
             stage = reached
             switch reached {
             case .copying, .handingOver: prepareReceiver()
-            case .handedOver: removeRows(after: 0)
+            case .handedOver: deleteMovedRows(after: 0)
             case .finished, .calledOff: stop()
             }
         }
     }
 
     private func prepareReceiver() {
-        writeToReceiver(.prepare(attempt: attempt, keys)) { [self] outcome in
+        writeToReceiver(.prepare(attempt: attemptNumber, movingKeys)) { [self] outcome in
             guard outcome != .failed(.locked) else { return retryLater() }
             if outcome == .integer(1) {
                 // The receiver already serves the keys. That is right if the previous attempt had reached its last stage. Otherwise the
                 // receiver got the keys in another way, such as from a backup, and the move must not overwrite them.
-                guard stage == .handingOver else { return stopWithRefusal(.shardNotEmpty) }
-                return removeRows(after: 0)
+                guard stage == .handingOver else { return stopWithPermanentFailure(.shardNotEmpty) }
+                return deleteMovedRows(after: 0)
             }
             guard stage == .handingOver else { return beginCopy() }
-            requests.write(.takeBack(receiver: receiver.id.rawValue, attempt: attempt)) { [self] _ in
+            requests.writeToOwnShard(.takeBack(receiver: receiver.id.rawValue, attempt: attemptNumber)) { [self] _ in
                 stage = .copying
                 beginCopy()
             }
@@ -185,46 +186,52 @@ package final class KeySender {
     /// Starts to copy rows. In a split, it first sends the function libraries. In a merge, it first has the receiver delete the rows that
     /// earlier attempts have copied.
     private func beginCopy(clearingAfter id: UInt64 = 0) {
-        guard access.isMerge else { return copyLibraries { [self] in nextStep() } }
-        writeToReceiver(.clear(attempt: attempt, after: rowPass.position(after: id, access.readReceiver))) { [self] outcome in
+        guard endpoints.isMerge else { return copyLibraries { [self] in runNextCopyStep() } }
+        writeToReceiver(.clear(attempt: attemptNumber, after: rowScanLimit.limitedCursor(after: id, endpoints.readReceiver))) {
+            [self] outcome in
             guard case .integer(let next) = outcome else { return wait { $0.beginCopy(clearingAfter: id) } }
-            if next == 0 { nextStep() } else { beginCopy(clearingAfter: UInt64(clamping: next)) }
+            if next == 0 { runNextCopyStep() } else { beginCopy(clearingAfter: UInt64(clamping: next)) }
         }
     }
 
     // MARK: Copying rows, libraries and watch versions
 
-    private func nextStep() {
-        if !reader.outbox.isEmpty { return send(reader.outbox.take(byteCount: reader.sizes.byteCount)) }
-        if !isHandedOver { updateThrottle() }
-        switch reader.takeNextStep(isHandedOver: isHandedOver) {
-        case .read(let read): reader.perform(read) { [self] in nextStep() }
-        case .handOver: handOver()
-        case .finish: if access.isMerge { openReceiver() } else { copyLibraries { [self] in copyAbsentKeys { [self] in openReceiver() } } }
+    private func runNextCopyStep() {
+        if !reader.outbox.isEmpty { return send(reader.outbox.take(byteCount: reader.sizes.bytesPerStep)) }
+        if !hasHandedOverKeys { updateThrottle() }
+        switch reader.takeNextStep(isHandedOver: hasHandedOverKeys) {
+        case .read(let read): reader.perform(read) { [self] in runNextCopyStep() }
+        case .handOverKeys: handOverKeys()
+        case .finish:
+            if endpoints.isMerge {
+                tellReceiverToServeKeys()
+            } else {
+                copyLibraries { [self] in copyWatchVersionsOfAbsentKeys { [self] in tellReceiverToServeKeys() } }
+            }
         }
     }
 
     private func updateThrottle() {
-        let heldWrites: Bool = holdsWrites
+        let heldWrites: Bool = delaysClientWrites
         reader.updateThrottle(at: timing.now)
-        if heldWrites != holdsWrites { timing.requestIteration() }
+        if heldWrites != delaysClientWrites { timing.scheduleEndOfIteration() }
     }
 
     /// Writes rows to the receiver. Later rows wait until it has acknowledged these, since a retry of this write could otherwise overwrite
     /// them.
     private func send(_ rows: [TransferredRow], withOrders: Bool = true) {
         let sentAt: Instant = timing.now
-        let onReply: TransferAccess.Completion = { [weak self] reply in
+        let onReply: TransferEndpoints.Completion = { [weak self] reply in
             guard let self else { return }
             if withOrders, reply == .failed(.featureLevelNotReached(.v4)) { return send(rows, withOrders: false) }
             received(reply, for: rows, sentAt: sentAt)
         }
-        requests.writeToReceiver(.put(attempt: attempt, withOrders ? rows : rows.map(Self.withoutOrder)), onReply: onReply)
+        requests.writeToReceiver(.put(attempt: attemptNumber, withOrders ? rows : rows.map(Self.withoutElementOrder)), onReply: onReply)
     }
 
     /// Returns the row without the recorded order of a small collection's elements. A receiver below feature level 4 can't decode that
     /// field.
-    private static func withoutOrder(_ row: TransferredRow) -> TransferredRow {
+    private static func withoutElementOrder(_ row: TransferredRow) -> TransferredRow {
         guard case .collection(let key, var collection, let expiresAt, let isNew, let modifiedSlot) = row else { return row }
         collection.order = nil
         return .collection(key: key, collection, expiresAt: expiresAt, isNew: isNew, modifiedSlot: modifiedSlot)
@@ -233,17 +240,19 @@ package final class KeySender {
     private func received(_ reply: ServiceReply, for rows: [TransferredRow], sentAt: Instant) {
         switch reply {
         case .outcome(.done):
-            retryCount = 0
-            let clientsWait: Bool = holdsWrites || isHandedOver
-            reader.sizes.stepSize.recordWrite(rows, in: timing.now - sentAt, clientsWait: clientsWait)
-            if reader.sizes.stepSize.needsProbe, !isHandedOver { send([]) } else { nextStep() }
-        case .outcome(.failed(.locked)): wait(Self.lockedRetryDelay) { $0.send(rows) }
+            sendRetryCount = 0
+            let clientsWait: Bool = delaysClientWrites || hasHandedOverKeys
+            reader.sizes.stepSize.adaptToWrite(rows, roundTrip: timing.now - sentAt, clientsWait: clientsWait)
+            if reader.sizes.stepSize.needsLatencyProbe, !hasHandedOverKeys { send([]) } else { runNextCopyStep() }
+        case .outcome(.failed(.locked)): wait(Self.retryDelayIfLocked) { $0.send(rows) }
         case .outcome: retryLater()
         case .failed:
-            retryCount += 1
+            sendRetryCount += 1
             reader.sizes.stepSize.reset()
-            releaseWrites()
-            guard retryCount <= (isHandedOver ? Self.retriesAfterHandOverMax : Self.retriesMax) else { return beginAttempt() }
+            releaseDelayedClientWrites()
+            guard sendRetryCount <= (hasHandedOverKeys ? Self.sendRetriesAfterHandOverMax : Self.sendRetriesMax) else {
+                return beginAttempt()
+            }
             wait { $0.send(rows) }
         }
     }
@@ -252,7 +261,7 @@ package final class KeySender {
     private func writeToReceiver(_ command: TransferCommand, then: @escaping (Outcome) -> Void) {
         let sentAt: Instant = timing.now
         let measured: (Outcome) -> Void = { [self] outcome in
-            reader.sizes.stepSize.recordWrite([], in: timing.now - sentAt, clientsWait: false)
+            reader.sizes.stepSize.adaptToWrite([], roundTrip: timing.now - sentAt, clientsWait: false)
             then(outcome)
         }
         requests.writeToReceiver(command, then: measured)
@@ -261,11 +270,11 @@ package final class KeySender {
     /// Sends the function libraries to the receiver, unless this attempt has sent the same ones. Every shard has the same libraries, and
     /// the receiver gets them from this shard until it serves its keys.
     private func copyLibraries(then: @escaping () -> Void) {
-        requests.read(.libraries) { [self] outcome in
+        requests.readOwnTable(.libraries) { [self] outcome in
             guard case .values(let all) = outcome else { return retryLater() }
             let found: [FunctionLibrary] = all.compactMap { $0.flatMap { try? FunctionLibrary(bytes: $0) } }
-            guard found != libraries else { return then() }
-            libraries = found
+            guard found != sentLibraries else { return then() }
+            sentLibraries = found
             // Send each library by itself, since one log entry might not hold them all.
             send([.load([], .flush)] + found.map { .load([$0], .replace) }, then: then)
         }
@@ -273,66 +282,69 @@ package final class KeySender {
 
     private func send(_ changes: [LibraryChange], then: @escaping () -> Void) {
         guard let first = changes.first else { return then() }
-        writeToReceiver(.libraries(attempt: attempt, first)) { [self] _ in send(Array(changes.dropFirst()), then: then) }
+        writeToReceiver(.libraries(attempt: attemptNumber, first)) { [self] _ in send(Array(changes.dropFirst()), then: then) }
     }
 
     /// Sends the version numbers that `WATCH` has given to keys that do not exist. Such keys are stored only as checksums, and can't be
     /// filtered by range, so the receiver gets all of them.
-    private func copyAbsentKeys(then: @escaping () -> Void) {
-        requests.read(.absentKeys) { [self] outcome in
+    private func copyWatchVersionsOfAbsentKeys(then: @escaping () -> Void) {
+        requests.readOwnTable(.absentKeys) { [self] outcome in
             guard case .value(let bytes?) = outcome, let absent = try? AbsentKeys(bytes: bytes) else { return retryLater() }
             guard !absent.versions.isEmpty else { return then() }
-            writeToReceiver(.absentKeys(attempt: attempt, absent)) { _ in then() }
+            writeToReceiver(.absentKeys(attempt: attemptNumber, absent)) { _ in then() }
         }
     }
 
     // MARK: Handing the keys over to the receiver
 
-    private func handOver() {
-        invariant(reader.backlog.hasReadScannedKeys && reader.outbox.isEmpty, "every key has been copied once before the hand-over")
-        if !reader.throttle.isDraining { releaseWrites() }
+    private func handOverKeys() {
+        invariant(reader.backlog.hasReadAllScannedKeys && reader.outbox.isEmpty, "every key has been copied once before the hand-over")
+        if !reader.throttle.delaysWritesUntilLocksEnd { releaseDelayedClientWrites() }
         // Wait for a running script that has earned time beyond its limit. If its keys moved now, its work would be lost, and the commands
         // queued behind it would still be at this shard after their keys have left.
-        guard !access.hasLongScript() else { return wait { $0.nextStep() } }
-        requests.write(.handOver(receiver: receiver.id.rawValue, attempt: attempt)) { [self] outcome in
-            guard outcome != .failed(.locked) else { return awaitLocks() }
+        guard !endpoints.isScriptWithExtraTimeRunning() else { return wait { $0.runNextCopyStep() } }
+        requests.writeToOwnShard(.handOver(receiver: receiver.id.rawValue, attempt: attemptNumber)) { [self] outcome in
+            guard outcome != .failed(.locked) else { return awaitLockRelease() }
             // Let the delayed writes through after any other outcome. If the keys are locked by a transaction that is overdue to commit or
             // abort, delaying writes would not end it sooner.
-            releaseWrites()
+            releaseDelayedClientWrites()
             phase = .copying
-            guard outcome != .failed(.undecided) else { return wait(Self.undecidedRetryDelay) { $0.nextStep() } }
+            guard outcome != .failed(.undecided) else { return wait(Self.retryDelayIfTransactionStalled) { $0.runNextCopyStep() } }
             guard case .integers(let numbers) = outcome, numbers.count == 2 else { return retryLater() }
             stage = .handingOver
             phase = .handedOver(time: UInt64(clamping: numbers[0] ?? 0), slotsUsed: UInt64(clamping: numbers[1] ?? 0))
-            nextStep()
+            runNextCopyStep()
         }
     }
 
     /// Tries again later to hand the locked keys over, and meanwhile keeps copying their changes. If the wait lasts too long, it delays new
     /// writes, since one long command after another could keep the keys locked forever.
-    private func awaitLocks() {
-        let current: LockWait = lockWait ?? LockWait(since: timing.now)
-        phase = .awaitingLocks(current)
-        reader.throttle.isDraining = current.shouldHoldWrites(at: timing.now, holdMax: writeHoldMax)
-        wait { $0.nextStep() }
+    private func awaitLockRelease() {
+        let current: HandOverLockWait = lockWait ?? HandOverLockWait(since: timing.now)
+        phase = .awaitingLockRelease(current)
+        reader.throttle.delaysWritesUntilLocksEnd = current.shouldDelayClientWrites(at: timing.now, holdMax: clientWriteDelayMax)
+        wait { $0.runNextCopyStep() }
     }
 
     /// Tells the receiver to start serving the keys. The command carries this shard's current time, so that keys which expired while no
     /// shard served them are gone for the receiver's first command.
-    private func openReceiver() {
+    private func tellReceiverToServeKeys() {
         guard case .handedOver(let time, let slotsUsed) = phase, reader.outbox.isEmpty else {
             violated("the receiver opens only after the hand-over, and with all rows that were read")
         }
-        let command: TransferCommand = .open(attempt: attempt, time: max(time, access.time()), slotsBefore: slotsUsed)
-        writeToReceiver(command) { [self] _ in removeRows(after: 0) }
+        let command: TransferCommand = .open(
+            attempt: attemptNumber, time: max(time, endpoints.groupClockMilliseconds()), slotsBefore: slotsUsed)
+        writeToReceiver(command) { [self] _ in deleteMovedRows(after: 0) }
     }
 
-    private func removeRows(after id: UInt64) {
+    private func deleteMovedRows(after id: UInt64) {
         stage = .handedOver
-        resetAttempt(to: .removingRows)
-        requests.write(.remove(receiver: receiver.id.rawValue, after: rowPass.position(after: id, access.read))) { [self] outcome in
+        resetAttempt(to: .deletingMovedRows)
+        requests.writeToOwnShard(
+            .remove(receiver: receiver.id.rawValue, after: rowScanLimit.limitedCursor(after: id, endpoints.readOwnTable))
+        ) { [self] outcome in
             guard case .integer(let next) = outcome else { return retryLater() }
-            guard next == 0 else { return removeRows(after: UInt64(clamping: next)) }
+            guard next == 0 else { return deleteMovedRows(after: UInt64(clamping: next)) }
             stage = .finished
             stop()
         }
@@ -343,18 +355,18 @@ package final class KeySender {
     private func handle(_ failure: TransferRequests.Failure) {
         switch failure {
         case .transient: retryLater()
-        case .needsUpgrade: retryLater(after: Self.upgradeRetryDelay)
-        case .refused(let reason): stopWithRefusal(reason)
+        case .featureLevelTooLow: retryLater(after: Self.retryDelayIfUpgradeNeeded)
+        case .permanent(let reason): stopWithPermanentFailure(reason)
         }
     }
 
-    private func stopWithRefusal(_ failure: CommandFailure) {
-        refusal = failure
+    private func stopWithPermanentFailure(_ failure: CommandFailure) {
+        reasonKeysCannotMove = failure
         stop()
     }
 
     private func retryLater(after delay: TimeSpan = KeySender.retryDelay) {
-        releaseWrites()
+        releaseDelayedClientWrites()
         wait(delay) { $0.beginAttempt() }
     }
 
@@ -366,13 +378,13 @@ package final class KeySender {
     private func resetAttempt(to phase: Phase) {
         self.phase = phase
         reader.reset()
-        libraries = nil
-        retryCount = 0
-        releaseWrites()
+        sentLibraries = nil
+        sendRetryCount = 0
+        releaseDelayedClientWrites()
     }
 
-    private func releaseWrites() {
-        if holdsWrites { timing.requestIteration() }
+    private func releaseDelayedClientWrites() {
+        if delaysClientWrites { timing.scheduleEndOfIteration() }
         reader.throttle.reset()
     }
 }

@@ -20,7 +20,7 @@ extension KeyTransfers {
 
     /// Returns a key range that these transfers have moved to another shard, although the description `shard` still includes it. Such a
     /// range shows that the description is outdated. Nil if there is none.
-    package func handedOverPart(of shard: ShardDescription) -> KeyBounds? {
+    package func rangeAlreadyHandedOver(of shard: ShardDescription) -> KeyBounds? {
         all.first { $0.hasLeft && shard.keys.contains($0.keys.lower) && $0.link != shard.target.map { .mergeInto($0.rawValue) } }?.keys
     }
 }

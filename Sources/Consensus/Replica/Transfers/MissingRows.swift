@@ -4,9 +4,9 @@ package import DecreeRows
 /// the table can tell whether they were lost through damage.
 package enum MissingRows: Hashable, Sendable {
     /// These keys had no rows, although a scan had just listed them. That scan covered `count` rows with IDs above `after`.
-    case keys(Set<Key>, after: UInt64, count: Int)
+    case scannedKeysNotFound(Set<Key>, after: UInt64, count: Int)
     /// The elements of this key's collection do not add up to the hash in its row.
-    case elements(of: Key)
+    case collectionElements(of: Key)
 }
 
 extension [Element] {

@@ -9,28 +9,28 @@ final class TransferRequests {
         /// A later attempt may succeed.
         case transient
         /// A shard's feature level is too low.
-        case needsUpgrade
+        case featureLevelTooLow
         /// No attempt can succeed until an operator removes the cause.
-        case refused(CommandFailure)
+        case permanent(CommandFailure)
     }
 
-    let access: TransferAccess
+    let endpoints: TransferEndpoints
     /// Called when a request fails, instead of that request's `then`.
     var onFailure: (Failure) -> Void = { _ in }
 
     private let timing: any TimingPort
     /// Counts the calls of `cancelAll`. A reply is dropped if this has changed since its request was sent.
-    private var generation: Int = 0
+    private var cancellationCount: Int = 0
     private var timer: (deadline: Instant, action: () -> Void)?
 
-    init(_ access: TransferAccess, _ timing: any TimingPort) {
-        self.access = access
+    init(_ access: TransferEndpoints, _ timing: any TimingPort) {
+        self.endpoints = access
         self.timing = timing
     }
 
     /// Stops the timer, and drops the replies to all requests in flight.
     func cancelAll() {
-        generation += 1
+        cancellationCount += 1
         timer = nil
     }
 
@@ -41,7 +41,7 @@ final class TransferRequests {
     /// Schedules `action` to run after `delay`. There is only one timer, so this replaces any action that was scheduled before.
     func schedule(after delay: TimeSpan, _ action: @escaping () -> Void) {
         timer = (timing.now + delay, action)
-        timing.requestIteration()
+        timing.scheduleEndOfIteration()
     }
 
     func tick() {
@@ -52,34 +52,36 @@ final class TransferRequests {
 
     // MARK: Requests to the two shards
 
-    func read(_ query: Query, then: @escaping (Outcome) -> Void) { access.read(query, replyHandler(then)) }
+    func readOwnTable(_ query: Query, then: @escaping (Outcome) -> Void) { endpoints.readOwnTable(query, replyHandler(then)) }
 
-    func write(_ command: TransferCommand, then: @escaping (Outcome) -> Void) { access.write(command, completion: replyHandler(then)) }
+    func writeToOwnShard(_ command: TransferCommand, then: @escaping (Outcome) -> Void) {
+        endpoints.writeToOwnShard(command, completion: replyHandler(then))
+    }
 
     func writeToReceiver(_ command: TransferCommand, then: @escaping (Outcome) -> Void) {
-        access.writeToReceiver(command, completion: replyHandler(then))
+        endpoints.writeToReceiver(command, completion: replyHandler(then))
     }
 
     /// Writes to the receiver. Unlike the overload with `then`, it passes failures to `onReply` too, and not to `onFailure`.
-    func writeToReceiver(_ command: TransferCommand, onReply: @escaping TransferAccess.Completion) {
-        access.writeToReceiver(command, completion: unlessCancelled(onReply))
+    func writeToReceiver(_ command: TransferCommand, onReply: @escaping TransferEndpoints.Completion) {
+        endpoints.writeToReceiver(command, completion: unlessCancelled(onReply))
     }
 
     /// Returns a reply handler that calls `then` on success, and also if the keys were locked (`locked` or `undecided`). All other failures
     /// go to `onFailure`.
-    private func replyHandler(_ then: @escaping (Outcome) -> Void) -> TransferAccess.Completion {
+    private func replyHandler(_ then: @escaping (Outcome) -> Void) -> TransferEndpoints.Completion {
         unlessCancelled { [self] reply in
-            if reply == .failed(.featureLevelNotReached(.v3)) { return onFailure(.needsUpgrade) }
+            if reply == .failed(.featureLevelNotReached(.v3)) { return onFailure(.featureLevelTooLow) }
             guard case .outcome(let outcome) = reply else { return onFailure(.transient) }
             guard case .failed(let failure) = outcome, failure != .locked, failure != .undecided else { return then(outcome) }
-            onFailure(failure == .shardNotEmpty || failure == .keysElsewhere ? .refused(failure) : .transient)
+            onFailure(failure == .shardNotEmpty || failure == .keysElsewhere ? .permanent(failure) : .transient)
         }
     }
 
-    private func unlessCancelled(_ body: @escaping TransferAccess.Completion) -> TransferAccess.Completion {
-        let sentIn: Int = generation
+    private func unlessCancelled(_ body: @escaping TransferEndpoints.Completion) -> TransferEndpoints.Completion {
+        let sentIn: Int = cancellationCount
         return { [weak self] reply in
-            if self?.generation == sentIn { body(reply) }
+            if self?.cancellationCount == sentIn { body(reply) }
         }
     }
 }

@@ -5,56 +5,60 @@ import DecreePaxos
 /// Its unit is a step of the copy: one batch of rows. During each step, clients may change three quarters as many rows as the step copies.
 /// Beyond that, the leader delays their writes until the copy has caught up.
 struct WriteThrottle {
-    private static let writerSharePerStep: Double = 0.75
+    private static let allowedWritesPerCopiedRow: Double = 0.75
     /// Writes are delayed only once the rows changed beyond the allowed rate would take more than this many batches to copy. So a short
     /// burst is not throttled.
-    private static let burstStepsMax: Double = 16
+    private static let unthrottledExcessStepsMax: Double = 16
     /// Caps `excessCopySteps`. Otherwise one huge command could keep writes throttled for an unbounded time.
-    private static let debtStepsMax: Double = 96
-    private static let stalledHoldsMax: Int = 3
+    private static let excessCopyStepsMax: Double = 96
+    private static let ineffectiveDelaysMax: Int = 3
 
     /// The longest time for which a client's write is delayed.
-    private let holdMax: TimeSpan
+    private let writeDelayMax: TimeSpan
     /// How far the copy has fallen behind: the rows that clients have changed beyond their allowed rate, in batches needed to copy them.
-    private var debtSteps: Double = 0
+    private var excessCopySteps: Double = 0
     /// When the delayed writes have to be let through. Nil while writes are not delayed.
-    private(set) var holdsUntil: Instant?
+    private(set) var delaysWritesUntil: Instant?
 
     /// Whether writes are delayed even if the copy keeps up. No new long commands then start on the moving keys, so their locks come to an
     /// end.
-    var isDraining: Bool = false
+    var delaysWritesUntilLocksEnd: Bool = false
 
-    private var hasHoldRunOut: Bool = false
+    private var hasWriteDelayExpired: Bool = false
     /// The fewest rows that were left to copy at the end of any delay of writes. `ineffectiveDelayCount` counts the delays in a row that
     /// have not lowered it.
-    private var smallestBacklog: Int = .max
-    private var stalledHoldCount: Int = 0
+    private var smallestBacklogAfterDelay: Int = .max
+    private var ineffectiveDelayCount: Int = 0
 
     /// Whether delaying writes has stopped helping: after each delay, clients change as many rows as were copied during it.
-    var isStalled: Bool { stalledHoldCount >= Self.stalledHoldsMax }
+    var isDelayingIneffective: Bool { ineffectiveDelayCount >= Self.ineffectiveDelaysMax }
 
-    init(holdMax: TimeSpan) { self.holdMax = holdMax }
+    init(writeDelayMax: TimeSpan) { self.writeDelayMax = writeDelayMax }
 
     /// Records that clients have written `count` more rows that have to be copied. One step of the copy handles `perStep` of them.
-    mutating func addDebt(_ count: Int, perStep: Int) { debtSteps = min(debtSteps + Double(count) / Double(perStep), Self.debtStepsMax) }
+    mutating func recordRowsToCopy(_ count: Int, perStep: Int) {
+        excessCopySteps = min(excessCopySteps + Double(count) / Double(perStep), Self.excessCopyStepsMax)
+    }
 
     /// Starts a step of the copy: deducts the changes that one step allows, and decides whether writes are delayed during it. `backlog`
     /// counts the changed rows that wait to be copied again, and is nil while some rows have never been copied.
-    mutating func beginStep(backlog: Int?, at now: Instant) {
-        if hasHoldRunOut, let backlog {
-            stalledHoldCount = backlog < smallestBacklog ? 0 : stalledHoldCount + 1
-            smallestBacklog = min(smallestBacklog, backlog)
-            hasHoldRunOut = false
+    mutating func beginCopyStep(backlog: Int?, at now: Instant) {
+        if hasWriteDelayExpired, let backlog {
+            ineffectiveDelayCount = backlog < smallestBacklogAfterDelay ? 0 : ineffectiveDelayCount + 1
+            smallestBacklogAfterDelay = min(smallestBacklogAfterDelay, backlog)
+            hasWriteDelayExpired = false
         }
-        debtSteps = max(debtSteps - Self.writerSharePerStep, 0)
-        holdsUntil = isDraining || debtSteps > Self.burstStepsMax && !isStalled ? holdsUntil ?? now + holdMax : nil
+        excessCopySteps = max(excessCopySteps - Self.allowedWritesPerCopiedRow, 0)
+        delaysWritesUntil =
+            delaysWritesUntilLocksEnd || excessCopySteps > Self.unthrottledExcessStepsMax && !isDelayingIneffective
+            ? delaysWritesUntil ?? now + writeDelayMax : nil
     }
 
     /// Lets the delayed writes through. Called once they have waited for the longest time allowed.
-    mutating func endHold() {
-        if holdsUntil != nil { hasHoldRunOut = true }
-        holdsUntil = nil
+    mutating func endWriteDelay() {
+        if delaysWritesUntil != nil { hasWriteDelayExpired = true }
+        delaysWritesUntil = nil
     }
 
-    mutating func reset() { self = WriteThrottle(holdMax: holdMax) }
+    mutating func reset() { self = WriteThrottle(writeDelayMax: writeDelayMax) }
 }

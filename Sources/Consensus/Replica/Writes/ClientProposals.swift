@@ -6,11 +6,11 @@ import DecreeSharding
 /// Receives the writes and scripts that any node sends to this replica, passes them on to be proposed, and sends back their outcomes.
 final class ClientProposals {
     /// Runs procedures, such as scripts. It is nil until the first one arrives.
-    private(set) var procedures: Procedures?
-    private let node: NodeID
+    private(set) var procedures: ProcedureScheduler?
+    private let localNode: NodeID
     private let requestTimeout: TimeSpan
     private let replica: Replica
-    private let transactions: TransactionRecovery
+    private let transactionRecovery: TransactionRecovery
     private let procedurePort: (any ProcedurePort)?
     private let table: any TablePort
     private let loopback: Loopback
@@ -19,10 +19,10 @@ final class ClientProposals {
         _ settings: ShardServer.Settings, _ replica: Replica, _ transactions: TransactionRecovery, procedures: (any ProcedurePort)?,
         table: any TablePort, loopback: Loopback
     ) {
-        node = settings.node
+        localNode = settings.localNode
         requestTimeout = settings.cluster.requestTimeout
         self.replica = replica
-        self.transactions = transactions
+        self.transactionRecovery = transactions
         procedurePort = procedures
         self.table = table
         self.loopback = loopback
@@ -35,17 +35,19 @@ final class ClientProposals {
     /// shard.
     func receiveProposal(
         from origin: NodeID, session: SessionID, sequence: UInt64, previous: UInt64, command: [UInt8],
-        holdsScripts: @autoclosure () -> Bool, barredKeys: @autoclosure () -> [KeyBounds]
+        refusesScripts holdsScripts: @autoclosure () -> Bool, keysAboutToMove barredKeys: @autoclosure () -> [KeyBounds]
     ) {
         // Refuse another node's command if it can't be decoded: in the log it would stop every replica that applies it.
-        guard origin == node || SessionCommand.isReadable(command, atLevel: replica.status.level.rawValue) else {
+        guard origin == localNode || SessionCommand.isReadable(command, atLevel: replica.status.level.rawValue) else {
             return refuse(session: session, sequence: sequence, .notLeader(nil), to: origin)
         }
         // A session's first command may come from a node that does not know the group's feature level yet, so tell it.
-        if sequence == 1, origin != node, replica.status.leads != nil { loopback.send(.level(replica.status.level.rawValue), to: origin) }
+        if sequence == 1, origin != localNode, replica.status.leads != nil {
+            loopback.send(.level(replica.status.level.rawValue), to: origin)
+        }
         if SessionCommand.isProcedure(command) {
             proceduresCreatedOnDemand?.enqueue(from: origin, previous: previous, command, isHeld: holdsScripts())
-        } else if refusesLocks(of: command, barredKeys: barredKeys) {
+        } else if mustRefuseLocks(of: command, keysAboutToMove: barredKeys) {
             refuse(session: session, sequence: sequence, .busy, to: origin)
         } else {
             replica.propose(from: origin, session: session, sequence: sequence, previous: previous, command: command)
@@ -54,33 +56,33 @@ final class ClientProposals {
 
     /// Checks the commands in the leader's wait queue for timeouts, tells their nodes that they still wait, and releases those that are
     /// ready.
-    func advanceWaits() {
-        if replica.proposals.waiting.takeTick() {
+    func advanceWaitingCommands() {
+        if replica.proposals.waiting.takeDueTimeoutCheck() {
             procedures?.checkDeadlines()
-            for proposal in replica.proposals.waiting.takeAnnouncements() {
+            for proposal in replica.proposals.waiting.takeDueStillWaitingNotices() {
                 loopback.send(.waiting(session: proposal.session, sequence: proposal.sequence), to: proposal.origin)
             }
         }
-        replica.proposals.admitWaiters()
-        procedures?.runNext()
+        replica.proposals.enqueueReadyWaiters()
+        procedures?.runNextProcedures()
     }
 
     /// Whether to refuse the first locks that a transaction across shards wants here, because a key move or a script waits for those keys.
     /// Otherwise a stream of transactions could keep the keys locked for ever. From feature level 4 on, a plain lock request queues behind
     /// the script instead. A two-phase prepare is still refused, since its wait would stall the transaction's other shards.
-    private func refusesLocks(of command: [UInt8], barredKeys: () -> [KeyBounds]) -> Bool {
+    private func mustRefuseLocks(of command: [UInt8], keysAboutToMove barredKeys: () -> [KeyBounds]) -> Bool {
         guard SessionCommand.takesLocks(command), replica.proposals.waiting.count > 0 || !barredKeys().isEmpty,
-            case .twoPhase(let step)? = try? SessionCommand(bytes: command).mutation, step.id.flatMap(transactions.state) == nil
+            case .twoPhase(let step)? = try? SessionCommand(bytes: command).mutation, step.id.flatMap(transactionRecovery.state) == nil
         else { return false }
         let locks: ReadWriteSet = step.readWriteSet
         let waits: Bool = step.isLock && replica.status.level >= .v4
-        return barredKeys().contains(where: locks.uses) || !waits && replica.proposals.waiting.blocksNewLocks(locks)
+        return barredKeys().contains(where: locks.uses) || !waits && replica.proposals.waiting.wouldLocksDelayScript(locks)
     }
 
     /// Returns `procedures`, and creates it on first use. Nil if this node can't run procedures.
-    private var proceduresCreatedOnDemand: Procedures? {
+    private var proceduresCreatedOnDemand: ProcedureScheduler? {
         if procedures == nil, let procedurePort {
-            procedures = Procedures(port: procedurePort, replica: replica, table: table, requestTimeout: requestTimeout)
+            procedures = ProcedureScheduler(scriptEngine: procedurePort, replica: replica, table: table, requestTimeout: requestTimeout)
         }
         return procedures
     }
@@ -91,7 +93,7 @@ final class ClientProposals {
         procedures?.commandWasApplied(command)
         // Every replica applies the command, but only two answer it: the replica on the sending node, from its own table, and the leader.
         let origin = NodeID(rawValue: command.session.node)
-        guard command.session != .none, isLeader || origin == node else { return }
+        guard command.session != .none, isLeader || origin == localNode else { return }
         loopback.send(.outcome(session: command.session, sequence: command.sequence, command.outcome), to: origin)
     }
 

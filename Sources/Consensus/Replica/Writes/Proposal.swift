@@ -11,10 +11,10 @@ struct Proposal {
     var command: [UInt8]
     /// The procedure, such as a script, that has to run before this proposal can get a slot. Nil for a plain command, and after the run.
     /// While it is set, nothing behind this proposal in the queue is proposed.
-    var call: ProcedureCall?
+    var procedureToRun: ProcedureCall?
     /// The proposal's number in `LogTail`, which lets scripts see the effects of proposals that are not applied yet. The numbers ascend in
     /// the log's order. 0 if the proposal has not been passed to `LogTail`.
-    var number: UInt64 = 0
+    var logTailNumber: UInt64 = 0
     /// The command's decoded keys, cached by `summarize`. It is usually nil, since the leader needs the keys only to find conflicts while
     /// some command is held back.
     var summary: ProposalSummary?
@@ -33,8 +33,8 @@ struct Proposal {
 final class ProposalSummary {
     /// The sequence number of the session's command that has to be applied before this one, or 0 if there is none.
     private(set) var previousSequence: UInt64 = 0
-    private(set) var namedKeys: [Key] = []
-    private(set) var locksWholeDatabase: Bool = false
+    private(set) var keysInArguments: [Key] = []
+    private(set) var usesWholeDatabase: Bool = false
     /// The keys that the command reads and writes. It is empty if the command can't change or lock a row. For a script it starts with the
     /// declared keys, and each attempt to run the script adds the keys that it has used.
     var readWriteSet = ReadWriteSet()
@@ -46,24 +46,24 @@ final class ProposalSummary {
     var writtenRows: [Key: FoundRow?] = [:]
     /// When the command first entered the wait queue, which is ordered by this time. So a command that has to wait again keeps its
     /// position.
-    var waitsSince: Instant?
+    var firstWaitBeganAt: Instant?
 
     init(writingAllKeysAfter previous: UInt64) {
         self.previousSequence = previous
-        locksWholeDatabase = true
+        usesWholeDatabase = true
         readWriteSet = .allKeys(isExclusive: true)
     }
 
     init(_ bytes: [UInt8]) {
         guard let command = try? SessionCommand(bytes: bytes) else { return }
         previousSequence = command.previous
-        namedKeys = command.mutation.keys.all
+        keysInArguments = command.mutation.keys.all
         let whole = ReadWriteSet(.mutation(command.mutation))
-        locksWholeDatabase = whole.usesWholeDatabase
+        usesWholeDatabase = whole.usesWholeDatabase
         switch command.mutation {
         case .transaction(let transaction) where transaction.isReadOnly: break
         case .write, .shared, .transaction, .removeExpired: readWriteSet = whole
-        case .procedure: readWriteSet = ReadWriteSet(namedKeys, isExclusive: true)
+        case .procedure: readWriteSet = ReadWriteSet(keysInArguments, isExclusive: true)
         case .twoPhase(let step):
             readWriteSet = whole
             if step.takesLocks, let id = step.id { lockRequest = (id, step.isLock) }

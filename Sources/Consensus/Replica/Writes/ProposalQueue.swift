@@ -9,30 +9,30 @@ import DequeModule
 /// has to wait for longer moves to `waiting`, where others can pass it.
 final class ProposalQueue {
     /// What happens to a queued procedure after an attempt to run it.
-    enum Resolution {
+    enum ProcedureRunResult {
         /// The procedure has run, and this entry with its effects replaces it.
-        case entry([UInt8])
+        case producedLogEntry([UInt8])
         /// The procedure moves to the wait queue, and so do the commands that must follow it. `met` holds the keys that its attempted run
         /// has used.
-        case waits(WaitQueue.State, met: ReadWriteSet = ReadWriteSet())
+        case mustWait(ProposalWaitQueue.State, met: ReadWriteSet = ReadWriteSet())
         /// The procedure has not run, and stays in the queue.
-        case unresolved
+        case notRunYet
     }
 
-    let waiting: WaitQueue
+    let waiting: ProposalWaitQueue
     /// The proposals that have slots, and whose entries the table has not been given yet.
-    private var proposed: Deque<(slot: Slot, proposal: Proposal)> = []
+    private var proposalsWithSlots: Deque<(slot: Slot, proposal: Proposal)> = []
     /// The batch that `takeBatch` has returned last, until `assignSlots` moves it to `proposalsWithSlots`.
     private var batchAwaitingSlots: [Proposal] = []
     private var queued: Deque<Proposal> = []
     /// Writes the current time into a command that leaves the wait queue, so that the wait does not use up its TTL.
-    var renewTime: (inout [UInt8]) -> Void = { _ in }
-    private var lastNumber: UInt64 = 0
+    var refreshTimeInCommand: (inout [UInt8]) -> Void = { _ in }
+    private var lastLogTailNumber: UInt64 = 0
     private var queuedByteCount: Int = 0
     /// The number of procedures in `queued`.
     private(set) var queuedProcedureCount: Int = 0
 
-    init(waiting: WaitQueue) { self.waiting = waiting }
+    init(waiting: ProposalWaitQueue) { self.waiting = waiting }
 
     /// The number of commands that have no slot yet, queued or waiting. `byteCount` and `procedureCount` cover the same commands.
     var count: Int { queued.count + waiting.count }
@@ -41,10 +41,10 @@ final class ProposalQueue {
 
     /// Whether the first queued command can be proposed now. A procedure that has not run yet does not count, nor does a command in the
     /// wait queue. Callers schedule an event loop iteration while this is true, and for those commands the loop would only spin.
-    var hasProposableCommand: Bool { !queued.isEmpty && queued[0].call == nil }
+    var hasProposableCommand: Bool { !queued.isEmpty && queued[0].procedureToRun == nil }
 
     /// Whether a `Mutation.step`, the entry that continues unfinished long commands, is queued.
-    var hasQueuedStep: Bool {
+    var hasQueuedLongCommandStep: Bool {
         queued.contains {
             guard $0.session == .none, case .step? = try? SessionCommand(bytes: $0.command).mutation else { return false }
             return true
@@ -53,36 +53,36 @@ final class ProposalQueue {
 
     func add(_ proposal: Proposal) {
         var proposal: Proposal = proposal
-        if !waiting.hold(&proposal) { append(proposal) }
+        if !waiting.addIfMustWait(&proposal) { append(proposal) }
     }
 
     /// Adds a command of the leader itself, which has no session and is dropped if the leadership ends. Unlike clients' writes, it is not
     /// held back while a split copies keys, since reads may be waiting for it to put the current time into the log.
-    func addLeaderCommand(_ command: [UInt8], of leader: NodeID) {
+    func addInternalCommand(_ command: [UInt8], of leader: NodeID) {
         add(Proposal(origin: leader, session: .none, sequence: 0, command: command))
     }
 
     private func append(_ proposal: Proposal) {
-        adjustTotals(for: proposal, by: 1)
+        adjustByteAndProcedureCounts(for: proposal, by: 1)
         queued.append(proposal)
     }
 
-    private func adjustTotals(for proposal: Proposal, by change: Int) {
+    private func adjustByteAndProcedureCounts(for proposal: Proposal, by change: Int) {
         queuedByteCount += change * proposal.command.count
-        if proposal.call != nil { queuedProcedureCount += change }
+        if proposal.procedureToRun != nil { queuedProcedureCount += change }
     }
 
     /// Queues the commands whose wait has ended.
-    func admitWaiters() {
+    func enqueueReadyWaiters() {
         for var proposal in waiting.takeReady() {
-            if proposal.call == nil, proposal.session != .none { renewTime(&proposal.command) }
+            if proposal.procedureToRun == nil, proposal.session != .none { refreshTimeInCommand(&proposal.command) }
             append(proposal)
         }
     }
 
     /// Overwrites the time in the last queued command, if that is the leader's own and carries one. This saves a separate entry for the new
     /// time. Returns whether it did.
-    func updateTimeOfLast(to time: UInt64) -> Bool {
+    func updateTimeInLastCommand(to time: UInt64) -> Bool {
         guard let last = queued.last, last.session == .none, SessionCommand.needsTime(last.command) else { return false }
         SessionCommand.write(time: time, into: &queued[queued.count - 1].command)
         return true
@@ -109,7 +109,7 @@ final class ProposalQueue {
     }
 
     /// The nodes that have sent the commands of the batch that `takeBatch` has returned last.
-    var batchOrigins: [NodeID] {
+    var originNodesOfLastBatch: [NodeID] {
         var nodes: [NodeID] = []
         for proposal in batchAwaitingSlots where !nodes.contains(proposal.origin) { nodes.append(proposal.origin) }
         return nodes
@@ -118,15 +118,17 @@ final class ProposalQueue {
     /// Records the slots of the batch that was taken last. `entries` begin with that batch's commands.
     func assignSlots(_ entries: [SlottedEntry]) {
         invariant(entries.count >= batchAwaitingSlots.count, "each command that was taken gets a slot")
-        for (proposal, entry) in zip(batchAwaitingSlots, entries) { proposed.append((entry.slot, proposal)) }
+        for (proposal, entry) in zip(batchAwaitingSlots, entries) { proposalsWithSlots.append((entry.slot, proposal)) }
         batchAwaitingSlots.removeAll(keepingCapacity: true)
     }
 
-    func removeProposed(upTo slot: Slot) { while let first = proposed.first?.slot, first <= slot { proposed.removeFirst() } }
+    func removeProposed(upTo slot: Slot) {
+        while let first = proposalsWithSlots.first?.slot, first <= slot { proposalsWithSlots.removeFirst() }
+    }
 
     /// Empties the queue, and returns the proposals that had no slot yet.
     func removeAll() -> [Proposal] {
-        proposed = []
+        proposalsWithSlots = []
         queuedByteCount = 0
         queuedProcedureCount = 0
         return exchange(&queued, with: []) + waiting.removeAll()
@@ -136,63 +138,69 @@ final class ProposalQueue {
 
     /// The oldest proposal's number in `LogTail`, which shows scripts the effects of unapplied proposals. Nil if there is no proposal, or
     /// if the oldest has not been passed to `LogTail`.
-    var firstLogTailNumber: UInt64? { (proposed.first?.proposal.number ?? queued.first?.number).flatMap { $0 == 0 ? nil : $0 } }
+    var firstLogTailNumber: UInt64? {
+        (proposalsWithSlots.first?.proposal.logTailNumber ?? queued.first?.logTailNumber).flatMap { $0 == 0 ? nil : $0 }
+    }
 
     /// Numbers and returns the proposals to pass to `LogTail`, which shows scripts the effects of unapplied proposals. It stops at the last
     /// queued procedure, or after `proceduresMax` of them. Proposals that were passed before are left out, unless `renumberingAll` is set
     /// because `LogTail` starts empty.
-    func numberForLogTail(all: Bool, proceduresMax: Int) -> [Proposal] {
-        guard let last = queued.indices.lazy.filter({ self.queued[$0].call != nil }).prefix(proceduresMax).max() else { return [] }
+    func assignLogTailNumbers(renumberingAll all: Bool, proceduresMax: Int) -> [Proposal] {
+        guard let last = queued.indices.lazy.filter({ self.queued[$0].procedureToRun != nil }).prefix(proceduresMax).max() else {
+            return []
+        }
         var numbered: [Proposal] = []
         func number(_ proposal: inout Proposal) {
-            guard all || proposal.number == 0 else { return }
-            lastNumber += 1
-            proposal.number = lastNumber
+            guard all || proposal.logTailNumber == 0 else { return }
+            lastLogTailNumber += 1
+            proposal.logTailNumber = lastLogTailNumber
             numbered.append(proposal)
         }
-        let firstProposed = all ? 0 : proposed.lastIndex { $0.proposal.number != 0 } ?? 0
-        for index in firstProposed..<proposed.count { number(&proposed[index].proposal) }
+        let firstProposed = all ? 0 : proposalsWithSlots.lastIndex { $0.proposal.logTailNumber != 0 } ?? 0
+        for index in firstProposed..<proposalsWithSlots.count { number(&proposalsWithSlots[index].proposal) }
         for index in 0...last { number(&queued[index]) }
         return numbered
     }
 
     /// Rebuilds the queue after the table's thread has tried to run its procedures. `resolution` returns the result for each one, in order.
     /// That thread got only as far as the proposal numbered `processedUpTo`, so later ones lose their numbers and are passed to it again.
-    func resolveProcedures(reached: UInt64, _ resolution: (Proposal, ProcedureCall) -> Resolution) {
-        guard let start = queued.firstIndex(where: { $0.call != nil }) else { return }
+    func applyProcedureResults(processedUpTo reached: UInt64, _ resolution: (Proposal, ProcedureCall) -> ProcedureRunResult) {
+        guard let start = queued.firstIndex(where: { $0.procedureToRun != nil }) else { return }
         let rest: [Proposal] = Array(queued[start...])
         queued.removeLast(rest.count)
         for var proposal in rest {
-            adjustTotals(for: proposal, by: -1)
-            if proposal.number > reached { proposal.number = 0 }
-            if waiting.holdIfPredecessorWaits(&proposal) { continue }
-            switch proposal.call.map({ resolution(proposal, $0) }) ?? .unresolved {
-            case .unresolved: append(proposal)
-            case .waits(let state, let met): waiting.hold(script: &proposal, state, met: met)
-            case .entry(let command):
+            adjustByteAndProcedureCounts(for: proposal, by: -1)
+            if proposal.logTailNumber > reached { proposal.logTailNumber = 0 }
+            if waiting.addIfPredecessorWaits(&proposal) { continue }
+            switch proposal.procedureToRun.map({ resolution(proposal, $0) }) ?? .notRunYet {
+            case .notRunYet: append(proposal)
+            case .mustWait(let state, let met): waiting.addOrUpdate(script: &proposal, state, usedKeys: met)
+            case .producedLogEntry(let command):
                 waiting.remove(script: proposal.id)
                 append(
                     Proposal(
                         origin: proposal.origin, session: proposal.session, sequence: proposal.sequence, command: command,
-                        number: proposal.number))
+                        logTailNumber: proposal.logTailNumber))
             }
         }
         moveCommandsAheadOfProcedures(from: start)
-        admitWaiters()
+        enqueueReadyWaiters()
     }
 
     /// Lets other sessions' commands overtake the procedures that the table's thread has not reached in its last run. Those procedures
     /// still run next. A lock request does not overtake a script that has already waited, since a stream of transactions could then keep
     /// the script from running.
     private func moveCommandsAheadOfProcedures(from start: Int) {
-        guard let first = queued[start...].firstIndex(where: { $0.call != nil }), queued[first].number == 0 else { return }
+        guard let first = queued[start...].firstIndex(where: { $0.procedureToRun != nil }), queued[first].logTailNumber == 0 else { return }
         var passing: [Proposal] = []
         var passed: [Proposal] = []
         var sessions: Set<SessionID> = []
         var barsLocks: Bool = false
         for proposal in queued[first...] {
-            if proposal.call != nil, proposal.summary?.waitsSince != nil { barsLocks = true }
-            if proposal.call != nil || barsLocks && SessionCommand.takesLocks(proposal.command) { sessions.insert(proposal.session) }
+            if proposal.procedureToRun != nil, proposal.summary?.firstWaitBeganAt != nil { barsLocks = true }
+            if proposal.procedureToRun != nil || barsLocks && SessionCommand.takesLocks(proposal.command) {
+                sessions.insert(proposal.session)
+            }
             if sessions.contains(proposal.session) { passed.append(proposal) } else { passing.append(proposal) }
         }
         if !passing.isEmpty { queued.replaceSubrange(first..., with: passing + passed) }
@@ -200,10 +208,10 @@ final class ProposalQueue {
 
     /// Retries the scripts that have found their keys locked. Until they have run, later writes and locks on those keys still wait for
     /// them.
-    func retryLockedScripts() {
-        for waiter in waiting.waiters where waiter.state == .awaitsLocks {
-            waiting.set(.retrying, of: waiter)
-            if !waiter.isSlow { append(waiter.proposal) }
+    func retryScriptsBlockedByLocks() {
+        for waiter in waiting.waiters where waiter.state == .awaitsKeyUnlock {
+            waiting.set(.retryingScript, of: waiter)
+            if !waiter.needsSlowScriptThread { append(waiter.proposal) }
         }
     }
 
@@ -211,43 +219,44 @@ final class ProposalQueue {
 
     /// Whether a queued script has waited before, and is due to run on the table's thread ahead of `waiter`. The slow script `waiter`
     /// should then not start yet, since it would make that script wait again.
-    func hasScript(before waiter: WaitQueue.Waiter) -> Bool {
+    func hasQueuedScript(dueBefore waiter: ProposalWaitQueue.Waiter) -> Bool {
         queuedProcedureCount > 0
             && queued.contains { proposal in
-                guard proposal.call != nil, let since = proposal.summary?.waitsSince else { return false }
+                guard proposal.procedureToRun != nil, let since = proposal.summary?.firstWaitBeganAt else { return false }
                 return since <= waiter.waitingSince || waiting[proposal.id] == nil
             }
     }
 
     /// Returns the newest proposal that will change or lock some of these keys, or nil if there is none.
-    func lastWriter(of keys: ReadWriteSet) -> ProposalSummary? {
+    func newestConflictingProposal(of keys: ReadWriteSet) -> ProposalSummary? {
         func writer(_ proposal: inout Proposal) -> ProposalSummary? {
-            guard proposal.call == nil else { return nil }
+            guard proposal.procedureToRun == nil else { return nil }
             let summary: ProposalSummary = proposal.summarize()
             let isInTheWay: Bool = summary.readWriteSet.overlaps(keys) || summary.lockRequest != nil && summary.readWriteSet.shares(keys)
             return isInTheWay ? summary : nil
         }
         for index in queued.indices.reversed() { if let found = writer(&queued[index]) { return found } }
-        for index in proposed.indices.reversed() { if let found = writer(&proposed[index].proposal) { return found } }
+        for index in proposalsWithSlots.indices.reversed() { if let found = writer(&proposalsWithSlots[index].proposal) { return found } }
         return nil
     }
 
     /// Whether a proposal that `newestConflictingProposal` has returned is still here, so that the table has not been given it yet.
     func contains(_ writer: ProposalSummary) -> Bool {
-        proposed.contains { $0.proposal.summary === writer } || queued.contains { $0.summary === writer }
+        proposalsWithSlots.contains { $0.proposal.summary === writer } || queued.contains { $0.summary === writer }
     }
 
     /// Replaces a waiting script with `command`, the log entry for its result, and queues that. If the script has run, the entry goes ahead
     /// of the queued scripts that have not, since those may need its keys. Returns whether it went ahead of any.
-    func finishScript(_ waiter: WaitQueue.Waiter, with command: [UInt8], _ summary: ProposalSummary?) -> Bool {
+    func replaceScriptWithEntry(_ waiter: ProposalWaitQueue.Waiter, with command: [UInt8], _ summary: ProposalSummary?) -> Bool {
         var proposal = Proposal(
             origin: waiter.proposal.origin, session: waiter.proposal.session, sequence: waiter.proposal.sequence, command: command)
         proposal.summary = summary
-        let index: Int? = queuedProcedureCount > 0 && waiter.state == .running ? queued.firstIndex { $0.call != nil } : nil
-        adjustTotals(for: proposal, by: 1)
+        let index: Int? =
+            queuedProcedureCount > 0 && waiter.state == .scriptIsRunning ? queued.firstIndex { $0.procedureToRun != nil } : nil
+        adjustByteAndProcedureCounts(for: proposal, by: 1)
         queued.insert(proposal, at: index ?? queued.count)
         waiting.remove(script: proposal.id, waiter)
-        admitWaiters()
+        enqueueReadyWaiters()
         return index != nil
     }
 }

@@ -174,7 +174,7 @@ package struct DeferredCommands: Sendable {
         return overlap(read.readWriteSet.subtracting(held.locks), holding: held.locks)
     }
 
-    /// The leader makes such reads wait for the transactions across shards that are prepared when they arrive (`KeyListReads`).
+    /// The leader makes such reads wait for the transactions across shards that are prepared when they arrive (`AllKeysReads`).
     private func changeKeySet(of database: Database?, _ wait: Wait) -> Bool {
         guard !running.isEmpty else { return false }
         if wait == .runningWriters { return running.contains { $0.changesKeysBetweenSteps && $0.readWriteSet.writes(in: database) } }

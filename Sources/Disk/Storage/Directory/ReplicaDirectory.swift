@@ -9,51 +9,52 @@ package struct ReplicaDirectory: Hashable, Sendable {
     let nodeDirectory: String
     package let owner: ReplicaOwner
     /// Whether a replica that is created here becomes a witness, which votes and stores no keys. An existing replica keeps its role.
-    let makesWitness: Bool
+    let isNewReplicaWitness: Bool
     /// Whether a replica that is created here replaces one whose files were lost. It then begins as a non-member of its Paxos group, so
     /// that it never founds a second, empty group.
     package var replacesLostReplica = false
 
     /// Names the replica's directory: `folder` in `nodeDirectory`, by default the shard's name. `nodeDirectory` must exist, and the caller
     /// must hold its `NodeDirectoryLock` for as long as the replica is open.
-    package init(nodeDirectory: String, owner: ReplicaOwner, folder: String? = nil, makesWitness: Bool = false) throws(StorageError) {
+    package init(nodeDirectory: String, owner: ReplicaOwner, folder: String? = nil, isNewReplicaWitness: Bool = false) throws(StorageError)
+    {
         guard !owner.shardName.isEmpty, !owner.shardName.hasPrefix("."), !owner.shardName.contains("/") else {
             throw StorageError(.other, "a shard's name is a directory's name: '\(owner.shardName)' can't be one")
         }
         path = nodeDirectory + "/" + (folder ?? owner.shardName)
         self.nodeDirectory = nodeDirectory
         self.owner = owner
-        self.makesWitness = makesWitness
+        self.isNewReplicaWitness = isNewReplicaWitness
     }
 
     /// Whether the directory has a table file while its ledger file is missing or empty. That proves that the ledger was lost, since a
     /// replica syncs its ledger before it creates its first table.
     package static func hasLostLedger(_ directory: String, _ fileSystem: any StorageFileSystem) throws(StorageError) -> Bool {
         guard try fileSystem.byteCount(of: ledgerPath(directory)) ?? 0 == 0 else { return false }
-        return try TableFiles(directory, fileSystem).hasOrHadTable()
+        return try TableFiles(directory, fileSystem).hasOrHadTableFile()
     }
 
     static func ledgerPath(_ directory: String) -> String { directory + "/ledger.sqlite" }
 
     static func tablePath(_ directory: String, generation: UInt64) -> String {
-        directory + "/" + tableName(generation: generation)
+        directory + "/" + tableFileName(generation: generation)
     }
 
-    static func tableName(generation: UInt64) -> String { tablePrefix + zeroPadded(generation) + tableSuffix }
+    static func tableFileName(generation: UInt64) -> String { tableFilePrefix + zeroPadded(generation) + tableFileSuffix }
 
     static func snapshotsPath(_ directory: String) -> String { directory + "/snapshots" }
 
     /// Returns the generation number in a table file's name, such as 7 for `table-000007.sqlite`. Returns nil for any other name.
     static func tableGeneration(ofName name: Substring) -> UInt64? {
-        guard name.hasPrefix(tablePrefix), name.hasSuffix(tableSuffix) else { return nil }
-        let generation = UInt64(name.dropFirst(tablePrefix.count).dropLast(tableSuffix.count))
+        guard name.hasPrefix(tableFilePrefix), name.hasSuffix(tableFileSuffix) else { return nil }
+        let generation = UInt64(name.dropFirst(tableFilePrefix.count).dropLast(tableFileSuffix.count))
         // Accept only the exact spelling, so that a mistyped `table-1.sqlite` is not taken for generation 1. Refuse a huge number, since
         // the next generation could overflow.
-        return generation.flatMap { $0 < .max / 4 && tableName(generation: $0) == name ? $0 : nil }
+        return generation.flatMap { $0 < .max / 4 && tableFileName(generation: $0) == name ? $0 : nil }
     }
 
-    private static let tablePrefix = "table-"
-    private static let tableSuffix = ".sqlite"
+    private static let tableFilePrefix = "table-"
+    private static let tableFileSuffix = ".sqlite"
 
     private static func zeroPadded(_ generation: UInt64) -> String {
         let digits = String(generation)

@@ -7,9 +7,9 @@ package struct ReplicaSizes: Hashable, Sendable {
     package var snapshotBytes: UInt64 = 0
 
     /// The sizes of the write-ahead logs that have grown beyond what regular checkpoints allow. The key is the path of the database.
-    package private(set) var oversizedWALs: [String: UInt64] = [:]
+    package private(set) var oversizedWALBytesByPath: [String: UInt64] = [:]
 
-    private static let usualWALBytesMax: UInt64 = 16 << 20
+    private static let oversizedWALThresholdBytes: UInt64 = 16 << 20
 
     package var totalBytes: UInt64 { ledgerBytes + ledgerWALBytes + tableBytes + tableWALBytes + snapshotBytes }
 
@@ -21,14 +21,14 @@ package struct ReplicaSizes: Hashable, Sendable {
         let ledgerPath = ReplicaDirectory.ledgerPath(directory)
         ledgerBytes = size(ledgerPath)
         ledgerWALBytes = size(ledgerPath + "-wal")
-        if ledgerWALBytes > Self.usualWALBytesMax { oversizedWALs[ledgerPath] = ledgerWALBytes }
+        if ledgerWALBytes > Self.oversizedWALThresholdBytes { oversizedWALBytesByPath[ledgerPath] = ledgerWALBytes }
         // Add up all table files, since the old and the new one both exist for a moment after a snapshot has been installed.
         for name in names(directory) {
             let base = name.hasSuffix("-wal") ? name.dropLast(4) : name[...]
             guard ReplicaDirectory.tableGeneration(ofName: base) != nil else { continue }
             let byteCount = size("\(directory)/\(name)")
             if base == name { tableBytes += byteCount } else { tableWALBytes += byteCount }
-            if base != name, byteCount > Self.usualWALBytesMax { oversizedWALs["\(directory)/\(base)"] = byteCount }
+            if base != name, byteCount > Self.oversizedWALThresholdBytes { oversizedWALBytesByPath["\(directory)/\(base)"] = byteCount }
         }
         let snapshotsPath = ReplicaDirectory.snapshotsPath(directory)
         for name in names(snapshotsPath) where !name.hasPrefix(".") { snapshotBytes += size("\(snapshotsPath)/\(name)") }

@@ -11,14 +11,16 @@ struct TableFiles: Sendable {
         self.fileSystem = fileSystem
     }
 
-    static let checksumsSuffix = "-sums"
-    static let partialChecksumsSuffix = "-sums.part"
-    static let suspectSuffix = "-suspect"
-    private static let companionSuffixes = ["-wal", "-shm", "-journal", checksumsSuffix, partialChecksumsSuffix, suspectSuffix]
+    static let pageChecksumsFileSuffix = "-sums"
+    static let unfinishedChecksumsFileSuffix = "-sums.part"
+    static let damageMarkerFileSuffix = "-suspect"
+    private static let sidecarFileSuffixes = [
+        "-wal", "-shm", "-journal", pageChecksumsFileSuffix, unfinishedChecksumsFileSuffix, damageMarkerFileSuffix,
+    ]
 
     /// Returns the generation numbers of the table files in the directory, unsorted. Empty files don't count, since the `sqlite3` shell
     /// creates one for any mistyped name.
-    func generations() throws(StorageError) -> [UInt64] {
+    func generationsOnDisk() throws(StorageError) -> [UInt64] {
         var found: [UInt64] = []
         for generation in try generationsIncludingEmptyFiles()
         where try fileSystem.byteCount(of: ReplicaDirectory.tablePath(directory, generation: generation)) ?? 0 > 0 {
@@ -29,17 +31,17 @@ struct TableFiles: Sendable {
 
     /// Whether the directory has a table file, even one that was truncated to zero bytes. An empty file counts only if `snapshots` or a
     /// `-wal` shows that a replica has run here. Otherwise the `sqlite3` shell may have created it.
-    func hasOrHadTable() throws(StorageError) -> Bool {
+    func hasOrHadTableFile() throws(StorageError) -> Bool {
         let hasBeenOpen = try fileSystem.names(in: directory).contains { $0 == "snapshots" || $0.hasSuffix("-wal") }
-        return try !(hasBeenOpen ? generationsIncludingEmptyFiles() : generations()).isEmpty
+        return try !(hasBeenOpen ? generationsIncludingEmptyFiles() : generationsOnDisk()).isEmpty
     }
 
     /// Points the symbolic link `table.sqlite` to the table file with this generation number, so that other programs have a fixed name to
     /// open. They still share the node's locks, since SQLite resolves the link before it looks for the `-wal`. A failure is only logged:
     /// the node never uses the link, and recreates it at each startup.
-    func updateSymlink(to generation: UInt64, noticed: (String) -> Void) {
-        let name = ReplicaDirectory.tableName(generation: generation)
-        do { try fileSystem.linkDatabase(directory + "/table.sqlite", to: name) } catch {
+    func pointTableSymlink(to generation: UInt64, noticed: (String) -> Void) {
+        let name = ReplicaDirectory.tableFileName(generation: generation)
+        do { try fileSystem.symlinkDatabase(directory + "/table.sqlite", to: name) } catch {
             noticed("\(error); give sqlite3 the file \(name)")
         }
     }
@@ -53,7 +55,7 @@ struct TableFiles: Sendable {
     func nextGeneration(above generation: UInt64) throws(StorageError) -> UInt64 {
         let names = try fileSystem.names(in: directory)
         let taken = names.compactMap { (name) -> UInt64? in
-            let companion = Self.companionSuffixes.first { name.hasSuffix($0) }
+            let companion = Self.sidecarFileSuffixes.first { name.hasSuffix($0) }
             return ReplicaDirectory.tableGeneration(ofName: name.dropLast(companion?.count ?? 0))
         }
         return max(generation, taken.max() ?? 0) + 1
@@ -61,10 +63,10 @@ struct TableFiles: Sendable {
 
     /// Deletes the table files for which `isObsolete` is true. None of them may be the ledger's current table, or open in this process.
     /// Sidecar files such as the `-wal` go first, so that a crash leaves no orphans.
-    func delete(where isObsolete: (_ generation: UInt64) -> Bool) throws(StorageError) {
+    func deleteGenerations(where isObsolete: (_ generation: UInt64) -> Bool) throws(StorageError) {
         for other in try generationsIncludingEmptyFiles().sorted() where isObsolete(other) {
             let path = ReplicaDirectory.tablePath(directory, generation: other)
-            for companion in Self.companionSuffixes { try fileSystem.delete(path + companion) }
+            for companion in Self.sidecarFileSuffixes { try fileSystem.delete(path + companion) }
             try fileSystem.delete(path)
         }
     }

@@ -7,16 +7,16 @@ struct StallReportSchedule {
 
     /// The latest report about the waiting write, or nil before the first.
     var lastReport: StorageStall?
-    private var failedAttempts = 0
+    private var failedWriteAttempts = 0
     private var nextReportAtAttempt = 1
 
     /// Counts one failed attempt of the blocked write. If a report is due, returns the milliseconds waited so far, estimated as one busy
     /// timeout for each attempt. Otherwise returns nil.
     mutating func recordFailedAttempt() -> Int? {
-        invariant(failedAttempts < nextReportAtAttempt, "the next report lies ahead")
-        failedAttempts += 1
-        guard failedAttempts == nextReportAtAttempt else { return nil }
+        invariant(failedWriteAttempts < nextReportAtAttempt, "the next report lies ahead")
+        failedWriteAttempts += 1
+        guard failedWriteAttempts == nextReportAtAttempt else { return nil }
         nextReportAtAttempt += min(nextReportAtAttempt, Self.attemptsBetweenReportsMax)
-        return failedAttempts * Database.busyTimeoutMilliseconds
+        return failedWriteAttempts * Database.busyTimeoutMilliseconds
     }
 }

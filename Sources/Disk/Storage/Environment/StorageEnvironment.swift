@@ -4,42 +4,42 @@ import DecreeSQLite
 /// disk space that the node's replicas share. Passing it in lets the simulator run the real storage code.
 package struct StorageEnvironment: Sendable {
     /// Receives the progress of a table's integrity check, before it begins and often while it runs. Returns false to abort the check.
-    package typealias CheckSupervisor = @Sendable (CheckProgress) -> Bool
+    package typealias IntegrityCheckHandler = @Sendable (IntegrityCheckProgress) -> Bool
 
     /// The name of the SQLite virtual file system (VFS) that opens the databases. Nil is the operating system's.
     package let vfs: String?
     /// The VFS for the connection that writes a table. This VFS pauses between writes, so that the syncs of the Paxos logs don't queue
     /// behind them on the disk.
-    let pacedVFS: String?
+    let throttledWriteVFS: String?
     package let fileSystem: any StorageFileSystem
     package let limits: StorageLimits
     /// The cache memory that the node's tables share. If it is nil, each table is limited only by `limits.rowCacheBytesMax`.
     let cacheBudget: CacheBudget?
     /// Lengthens the delay between batches of writes while many tables are busy. All tables of a node must share this instance, and those
     /// of the next three properties.
-    package var batchPace = BatchPace()
-    package var writeBudget = WriteBudget(memoryLimit: nil)
-    package var expiredTotals = ExpiredTotals()
+    package var batchWritePacer = BatchWritePacer()
+    package var writeMemoryBudget = WriteMemoryBudget(memoryLimit: nil)
+    package var keyExpiryStatistics = KeyExpiryStatistics()
     package var snapshotRegistry = SnapshotRegistry()
     /// Receives the progress of the tables' integrity checks, and can abort them. If it is nil, each check runs to its end.
-    package var checkSupervisor: CheckSupervisor?
+    package var onIntegrityCheckProgress: IntegrityCheckHandler?
 
     /// The size limit of SQLite's page cache while a table writes a batch of changes.
-    var batchPageBytes: Int { min(limits.batchPageBytes, 2 * writeBudget.shareBytes) }
+    var batchPageCacheBytesMax: Int { min(limits.batchPageCacheBytesMax, 2 * writeMemoryBudget.bytesPerReplica) }
 
     package init(
-        vfs: String?, pacedVFS: String? = nil, fileSystem: any StorageFileSystem, limits: StorageLimits = StorageLimits(),
+        vfs: String?, throttledWriteVFS: String? = nil, fileSystem: any StorageFileSystem, limits: StorageLimits = StorageLimits(),
         cacheBudget: CacheBudget? = nil
     ) {
         self.vfs = vfs
-        self.pacedVFS = pacedVFS ?? vfs
+        self.throttledWriteVFS = throttledWriteVFS ?? vfs
         self.fileSystem = fileSystem
         self.limits = limits
         self.cacheBudget = cacheBudget
     }
 
-    package static func operatingSystem(limits: StorageLimits = StorageLimits(), cacheBudget: CacheBudget? = nil) -> StorageEnvironment {
+    package static func onRealFileSystem(limits: StorageLimits = StorageLimits(), cacheBudget: CacheBudget? = nil) -> StorageEnvironment {
         StorageEnvironment(
-            vfs: LayeredVFS.plain, pacedVFS: LayeredVFS.paced, fileSystem: FileSystem(), limits: limits, cacheBudget: cacheBudget)
+            vfs: LayeredVFS.plain, throttledWriteVFS: LayeredVFS.paced, fileSystem: FileSystem(), limits: limits, cacheBudget: cacheBudget)
     }
 }

@@ -12,15 +12,15 @@ package struct StorageHandlers: Sendable {
     /// Receives a report that a write is blocked. The write continues by itself once the cause is gone.
     package let onStall: @Sendable (StorageStall) -> Void
     /// Receives one line about something that an operator should know of, such as a repair.
-    package let onNotice: @Sendable (String) -> Void
+    package let onOperatorNotice: @Sendable (String) -> Void
 
     package init(
         onCompletion: @escaping @Sendable (StorageEvent) -> Void, onFailure: @escaping @Sendable (StorageError) -> Void,
-        onStall: @escaping @Sendable (StorageStall) -> Void, onNotice: @escaping @Sendable (String) -> Void = { _ in }
+        onStall: @escaping @Sendable (StorageStall) -> Void, onOperatorNotice: @escaping @Sendable (String) -> Void = { _ in }
     ) {
         self.onCompletion = onCompletion
         self.onFailure = onFailure
         self.onStall = onStall
-        self.onNotice = onNotice
+        self.onOperatorNotice = onOperatorNotice
     }
 }

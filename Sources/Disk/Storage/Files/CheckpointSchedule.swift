@@ -6,12 +6,12 @@ import DecreeSQLite
 /// SQLite restarts the WAL at the next commit if the checkpoint copied everything and no reader uses it. A long-running reader, such as a
 /// `sqlite3` shell in a transaction, makes the WAL grow until that transaction ends.
 struct CheckpointSchedule {
-    private let intervalFrames: Int
-    private var dueAtFrames: Int
+    private let framesPerCheckpoint: Int
+    private var nextCheckpointFrameCount: Int
 
     init(every interval: Int) {
-        self.intervalFrames = interval
-        dueAtFrames = interval
+        self.framesPerCheckpoint = interval
+        nextCheckpointFrameCount = interval
     }
 
     /// Runs a checkpoint if the write-ahead log has grown enough, and returns its result, or nil if none was due. No transaction may be
@@ -20,16 +20,16 @@ struct CheckpointSchedule {
     mutating func runIfDue(_ connection: borrowing Connection) throws(StorageError) -> Checkpoint? {
         let frames = connection.framesInLog
         // If the write-ahead log is shorter than at the last checkpoint, SQLite has restarted it. Count its frames from zero again.
-        if frames < dueAtFrames - intervalFrames { dueAtFrames = intervalFrames }
-        guard frames >= dueAtFrames else { return nil }
+        if frames < nextCheckpointFrameCount - framesPerCheckpoint { nextCheckpointFrameCount = framesPerCheckpoint }
+        guard frames >= nextCheckpointFrameCount else { return nil }
         return try runNow(connection)
     }
 
     mutating func runNow(_ connection: borrowing Connection) throws(StorageError) -> Checkpoint {
         let frames = connection.framesInLog
         let checkpoint = try connection.checkpoint(.passive)
-        dueAtFrames = checkpoint.isComplete ? intervalFrames : frames + intervalFrames
-        if dueAtFrames <= frames { dueAtFrames = frames + intervalFrames }
+        nextCheckpointFrameCount = checkpoint.isComplete ? framesPerCheckpoint : frames + framesPerCheckpoint
+        if nextCheckpointFrameCount <= frames { nextCheckpointFrameCount = frames + framesPerCheckpoint }
         return checkpoint
     }
 }

@@ -17,11 +17,11 @@ enum DatabaseKind {
     /// rebuild it.
     private var synchronousMode: String { self == .ledger ? "FULL" : "NORMAL" }
 
-    var cacheBytes: Int { self == .ledger ? 4 << 20 : 64 << 20 }
+    var pageCacheBytes: Int { self == .ledger ? 4 << 20 : 64 << 20 }
 
     /// A checkpoint is due when a commit leaves this many frames (of 4 KiB) in the write-ahead log. The ledger's number is small, since a
     /// shard's writes wait while its ledger checkpoints.
-    var checkpointFrames: Int { self == .ledger ? 1000 : 4000 }
+    var walFramesPerCheckpoint: Int { self == .ledger ? 1000 : 4000 }
 
     static let pageBytes = PageChecksum.pageBytes
 
@@ -33,9 +33,9 @@ enum DatabaseKind {
     var connectionPragmas: String {
         """
         PRAGMA synchronous = \(synchronousMode);
-        PRAGMA journal_size_limit = \(checkpointFrames * Self.pageBytes * 2);
+        PRAGMA journal_size_limit = \(walFramesPerCheckpoint * Self.pageBytes * 2);
         PRAGMA secure_delete = OFF;
-        PRAGMA cache_size = -\(cacheBytes >> 10);
+        PRAGMA cache_size = -\(pageCacheBytes >> 10);
         PRAGMA mmap_size = 0;
         PRAGMA temp_store = MEMORY;
         """

@@ -21,7 +21,7 @@ extension FileSystem {
         return statvfs(directory, &status) == 0 && status.f_files > 0 ? UInt64(status.f_favail) : nil
     }
 
-    func reserveSpace(_ path: String, byteCount: UInt64) -> Bool {
+    func preallocateFile(_ path: String, byteCount: UInt64) -> Bool {
         let descriptor = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0o644)
         guard descriptor >= 0 else { return false }
         defer { close(descriptor) }
@@ -31,13 +31,13 @@ extension FileSystem {
         return false
     }
 
-    func releaseSpace(_ path: String) -> Bool { unlink(path) == 0 }
+    func tryDeleteFile(_ path: String) -> Bool { unlink(path) == 0 }
 
     func lockHolders(of path: String) -> [LockHolder] {
         guard let file = fileIdentity(of: path + "-shm"), let table = Self.procFileText(of: "/proc/locks") else { return [] }
-        return LockTable.holders(of: file, in: table, excluding: getpid()).map { process in
+        return ProcLocksParser.lockHolderProcessIDs(of: file, in: table, excluding: getpid()).map { process in
             let command = Self.procFileText(of: "/proc/\(process)/comm").map { $0.filter { $0 != "\n" } } ?? ""
-            return LockHolder(process: process, command: command)
+            return LockHolder(processID: process, programName: command)
         }
     }
 

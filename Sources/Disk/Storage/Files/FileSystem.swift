@@ -39,7 +39,7 @@ struct FileSystem: StorageFileSystem {
         guard fsync(descriptor) == 0 else { throw Self.errnoError("sync directory", path) }
     }
 
-    func linkDatabase(_ path: String, to target: String) throws(StorageError) {
+    func symlinkDatabase(_ path: String, to target: String) throws(StorageError) {
         try replaceSymlink(path, to: target)
         // Link the `-wal` too, although SQLite never uses that link. Without it, a copy of the directory that follows links would contain
         // the database without its last commits.
@@ -67,14 +67,14 @@ struct FileSystem: StorageFileSystem {
         try rename(part, to: path)
     }
 
-    func rewriteInPlace(_ path: String, _ chunk: ([UInt8]) -> Void) throws(StorageError) -> Bool {
+    func readAndRewriteUnchanged(_ path: String, _ chunk: ([UInt8]) -> Void) throws(StorageError) -> Bool {
         let descriptor = open(path, O_RDWR | O_CLOEXEC)
         if descriptor < 0, errno == ENOENT { return false }
         guard descriptor >= 0 else { throw Self.errnoError("open", path) }
         defer { close(descriptor) }
         var offset = 0
         while true {
-            let bytes = [UInt8](unsafeUninitializedCapacity: Self.chunkBytes) { buffer, count in
+            let bytes = [UInt8](unsafeUninitializedCapacity: Self.rewriteChunkBytes) { buffer, count in
                 count = max(0, pread(descriptor, buffer.baseAddress, buffer.count, offset))
             }
             if bytes.isEmpty { break }
@@ -87,7 +87,7 @@ struct FileSystem: StorageFileSystem {
     }
 
     /// The chunk size of `readAndRewriteUnchanged`. It is small enough that the allocator reuses one chunk's memory for the next.
-    private static let chunkBytes = 1 << 16
+    private static let rewriteChunkBytes = 1 << 16
 
     static func errnoError(_ action: String, _ path: String) -> StorageError {
         StorageError(

@@ -12,7 +12,7 @@ final class GuardedFile<File: ~Copyable>: Sendable {
     private let reopener = Mutex<Reopener?>(nil)
     /// Limits how often `performIfLockIsFree` retries the file's mutex. This second mutex makes its callers take turns, so that none of
     /// them gives up merely because another one holds the file.
-    private let inlineRetries = Mutex(LockRetries())
+    private let lockRetryBudget = Mutex(LockRetryBudget())
     private let closingFlag = Atomic(false)
     /// Set by the first failed operation, after which no other one runs. To go on would be unsafe: a sync that succeeds after a failed one
     /// does not prove that the data is durable.
@@ -38,7 +38,8 @@ final class GuardedFile<File: ~Copyable>: Sendable {
     }
 
     /// Like `perform`, but a full disk or another program's lock is not fatal. The caller gets that error as a result, and can try again.
-    func performAllowingStall<Value: Sendable>(_ body: (inout File) throws(StorageError) -> Value) -> Result<Value, StorageError>? {
+    func performReturningTransientError<Value: Sendable>(_ body: (inout File) throws(StorageError) -> Value) -> Result<Value, StorageError>?
+    {
         perform { (file) throws(StorageError) in
             do throws(StorageError) {
                 return .success(try body(&file))
@@ -52,21 +53,21 @@ final class GuardedFile<File: ~Copyable>: Sendable {
     /// Runs `body` on the caller's thread if the file's mutex is free. It is for event loops, which must not block: it waits only for other
     /// callers of this function, and never reopens the file. Returns the result of `body`, or nil if the file is in use, is closed or has
     /// failed. `isCrowded` tells `body` that the mutex is so contended that retries are suspended.
-    func performIfAvailable<Result: Sendable>(mayRetry: Bool, _ body: (inout File, _ isCrowded: Bool) -> Result?) -> Result? {
+    func performIfLockIsFree<Result: Sendable>(mayRetry: Bool, _ body: (inout File, _ isCrowded: Bool) -> Result?) -> Result? {
         if hasFailed.load(ordering: .relaxed) { return nil }
         // Below, a file that is being closed counts as unavailable. Its table may already have dropped unwritten changes from memory, and a
         // read would miss them.
-        return inlineRetries.withLock { retries in
+        return lockRetryBudget.withLock { retries in
             let retriesMax = mayRetry ? retries.grantRetries() : 0
             let isCrowded = mayRetry && retriesMax == 0
             for retry in 0...retriesMax {
                 if retry > 0 { sched_yield() }
                 if let result = file.withLockIfAvailable({ file -> Result? in file == nil || isClosing ? nil : body(&file!, isCrowded) }) {
-                    if result == nil { retries.recordWasted(retry) }
+                    if result == nil { retries.chargeFailedRetries(retry) }
                     return result
                 }
             }
-            retries.recordWasted(retriesMax)
+            retries.chargeFailedRetries(retriesMax)
             return nil
         }
     }

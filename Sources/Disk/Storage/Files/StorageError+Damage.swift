@@ -3,7 +3,7 @@ import DecreeSQLite
 
 /// Errors for damage that Decree's own checks find, and SQLite does not notice.
 extension StorageError {
-    static func onlyCopyDamaged(_ problem: String, inReplica directory: String) -> StorageError {
+    static func soleReplicaDamaged(_ problem: String, inReplica directory: String) -> StorageError {
         let advice = rescueAdvice(forReplica: directory)
         return StorageError(.damaged, "\(problem); the log can't rebuild this table, and the shard has no other replica: \(advice)")
     }

@@ -10,7 +10,7 @@ package protocol StorageFileSystem: Sendable {
     func names(in directory: String) throws(StorageError) -> [String]
     /// Reads a file in chunks, passes each to `chunk`, and writes it back unchanged. That marks its pages as dirty, so that the next `sync`
     /// writes them even if an earlier sync has failed. Returns false if there is no such file.
-    func rewriteInPlace(_ path: String, _ chunk: ([UInt8]) -> Void) throws(StorageError) -> Bool
+    func readAndRewriteUnchanged(_ path: String, _ chunk: ([UInt8]) -> Void) throws(StorageError) -> Bool
     /// Returns the device and inode of the file at `path`, without opening it. Nil if there is no such file.
     func fileIdentity(of path: String) -> FileIdentity?
     /// How many bytes may still be written to the file system that holds a directory. Nil if that is unknown.
@@ -18,9 +18,9 @@ package protocol StorageFileSystem: Sendable {
     /// How many more files may be created in the file system that holds a directory. Nil if that is unknown, or has no limit.
     func freeInodes(in directory: String) -> UInt64?
     /// Makes a file that only reserves disk space. If there is not enough space, returns false and leaves no file.
-    func reserveSpace(_ path: String, byteCount: UInt64) -> Bool
+    func preallocateFile(_ path: String, byteCount: UInt64) -> Bool
     /// Deletes a file to free its disk space. Returns false if there is no such file.
-    func releaseSpace(_ path: String) -> Bool
+    func tryDeleteFile(_ path: String) -> Bool
     /// Other processes that hold locks of the database at `path`, as far as the system reports them.
     func lockHolders(of path: String) -> [LockHolder]
 
@@ -39,7 +39,7 @@ package protocol StorageFileSystem: Sendable {
     func rename(_ path: String, to other: String) throws(StorageError)
     /// Makes `path` a symbolic link to the database `target`, and likewise for its `-wal`. The links are not durable. If a non-empty
     /// regular file is at `path`, it is kept under another name.
-    func linkDatabase(_ path: String, to target: String) throws(StorageError)
+    func symlinkDatabase(_ path: String, to target: String) throws(StorageError)
     /// Deletes a file. A missing file is no error.
     func delete(_ path: String) throws(StorageError)
     func syncDirectory(_ path: String) throws(StorageError)

@@ -10,10 +10,10 @@ struct WriteAheadLog {
     /// The first frame that SQLite will not accept, counted from 1; 0 is the header.
     private(set) var firstBadFrame: Int?
     /// Whether a commit frame lies at or after the first bad frame. SQLite would silently drop that transaction.
-    private(set) var losesCommits = false
+    private(set) var hasCommitAfterBadFrame = false
     /// Whether a valid frame of a later transaction follows the first bad frame. In a file that syncs each commit, such as a ledger, this
     /// proves that the bad frame had been synced. So it was damaged afterwards, and not torn by a crash.
-    private(set) var losesSyncedCommits = false
+    private(set) var hasDamagedSyncedCommit = false
     /// Whether leftover frames follow the last commit that SQLite will accept. If they stayed, SQLite's new frames would mix with them.
     private(set) var hasTornTail = false
 
@@ -24,18 +24,18 @@ struct WriteAheadLog {
 
     /// Like `hasCommitAfterBadFrame`, but false if the header is all zeros. That is no loss in a table's write-ahead log: Decree's VFS
     /// (`FileLayer`) zeroes the header on purpose, after a complete checkpoint and before it truncates the file.
-    var losesTableCommits: Bool { losesCommits && !hasZeroHeader }
+    var wouldLoseCommitsOfTableFile: Bool { hasCommitAfterBadFrame && !hasZeroHeader }
 
     /// The frames that SQLite will accept.
     var committedFrames: [PageVersion] { Array(frames.prefix(committedFrameCount)) }
 
     private var unparsedBytes: [UInt8] = []
     private var salts: ArraySlice<UInt8>?
-    private var isBigEndian = false
+    private var hasBigEndianChecksums = false
     /// The values that may seed the next frame's checksum, since each checksum continues from the previous frame's. Normally that is the
     /// stored one. After a bad frame the computed one is tried too, since the damage may be in either the stored checksum or the data.
-    private var previousChecksums: [FrameChecksum] = []
-    private var previousIsCommit = true
+    private var checksumSeedCandidates: [FrameChecksum] = []
+    private var wasPreviousFrameCommit = true
 
     static let headerBytes = 32
     private static let frameHeaderBytes = 24
@@ -45,7 +45,7 @@ struct WriteAheadLog {
     mutating func parse(_ chunk: [UInt8]) {
         unparsedBytes += chunk
         var rest = unparsedBytes[...]
-        if previousChecksums.isEmpty {
+        if checksumSeedCandidates.isEmpty {
             guard rest.count >= Self.headerBytes else { return }
             readHeader(rest.prefix(Self.headerBytes))
             rest = rest.dropFirst(Self.headerBytes)
@@ -58,11 +58,11 @@ struct WriteAheadLog {
     }
 
     private mutating func readHeader(_ header: ArraySlice<UInt8>) {
-        isBigEndian = header.bigEndianUInt32(at: 0) & 1 == 1
+        hasBigEndianChecksums = header.bigEndianUInt32(at: 0) & 1 == 1
         let stored = FrameChecksum(stored: header, at: 24)
         var computed = FrameChecksum()
-        computed.add(header.prefix(24), isBigEndian: isBigEndian)
-        previousChecksums = [stored, computed]
+        computed.add(header.prefix(24), isBigEndian: hasBigEndianChecksums)
+        checksumSeedCandidates = [stored, computed]
         // A header of zeros has the checksum zero and would pass as valid, so it needs its own test.
         hasZeroHeader = header.allSatisfy { $0 == 0 }
         if stored == computed, !hasZeroHeader {
@@ -84,10 +84,10 @@ struct WriteAheadLog {
         // header also covers the first frame's salts.
         if salts == nil, found.contains(where: { $0 != 0 }) { salts = found }
         let isOfThisLog = salts.map { $0.elementsEqual(found) } ?? false
-        let computed = previousChecksums.map { link in
+        let computed = checksumSeedCandidates.map { link in
             var checksum = link
-            checksum.add(frame.prefix(8), isBigEndian: isBigEndian)
-            checksum.add(frame.dropFirst(Self.frameHeaderBytes), isBigEndian: isBigEndian)
+            checksum.add(frame.prefix(8), isBigEndian: hasBigEndianChecksums)
+            checksum.add(frame.dropFirst(Self.frameHeaderBytes), isBigEndian: hasBigEndianChecksums)
             return checksum
         }
         let isLinked = isOfThisLog && computed.contains(stored)
@@ -97,24 +97,24 @@ struct WriteAheadLog {
         if firstBadFrame == nil {
             if isCommit { committedFrameCount = frames.count }
         } else {
-            if isCommit { losesCommits = true }
-            if isLinked, previousIsCommit { losesSyncedCommits = true }
+            if isCommit { hasCommitAfterBadFrame = true }
+            if isLinked, wasPreviousFrameCommit { hasDamagedSyncedCommit = true }
         }
-        previousChecksums = isLinked ? [stored] : [stored, computed[0]]
-        previousIsCommit = isCommit
+        checksumSeedCandidates = isLinked ? [stored] : [stored, computed[0]]
+        wasPreviousFrameCommit = isCommit
     }
 }
 
 /// The checksum of SQLite's write-ahead log. It is cumulative: each frame's checksum continues from that of the frame before.
 private struct FrameChecksum: Equatable {
-    private var first: UInt32 = 0
-    private var second: UInt32 = 0
+    private var firstWord: UInt32 = 0
+    private var secondWord: UInt32 = 0
 
     init() {}
 
     init(stored bytes: ArraySlice<UInt8>, at offset: Int) {
-        first = bytes.bigEndianUInt32(at: offset)
-        second = bytes.bigEndianUInt32(at: offset + 4)
+        firstWord = bytes.bigEndianUInt32(at: offset)
+        secondWord = bytes.bigEndianUInt32(at: offset + 4)
     }
 
     mutating func add(_ bytes: ArraySlice<UInt8>, isBigEndian: Bool) {
@@ -122,8 +122,8 @@ private struct FrameChecksum: Equatable {
             for offset in stride(from: 0, to: buffer.count - 7, by: 8) {
                 let left = buffer.loadUnaligned(fromByteOffset: offset, as: UInt32.self)
                 let right = buffer.loadUnaligned(fromByteOffset: offset + 4, as: UInt32.self)
-                first &+= (isBigEndian ? left.bigEndian : left.littleEndian) &+ second
-                second &+= (isBigEndian ? right.bigEndian : right.littleEndian) &+ first
+                firstWord &+= (isBigEndian ? left.bigEndian : left.littleEndian) &+ secondWord
+                secondWord &+= (isBigEndian ? right.bigEndian : right.littleEndian) &+ firstWord
             }
         }
     }

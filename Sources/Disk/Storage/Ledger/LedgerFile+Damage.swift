@@ -7,22 +7,22 @@ import DecreeSQLite
 /// has forgotten what it accepted.
 extension LedgerFile {
     /// Returns the log rows that a peer has asked for, and a message for the operator if it has found a damaged row.
-    mutating func serveRead(_ request: LedgerRead) throws(StorageError) -> (rows: LogRows, notice: String?) {
-        let chunk = try readChunk(from: request.from, through: request.through, byteLimit: request.byteLimit)
+    mutating func readEntriesForPeer(_ request: LedgerReadRequest) throws(StorageError) -> (rows: LogRows, notice: String?) {
+        let chunk = try readLogChunk(from: request.from, through: request.through, byteLimit: request.byteLimit)
         var notice: String?
-        if let slot = try damagedChosenSlot(chunk, request), slot > compaction.damagedUpTo {
-            compaction.damagedUpTo = slot
+        if let slot = try damagedChosenSlot(chunk, request), slot > compaction.newestDamagedSlot {
+            compaction.newestDamagedSlot = slot
             notice = "\(path): the log's row at slot \(slot) is not what was written; peers have it, and this replica gives it up"
         }
         // Compact the damaged rows away, but only up to the last slot that the table holds durably, since a restart replays the rows after
         // that. The rest is compacted after the table's next checkpoint.
-        let damaged = min(compaction.damagedUpTo, compaction.durableUpTo)
+        let damaged = min(compaction.newestDamagedSlot, compaction.tableDurableUpTo)
         if damaged > acceptor.compactedUpTo { try compact(upTo: damaged) }
         let entries = request.from > acceptor.compactedUpTo ? chunk.entries : []
         return (LogRows(entries: entries, compactedUpTo: acceptor.compactedUpTo), notice)
     }
 
-    private borrowing func damagedChosenSlot(_ chunk: Chunk, _ request: LedgerRead) throws(StorageError) -> Slot? {
+    private borrowing func damagedChosenSlot(_ chunk: LogChunk, _ request: LedgerReadRequest) throws(StorageError) -> Slot? {
         if let damaged = chunk.damagedSlot {
             guard damaged <= acceptor.chosenUpTo else { throw damageError(at: damaged) }
             return damaged
@@ -38,7 +38,7 @@ extension LedgerFile {
         var newest: Slot?
         var next = max(slot, acceptor.compactedUpTo).next
         while next <= acceptor.chosenUpTo {
-            let chunk = try readChunk(from: next, through: acceptor.chosenUpTo, byteLimit: 1 << 20, countLimit: 4096)
+            let chunk = try readLogChunk(from: next, through: acceptor.chosenUpTo, byteLimit: 1 << 20, countLimit: 4096)
             next = chunk.entries.last?.slot.next ?? next
             guard chunk.damagedSlot != nil || chunk.endsAtGap else { continue }
             newest = next

@@ -4,7 +4,7 @@ import DecreeSQLite
 /// Reads entries from the ledger's Paxos log.
 extension LedgerFile {
     /// The result of one read of the log: the intact entries, and the slot of the damaged row that ended the read, if any.
-    struct Chunk {
+    struct LogChunk {
         var entries: [SlottedEntry] = []
         var damagedSlot: Slot?
         /// Whether the read ended at a slot that has no row.
@@ -15,10 +15,10 @@ extension LedgerFile {
     ///
     /// The read stops before a damaged row and, if `stopsAtGap`, before a slot without a row. It also stops at `byteLimit` or `countLimit`,
     /// but these limits always allow one entry.
-    borrowing func readChunk(
+    borrowing func readLogChunk(
         from: Slot, through: Slot, byteLimit: Int = .max, countLimit: Int = .max, stopsAtGap: Bool = true
-    ) throws(StorageError) -> Chunk {
-        var chunk = Chunk()
+    ) throws(StorageError) -> LogChunk {
+        var chunk = LogChunk()
         guard from > acceptor.compactedUpTo else { return chunk }
         var byteCount = 0
         var misplaced: Slot?
@@ -27,16 +27,16 @@ extension LedgerFile {
         for segment in segmentMap.segments(from: from) {
             let start = max(from, segmentMap.firstSlot(of: segment))
             if isFull || chunk.damagedSlot != nil || start > through || stopsAtGap && start != expected { break }
-            try segmentMap.scan(segment, from: start, compactedUpTo: acceptor.compactedUpTo, with: readRowsStatement) {
+            try segmentMap.scanLogRows(segment, from: start, compactedUpTo: acceptor.compactedUpTo, with: readRowsStatement) {
                 (slot, finding) throws(StorageError) in
                 guard slot <= through, !stopsAtGap || slot == expected else { return false }
                 switch finding {
-                case .compactedLeftover: return !stopsAtGap
+                case .leftoverOfCompactedSlot: return !stopsAtGap
                 case .damaged(let slotOfRow):
                     chunk.damagedSlot = slot
                     misplaced = slotOfRow
                     return false
-                case .row(let slotted):
+                case .intact(let slotted):
                     byteCount += slotted.entry.byteCount
                     isFull = byteCount > byteLimit && !chunk.entries.isEmpty
                     if isFull { return false }
@@ -59,27 +59,27 @@ extension LedgerFile {
     borrowing func readIntactEntries(
         from: Slot, through: Slot, byteLimit: Int = .max, countLimit: Int = .max, stopsAtGap: Bool = true
     ) throws(StorageError) -> [SlottedEntry] {
-        let chunk = try readChunk(from: from, through: through, byteLimit: byteLimit, countLimit: countLimit, stopsAtGap: stopsAtGap)
+        let chunk = try readLogChunk(from: from, through: through, byteLimit: byteLimit, countLimit: countLimit, stopsAtGap: stopsAtGap)
         if let damaged = chunk.damagedSlot { throw damageError(at: damaged) }
         return chunk.entries
     }
 
     /// Returns the state with which Paxos resumes after a restart, given that the table has applied the log up to `appliedUpTo`.
-    borrowing func recoveredState(appliedUpTo: Slot) throws(StorageError) -> LedgerState {
-        let group = try groupRecord(upTo: acceptor.chosenUpTo)
+    borrowing func recoveredPaxosState(appliedUpTo: Slot) throws(StorageError) -> LedgerState {
+        let group = try configurationHistory(upTo: acceptor.chosenUpTo)
         return LedgerState(
             identity: identity, promise: acceptor.promise, recordedChosenUpTo: acceptor.chosenUpTo, appliedUpTo: appliedUpTo,
             membership: try membership(), configurations: group.configurations, settings: group.settings,
             rows: try readIntactEntries(from: acceptor.chosenUpTo.next, through: Slot(UInt64(Int64.max)), stopsAtGap: false),
-            compactedUpTo: acceptor.compactedUpTo, stamp: try newestKnownStamp(at: acceptor.chosenUpTo), origin: origin,
-            starts: try StoredStarts.read(connection), peers: try StoredPeers.read(connection))
+            compactedUpTo: acceptor.compactedUpTo, stamp: try newestKnownStamp(at: acceptor.chosenUpTo), origin: restoreOrigin,
+            starts: try BootHistoryTable.read(connection), peers: try PeerBootTable.read(connection))
     }
 
     /// Returns the leader's timestamp in the entry at `slot`. If that entry can't be read, it returns that of the last compacted entry.
     /// This is a lower bound, since timestamps never decrease along the log.
     private borrowing func newestKnownStamp(at slot: Slot) throws(StorageError) -> Stamp {
-        let stamp = try readChunk(from: slot, through: slot).entries.first?.entry.stamp
-        return max(stamp ?? .zero, acceptor.compactedStamp)
+        let stamp = try readLogChunk(from: slot, through: slot).entries.first?.entry.stamp
+        return max(stamp ?? .zero, acceptor.lastCompactedEntryStamp)
     }
 
     borrowing func damageError(at slot: Slot) -> StorageError {

@@ -7,11 +7,11 @@ struct LedgerFile: ~Copyable {
     let path: String
     let connection: Connection
     let identity: ReplicaIdentity
-    let origin: Origin
+    let restoreOrigin: Origin
     /// The Paxos acceptor's stored state, such as its promise, as of the last commit.
-    private(set) var acceptor: Acceptor
+    private(set) var acceptor: AcceptorRow
     /// The map from log slots to SQLite row ids, as of the last commit.
-    private(set) var segmentMap: SegmentMap
+    private(set) var segmentMap: LogSegmentMap
     var compaction: LogCompaction
     let readRowsStatement: Statement
     let deleteLongRowStatement: Statement
@@ -20,17 +20,17 @@ struct LedgerFile: ~Copyable {
     private var checkpointSchedule: CheckpointSchedule
     private var walLimit: WALLimit
     /// The connection's commit count when the write-ahead log was last truncated.
-    private var commitCountAtTruncation = 0
+    private var commitCountAtWALTruncation = 0
 
     /// The contents of a newly created ledger.
     struct InitialState {
         let incarnation: Incarnation
-        var stage = Stage.bootstrapping
+        var bootstrapStage = Stage.bootstrapping
         var tableGeneration: UInt64 = 1
         /// The slot and hash of the backup from which the replica is restored, if any. The log begins after that slot.
-        var origin = Origin.empty
+        var restoreOrigin = Origin.empty
         /// The leader's timestamp in the last log entry that the restored backup contains.
-        var stamp = Stamp.zero
+        var lastRestoredStamp = Stamp.zero
     }
 
     /// Opens the ledger, and increments its count of boots. `startNumber` is a random number, never 0, that identifies this boot. If there
@@ -43,13 +43,13 @@ struct LedgerFile: ~Copyable {
     ) throws(StorageError) {
         try DatabaseTemplate.createIfMissing(.ledger, at: path, environment.fileSystem, vfs: environment.vfs)
         let connection = try Database.open(path, .ledger, vfs: environment.vfs)
-        let share = environment.writeBudget.fixedShareBytes
-        if share < DatabaseKind.ledger.cacheBytes { try connection.limitCache(byteCount: share) }
+        let share = environment.writeMemoryBudget.conservativeBytesPerReplica
+        if share < DatabaseKind.ledger.pageCacheBytes { try connection.limitCache(byteCount: share) }
         let found = try LedgerHeader(connection)
         try found?.identity.owner.checkMatches(owner, path: path)
-        if hasTornTail { try Self.discardTornTail(connection) }
+        if hasTornTail { try Self.discardTornWALTail(connection) }
         let transaction = try connection.begin()
-        let (identity, acceptor): (Identity, Acceptor)
+        let (identity, acceptor): (LedgerIdentity, AcceptorRow)
         if let found {
             (identity, acceptor) = (try found.identity.recordNextBoot(number: startNumber, connection), found.acceptor)
         } else if let fresh {
@@ -59,12 +59,12 @@ struct LedgerFile: ~Copyable {
         }
         try Self.write(nodeNames: nodeNames, connection)
         try transaction.commit()
-        var segmentMap = try SegmentMap.read(connection)
-        try segmentMap.findStalePositions(connection)
-        let writeRow = try connection.prepare(LogRow.write)
-        let writeAcceptor = try connection.prepare(Acceptor.write)
+        var segmentMap = try LogSegmentMap.read(connection)
+        try segmentMap.findFreeBlocksWithOldRows(connection)
+        let writeRow = try connection.prepare(LogRow.upsertSQL)
+        let writeAcceptor = try connection.prepare(AcceptorRow.upsertSQL)
         let readRows = try connection.prepare(LogRow.selectSQL)
-        let deleteRow = try connection.prepare(LogRow.deleteIfLongSQL)
+        let deleteRow = try connection.prepare(LogRow.deleteIfPayloadIsLongSQL)
         let compaction = try LogCompaction(connection, environment.limits)
         self.acceptor = acceptor
         self.segmentMap = segmentMap
@@ -74,11 +74,12 @@ struct LedgerFile: ~Copyable {
         self.deleteLongRowStatement = deleteRow
         self.compaction = compaction
         self.connection = connection
-        checkpointSchedule = CheckpointSchedule(every: Stagger(node: owner.node).shorten(environment.limits.ledgerCheckpointFrames))
-        walLimit = WALLimit(framesMax: environment.limits.ledgerWALFramesMax, environment)
+        checkpointSchedule = CheckpointSchedule(
+            every: MaintenanceStagger(node: owner.node).staggeredThreshold(environment.limits.ledgerFramesPerCheckpoint))
+        walLimit = WALLimit(framesMaxOnLowSpace: environment.limits.ledgerWALFramesMax, environment)
         self.path = path
         self.identity = identity.replica
-        self.origin = identity.origin
+        self.restoreOrigin = identity.restoreOrigin
     }
 
     /// Stores the nodes' names for people who query the log with SQL, since a ballot identifies its node only by number.
@@ -89,23 +90,24 @@ struct LedgerFile: ~Copyable {
 
     private static func create(
         _ fresh: InitialState, for owner: ReplicaOwner, startNumber: UInt32, _ limits: StorageLimits, _ connection: borrowing Connection
-    ) throws(StorageError) -> (Identity, Acceptor) {
+    ) throws(StorageError) -> (LedgerIdentity, AcceptorRow) {
         invariant(fresh.incarnation != .unknown, "an incarnation is not 0")
         let replica = ReplicaIdentity(node: owner.node, incarnation: fresh.incarnation, boot: Boot(count: 1, number: startNumber))
-        let identity = Identity(owner: owner, replica: replica, origin: fresh.origin)
+        let identity = LedgerIdentity(owner: owner, replica: replica, restoreOrigin: fresh.restoreOrigin)
         try identity.insert(connection)
-        let acceptor = Acceptor(
-            chosenUpTo: fresh.origin.slot, compactedUpTo: fresh.origin.slot, compactedStamp: fresh.stamp, stage: fresh.stage,
+        let acceptor = AcceptorRow(
+            chosenUpTo: fresh.restoreOrigin.slot, compactedUpTo: fresh.restoreOrigin.slot, lastCompactedEntryStamp: fresh.lastRestoredStamp,
+            bootstrapStage: fresh.bootstrapStage,
             tableGeneration: fresh.tableGeneration)
-        try acceptor.write(with: try connection.prepare(Acceptor.write))
-        let segmentMap = SegmentMap(slots: limits.logSegmentSlots)
+        try acceptor.upsert(with: try connection.prepare(AcceptorRow.upsertSQL))
+        let segmentMap = LogSegmentMap(slots: limits.slotsPerLogSegment)
         try segmentMap.write(over: segmentMap, connection)
         return (identity, acceptor)
     }
 
     /// Checkpoints and truncates the write-ahead log. This removes the partly written frames that a crash has left at its end, so that they
     /// never mix with new frames.
-    private static func discardTornTail(_ connection: borrowing Connection) throws(StorageError) {
+    private static func discardTornWALTail(_ connection: borrowing Connection) throws(StorageError) {
         let checkpoint = try connection.checkpoint(.truncate)
         guard checkpoint.isComplete else { throw .locked(connection.path) }
     }
@@ -114,7 +116,7 @@ struct LedgerFile: ~Copyable {
     /// needed. Returns nil on success. If the write is blocked, it returns the cause, and nothing was written.
     mutating func commit(_ write: LedgerWrite) throws(StorageError) -> StallCause? {
         try attemptWrite { (file) throws(StorageError) in
-            let step = try file.dueCompactionStep(atLeast: file.compaction.stepSlots.lowerBound, alongside: write.entries)
+            let step = try file.dueCompactionStep(atLeast: file.compaction.slotsPerStep.lowerBound, alongside: write.entries)
             let transaction = try file.connection.begin()
             var next = file.acceptor.applying(write)
             if let step { next.compact(step) }
@@ -122,30 +124,30 @@ struct LedgerFile: ~Copyable {
             segmentMap.compact(through: next.compactedUpTo)
             for slotted in write.entries where slotted.slot > next.compactedUpTo {
                 let place: Int64 = try segmentMap.allocateRowID(slotted.slot) { (places) throws(StorageError) in
-                    try file.deleteLongRows(at: places)
+                    try file.deleteLongRowsBeforeReuse(at: places)
                 }
-                try file.deleteLongRow(at: place, before: slotted.entry)
-                try LogRow.write(slotted, at: place, with: file.writeRowStatement)
+                try file.deleteOldRowIfMuchLonger(at: place, before: slotted.entry)
+                try LogRow.upsert(slotted, at: place, with: file.writeRowStatement)
             }
             if let membership = write.membership {
-                try Members.write(genesis: membership.genesis, file.connection)
-                if let reporter = membership.reporter { try StoredRollbackReporter.write(reporter, file.connection) }
+                try MembershipTables.write(genesis: membership.genesis, file.connection)
+                if let reporter = membership.reporter { try RollbackEvidenceTable.write(reporter, file.connection) }
             }
-            for memory in write.peers { try StoredPeers.write(memory, file.connection) }
-            let record = GroupRecord(configurations: write.configurations, settings: write.settings)
+            for memory in write.peers { try PeerBootTable.write(memory, file.connection) }
+            let record = ConfigurationHistory(configurations: write.configurations, settings: write.settings)
             try record.write(file.connection)
-            if write.membership != nil || record != GroupRecord() {
-                next.membersChecksum = try Members.checksum(file.connection) ?? next.membersChecksum
+            if write.membership != nil || record != ConfigurationHistory() {
+                next.membersChecksum = try MembershipTables.checksum(file.connection) ?? next.membersChecksum
             }
             if write.promise != nil, next == file.acceptor {
                 // Paxos writes an unchanged promise to test that the disk still works, so this commit must sync. Delete the row first,
                 // since SQLite skips the sync if a row is replaced by the same bytes.
                 try file.connection.execute("DELETE FROM acceptor")
-                try next.write(with: file.writeAcceptorStatement)
+                try next.upsert(with: file.writeAcceptorStatement)
             }
             let deletes = file.compaction.isLowOnSpace
             if deletes { try file.deleteCompactedRows(&segmentMap, next, alongside: write.entries) }
-            try file.writeStateAndCommit(transaction, next, segmentMap)
+            try file.writeMetadataAndCommit(transaction, next, segmentMap)
             if deletes { try file.compaction.refreshPageCounts(file.connection) }
         }
     }
@@ -154,39 +156,41 @@ struct LedgerFile: ~Copyable {
     /// cause that blocked it.
     mutating func attemptWrite(_ body: (inout LedgerFile) throws(StorageError) -> Void) throws(StorageError) -> StallCause? {
         do throws(StorageError) {
-            guard try walLimit.admitWrite(connection) else { return .reader([]) }
+            guard try walLimit.truncateWALIfTooLong(connection) else { return .longRunningReader([]) }
             try body(&self)
             return nil
         } catch {
             // An index that a person has added can make a write fail. Drop it and report a stall, so that the write is retried without the
             // index.
-            if error.kind == .damaged || error.kind == .other, (try? ManualSchemaAdditions.drop(connection)) == true { return .lock([]) }
+            if error.kind == .damaged || error.kind == .other, (try? ManualSchemaAdditions.drop(connection)) == true {
+                return .lockedByOtherProgram([])
+            }
             guard let stallCause = StallCause(error) else { throw error }
             return stallCause
         }
     }
 
     /// Changes the stored Paxos acceptor state in a synced transaction.
-    mutating func updateAcceptor(_ change: (inout Acceptor) -> Void) throws(StorageError) {
+    mutating func updateAcceptor(_ change: (inout AcceptorRow) -> Void) throws(StorageError) {
         let transaction = try connection.begin()
         var next = acceptor
         change(&next)
-        try writeStateAndCommit(transaction, next)
+        try writeMetadataAndCommit(transaction, next)
     }
 
     /// Durably records which table file, by its generation number, is the replica's current one. This precedes the creation of that file.
-    mutating func setTable(generation: UInt64) throws(StorageError) {
+    mutating func setCurrentTable(generation: UInt64) throws(StorageError) {
         try updateAcceptor { $0.tableGeneration = generation }
     }
 
     /// Writes the acceptor row and the segment map if they have changed, and commits `transaction`. If it throws, the file is unchanged.
-    mutating func writeStateAndCommit(
-        _ transaction: consuming Transaction, _ next: Acceptor, _ segmentMap: SegmentMap? = nil
+    mutating func writeMetadataAndCommit(
+        _ transaction: consuming Transaction, _ next: AcceptorRow, _ segmentMap: LogSegmentMap? = nil
     ) throws(StorageError) {
         invariant(next.promise >= acceptor.promise, "a promise never moves back")
         invariant(next.chosenUpTo >= acceptor.chosenUpTo, "what is chosen stays chosen")
         invariant(next.compactedUpTo >= acceptor.compactedUpTo, "what was given up does not come back")
-        if next != acceptor { try next.write(with: writeAcceptorStatement) }
+        if next != acceptor { try next.upsert(with: writeAcceptorStatement) }
         var nextMap = segmentMap ?? self.segmentMap
         nextMap.compact(through: next.compactedUpTo)
         if nextMap.segments != self.segmentMap.segments { try nextMap.write(over: self.segmentMap, connection) }
@@ -198,41 +202,41 @@ struct LedgerFile: ~Copyable {
     /// Truncates the write-ahead log to speed up the next startup, which reads and rewrites all of it before SQLite reads it again. With
     /// only a few frames it is left alone, since truncating would cost more than it saves.
     mutating func truncateWAL() throws(StorageError) {
-        guard connection.commitCount > commitCountAtTruncation, connection.framesInLog >= 16, try Database.truncateWAL(connection) else {
+        guard connection.commitCount > commitCountAtWALTruncation, connection.framesInLog >= 16, try Database.truncateWAL(connection) else {
             return
         }
-        commitCountAtTruncation = connection.commitCount
+        commitCountAtWALTruncation = connection.commitCount
     }
 
     /// Whether the write-ahead log is more than twice as long as checkpoints should keep it. That happens if a reader keeps SQLite from
     /// restarting it.
-    var hasLongWAL: Bool { connection.framesInLog > 2 * DatabaseKind.ledger.checkpointFrames }
+    var isWALOvergrown: Bool { connection.framesInLog > 2 * DatabaseKind.ledger.walFramesPerCheckpoint }
 
     /// On a full disk, a checkpoint is due at this many frames, since the write-ahead logs of all the node's ledgers have to fit into the
     /// space that deleting the reserve file has freed.
-    private static let framesMaxOnFullDisk = 128
+    private static let walFramesMaxOnFullDisk = 128
 
     /// Runs a checkpoint if one is due, or if `isWanted`. A full disk is no error here: nothing is lost, and a later call tries again.
     mutating func checkpointIfDue(isWanted: Bool = false) throws(StorageError) {
-        let isCrowded = !compaction.hasFreeSpace && connection.framesInLog >= Self.framesMaxOnFullDisk
+        let isCrowded = !compaction.diskHasFreeSpace && connection.framesInLog >= Self.walFramesMaxOnFullDisk
         do throws(StorageError) {
             let done = try isWanted || isCrowded ? checkpointSchedule.runNow(connection) : checkpointSchedule.runIfDue(connection)
             guard done != nil else { return }
             try compaction.refreshPageCounts(connection)
-            compaction.hasReleasedPages = false
+            compaction.hasVacuumedSinceCheckpoint = false
         } catch {
             if error.kind != .full { throw error }
         }
     }
 }
 
-extension Acceptor {
-    fileprivate func applying(_ write: LedgerWrite) -> Acceptor {
+extension AcceptorRow {
+    fileprivate func applying(_ write: LedgerWrite) -> AcceptorRow {
         var next = self
         next.promise = write.promise ?? promise
         // Take the maximum, since installing a snapshot may have raised the stored `chosenUpTo` above the one that Paxos sends.
         next.chosenUpTo = max(write.chosenUpTo ?? .none, chosenUpTo)
-        next.stage = write.membership?.stage ?? stage
+        next.bootstrapStage = write.membership?.stage ?? bootstrapStage
         return next
     }
 }

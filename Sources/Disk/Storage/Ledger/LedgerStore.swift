@@ -14,25 +14,25 @@ import Synchronization
 package final class LedgerStore: LedgerPort, Sendable {
     private enum Request {
         case commit(LedgerWrite)
-        case read(LedgerRead)
+        case read(LedgerReadRequest)
     }
 
     private struct State {
         /// A blocked write, and the requests queued after it. All are answered in order.
         var blockedRequests: Deque<Request> = []
-        var stallReports = StallReportSchedule()
-        var diskSpace: DiskSpace
+        var stallReportSchedule = StallReportSchedule()
+        var freeSpaceMonitor: FreeSpaceMonitor
         /// The replica's table. On a full disk the ledger tells it to flush, since log entries can be deleted only once the table holds
         /// them durably.
-        weak var table: (any LedgerDependent)?
+        weak var table: (any TableMaintenanceHooks)?
         /// Whether anything was committed since the last maintenance run.
         var hasCommittedSinceMaintenance = false
         /// The total duration of the commits since the last maintenance run.
         var commitTimeSinceMaintenance = TimeSpan.zero
-        var wantedExtraLogBytes = 0
+        var requestedLogLimitExtraBytes = 0
         var maintenanceRunCount = 0
         /// The id of the most recently scheduled maintenance timer. A timer with an older id counts as cancelled, and does nothing.
-        var scheduledRunNumber = 0
+        var latestMaintenanceTimerID = 0
         /// The time to the next maintenance run.
         var maintenanceDelay = LedgerStore.maintenanceInterval
     }
@@ -43,7 +43,7 @@ package final class LedgerStore: LedgerPort, Sendable {
     let fileSystem: any StorageFileSystem
     private let file: GuardedFile<LedgerFile>
     private let truncatesWALWhenIdle: Bool
-    private let replacementDetector: Mutex<FileReplacementDetector>
+    private let fileReplacementDetector: Mutex<FileReplacementDetector>
     private let state: Mutex<State>
     private let commitTimeHistogram = Mutex(DurationHistogram())
 
@@ -53,15 +53,15 @@ package final class LedgerStore: LedgerPort, Sendable {
     private static let maintenanceIntervalMax = TimeSpan.milliseconds(4000)
     /// The short delays between maintenance runs while compaction has a backlog. `idle` applies after several runs without a commit, or on
     /// a full disk after one such run. Otherwise `busy` applies.
-    private static let backlogIntervals = (busy: TimeSpan.milliseconds(20), idle: TimeSpan.milliseconds(1))
+    private static let maintenanceBacklogDelays = (busy: TimeSpan.milliseconds(20), idle: TimeSpan.milliseconds(1))
     /// While compaction has a backlog, the next maintenance run waits this many times as long as the commits since the last run took, up to
     /// `maintenanceInterval`. Backing off under load keeps maintenance from delaying commits, and from releasing free pages that a busy log
     /// soon needs again.
-    private static let backlogDelayFactor: Int64 = 8
+    private static let maintenanceBackoffFactor: Int64 = 8
     /// Once in this many maintenance runs, the ledger checks that its files were not deleted or replaced. If the disk is full, it then also
     /// tells the table to flush, so that the log can be compacted.
-    private static let runsBetweenFileChecks = 4
-    private static let retryInterval = TimeSpan.milliseconds(Int64(Database.busyTimeoutMilliseconds))
+    private static let maintenanceRunsPerFileCheck = 4
+    private static let blockedWriteRetryInterval = TimeSpan.milliseconds(Int64(Database.busyTimeoutMilliseconds))
 
     init(
         _ file: consuming sending LedgerFile, nodeDirectory: String, environment: StorageEnvironment, executor: any StorageExecutor,
@@ -71,18 +71,18 @@ package final class LedgerStore: LedgerPort, Sendable {
         self.executor = executor
         self.handlers = handlers
         fileSystem = environment.fileSystem
-        truncatesWALWhenIdle = environment.limits.idleScrubPassesMax != nil
-        replacementDetector = Mutex(FileReplacementDetector(path: file.path, environment.fileSystem))
-        state = Mutex(State(diskSpace: DiskSpace(directory: nodeDirectory, environment)))
+        truncatesWALWhenIdle = environment.limits.idleScrubsBeforeTableCloses != nil
+        fileReplacementDetector = Mutex(FileReplacementDetector(path: file.path, environment.fileSystem))
+        state = Mutex(State(freeSpaceMonitor: FreeSpaceMonitor(nodeDirectory: nodeDirectory, environment)))
         self.file = GuardedFile(file, onFailure: handlers.onFailure)
         scheduleMaintenance(Self.maintenanceInterval)
     }
 
-    func attach(_ table: some LedgerDependent) { state.withLock { $0.table = table } }
+    func attachTable(_ table: some TableMaintenanceHooks) { state.withLock { $0.table = table } }
 
     package func commit(_ write: LedgerWrite) { executor.enqueue { [self] in performOrQueue(.commit(write)) } }
 
-    package func read(_ request: LedgerRead) { executor.enqueue { [self] in performOrQueue(.read(request)) } }
+    package func read(_ request: LedgerReadRequest) { executor.enqueue { [self] in performOrQueue(.read(request)) } }
 
     package func compact(upTo: Slot, durableUpTo: Slot) {
         executor.enqueue { [self] in
@@ -90,7 +90,7 @@ package final class LedgerStore: LedgerPort, Sendable {
         }
     }
 
-    package func extendLog(byBytes count: Int) { state.withLock { $0.wantedExtraLogBytes = count } }
+    package func raiseLogSizeLimit(byBytes count: Int) { state.withLock { $0.requestedLogLimitExtraBytes = count } }
 
     /// Runs `body` on the ledger's executor, then calls `then` there. If the file is closed or has failed, neither runs.
     func perform<Result: Sendable>(
@@ -108,10 +108,10 @@ package final class LedgerStore: LedgerPort, Sendable {
     }
 
     /// How long the commits have taken, nearly all of it for their syncs. May be called on any thread, and does not wait for a commit.
-    package var commitTimes: DurationHistogram { commitTimeHistogram.withLock { $0 } }
+    package var commitDurations: DurationHistogram { commitTimeHistogram.withLock { $0 } }
 
     /// The latest report about the blocked write, or nil if no write is blocked.
-    package var stall: StorageStall? { state.withLock { $0.stallReports.lastReport } }
+    package var currentWriteStall: StorageStall? { state.withLock { $0.stallReportSchedule.lastReport } }
 
     /// Closes the file after all requests that were enqueued before. A write that is still blocked is dropped without an answer.
     package func close() {
@@ -123,7 +123,7 @@ package final class LedgerStore: LedgerPort, Sendable {
     }
 
     private func performOrQueue(_ request: Request) {
-        executor.assertOwnedByCaller()
+        executor.assertCallerIsOnExecutor()
         let mustWait = state.withLock { state in
             if !state.blockedRequests.isEmpty { state.blockedRequests.append(request) }
             return !state.blockedRequests.isEmpty
@@ -131,20 +131,20 @@ package final class LedgerStore: LedgerPort, Sendable {
         if !mustWait, !tryPerform(request) {
             state.withLock { state in
                 state.blockedRequests.append(request)
-                state.stallReports = StallReportSchedule()
+                state.stallReportSchedule = StallReportSchedule()
             }
-            tryAgainLater()
+            retryBlockedRequestsLater()
         }
     }
 
-    private func tryAgainLater() {
-        executor.enqueue(after: Self.retryInterval) { [weak self] in
+    private func retryBlockedRequestsLater() {
+        executor.enqueue(after: Self.blockedWriteRetryInterval) { [weak self] in
             guard let self, !file.isClosing else { return }
             while let request = state.withLock({ $0.blockedRequests.first }) {
-                guard tryPerform(request) else { return tryAgainLater() }
+                guard tryPerform(request) else { return retryBlockedRequestsLater() }
                 state.withLock { state in
                     state.blockedRequests.removeFirst()
-                    state.stallReports = StallReportSchedule()
+                    state.stallReportSchedule = StallReportSchedule()
                 }
             }
         }
@@ -152,14 +152,14 @@ package final class LedgerStore: LedgerPort, Sendable {
 
     /// Performs a request and reports its result. Returns false if a lock, a reader or a full disk blocks it, so that it has to be retried.
     private func tryPerform(_ request: Request) -> Bool {
-        executor.assertOwnedByCaller()
+        executor.assertCallerIsOnExecutor()
         switch request {
         case .commit(let write): return tryCommit(write)
         case .read(let request):
-            let served = file.perform { (file) throws(StorageError) in try file.serveRead(request) }
+            let served = file.perform { (file) throws(StorageError) in try file.readEntriesForPeer(request) }
             if let served {
-                if let notice = served.notice { handlers.onNotice(notice) }
-                handlers.onCompletion(.ledgerEntries(request, served.rows))
+                if let notice = served.notice { handlers.onOperatorNotice(notice) }
+                handlers.onCompletion(.ledgerEntriesRead(request, served.rows))
             }
             return true
         }
@@ -167,7 +167,7 @@ package final class LedgerStore: LedgerPort, Sendable {
 
     private func tryCommit(_ write: LedgerWrite) -> Bool {
         var result: StallCause??
-        let time: TimeSpan = executor.measure { result = file.perform { (file) throws(StorageError) in try file.commit(write) } }
+        let time: TimeSpan = executor.measureDuration { result = file.perform { (file) throws(StorageError) in try file.commit(write) } }
         guard let stallCause = result else { return true }
         if stallCause == nil { commitTimeHistogram.withLock { $0.add(nanoseconds: time.nanoseconds) } }
         if let stallCause {
@@ -185,24 +185,24 @@ package final class LedgerStore: LedgerPort, Sendable {
     }
 
     private func reportStall(_ stallCause: StallCause) {
-        if stallCause == .diskFull { state.withLock { $0.diskSpace }.snapshotSpace.deleteIdleSnapshots() }
+        if stallCause == .diskFull { state.withLock { $0.freeSpaceMonitor }.snapshotSpaceAllocator.deleteSnapshotsNotInTransfer() }
         let (milliseconds, hasFreeSpace) = state.withLock { state in
-            (state.stallReports.recordFailedAttempt(), stallCause == .diskFull ? state.diskSpace.recordDiskFull() : nil)
+            (state.stallReportSchedule.recordFailedAttempt(), stallCause == .diskFull ? state.freeSpaceMonitor.recordDiskFull() : nil)
         }
         if let hasFreeSpace { reportSpaceChange(hasFreeSpace: hasFreeSpace) }
         guard let milliseconds else { return }
         let named = stallCause.withLockHolders { fileSystem.lockHolders(of: path) }
         let stall = StorageStall(path: path, waitedMilliseconds: milliseconds, stallCause: named)
-        state.withLock { $0.stallReports.lastReport = stall }
+        state.withLock { $0.stallReportSchedule.lastReport = stall }
         handlers.onStall(stall)
     }
 
     private func reportSpaceChange(hasFreeSpace: Bool) {
         handlers.onCompletion(.freeSpaceChanged(hasFreeSpace: hasFreeSpace))
-        _ = file.perform { (file) throws(StorageError) in file.compaction.hasFreeSpace = hasFreeSpace }
+        _ = file.perform { (file) throws(StorageError) in file.compaction.diskHasFreeSpace = hasFreeSpace }
         let change = hasFreeSpace ? "has room again" : "has less room than its reserve: until there is more, only deletes are accepted"
-        handlers.onNotice("the disk of \(path) \(change)")
-        if !hasFreeSpace { state.withLock { $0.table }?.makeDurable() }
+        handlers.onOperatorNotice("the disk of \(path) \(change)")
+        if !hasFreeSpace { state.withLock { $0.table }?.flushAndCheckpoint() }
     }
 
     private func recordCommit(taking time: TimeSpan) {
@@ -213,7 +213,7 @@ package final class LedgerStore: LedgerPort, Sendable {
             state.maintenanceDelay = Self.maintenanceInterval
             // The ledger has been idle and has checked its files only rarely. Make the next maintenance run check that they were not
             // deleted meanwhile.
-            state.maintenanceRunCount = Self.runsBetweenFileChecks - 1
+            state.maintenanceRunCount = Self.maintenanceRunsPerFileCheck - 1
             return true
         }
         if wasLong { scheduleMaintenance(Self.maintenanceInterval) }
@@ -222,11 +222,11 @@ package final class LedgerStore: LedgerPort, Sendable {
     /// Schedules the next maintenance run, and cancels the one that was scheduled before.
     private func scheduleMaintenance(_ delay: TimeSpan) {
         let number = state.withLock { state in
-            state.scheduledRunNumber += 1
-            return state.scheduledRunNumber
+            state.latestMaintenanceTimerID += 1
+            return state.latestMaintenanceTimerID
         }
         executor.enqueue(after: delay) { [weak self] in
-            guard let self, state.withLock({ $0.scheduledRunNumber }) == number else { return }
+            guard let self, state.withLock({ $0.latestMaintenanceTimerID }) == number else { return }
             runMaintenance()
         }
     }
@@ -234,33 +234,36 @@ package final class LedgerStore: LedgerPort, Sendable {
     /// Checks the free disk space and that the ledger's files still exist, does one small step of log compaction, and schedules the next
     /// run. It runs even while a write is blocked.
     private func runMaintenance() {
-        executor.assertOwnedByCaller()
-        let free: UInt64? = state.withLock { $0.diskSpace }.measureFreeBytes()
+        executor.assertCallerIsOnExecutor()
+        let free: UInt64? = state.withLock { $0.freeSpaceMonitor }.measureFreeBytes()
         let (isIdle, isLongIdle, checksFiles, hasFreeSpace, crowded) = state.withLock { state in
             defer { state.hasCommittedSinceMaintenance = false }
             state.maintenanceRunCount += 1
             let checksFiles =
-                state.maintenanceRunCount.isMultiple(of: Self.runsBetweenFileChecks) || state.maintenanceDelay > Self.maintenanceInterval
-            let hasFreeSpace = state.diskSpace.update(free: free)
+                state.maintenanceRunCount.isMultiple(of: Self.maintenanceRunsPerFileCheck)
+                || state.maintenanceDelay > Self.maintenanceInterval
+            let hasFreeSpace = state.freeSpaceMonitor.recordFreeBytes(free: free)
             let isLongIdle = !state.hasCommittedSinceMaintenance && state.maintenanceDelay == Self.maintenanceIntervalMax
-            let isLonger = !state.hasCommittedSinceMaintenance && state.diskSpace.hasFreeSpace
+            let isLonger = !state.hasCommittedSinceMaintenance && state.freeSpaceMonitor.hasFreeSpace
             state.maintenanceDelay =
                 isLonger ? min(state.maintenanceDelay + state.maintenanceDelay, Self.maintenanceIntervalMax) : Self.maintenanceInterval
             return (
                 !state.hasCommittedSinceMaintenance, isLongIdle, checksFiles, hasFreeSpace,
-                checksFiles && !state.diskSpace.hasFreeSpace ? state.table : nil
+                checksFiles && !state.freeSpaceMonitor.hasFreeSpace ? state.table : nil
             )
         }
         if let hasFreeSpace { reportSpaceChange(hasFreeSpace: hasFreeSpace) }
-        crowded?.makeDurable()
+        crowded?.flushAndCheckpoint()
         // Tell the table to look for the marker file with which `decree verify` reports damage. The ledger's timer does this, since an idle
         // table's own timers may sleep for minutes.
-        if checksFiles { state.withLock { $0.table }?.checkIfMarkedSuspect() }
-        let extraBytes: Int = state.withLock { $0.diskSpace.hasFreeSpace ? min($0.wantedExtraLogBytes, Int(clamping: (free ?? 0) / 4)) : 0 }
+        if checksFiles { state.withLock { $0.table }?.verifyIfMarkedAsDamaged() }
+        let extraBytes: Int = state.withLock {
+            $0.freeSpaceMonitor.hasFreeSpace ? min($0.requestedLogLimitExtraBytes, Int(clamping: (free ?? 0) / 4)) : 0
+        }
         let hasMore = file.perform { (file) throws(StorageError) in
-            file.compaction.extraLogBytes = extraBytes
+            file.compaction.bytesAllowedAboveLogLimit = extraBytes
             if checksFiles {
-                try replacementDetector.withLock { (watch) throws(StorageError) in try watch.checkNotReplaced(file.connection) }
+                try fileReplacementDetector.withLock { (watch) throws(StorageError) in try watch.checkNotReplaced(file.connection) }
             }
             var hasMore = false
             // If a lock, a reader or a full disk blocks this step, the next run retries it.
@@ -269,8 +272,9 @@ package final class LedgerStore: LedgerPort, Sendable {
             }
             // Force a checkpoint when freed pages should go back to the file system, since only a checkpoint shrinks the file.
             try file.checkpointIfDue(
-                isWanted: isIdle && !file.compaction.hasFreeSpace || isLongIdle && !hasMore && file.compaction.hasReleasedPages)
-            if truncatesWALWhenIdle && isLongIdle && !hasMore || isIdle && file.hasLongWAL { try file.truncateWAL() }
+                isWanted: isIdle && !file.compaction.diskHasFreeSpace
+                    || isLongIdle && !hasMore && file.compaction.hasVacuumedSinceCheckpoint)
+            if truncatesWALWhenIdle && isLongIdle && !hasMore || isIdle && file.isWALOvergrown { try file.truncateWAL() }
             // Drop any index that a person has added to the ledger. It has to happen here because the ledger stays open, unlike a table,
             // which drops such indexes when it reopens after another program's commit.
             if checksFiles, !isIdle { try ManualSchemaAdditions.drop(file.connection) }
@@ -279,9 +283,10 @@ package final class LedgerStore: LedgerPort, Sendable {
         }
         let backlogInterval = state.withLock { state in
             let commitTime = exchange(&state.commitTimeSinceMaintenance, with: .zero)
-            if isLongIdle || isIdle && !state.diskSpace.hasFreeSpace { return Self.backlogIntervals.idle }
-            let yielded = state.diskSpace.hasFreeSpace ? min(commitTime * Self.backlogDelayFactor, Self.maintenanceInterval) : .zero
-            return max(Self.backlogIntervals.busy, yielded)
+            if isLongIdle || isIdle && !state.freeSpaceMonitor.hasFreeSpace { return Self.maintenanceBacklogDelays.idle }
+            let yielded =
+                state.freeSpaceMonitor.hasFreeSpace ? min(commitTime * Self.maintenanceBackoffFactor, Self.maintenanceInterval) : .zero
+            return max(Self.maintenanceBacklogDelays.busy, yielded)
         }
         if let hasMore { scheduleMaintenance(hasMore ? backlogInterval : state.withLock { $0.maintenanceDelay }) }
     }

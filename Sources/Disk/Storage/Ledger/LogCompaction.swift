@@ -4,49 +4,49 @@ import DecreeSQLite
 
 /// Decides how far the Paxos log may be compacted, and tracks the size of the ledger file that holds it.
 struct LogCompaction {
-    let stepSlots: ClosedRange<Int>
+    let slotsPerStep: ClosedRange<Int>
     /// The newest slot whose row was found damaged.
-    var damagedUpTo = Slot.none
+    var newestDamagedSlot = Slot.none
     /// Whether the disk has free space. On a full disk, compacted rows are deleted immediately, and free pages are vacuumed as soon as the
     /// ledger is idle.
-    var hasFreeSpace = true
+    var diskHasFreeSpace = true
     /// The last slot that the table holds durably. The log must keep the rows after it.
-    private(set) var durableUpTo = Slot.none
-    private var requestedUpTo = Slot.none
-    private let bytesMax: Int
+    private(set) var tableDurableUpTo = Slot.none
+    private var compactionRequestedUpTo = Slot.none
+    private let logBytesMax: Int
     /// The bytes by which the log may exceed `logBytesMax`, so that it can keep the entries that a lagging peer still needs.
-    var extraLogBytes = 0
+    var bytesAllowedAboveLogLimit = 0
     private var pageCount = 0
     private var freePageCount = 0
 
     /// The row ids that new entries are currently overwriting, and the size of the longest old row among them. It is set only if the old
     /// rows average at least a quarter of a page. `deleteOldRowIfMuchLonger` then deletes them one by one.
-    var longRowSegment: (places: Range<Int64>, rowBytesMax: Int)?
+    var reusedSegmentWithLongRows: (places: Range<Int64>, rowBytesMax: Int)?
 
     /// Whether an incremental vacuum has run since the last checkpoint. The file shrinks only at the next checkpoint.
-    var hasReleasedPages = false
+    var hasVacuumedSinceCheckpoint = false
 
     /// The ledger is not vacuumed while it has at most this many free pages, however small it is.
-    private static let freePagesKept = 1024
+    private static let freePagesKeptByVacuum = 1024
     /// The most free pages that one incremental vacuum returns to the file system.
-    static let pagesPerReleaseMax = 128
+    static let pagesPerVacuumMax = 128
     /// The time limit of one incremental vacuum. SQLite searches its whole free list for each page that it releases, and commits wait
     /// meanwhile.
-    static let releaseTimeMax = TimeSpan.milliseconds(1)
-    static let smallStepBytes = 1 << 20
+    static let vacuumDurationMax = TimeSpan.milliseconds(1)
+    static let payloadBytesPerStepMax = 1 << 20
     /// The payload sizes of the old rows that `deleteLongRowsBeforeReuse` deletes. Shorter rows waste little space, and deleting longer
     /// ones would delay the commit.
-    static let longRowBytes: ClosedRange<Int64> = 256...(16 << 10)
+    static let longRowPayloadByteRange: ClosedRange<Int64> = 256...(16 << 10)
 
     init(_ connection: borrowing Connection, _ limits: StorageLimits) throws(StorageError) {
-        stepSlots = limits.compactionStepSlots
-        bytesMax = limits.logBytesMax
+        slotsPerStep = limits.slotsPerCompactionStep
+        logBytesMax = limits.logBytesMax
         try refreshPageCounts(connection)
     }
 
     mutating func requestCompaction(upTo slot: Slot, durableUpTo: Slot) {
-        requestedUpTo = max(requestedUpTo, slot)
-        self.durableUpTo = max(self.durableUpTo, durableUpTo)
+        compactionRequestedUpTo = max(compactionRequestedUpTo, slot)
+        self.tableDurableUpTo = max(self.tableDurableUpTo, durableUpTo)
     }
 
     mutating func refreshPageCounts(_ connection: borrowing Connection) throws(StorageError) {
@@ -56,37 +56,37 @@ struct LogCompaction {
 
     /// Whether the log exceeds its size limit. Its size is measured as the ledger's used pages, since nothing else in that file grows. This
     /// includes compacted rows that have not been overwritten yet.
-    var isTooLarge: Bool { (pageCount - freePageCount) * DatabaseKind.pageBytes - extraLogBytes > bytesMax }
+    var isLogTooLarge: Bool { (pageCount - freePageCount) * DatabaseKind.pageBytes - bytesAllowedAboveLogLimit > logBytesMax }
 
     /// Whether the log is too large or the disk is full. If so, compacted rows are deleted. If not, they stay until new rows overwrite
     /// them.
-    var isLowOnSpace: Bool { isTooLarge || !hasFreeSpace }
+    var isLowOnSpace: Bool { isLogTooLarge || !diskHasFreeSpace }
 
     var hasFreePages: Bool { freePageCount > 0 }
 
     /// Whether the ledger has so many free pages that a vacuum should return some to the file system. Fewer are left for new rows to reuse.
-    var hasManyFreePages: Bool { freePageCount > max(Self.freePagesKept, pageCount / 4) }
+    var hasEnoughFreePagesToVacuum: Bool { freePageCount > max(Self.freePagesKeptByVacuum, pageCount / 4) }
 
     /// Returns the slot up to which the log may be compacted, normally the one that the replica has requested. If the log is too large and
     /// has no compacted rows left to delete (`hasDead`), it is the last chosen slot that the table holds durably.
-    func targetSlot(chosenUpTo: Slot, hasDead: Bool) -> Slot {
-        let durable = min(durableUpTo, chosenUpTo)
-        return isTooLarge && !hasDead ? durable : min(max(requestedUpTo, damagedUpTo), durable)
+    func lastCompactableSlot(chosenUpTo: Slot, hasDead: Bool) -> Slot {
+        let durable = min(tableDurableUpTo, chosenUpTo)
+        return isLogTooLarge && !hasDead ? durable : min(max(compactionRequestedUpTo, newestDamagedSlot), durable)
     }
 }
 
 /// One step of log compaction: the slots that a single transaction removes from the beginning of the log.
 struct CompactionStep {
-    let through: Slot
+    let lastSlot: Slot
     /// The leader's timestamp in the entry at `lastSlot`.
-    let stamp: Stamp
+    let lastSlotStamp: Stamp
 }
 
-extension Acceptor {
+extension AcceptorRow {
     mutating func compact(_ step: CompactionStep) {
-        guard step.through > compactedUpTo else { return }
-        compactedUpTo = step.through
-        compactedStamp = max(step.stamp, compactedStamp)
+        guard step.lastSlot > compactedUpTo else { return }
+        compactedUpTo = step.lastSlot
+        lastCompactedEntryStamp = max(step.lastSlotStamp, lastCompactedEntryStamp)
     }
 }
 
@@ -96,19 +96,19 @@ extension LedgerFile {
     /// Returns the next step of log compaction, or nil if fewer than `atLeast` slots can be compacted. When space is low, one slot is
     /// enough.
     borrowing func dueCompactionStep(atLeast: Int, alongside entries: [SlottedEntry] = []) throws(StorageError) -> CompactionStep? {
-        let end = compaction.targetSlot(
+        let end = compaction.lastCompactableSlot(
             chosenUpTo: acceptor.chosenUpTo, hasDead: segmentMap.hasCompactedRows(compactedUpTo: acceptor.compactedUpTo))
         guard end > acceptor.compactedUpTo,
             acceptor.compactedUpTo.distance(to: end) >= (compaction.isLowOnSpace ? 1 : atLeast)
         else { return nil }
         // An oversized log loses even entries that peers may still need. Keep such a step small, so that it drops no more than necessary.
-        return try makeCompactionStep(through: compaction.isTooLarge ? min(end, lastSlotOfSmallStep(alongside: entries)) : end)
+        return try makeCompactionStep(through: compaction.isLogTooLarge ? min(end, lastSlotWithinCompactionLimit(alongside: entries)) : end)
     }
 
     borrowing func makeCompactionStep(through slot: Slot) throws(StorageError) -> CompactionStep {
         // The row at `slot` may be damaged, so also read the timestamp of the row before it, which is a close substitute.
         let stamps = [try storedStamp(of: slot), try storedStamp(of: Slot(slot.rawValue - 1))].compactMap { $0 }
-        return CompactionStep(through: slot, stamp: stamps.max() ?? .zero)
+        return CompactionStep(lastSlot: slot, lastSlotStamp: stamps.max() ?? .zero)
     }
 
     /// Returns the leader's timestamp in the slot's row, or nil if the slot has no intact row.
@@ -122,20 +122,22 @@ extension LedgerFile {
 
     /// Returns the last slot of a compaction step that is small enough not to delay the commit that it is part of. The limit grows with the
     /// `entries` that this commit writes.
-    private borrowing func lastSlotOfSmallStep(alongside entries: [SlottedEntry]) throws(StorageError) -> Slot {
+    private borrowing func lastSlotWithinCompactionLimit(alongside entries: [SlottedEntry]) throws(StorageError) -> Slot {
         let first = acceptor.compactedUpTo.next
         guard let segment = segmentMap.segments(from: first).first else { return first }
         let start = max(first, segmentMap.firstSlot(of: segment))
-        let last = try lastRowIDOfSmallStep(
+        let last = try lastRowIDWithinCompactionLimit(
             segmentMap.rowID(of: start, in: segment)..<segmentMap.rowIDs(of: segment).upperBound, alongside: entries)
         return start.advanced(by: Int(last - segmentMap.rowID(of: start, in: segment)))
     }
 
     /// Returns the last row id in `range` that one compaction step can cover, counting rows and bytes from the start of `range`. The limits
     /// grow with the `entries` that the same commit writes.
-    private borrowing func lastRowIDOfSmallStep(_ range: Range<Int64>, alongside entries: [SlottedEntry]) throws(StorageError) -> Int64 {
-        let countMax = max(compaction.stepSlots.upperBound, 2 * entries.count)
-        let bytesMax = LogCompaction.smallStepBytes + 2 * entries.reduce(0) { $0 + $1.entry.byteCount }
+    private borrowing func lastRowIDWithinCompactionLimit(_ range: Range<Int64>, alongside entries: [SlottedEntry]) throws(StorageError)
+        -> Int64
+    {
+        let countMax = max(compaction.slotsPerStep.upperBound, 2 * entries.count)
+        let bytesMax = LogCompaction.payloadBytesPerStepMax + 2 * entries.reduce(0) { $0 + $1.entry.byteCount }
         let rows = try connection.prepare("SELECT place, length(payload) FROM log_rows WHERE place >= ?1 AND place < ?2 ORDER BY place")
         try rows.bind(range.lowerBound, at: 1)
         try rows.bind(range.upperBound, at: 2)
@@ -152,13 +154,13 @@ extension LedgerFile {
     /// Deletes some compacted rows, few enough not to delay a commit. Before it commits, the caller must write `next` and `segmentMap`,
     /// which record that these rows are compacted.
     borrowing func deleteCompactedRows(
-        _ segmentMap: inout SegmentMap, _ next: Acceptor, alongside entries: [SlottedEntry] = []
+        _ segmentMap: inout LogSegmentMap, _ next: AcceptorRow, alongside entries: [SlottedEntry] = []
     ) throws(StorageError) {
         invariant(connection.isInTransaction, "rows are deleted in the transaction that records their compaction")
         guard let dead = segmentMap.nextRowIDsToDelete(compactedUpTo: next.compactedUpTo) else { return }
-        let last = try lastRowIDOfSmallStep(dead, alongside: entries)
+        let last = try lastRowIDWithinCompactionLimit(dead, alongside: entries)
         try connection.execute("DELETE FROM log_rows WHERE place BETWEEN \(dead.lowerBound) AND \(last)")
-        if last + 1 == dead.upperBound { segmentMap.recordDeletion(dead, compactedUpTo: next.compactedUpTo) }
+        if last + 1 == dead.upperBound { segmentMap.recordRowsDeleted(dead, compactedUpTo: next.compactedUpTo) }
     }
 
     /// Before new entries overwrite the row ids in `places`, deletes the old rows there that are much longer than average. An example is an
@@ -166,21 +168,23 @@ extension LedgerFile {
     ///
     /// This keeps the file from growing. A long row makes SQLite split a page, and SQLite merges pages again after a delete, but not when a
     /// short row replaces the long one. Each reuse would add more such splits at other row ids.
-    mutating func deleteLongRows(at places: Range<Int64>) throws(StorageError) {
+    mutating func deleteLongRowsBeforeReuse(at places: Range<Int64>) throws(StorageError) {
         let rows: String = "FROM log_rows WHERE place >= \(places.lowerBound) AND place < \(places.upperBound)"
         let sizes = try connection.rows("SELECT avg(length(payload)), max(length(payload)) \(rows)") { ($0.integer(0), $0.integer(1)) }
         guard let (average, longest) = sizes.first else { return }
-        compaction.longRowSegment = average >= DatabaseKind.pageBytes / 4 ? (places, Int(longest)) : nil
-        let least: Int64 = max(2 * average, LogCompaction.longRowBytes.lowerBound)
+        compaction.reusedSegmentWithLongRows = average >= DatabaseKind.pageBytes / 4 ? (places, Int(longest)) : nil
+        let least: Int64 = max(2 * average, LogCompaction.longRowPayloadByteRange.lowerBound)
         guard longest >= least else { return }
-        try connection.execute("DELETE \(rows) AND length(payload) BETWEEN \(least) AND \(LogCompaction.longRowBytes.upperBound)")
+        try connection.execute(
+            "DELETE \(rows) AND length(payload) BETWEEN \(least) AND \(LogCompaction.longRowPayloadByteRange.upperBound)")
     }
 
     /// Deletes the old row at `place` if `entry`, which is about to replace it, is at most half as long. Otherwise the short row would
     /// occupy a nearly empty page. This handles segments in which most old rows are long, as after pipelined writes: deleting all of those
     /// together would delay a commit.
-    borrowing func deleteLongRow(at place: Int64, before entry: Entry) throws(StorageError) {
-        guard let sparse = compaction.longRowSegment, sparse.places.contains(place), 2 * entry.byteCount <= sparse.rowBytesMax else {
+    borrowing func deleteOldRowIfMuchLonger(at place: Int64, before entry: Entry) throws(StorageError) {
+        guard let sparse = compaction.reusedSegmentWithLongRows, sparse.places.contains(place), 2 * entry.byteCount <= sparse.rowBytesMax
+        else {
             return
         }
         try deleteLongRowStatement.run(with: place, Int64(2 * entry.byteCount))
@@ -193,7 +197,7 @@ extension LedgerFile {
         try compaction.refreshPageCounts(connection)
         // Compact even a single slot here. Commits compact only many slots at a time, but a few slots can hold a lot of data.
         let step = isIdle || !compaction.isLowOnSpace ? try dueCompactionStep(atLeast: 1) : nil
-        let isWanted = compaction.isLowOnSpace ? isIdle : segmentMap.hasTooManyStalePositions(isLongIdle: isLongIdle)
+        let isWanted = compaction.isLowOnSpace ? isIdle : segmentMap.hasTooManyBlocksWithOldRows(isLongIdle: isLongIdle)
         let deletes = isWanted && segmentMap.hasCompactedRows(compactedUpTo: acceptor.compactedUpTo)
         if step != nil || deletes {
             let transaction = try connection.begin()
@@ -202,22 +206,24 @@ extension LedgerFile {
             var segmentMap = segmentMap
             segmentMap.compact(through: next.compactedUpTo)
             if deletes { try deleteCompactedRows(&segmentMap, next) }
-            try writeStateAndCommit(transaction, next, segmentMap)
+            try writeMetadataAndCommit(transaction, next, segmentMap)
             return true
         }
-        guard compaction.hasManyFreePages || isIdle && !compaction.hasFreeSpace && compaction.hasFreePages else { return false }
-        try releaseFreePages(on: executor)
-        compaction.hasReleasedPages = true
+        guard compaction.hasEnoughFreePagesToVacuum || isIdle && !compaction.diskHasFreeSpace && compaction.hasFreePages else {
+            return false
+        }
+        try vacuumFreePages(on: executor)
+        compaction.hasVacuumedSinceCheckpoint = true
         return true
     }
 
-    private borrowing func releaseFreePages(on executor: any StorageExecutor) throws(StorageError) {
+    private borrowing func vacuumFreePages(on executor: any StorageExecutor) throws(StorageError) {
         let pagesPerStep = 4
         let transaction = try connection.begin()
         var spent = TimeSpan.zero
-        for _ in 0..<LogCompaction.pagesPerReleaseMax / pagesPerStep where spent < LogCompaction.releaseTimeMax {
+        for _ in 0..<LogCompaction.pagesPerVacuumMax / pagesPerStep where spent < LogCompaction.vacuumDurationMax {
             var result = Result<Void, StorageError>.success(())
-            let time = executor.measure {
+            let time = executor.measureDuration {
                 result = Result { () throws(StorageError) in try connection.execute("PRAGMA incremental_vacuum(\(pagesPerStep))") }
             }
             try result.get()

@@ -8,13 +8,13 @@ package import DecreeShardState
 /// above then has to replace the table.
 package struct OpenReplica: Sendable {
     /// The state that the Paxos core starts from. Its `entries` are the log's entries above its `chosenUpTo`.
-    package let state: LedgerState
+    package let ledgerState: LedgerState
     /// The slot that the table will reach once it has applied the last chosen entries, which startup leaves to the background.
-    package let appliedUpTo: Slot
+    package let slotAfterBackgroundReplay: Slot
     /// The last slot that the table had applied when it was opened. It reports later when it has reached `slotAfterBackgroundReplay`.
-    package let rolledUpTo: Slot
+    package let appliedUpToAtOpen: Slot
     /// The shard's record of key ranges that move in splits and merges, as of slot `appliedUpToAtOpen`.
-    package let transfers: KeyTransfers
+    package let keyTransfers: KeyTransfers
     package let ledger: LedgerStore
     package let table: TableStore
     package let snapshots: SnapshotStore

@@ -10,11 +10,11 @@ extension ReplicaDirectory {
     ///
     /// The rewrite is needed if an earlier process exited after a failed `fsync`. The kernel's page cache then holds the whole log with its
     /// pages marked clean, so another `fsync` would not write what the disk lacks. Rewriting the log makes the pages dirty again.
-    static func rewriteWAL(ofLedger ledgerPath: String, _ fileSystem: any StorageFileSystem) throws(StorageError) -> Bool {
+    static func rewriteWALInPlace(ofLedger ledgerPath: String, _ fileSystem: any StorageFileSystem) throws(StorageError) -> Bool {
         let logPath = ledgerPath + "-wal"
         var log = WriteAheadLog()
-        if try fileSystem.rewriteInPlace(logPath, { log.parse($0) }) { try fileSystem.sync(logPath) }
-        try requireSyncedCommits(log, ofLedger: ledgerPath, fileSystem)
+        if try fileSystem.readAndRewriteUnchanged(logPath, { log.parse($0) }) { try fileSystem.sync(logPath) }
+        try checkNoSyncedCommitIsLost(log, ofLedger: ledgerPath, fileSystem)
         try invalidateWALIndex(of: ledgerPath, fileSystem)
         return log.hasTornTail
     }
@@ -29,10 +29,11 @@ extension ReplicaDirectory {
     }
 
     /// Throws if SQLite would open the ledger without some of its synced commits.
-    static func requireSyncedCommits(_ log: WriteAheadLog, ofLedger path: String, _ fileSystem: any StorageFileSystem) throws(StorageError)
+    static func checkNoSyncedCommitIsLost(_ log: WriteAheadLog, ofLedger path: String, _ fileSystem: any StorageFileSystem)
+        throws(StorageError)
     {
         let advice = StorageError.mustNotVote(path)
-        if let frame = log.firstBadFrame, log.losesSyncedCommits {
+        if let frame = log.firstBadFrame, log.hasDamagedSyncedCommit {
             throw StorageError(
                 .damaged, "\(path)-wal is damaged at frame \(frame): synced commits stand behind it that SQLite would drop; \(advice)")
         }
@@ -54,13 +55,13 @@ extension ReplicaDirectory {
     /// commits: after such a loss, the table's file may have pages that are newer than the last surviving commit.
     ///
     /// The sync runs in the background on `executor`. Nothing relies on it before a checkpoint, which syncs the log again.
-    static func rewriteWAL(
+    static func rewriteWALInPlace(
         ofTable path: String, _ fileSystem: any StorageFileSystem, executor: any StorageExecutor,
         failed: @escaping @Sendable (StorageError) -> Void
     ) throws(StorageError) -> WriteAheadLog {
         let logPath = path + "-wal"
         var log = WriteAheadLog()
-        guard try fileSystem.rewriteInPlace(logPath, { log.parse($0) }) else { return log }
+        guard try fileSystem.readAndRewriteUnchanged(logPath, { log.parse($0) }) else { return log }
         executor.enqueue {
             do throws(StorageError) {
                 do throws(StorageError) {

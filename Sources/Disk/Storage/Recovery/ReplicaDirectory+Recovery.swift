@@ -5,7 +5,7 @@ import DecreeShardState
 extension ReplicaDirectory {
     /// The interval, in slots, at which a replica hashes its table for comparison with its peers. It is this long because each hash has to
     /// read every session.
-    package static let slotsPerTableHash: UInt64 = 1024
+    package static let slotsBetweenTableHashes: UInt64 = 1024
 
     /// Opens the replica, or creates it if there is none, and increments its boot counter. It blocks the calling thread.
     ///
@@ -18,40 +18,42 @@ extension ReplicaDirectory {
         ledgerExecutor: any StorageExecutor, tableExecutor: any StorageExecutor, writerExecutor: any StorageExecutor,
         snapshotExecutor: any StorageExecutor, readerExecutor: (any StorageExecutor)? = nil, handlers: StorageHandlers,
         nodeNames: [NodeID: String] = [:],
-        environment: StorageEnvironment = .operatingSystem(), hashEvery: UInt64 = Self.slotsPerTableHash, random: () -> UInt64
+        environment: StorageEnvironment = .onRealFileSystem(), hashEvery: UInt64 = Self.slotsBetweenTableHashes, random: () -> UInt64
     ) throws(StorageError) -> OpenReplica {
-        DiskSpace(directory: nodeDirectory, environment).releaseReserveIfTooFullToOpen()
+        FreeSpaceMonitor(nodeDirectory: nodeDirectory, environment).releaseReserveIfTooFullToOpen()
         try environment.fileSystem.makeDirectory(path)
         let files = TableFiles(path, environment.fileSystem)
         // Check this before SQLite opens the ledger: it would create the missing file, and delete the write-ahead log that is left.
         guard try !Self.hasLostLedger(path, environment.fileSystem) else { throw .lostLedger(Self.ledgerPath(path)) }
-        let hasTornTail = try Self.rewriteWAL(ofLedger: Self.ledgerPath(path), environment.fileSystem)
+        let hasTornTail = try Self.rewriteWALInPlace(ofLedger: Self.ledgerPath(path), environment.fileSystem)
         let fresh = LedgerFile.InitialState(
-            incarnation: Incarnation(random: random(), isWitness: makesWitness), stage: replacesLostReplica ? .notMember : .bootstrapping,
+            incarnation: Incarnation(random: random(), isWitness: isNewReplicaWitness),
+            bootstrapStage: replacesLostReplica ? .notMember : .bootstrapping,
             tableGeneration: try files.nextGeneration(above: 0))
         var ledger = try LedgerFile(
-            path: Self.ledgerPath(path), environment: environment, owner: owner, fresh: try files.generations().isEmpty ? fresh : nil,
-            startNumber: Self.startNumber(random()), nodeNames: nodeNames, hasTornTail: hasTornTail)
+            path: Self.ledgerPath(path), environment: environment, owner: owner, fresh: try files.generationsOnDisk().isEmpty ? fresh : nil,
+            startNumber: Self.nonzeroBootNumber(random()), nodeNames: nodeNames, hasTornTail: hasTornTail)
         let folder = try SnapshotFolder(path: Self.snapshotsPath(path), environment.fileSystem)
-        let receiver = try SnapshotReceiver(folder: folder.path, environment.fileSystem)
+        let receiver = try SnapshotReceiver(folderPath: folder.path, environment.fileSystem)
         var recovery = TableRecovery(
-            directory: path, owner: owner, environment: environment, slotsPerTableHash: hashEvery, folder: folder,
+            replicaDirectory: path, owner: owner, environment: environment, slotsBetweenTableHashes: hashEvery, snapshotFolder: folder,
             writerExecutor: writerExecutor,
             handlers: handlers)
         let recovered = try recovery.recover(&ledger)
-        files.updateSymlink(to: ledger.acceptor.tableGeneration, noticed: handlers.onNotice)
+        files.pointTableSymlink(to: ledger.acceptor.tableGeneration, noticed: handlers.onOperatorNotice)
         // Delete the tables of other generations only if this replica is a member and its own table is complete. Otherwise an old table may
         // be the group's last copy of the data.
-        if ledger.acceptor.stage == .bootstrapped, recovered.neededSnapshotSlot == nil {
-            try files.delete { [current = ledger.acceptor.tableGeneration] in $0 != current }
+        if ledger.acceptor.bootstrapStage == .bootstrapped, recovered.neededPeerSnapshotSlot == nil {
+            try files.deleteGenerations { [current = ledger.acceptor.tableGeneration] in $0 != current }
         }
-        let memory = recovered.replayed.memory
-        let postponed = recovered.postponedEntries
+        let memory = recovered.unwrittenReplayState.nonRowState
+        let postponed = recovered.entriesToApplyAfterStart
         let applied = AppliedTable(
-            path: recovered.file.path, checksums: recovered.file.checksums, recovered.replayed, rest: postponed, environment: environment,
-            hashEvery: hashEvery)
+            path: recovered.file.path, checksums: recovered.file.checksums, recovered.unwrittenReplayState, rest: postponed,
+            environment: environment,
+            slotsPerTableHash: hashEvery)
         let appliedUpTo = postponed.last?.slot ?? memory.state.appliedUpTo
-        let state = try initialLedgerState(ledger, memory.state, appliedUpTo: appliedUpTo, leastSlot: recovered.neededSnapshotSlot)
+        let state = try initialLedgerState(ledger, memory.state, appliedUpTo: appliedUpTo, leastSlot: recovered.neededPeerSnapshotSlot)
         let file = recovered.file
         let tableState = file.state
         ledger.connection.setBusyTimeout(milliseconds: Int32(Database.busyTimeoutMilliseconds))
@@ -59,32 +61,33 @@ extension ReplicaDirectory {
         // Recovery has filled SQLite's cache with pages that are mostly not needed again. Free that memory before the node opens its next
         // replica.
         file.connection.releaseCache()
-        if environment.limits.closesTableAtStart { ledger.connection.releaseCache() }
+        if environment.limits.closesTableFileAfterStartup { ledger.connection.releaseCache() }
         let ledgerStore = LedgerStore(
             ledger, nodeDirectory: nodeDirectory, environment: environment, executor: ledgerExecutor, handlers: handlers)
         let tableStore = TableStore(
             applied, file: file, ledger: ledgerStore, nodeDirectory: nodeDirectory, environment: environment, executor: tableExecutor,
             writerExecutor: writerExecutor, readerExecutor: readerExecutor ?? snapshotExecutor, handlers: handlers)
-        ledgerStore.attach(tableStore)
+        ledgerStore.attachTable(tableStore)
         let snapshots = SnapshotStore(
-            SnapshotStoreState(folder: recovery.folder, receiver: receiver), directory: path, expectedTableState: tableState,
+            SnapshotStoreState(folder: recovery.snapshotFolder, receiver: receiver), replicaDirectory: path, tableStateAtOpen: tableState,
             table: tableStore,
             ledger: ledgerStore, environment: environment, executor: snapshotExecutor, handlers: handlers)
         return OpenReplica(
-            state: state, appliedUpTo: appliedUpTo, rolledUpTo: memory.state.appliedUpTo, transfers: memory.machine.transfers,
+            ledgerState: state, slotAfterBackgroundReplay: appliedUpTo, appliedUpToAtOpen: memory.state.appliedUpTo,
+            keyTransfers: memory.machine.transfers,
             ledger: ledgerStore,
             table: tableStore, snapshots: snapshots)
     }
 
-    static func startNumber(_ random: UInt64) -> UInt32 { max(UInt32(truncatingIfNeeded: random), 1) }
+    static func nonzeroBootNumber(_ random: UInt64) -> UInt32 { max(UInt32(truncatingIfNeeded: random), 1) }
 
     /// The state that the Paxos core starts from.
     private func initialLedgerState(
         _ ledger: borrowing LedgerFile, _ table: TableState, appliedUpTo: Slot, leastSlot: Slot?
     ) throws(StorageError) -> LedgerState {
-        var state = try ledger.recoveredState(appliedUpTo: appliedUpTo)
+        var state = try ledger.recoveredPaxosState(appliedUpTo: appliedUpTo)
         if let leastSlot { state.compactedUpTo = max(state.compactedUpTo, leastSlot) }
-        if table.appliedUpTo == state.chosenUpTo { state.stampAtChosen = max(state.stampAtChosen, table.stamp) }
+        if table.appliedUpTo == state.chosenUpTo { state.stampAtChosen = max(state.stampAtChosen, table.lastAppliedStamp) }
         return state
     }
 }

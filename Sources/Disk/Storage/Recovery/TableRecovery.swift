@@ -8,37 +8,37 @@ import DecreeSQLite
 ///
 /// Unless there is damage, it reads only the end of the log and what SQLite reads to open a file, and never all rows.
 struct TableRecovery: Sendable {
-    let directory: String
+    let replicaDirectory: String
     let owner: ReplicaOwner
     let environment: StorageEnvironment
-    let slotsPerTableHash: UInt64
-    var folder: SnapshotFolder
+    let slotsBetweenTableHashes: UInt64
+    var snapshotFolder: SnapshotFolder
     let writerExecutor: any StorageExecutor
     let handlers: StorageHandlers
     /// The path and page checksums of the table that was opened last, kept to see whether an error came from a checksum mismatch.
     var lastOpenedTable: (path: String, checksums: PageChecksums)?
 
-    private var files: TableFiles { TableFiles(directory, environment.fileSystem) }
+    private var tableFiles: TableFiles { TableFiles(replicaDirectory, environment.fileSystem) }
 
-    struct Recovered: ~Copyable {
+    struct RecoveredTable: ~Copyable {
         let file: TableFile
         /// The in-memory changes of the replayed entries, which are not written to the table's file yet.
-        let replayed: AppliedTable.ReplayedState
+        let unwrittenReplayState: AppliedTable.StateAfterReplay
         /// The last chosen entries, which the table applies only after the replica has started. Applying them is slow while the file is not
         /// cached, so postponing them lets the group elect a leader in the meantime.
-        let postponedEntries: [SlottedEntry]
+        let entriesToApplyAfterStart: [SlottedEntry]
         /// If a gap in the log keeps the table from catching up, the lowest slot at which a peer's snapshot bridges it. Otherwise nil.
-        let neededSnapshotSlot: Slot?
+        let neededPeerSnapshotSlot: Slot?
     }
 
     /// Opens the table file that the ledger refers to, and applies the chosen entries that it lacks, except for the last few. If a page
     /// fails its checksum, it marks the table as suspect and starts over once. That second attempt verifies all rows.
-    mutating func recover(_ ledger: inout LedgerFile) throws(StorageError) -> sending Recovered {
+    mutating func recover(_ ledger: inout LedgerFile) throws(StorageError) -> sending RecoveredTable {
         do throws(StorageError) {
             return try rollForward(&ledger)
         } catch {
             guard let (path, checksums) = lastOpenedTable.take(), let mismatch = checksums.mismatch else { throw error }
-            try SuspectMark(ofTable: path, environment.fileSystem).set(mismatch)
+            try SuspectTableMarker(ofTable: path, environment.fileSystem).create(mismatch)
         }
         return try rollForward(&ledger)
     }
@@ -47,21 +47,21 @@ struct TableRecovery: Sendable {
     /// of checksums.
     private func provesTableDamage(_ error: StorageError) -> Bool { error.kind == .damaged && lastOpenedTable?.checksums.mismatch == nil }
 
-    private mutating func rollForward(_ ledger: inout LedgerFile) throws(StorageError) -> sending Recovered {
+    private mutating func rollForward(_ ledger: inout LedgerFile) throws(StorageError) -> sending RecoveredTable {
         var table = try openOrRebuildTable(&ledger)
         var leastSlot: Slot?
         var isRebuilt = false
         var postponed: [SlottedEntry] = []
         let chosenUpTo = ledger.acceptor.chosenUpTo
-        while table.applied.appliedUpTo < chosenUpTo {
-            let applied = table.applied.appliedUpTo
-            var entries = try nextEntries(after: applied, in: ledger, isMemoryFull: table.applied.isFull)
+        while table.appliedTable.appliedUpTo < chosenUpTo {
+            let applied = table.appliedTable.appliedUpTo
+            var entries = try nextEntriesToReplay(after: applied, in: ledger, isMemoryFull: table.appliedTable.isNextBatchFull)
             guard let last = entries.last else {
                 leastSlot = try slotOfNeededSnapshot(ledger, above: applied)
                 break
             }
             if last.slot == chosenUpTo {
-                let postponedCount = postponableCount(of: entries, isMemoryFull: table.applied.isFull)
+                let postponedCount = countReplayableAfterStart(of: entries, isMemoryFull: table.appliedTable.isNextBatchFull)
                 guard postponedCount < entries.count else {
                     postponed = entries
                     break
@@ -69,10 +69,10 @@ struct TableRecovery: Sendable {
                 entries.removeLast(postponedCount)
             }
             do throws(StorageError) {
-                if table.applied.isFull {
+                if table.appliedTable.isNextBatchFull {
                     try table.replay(entries)
                 } else {
-                    try table.replayUntilFull(entries[...])
+                    try table.replayUntilBatchIsFull(entries[...])
                 }
             } catch {
                 guard provesTableDamage(error), !isRebuilt else { throw error }
@@ -80,8 +80,9 @@ struct TableRecovery: Sendable {
                 table = try rebuildTable(&ledger, because: error.description)
             }
         }
-        return Recovered(
-            file: table.file, replayed: table.applied.replayedState, postponedEntries: postponed, neededSnapshotSlot: leastSlot)
+        return RecoveredTable(
+            file: table.file, unwrittenReplayState: table.appliedTable.stateAfterReplay, entriesToApplyAfterStart: postponed,
+            neededPeerSnapshotSlot: leastSlot)
     }
 
     /// Reads the next chunk of chosen entries to replay. The log's last entries are returned as one chunk, so that the caller can postpone
@@ -90,26 +91,26 @@ struct TableRecovery: Sendable {
     /// The table buffers changes in memory and writes them in batches, so a crash under load leaves up to two batches to replay. Once the
     /// first has filled the buffer, all remaining entries form the last chunk if they fit one batch. The replica can then start without
     /// waiting for the first batch to be written.
-    private func nextEntries(after applied: Slot, in ledger: borrowing LedgerFile, isMemoryFull: Bool) throws(StorageError)
+    private func nextEntriesToReplay(after applied: Slot, in ledger: borrowing LedgerFile, isMemoryFull: Bool) throws(StorageError)
         -> [SlottedEntry]
     {
         let (limits, chosenUpTo) = (environment.limits, ledger.acceptor.chosenUpTo)
         let remaining = applied.distance(to: chosenUpTo)
-        if isMemoryFull, remaining <= limits.unwrittenEntriesMax {
-            let batchBytes = min(limits.unwrittenBytesMax, environment.writeBudget.shareBytes)
-            return try ledger.readChunk(from: applied.next, through: chosenUpTo, byteLimit: batchBytes).entries
+        if isMemoryFull, remaining <= limits.entriesPerBatchMax {
+            let batchBytes = min(limits.bytesPerBatchMax, environment.writeMemoryBudget.bytesPerReplica)
+            return try ledger.readLogChunk(from: applied.next, through: chosenUpTo, byteLimit: batchBytes).entries
         }
-        let early = remaining - limits.replayEntriesMax
-        return try ledger.readChunk(
-            from: applied.next, through: early > 0 ? applied.advanced(by: early) : chosenUpTo, byteLimit: limits.replayBytesMax,
-            countLimit: limits.replayEntriesMax
+        let early = remaining - limits.logReplayChunkEntriesMax
+        return try ledger.readLogChunk(
+            from: applied.next, through: early > 0 ? applied.advanced(by: early) : chosenUpTo, byteLimit: limits.logReplayChunkBytesMax,
+            countLimit: limits.logReplayChunkEntriesMax
         ).entries
     }
 
     /// How many entries at the end of `entries` can be left to apply after the replica has started. The limit on them counts commands, of
     /// which one entry can hold several.
-    private func postponableCount(of entries: [SlottedEntry], isMemoryFull: Bool) -> Int {
-        var entriesLeft = max(isMemoryFull ? environment.limits.unwrittenEntriesMax : 0, environment.limits.replayEntriesMax)
+    private func countReplayableAfterStart(of entries: [SlottedEntry], isMemoryFull: Bool) -> Int {
+        var entriesLeft = max(isMemoryFull ? environment.limits.entriesPerBatchMax : 0, environment.limits.logReplayChunkEntriesMax)
         var count = 0
         for slotted in entries.reversed() where entriesLeft > 0 {
             entriesLeft -= slotted.entry.commandCount
@@ -121,108 +122,116 @@ struct TableRecovery: Sendable {
     /// Handles a log that lacks an intact entry right after `slot`. Returns the lowest slot at which a peer's snapshot bridges the gap, and
     /// throws if the group has no peer.
     private func slotOfNeededSnapshot(_ ledger: borrowing LedgerFile, above slot: Slot) throws(StorageError) -> Slot {
-        if try isOnlyMember(ledger) { throw .onlyCopyDamaged("\(ledger.path) has no sound row at slot \(slot.next)", inReplica: directory) }
+        if try isOnlyMember(ledger) {
+            throw .soleReplicaDamaged("\(ledger.path) has no sound row at slot \(slot.next)", inReplica: replicaDirectory)
+        }
         let damage = try ledger.newestDamagedChosenSlot(above: slot)
         let least = max(damage ?? .none, ledger.acceptor.compactedUpTo)
         let gap = slot < ledger.acceptor.compactedUpTo ? "has compacted slot" : "has no sound row at slot"
-        handlers.onNotice("\(ledger.path) \(gap) \(slot.next): a peer's snapshot, at slot \(least) or above, is needed")
+        handlers.onOperatorNotice("\(ledger.path) \(gap) \(slot.next): a peer's snapshot, at slot \(least) or above, is needed")
         return least
     }
 
     /// Opens the table that the ledger names. If it can't be used, a new one replaces it: a copy of one of the replica's own snapshots, or
     /// an empty one.
-    private mutating func openOrRebuildTable(_ ledger: inout LedgerFile) throws(StorageError) -> sending OpeningTable {
+    private mutating func openOrRebuildTable(_ ledger: inout LedgerFile) throws(StorageError) -> sending TableBeingOpened {
         let generation = ledger.acceptor.tableGeneration
-        let path = ReplicaDirectory.tablePath(directory, generation: generation)
-        let exists = try files.generations().contains(generation)
+        let path = ReplicaDirectory.tablePath(replicaDirectory, generation: generation)
+        let exists = try tableFiles.generationsOnDisk().contains(generation)
         // No table is lost if nothing was ever chosen: the replica is new, or its first start ended before it created the file.
-        if !exists, ledger.acceptor.chosenUpTo == .none, try files.nextGeneration(above: 0) <= generation {
-            return try createTable(expectedState(generation, ledger))
+        if !exists, ledger.acceptor.chosenUpTo == .none, try tableFiles.nextGeneration(above: 0) <= generation {
+            return try createTable(expectedTableState(generation, ledger))
         }
         guard exists else {
-            try refuseNewerTable(ledger)
-            let former = try files.generations().max().map { ReplicaDirectory.tablePath(directory, generation: $0) }
+            try checkNoLaterTableIsAheadOfLog(ledger)
+            let former = try tableFiles.generationsOnDisk().max().map { ReplicaDirectory.tablePath(replicaDirectory, generation: $0) }
             return try rebuildTable(&ledger, because: "\(path) is missing" + (former.map { ", and \($0) was given up" } ?? ""))
         }
-        let log = try ReplicaDirectory.rewriteWAL(
+        let log = try ReplicaDirectory.rewriteWALInPlace(
             ofTable: path, environment.fileSystem, executor: writerExecutor, failed: handlers.onFailure)
-        var table: OpeningTable
+        var table: TableBeingOpened
         do throws(StorageError) {
-            table = try openTable(expectedState(generation, ledger), log)
+            table = try openTable(expectedTableState(generation, ledger), log)
         } catch {
             guard provesTableDamage(error) else { throw error }
             return try rebuildTable(&ledger, because: error.description)
         }
-        try refuseOlderLedger(ledger, appliedUpTo: table.applied.appliedUpTo, of: path)
-        if table.applied.appliedUpTo < ledger.acceptor.compactedUpTo, try !awaitsPeerSnapshot(table.applied.appliedUpTo, ledger) {
+        try checkLedgerIsNotBehindTable(ledger, appliedUpTo: table.appliedTable.appliedUpTo, of: path)
+        if table.appliedTable.appliedUpTo < ledger.acceptor.compactedUpTo, try !awaitsPeerSnapshot(table.appliedTable.appliedUpTo, ledger) {
             let positions =
-                "it stands at slot \(table.applied.appliedUpTo), and the log begins behind slot \(ledger.acceptor.compactedUpTo)"
+                "it stands at slot \(table.appliedTable.appliedUpTo), and the log begins behind slot \(ledger.acceptor.compactedUpTo)"
             return try rebuildTable(&ledger, because: "\(path) is too old: \(positions)")
         }
         // After a torn tail, checkpoint to restart the write-ahead log. Otherwise old frames would remain after this process's new ones,
         // and the next start could mistake that for damage.
-        if log.hasTornTail { _ = try table.file.checkpoint(isWanted: true) }
+        if log.hasTornTail { _ = try table.file.checkpoint(isForced: true) }
         return table
     }
 
-    private mutating func openTable(_ expected: TableState, _ log: WriteAheadLog) throws(StorageError) -> sending OpeningTable {
-        let path = ReplicaDirectory.tablePath(directory, generation: expected.generation)
+    private mutating func openTable(_ expected: TableState, _ log: WriteAheadLog) throws(StorageError) -> sending TableBeingOpened {
+        let path = ReplicaDirectory.tablePath(replicaDirectory, generation: expected.fileGeneration)
         return try openTable(
-            path, expected, TableChecksums(path: path, environment: environment).open(as: expected, log, noticed: handlers.onNotice))
+            path, expected,
+            PageChecksumLoader(tablePath: path, environment: environment).loadOrRecompute(
+                as: expected, log, noticed: handlers.onOperatorNotice))
     }
 
-    private mutating func createTable(_ expected: TableState) throws(StorageError) -> sending OpeningTable {
-        let path = ReplicaDirectory.tablePath(directory, generation: expected.generation)
-        return try openTable(path, expected, TableChecksums(path: path, environment: environment).create())
+    private mutating func createTable(_ expected: TableState) throws(StorageError) -> sending TableBeingOpened {
+        let path = ReplicaDirectory.tablePath(replicaDirectory, generation: expected.fileGeneration)
+        return try openTable(path, expected, PageChecksumLoader(tablePath: path, environment: environment).createTableAndChecksums())
     }
 
     private mutating func openTable(_ path: String, _ expected: TableState, _ checksums: PageChecksums) throws(StorageError)
-        -> sending OpeningTable
+        -> sending TableBeingOpened
     {
         lastOpenedTable = (path, checksums)
-        return try OpeningTable(
-            path: path, checksums: checksums, environment: environment, expected: expected, hashEvery: slotsPerTableHash)
+        return try TableBeingOpened(
+            path: path, checksums: checksums, environment: environment, expected: expected, slotsPerTableHash: slotsBetweenTableHashes)
     }
 
-    private func expectedState(_ generation: UInt64, _ ledger: borrowing LedgerFile) -> TableState {
-        TableState(owner: owner, incarnation: ledger.identity.incarnation, generation: generation)
+    private func expectedTableState(_ generation: UInt64, _ ledger: borrowing LedgerFile) -> TableState {
+        TableState(owner: owner, incarnation: ledger.identity.incarnation, fileGeneration: generation)
     }
 
     /// Creates a replacement for the table, from one of the replica's own snapshots or else empty. It gets a new file name, so that neither
     /// the old table's write-ahead log nor an `sqlite3` shell that has the old table open can affect it.
-    private mutating func rebuildTable(_ ledger: inout LedgerFile, because reason: String) throws(StorageError) -> sending OpeningTable {
-        if let slot = try adoptOwnSnapshot(&ledger) {
-            handlers.onNotice("\(reason); it is made again from this replica's own snapshot at slot \(slot)")
-            return try openTable(expectedState(ledger.acceptor.tableGeneration, ledger), WriteAheadLog())
+    private mutating func rebuildTable(_ ledger: inout LedgerFile, because reason: String) throws(StorageError) -> sending TableBeingOpened
+    {
+        if let slot = try rebuildTableFromOwnSnapshot(&ledger) {
+            handlers.onOperatorNotice("\(reason); it is made again from this replica's own snapshot at slot \(slot)")
+            return try openTable(expectedTableState(ledger.acceptor.tableGeneration, ledger), WriteAheadLog())
         }
         let hasWholeLog = ledger.acceptor.compactedUpTo == .none
         // Without the whole log or a peer, the table can't be rebuilt. Throw before the ledger switches to a new table file, so that an
         // operator can still put the old one back.
-        if !hasWholeLog, try isOnlyMember(ledger) { throw .onlyCopyDamaged(reason, inReplica: directory) }
-        let generation = try files.nextGeneration(above: ledger.acceptor.tableGeneration)
-        try ledger.setTable(generation: generation)
-        handlers.onNotice("\(reason); it is made again, \(hasWholeLog ? "from the log" : "from a peer's snapshot")")
-        return try createTable(expectedState(generation, ledger))
+        if !hasWholeLog, try isOnlyMember(ledger) { throw .soleReplicaDamaged(reason, inReplica: replicaDirectory) }
+        let generation = try tableFiles.nextGeneration(above: ledger.acceptor.tableGeneration)
+        try ledger.setCurrentTable(generation: generation)
+        handlers.onOperatorNotice("\(reason); it is made again, \(hasWholeLog ? "from the log" : "from a peer's snapshot")")
+        return try createTable(expectedTableState(generation, ledger))
     }
 
     /// Rebuilds the table from the newest snapshot that the log continues from, and whose rows a quorum has confirmed. Returns its slot, or
     /// nil if there is none. An unconfirmed snapshot is not used, since it may have the same damage as the table.
-    private mutating func adoptOwnSnapshot(_ ledger: inout LedgerFile) throws(StorageError) -> Slot? {
+    private mutating func rebuildTableFromOwnSnapshot(_ ledger: inout LedgerFile) throws(StorageError) -> Slot? {
         let least = max(ledger.acceptor.compactedUpTo, Slot(1))
-        while let offer = folder.newestAgreed(atLeast: least) {
-            try refuseOlderLedger(ledger, appliedUpTo: offer.slot, of: folder.filePath(offer.slot))
-            guard try folder.verifyOrDelete(offer), let contents = try copyForAdoption(offer) else {
-                try folder.delete(offer.slot)
+        while let offer = snapshotFolder.newestConfirmedByQuorum(atLeast: least) {
+            try checkLedgerIsNotBehindTable(ledger, appliedUpTo: offer.slot, of: snapshotFolder.filePath(offer.slot))
+            guard try snapshotFolder.verifyOrDelete(offer), let contents = try copySnapshotForInstall(offer) else {
+                try snapshotFolder.delete(offer.slot)
                 continue
             }
-            var own = expectedState(ledger.acceptor.tableGeneration, ledger)
-            own.isUnverifiedCopy = contents.state.isUnverifiedCopy
-            let checksums = try TableChecksums(path: folder.adoptingPath, environment: environment).compute()
-            let state = try files.adopt(folder.adoptingPath, checksums: checksums, as: own, environment)
-            let adoption = SnapshotAdoption(
-                slot: offer.slot, stamp: contents.state.stamp, group: contents.group, generation: state.generation,
+            var own = expectedTableState(ledger.acceptor.tableGeneration, ledger)
+            own.isUnverifiedCopyFromPeer = contents.tableState.isUnverifiedCopyFromPeer
+            let checksums = try PageChecksumLoader(tablePath: snapshotFolder.snapshotBeingInstalledPath, environment: environment)
+                .computeFromFile()
+            let state = try tableFiles.convertSnapshotToNextTable(
+                snapshotFolder.snapshotBeingInstalledPath, checksums: checksums, as: own, environment)
+            let adoption = SnapshotInstallRecord(
+                slot: offer.slot, lastEntryStamp: contents.tableState.lastAppliedStamp, configurationHistory: contents.groupRecord,
+                tableGeneration: state.fileGeneration,
                 isFromPeer: false)
-            try ledger.adopt(adoption)
+            try ledger.recordSnapshotInstall(adoption)
             return offer.slot
         }
         return nil
@@ -230,13 +239,16 @@ struct TableRecovery: Sendable {
 
     /// Copies the snapshot to `snapshotBeingInstalledPath`, verifies the copy, and returns its metadata. Returns nil if it is damaged, or
     /// belongs to another shard or slot.
-    private func copyForAdoption(_ offer: SnapshotOffer) throws(StorageError) -> SnapshotContents? {
-        try folder.deleteUnfinishedAdoption()
-        guard try environment.fileSystem.copy(folder.filePath(offer.slot), to: folder.adoptingPath) else { return nil }
+    private func copySnapshotForInstall(_ offer: SnapshotOffer) throws(StorageError) -> VerifiedSnapshotMetadata? {
+        try snapshotFolder.deleteUnfinishedInstallation()
+        guard try environment.fileSystem.copy(snapshotFolder.filePath(offer.slot), to: snapshotFolder.snapshotBeingInstalledPath) else {
+            return nil
+        }
         do throws(StorageError) {
-            let contents = try SnapshotContents(path: folder.adoptingPath, vfs: environment.vfs)
-            let found = contents.state.owner
-            return found.cluster == owner.cluster && found.shard == owner.shard && contents.state.appliedUpTo == offer.slot ? contents : nil
+            let contents = try VerifiedSnapshotMetadata(path: snapshotFolder.snapshotBeingInstalledPath, vfs: environment.vfs)
+            let found = contents.tableState.owner
+            return found.cluster == owner.cluster && found.shard == owner.shard && contents.tableState.appliedUpTo == offer.slot
+                ? contents : nil
         } catch {
             guard error.kind == .damaged || error.kind == .foreign else { throw error }
             return nil
@@ -244,30 +256,33 @@ struct TableRecovery: Sendable {
     }
 
     private func isOnlyMember(_ ledger: borrowing LedgerFile) throws(StorageError) -> Bool {
-        try GroupRecord.read(ledger.connection).hasSingleMember
+        try ConfigurationHistory.read(ledger.connection).hasSingleMember
     }
 
     /// Whether the table is an empty one that waits for a peer's snapshot. Rebuilding it would only make another empty table at each start.
     private func awaitsPeerSnapshot(_ appliedUpTo: Slot, _ ledger: borrowing LedgerFile) throws(StorageError) -> Bool {
-        guard appliedUpTo == .none, folder.newestAgreed(atLeast: ledger.acceptor.compactedUpTo) == nil else { return false }
+        guard appliedUpTo == .none, snapshotFolder.newestConfirmedByQuorum(atLeast: ledger.acceptor.compactedUpTo) == nil else {
+            return false
+        }
         return try !isOnlyMember(ledger)
     }
 
     /// Throws if there is a later table file than the one that the ledger refers to, and it has applied slots beyond the end of the log.
     /// The ledger was then replaced with an old copy. Peers would detect that, so only a group of one member needs this check.
-    private func refuseNewerTable(_ ledger: borrowing LedgerFile) throws(StorageError) {
-        guard let newest = try files.generations().max(), newest > ledger.acceptor.tableGeneration, try isOnlyMember(ledger) else { return }
-        let path = ReplicaDirectory.tablePath(directory, generation: newest)
+    private func checkNoLaterTableIsAheadOfLog(_ ledger: borrowing LedgerFile) throws(StorageError) {
+        guard let newest = try tableFiles.generationsOnDisk().max(), newest > ledger.acceptor.tableGeneration, try isOnlyMember(ledger)
+        else { return }
+        let path = ReplicaDirectory.tablePath(replicaDirectory, generation: newest)
         var state: TableState?
         // Ignore a damaged table, which can't show whether the ledger is outdated.
         do { state = try TableState.read(Database.connect(path, .readOnly, vfs: environment.vfs)) } catch {
             guard error.isOfContents else { throw error }
         }
         guard let state, state.incarnation == ledger.identity.incarnation else { return }
-        try refuseOlderLedger(ledger, appliedUpTo: state.appliedUpTo, of: path)
+        try checkLedgerIsNotBehindTable(ledger, appliedUpTo: state.appliedUpTo, of: path)
     }
 
-    private func refuseOlderLedger(_ ledger: borrowing LedgerFile, appliedUpTo: Slot, of path: String) throws(StorageError) {
+    private func checkLedgerIsNotBehindTable(_ ledger: borrowing LedgerFile, appliedUpTo: Slot, of path: String) throws(StorageError) {
         let lastSlot = max(try ledger.segmentMap.newestSlot(ledger.connection), ledger.acceptor.compactedUpTo)
         if appliedUpTo > lastSlot { throw .ledgerBehindTable(ledger.path, lastSlot: lastSlot, than: path, at: appliedUpTo) }
     }

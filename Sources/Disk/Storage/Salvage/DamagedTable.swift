@@ -9,20 +9,20 @@ package struct DamagedTable {
     package let path: String
     let pages: RawPages
     /// The last slot that the table has applied, according to its state row. If that row is damaged, the highest slot that wrote a key.
-    let slot: Slot
+    let estimatedAppliedSlot: Slot
     /// The table's state row. Nil if it is lost, or does not match its checksum.
     let state: TableState?
     /// The cluster, node and shard that the state row names. The row's checksum does not cover them, so they are taken even from a row that
     /// fails it.
     package let owner: ReplicaOwner?
     /// The state row's hash of all keys. It is read even from a damaged row: if the salvaged keys have this hash, they are complete.
-    let rowsHash: UInt64?
+    let recordedKeyRowsHash: UInt64?
     /// The state row's hash of the sessions, libraries and other small tables. Nil in files from before release 0.6.0.
-    let machineHash: Int64?
-    let isOfWitness: Bool
+    let recordedAuxiliaryTablesHash: Int64?
+    let belongsToWitness: Bool
 
     /// The columns of the SQL table `state` in their stored order, except for the last one, `machine_hash`, which is read separately.
-    private static let stateColumns = [
+    private static let stateRowColumnNames = [
         "id", "cluster", "node", "node_id", "shard", "shard_id", "incarnation", "generation", "applied_up_to", "key_count", "largest_id",
         "rows_hash", "stamp", "is_copy", "time", "other_databases", "ttl_counts", "state_checksum",
     ]
@@ -31,10 +31,12 @@ package struct DamagedTable {
         let file = try RawPages(path: path)
         var pages = file
         try pages.overlayWAL(of: path)
-        var found = try Self.state(in: pages)
+        var found = try Self.findStateRow(in: pages)
         // Ignore the write-ahead log if the file alone has a later slot. The intact part of a damaged log may end before what a checkpoint
         // has copied, and would then put older pages over newer ones.
-        if let logged = found, let copied = try Self.state(in: file), copied.isIntact, copied.state.appliedUpTo > logged.state.appliedUpTo {
+        if let logged = found, let copied = try Self.findStateRow(in: file), copied.isIntact,
+            copied.state.appliedUpTo > logged.state.appliedUpTo
+        {
             pages = file
             found = copied
         }
@@ -43,39 +45,39 @@ package struct DamagedTable {
             var scan = try RecordScan(pages)
             try scan.visitUsedPages { (record, _) throws(StorageError) in
                 let kind = RecordKind(record)
-                if kind == .key { lastWrite = max(lastWrite, record.modifiedSlot) }
-                if kind == .state, found?.isIntact != true { found = try Self.state(of: record) }
+                if kind == .keyRow { lastWrite = max(lastWrite, record.keyModifiedSlot) }
+                if kind == .stateRow, found?.isIntact != true { found = try Self.decodeStateRow(of: record) }
             }
         }
         self.path = path
         self.pages = pages
         state = found?.isIntact == true ? found?.state : nil
         owner = found?.state.owner
-        rowsHash = found?.state.rowsHash
-        machineHash = found?.machineHash
+        recordedKeyRowsHash = found?.state.keyRowsChecksum
+        recordedAuxiliaryTablesHash = found?.machineHash
         // A witness's table has no keys. Check that too, so that one flipped bit in the witness flag can't make a salvage skip real data.
-        isOfWitness = found.map { $0.state.incarnation.isWitness && $0.state.keyCount == 0 } ?? false
-        slot = found.flatMap { $0.isIntact ? $0.state.appliedUpTo : nil } ?? Slot(lastWrite)
+        belongsToWitness = found.map { $0.state.incarnation.isWitness && $0.state.keyCount == 0 } ?? false
+        estimatedAppliedSlot = found.flatMap { $0.isIntact ? $0.state.appliedUpTo : nil } ?? Slot(lastWrite)
     }
 
-    private static func state(in pages: RawPages) throws(StorageError) -> StateRow? {
-        let page = try TreePage(RecordScan.stateRootPage, of: pages)
+    private static func findStateRow(in pages: RawPages) throws(StorageError) -> StateRow? {
+        let page = try BTreePage(RecordScan.stateTableRootPage, of: pages)
         for cell in page.isWellFormed ? page.cells : page.cellsFoundByScanning() {
-            if let record = try page.record(of: cell, in: pages), RecordKind(record) == .state { return try state(of: record) }
+            if let record = try page.record(of: cell, in: pages), RecordKind(record) == .stateRow { return try decodeStateRow(of: record) }
         }
         return nil
     }
 
     /// Decodes a raw state record by inserting it into an in-memory SQL table with as many columns, so that `TableState` can read and check
     /// it.
-    private static func state(of record: RawRecord) throws(StorageError) -> StateRow? {
-        let names = stateColumns.prefix(record.columns.count)
+    private static func decodeStateRow(of record: RawRecord) throws(StorageError) -> StateRow? {
+        let names = stateRowColumnNames.prefix(record.columns.count)
         let connection = try Database.connect(":memory:", .readWrite, vfs: nil)
         try connection.execute("CREATE TABLE state (\(names.joined(separator: ", ")))")
         let insert = try connection.prepare("INSERT INTO state VALUES (\(names.map { _ in "?" }.joined(separator: ", ")))")
         try record.bind(to: insert, count: names.count, hasText: true)
         try insert.run()
-        let machineHash = record.isNull(stateColumns.count) ? nil : record.integer(stateColumns.count)
+        let machineHash = record.isNull(stateRowColumnNames.count) ? nil : record.integer(stateRowColumnNames.count)
         do throws(StorageError) { return try TableState.readUnchecked(connection).map { ($0.state, $0.isIntact, machineHash) } } catch {
             guard error.isOfContents else { throw error }
             return nil

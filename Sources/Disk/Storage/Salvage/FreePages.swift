@@ -14,7 +14,7 @@ struct FreePages {
 
     private static let pointerMapEntryBytes = 5
     /// The number of the page at offset 1 GiB. SQLite places its file locks there, and never stores anything in it.
-    private static let lockPage = (1 << 30) / RawPages.pageBytes + 1
+    private static let lockBytePageNumber = (1 << 30) / RawPages.pageBytes + 1
 
     init(_ pages: RawPages) throws(StorageError) {
         self.pages = pages
@@ -28,12 +28,12 @@ struct FreePages {
     }
 
     /// Whether SQLite's pointer map lists the page as part of a b-tree.
-    mutating func isInTree(_ number: Int) throws(StorageError) -> Bool { [.root, .child].contains(try pointerMapEntry(of: number)) }
+    mutating func isBTreePage(_ number: Int) throws(StorageError) -> Bool { [.root, .child].contains(try pointerMapEntry(of: number)) }
 
     private mutating func pointerMapEntry(of number: Int) throws(StorageError) -> PointerMapEntry? {
         let span = RawPages.pageBytes / Self.pointerMapEntryBytes + 1
         var mapPage = (number - 2) / span * span + 2
-        if mapPage == Self.lockPage { mapPage += 1 }
+        if mapPage == Self.lockBytePageNumber { mapPage += 1 }
         guard number > mapPage else { return nil }
         if cachedPointerMapPage.number != mapPage { cachedPointerMapPage = (mapPage, try pages.read(mapPage)) }
         let offset = (number - mapPage - 1) * Self.pointerMapEntryBytes

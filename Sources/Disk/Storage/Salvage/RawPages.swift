@@ -9,7 +9,7 @@ struct RawPages {
     private let file: RawFile?
     private var walFile: RawFile?
     /// For each page number, the offset of that page's newest committed version in the write-ahead log.
-    private var walOffsets: [Int: Int] = [:]
+    private var walOffsetsByPageNumber: [Int: Int] = [:]
     /// How many of the file's pages belong to the database. A commit in the write-ahead log may have truncated it.
     private var filePageCount: Int
 
@@ -19,12 +19,12 @@ struct RawPages {
         filePageCount = file.map { ($0.byteCount - 1) / Self.pageBytes + 1 } ?? 0
     }
 
-    var hasWALPages: Bool { !walOffsets.isEmpty }
-    var pageCountMax: Int { filePageCount + walOffsets.count }
+    var hasWALPages: Bool { !walOffsetsByPageNumber.isEmpty }
+    var pageCountUpperBound: Int { filePageCount + walOffsetsByPageNumber.count }
 
     /// The numbers of all pages in the file or its write-ahead log, ascending.
     var pageNumbers: some Sequence<Int> {
-        ([1..<filePageCount + 1] + walOffsets.keys.filter { $0 > filePageCount }.sorted().map { $0..<$0 + 1 }).joined()
+        ([1..<filePageCount + 1] + walOffsetsByPageNumber.keys.filter { $0 > filePageCount }.sorted().map { $0..<$0 + 1 }).joined()
     }
 
     /// Lays the write-ahead log of `path` over the file's pages. Like SQLite, it takes only whole commits before the first bad frame.
@@ -45,18 +45,18 @@ struct RawPages {
             guard check.firstBadFrame == nil, case let page = frame.bigEndianInteger(at: 0, width: 4), page > 0 else { break }
             uncommitted[page] = offset + frameBytes - Self.pageBytes
             guard case let committedCount = frame.bigEndianInteger(at: 4, width: 4), committedCount > 0 else { continue }
-            walOffsets.merge(exchange(&uncommitted, with: [:])) { $1 }
+            walOffsetsByPageNumber.merge(exchange(&uncommitted, with: [:])) { $1 }
             pageCount = committedCount
         }
-        walOffsets = walOffsets.filter { $0.key <= pageCount }
+        walOffsetsByPageNumber = walOffsetsByPageNumber.filter { $0.key <= pageCount }
         filePageCount = min(filePageCount, pageCount)
     }
 
-    func contains(_ number: Int) -> Bool { number >= 1 && number <= filePageCount || walOffsets[number] != nil }
+    func contains(_ number: Int) -> Bool { number >= 1 && number <= filePageCount || walOffsetsByPageNumber[number] != nil }
 
     /// Returns the newest content of a page, or zeros if there is no such page.
     func read(_ number: Int) throws(StorageError) -> [UInt8] {
-        if let log = walFile, let offset = walOffsets[number] { return try log.read(at: offset, count: Self.pageBytes) }
+        if let log = walFile, let offset = walOffsetsByPageNumber[number] { return try log.read(at: offset, count: Self.pageBytes) }
         guard let file, contains(number) else { return [UInt8](repeating: 0, count: Self.pageBytes) }
         return try file.read(at: (number - 1) * Self.pageBytes, count: Self.pageBytes)
     }
@@ -64,9 +64,9 @@ struct RawPages {
 
 /// A set of page numbers, stored as a sparse bitmap.
 struct PageNumberSet {
-    private var words: [Int: UInt64] = [:]
+    private var bitmapWords: [Int: UInt64] = [:]
 
-    func contains(_ number: Int) -> Bool { words[number >> 6, default: 0] >> (number & 63) & 1 == 1 }
+    func contains(_ number: Int) -> Bool { bitmapWords[number >> 6, default: 0] >> (number & 63) & 1 == 1 }
 
-    mutating func insert(_ number: Int) { words[number >> 6, default: 0] |= 1 << (number & 63) }
+    mutating func insert(_ number: Int) { bitmapWords[number >> 6, default: 0] |= 1 << (number & 63) }
 }

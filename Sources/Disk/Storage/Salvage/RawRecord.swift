@@ -6,7 +6,7 @@ struct RawRecord {
         /// `n` for NULL, `i` for an integer, `b` for a blob, `t` for text.
         fileprivate let typeLetter: Character
         fileprivate let serialType: Int
-        fileprivate let range: Range<Int>
+        fileprivate let payloadRange: Range<Int>
     }
 
     /// The record's rowid. Nil in an index, and in a `WITHOUT ROWID` table.
@@ -15,7 +15,7 @@ struct RawRecord {
     let payload: [UInt8]
 
     /// The size of the largest valid record: a value of 512 MiB, with its key and its integer columns.
-    static let bytesMax = 513 << 20
+    static let recordBytesMax = 513 << 20
     private static let headerBytesMax = 127
     private static let integerBytesBySerialType = [0, 1, 2, 3, 4, 6, 8, 8, 0, 0]
 
@@ -32,7 +32,7 @@ struct RawRecord {
             let size = type < 12 ? integerBytesBySerialType[type] : (type - 12) / 2
             guard size <= byteCount - end else { return nil }
             let letter: Character = type == 0 ? "n" : type < 12 ? "i" : type % 2 == 0 ? "b" : "t"
-            columns.append(Column(typeLetter: letter, serialType: type, range: end..<end + size))
+            columns.append(Column(typeLetter: letter, serialType: type, payloadRange: end..<end + size))
             end += size
         }
         return offset == start + headerBytes && end == byteCount ? columns : nil
@@ -40,7 +40,7 @@ struct RawRecord {
 
     /// The column types as one letter each, such as `nbi` for NULL, blob, integer. SQLite stores a column that is the rowid as NULL. Text
     /// counts as a blob, since one flipped bit turns a blob into text with the same bytes.
-    var typeSignature: String { String(columns.map { $0.typeLetter == "t" ? "b" : $0.typeLetter }) }
+    var columnTypeLetters: String { String(columns.map { $0.typeLetter == "t" ? "b" : $0.typeLetter }) }
     var unsignedRowID: UInt64 { UInt64(truncatingIfNeeded: rowID ?? 0) }
 
     /// Whether the column is NULL or absent. A row lacks the columns that a migration has added since it was written.
@@ -50,13 +50,14 @@ struct RawRecord {
 
     func integer(_ index: Int) -> Int64 {
         guard index < columns.count, case let column = columns[index], column.typeLetter == "i" else { return 0 }
-        if column.range.isEmpty { return column.serialType == 9 ? 1 : 0 }
-        let unusedBits = 64 - 8 * column.range.count
-        return Int64(payload.bigEndianInteger(at: column.range.lowerBound, width: column.range.count) << unusedBits) >> unusedBits
+        if column.payloadRange.isEmpty { return column.serialType == 9 ? 1 : 0 }
+        let unusedBits = 64 - 8 * column.payloadRange.count
+        return Int64(payload.bigEndianInteger(at: column.payloadRange.lowerBound, width: column.payloadRange.count) << unusedBits)
+            >> unusedBits
     }
 
-    func unsigned(_ index: Int) -> UInt64 { UInt64(bitPattern: integer(index)) }
-    func bytes(_ index: Int) -> [UInt8] { isNull(index) ? [] : Array(payload[columns[index].range]) }
+    func unsignedInteger(_ index: Int) -> UInt64 { UInt64(bitPattern: integer(index)) }
+    func bytes(_ index: Int) -> [UInt8] { isNull(index) ? [] : Array(payload[columns[index].payloadRange]) }
     func text(_ index: Int) -> String { String(decoding: bytes(index), as: UTF8.self) }
 
     /// Binds the record's first `count` columns to the statement's parameters `?1`, `?2` and so on.

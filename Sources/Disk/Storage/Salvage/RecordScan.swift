@@ -8,20 +8,20 @@ struct RecordScan {
 
     /// The names of b-trees by their root pages. The first migration creates these, so they have the same roots in every file, and can be
     /// found without the schema.
-    static let fixedRootPages = [
-        3: "migrations", stateRootPage: "state", 5: "key_values", 6: "sqlite_autoindex_key_values_1", 7: "sessions",
+    static let fixedTreeNamesByRootPage = [
+        3: "migrations", stateTableRootPage: "state", 5: "key_values", 6: "sqlite_autoindex_key_values_1", 7: "sessions",
     ]
-    static let stateRootPage = 4
-    private static let rootPageMax = 1000
+    static let stateTableRootPage = 4
+    private static let rootPageNumberMax = 1000
 
     private let pages: RawPages
     private var freePages: FreePages
-    private var treeNamesByRootPage = fixedRootPages
+    private var treeNamesByRootPage = fixedTreeNamesByRootPage
     private var visitedPages = PageNumberSet()
     private var malformedPages = PageNumberSet()
     /// Pages that no b-tree reaches and that may be free, so that their records may be deleted ones.
-    private var doubtfulPages = PageNumberSet()
-    private var brokenTrees: Set<String?> = []
+    private var possiblyFreePages = PageNumberSet()
+    private var damagedTreeNames: Set<String?> = []
 
     init(_ pages: RawPages) throws(StorageError) {
         self.pages = pages
@@ -29,37 +29,37 @@ struct RecordScan {
     }
 
     /// Whether `visitUsedPages` has met damage that may hide records of the SQL table or index with this name.
-    func isBroken(_ tree: String) -> Bool { brokenTrees.contains(treeNamesByRootPage.values.contains(tree) ? tree : nil) }
+    func isTreeDamaged(_ tree: String) -> Bool { damagedTreeNames.contains(treeNamesByRootPage.values.contains(tree) ? tree : nil) }
 
     mutating func visitUsedPages(_ visit: RecordVisitor) throws(StorageError) {
         var named = treeNamesByRootPage
         try walk("sqlite_schema", from: 1) { (record, tree) throws(StorageError) in
-            guard record.typeSignature.hasPrefix("bbbi"), record.columns.count == 5 else { return try visit(record, tree) }
+            guard record.columnTypeLetters.hasPrefix("bbbi"), record.columns.count == 5 else { return try visit(record, tree) }
             let root = Int(record.integer(3))
-            if 3...Self.rootPageMax ~= root, named[root] == nil { named[root] = record.text(1) }
+            if 3...Self.rootPageNumberMax ~= root, named[root] == nil { named[root] = record.text(1) }
         }
         treeNamesByRootPage = named
         for (root, name) in treeNamesByRootPage.sorted(by: { $0.key < $1.key }) { try walk(name, from: root, visit) }
         for number in pages.pageNumbers where !visitedPages.contains(number) {
             let verdict = try freePages.status(of: number)
             guard verdict != .free else { continue }
-            let page = try TreePage(number, of: pages)
+            let page = try BTreePage(number, of: pages)
             // Skip pages that are not b-tree pages. Most pages that no b-tree has led to are overflow pages.
-            guard try freePages.isInTree(number) || page.isWellFormed else { continue }
+            guard try freePages.isBTreePage(number) || page.isWellFormed else { continue }
             if verdict == .used {
                 try visitRecords(page, number, of: nil, visit)
             } else {
-                doubtfulPages.insert(number)
-                brokenTrees.insert(nil)
+                possiblyFreePages.insert(number)
+                damagedTreeNames.insert(nil)
             }
         }
     }
 
     /// Visits the records of malformed pages, and of pages that may be free. These records may be remains of deleted or overwritten rows.
     /// `visitUsedPages` finds those pages, so it has to run first.
-    func visitDoubtfulRecords(_ visit: (RawRecord) throws(StorageError) -> Void) throws(StorageError) {
-        for number in pages.pageNumbers where malformedPages.contains(number) || doubtfulPages.contains(number) {
-            let page = try TreePage(number, of: pages)
+    func visitPossiblyDeletedRecords(_ visit: (RawRecord) throws(StorageError) -> Void) throws(StorageError) {
+        for number in pages.pageNumbers where malformedPages.contains(number) || possiblyFreePages.contains(number) {
+            let page = try BTreePage(number, of: pages)
             for cell in page.isWellFormed ? page.cells : page.cellsFoundByScanning() {
                 if let record = try page.record(of: cell, in: pages) { try visit(record) }
             }
@@ -70,12 +70,12 @@ struct RecordScan {
         var stack = [root]
         visitedPages.insert(root)
         while let number = stack.popLast() {
-            let page = try TreePage(number, of: pages)
+            let page = try BTreePage(number, of: pages)
             try visitRecords(page, number, of: tree, visit)
             guard page.isWellFormed else { continue }
             for child in page.childPages.reversed() where !visitedPages.contains(child) && treeNamesByRootPage[child] == nil {
                 if !pages.contains(child) {
-                    brokenTrees.insert(tree)
+                    damagedTreeNames.insert(tree)
                 } else if try freePages.status(of: child) != .free {
                     visitedPages.insert(child)
                     stack.append(child)
@@ -84,13 +84,13 @@ struct RecordScan {
         }
     }
 
-    private mutating func visitRecords(_ page: TreePage, _ number: Int, of tree: String?, _ visit: RecordVisitor) throws(StorageError) {
+    private mutating func visitRecords(_ page: BTreePage, _ number: Int, of tree: String?, _ visit: RecordVisitor) throws(StorageError) {
         if !page.isWellFormed {
             malformedPages.insert(number)
-            brokenTrees.insert(tree)
+            damagedTreeNames.insert(tree)
         }
         for cell in page.cells {
-            if let record = try page.record(of: cell, in: pages) { try visit(record, tree) } else { brokenTrees.insert(tree) }
+            if let record = try page.record(of: cell, in: pages) { try visit(record, tree) } else { damagedTreeNames.insert(tree) }
         }
     }
 }

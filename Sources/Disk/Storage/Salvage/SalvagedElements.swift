@@ -36,19 +36,21 @@ struct SalvagedElements: ~Copyable {
 
     /// If the collection's elements do not match its hash, deletes those that may not belong to it. Returns whether the rest matches.
     func removeStrayElements(_ collection: Collection, _ connection: borrowing Connection) throws(StorageError) -> Bool {
-        guard case let excess = try checksumExcess(of: collection), excess != 0 else { return true }
+        guard case let excess = try checksumTotalMinusRecordedHash(of: collection), excess != 0 else { return true }
         let delete = "DELETE FROM element_rows WHERE collection = ?1 AND"
         // If one element's checksum equals the whole difference, delete that element. It may belong to another collection, since no
         // checksum protects an element's collection id against a flipped bit.
         if let excess { try connection.prepare("\(delete) checksum = ?2").run(with: collection.id, excess) }
-        guard try self.checksumExcess(of: collection) != 0 else { return true }
+        guard try self.checksumTotalMinusRecordedHash(of: collection) != 0 else { return true }
         try connection.prepare("\(delete) place IN (SELECT place FROM doubtful_elements WHERE collection = ?1)").run(with: collection.id)
-        return try self.checksumExcess(of: collection) == 0
+        return try self.checksumTotalMinusRecordedHash(of: collection) == 0
     }
 
     /// Drops the keys whose collections are incomplete, and the elements that belong to no key. It keeps `drafts`: intact collections that
     /// unfinished commands are still building, and that have no key yet. Returns the largest id of a kept collection.
-    func dropIncompleteCollections(drafts: [Collection], lost: inout TableLosses.Keys, _ connection: borrowing Connection)
+    func dropIncompleteCollections(
+        keepingUnfinished drafts: [Collection], lostKeys lost: inout TableLosses.KeyTally, _ connection: borrowing Connection
+    )
         throws(StorageError) -> UInt64
     {
         let keep = try connection.prepare("INSERT OR IGNORE INTO kept_collections VALUES (?1)")
@@ -79,7 +81,7 @@ struct SalvagedElements: ~Copyable {
 
     /// Returns the sum of the elements' checksums minus the collection's hash, which is 0 if they match. Returns nil if an element is
     /// damaged.
-    private func checksumExcess(of collection: Collection) throws(StorageError) -> UInt64? {
+    private func checksumTotalMinusRecordedHash(of collection: Collection) throws(StorageError) -> UInt64? {
         defer { selectElements.reset() }
         try selectElements.bind(collection.id, at: 1)
         var sum: UInt64 = 0

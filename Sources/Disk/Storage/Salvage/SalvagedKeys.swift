@@ -6,11 +6,11 @@ struct SalvagedKeys: ~Copyable {
     private let insertKey: Statement
     private let insertIndexEntry: Statement
     /// The sum of the copied rows' checksums.
-    private(set) var rowsHash: UInt64 = 0
-    private(set) var lastWriteSlot: UInt64 = 0
+    private(set) var copiedRowsHash: UInt64 = 0
+    private(set) var highestKeyModifiedSlot: UInt64 = 0
     /// The total of the damaged rows' stored checksums, and the total of their recomputed ones. Damage hits either a row's checksum or its
     /// data, so one total may be the original. If it makes up the difference to the state row's hash, no other row is missing or outdated.
-    private var damagedChecksumTotals: (stored: UInt64, computed: UInt64) = (0, 0)
+    private var damagedRowsChecksumTotals: (stored: UInt64, computed: UInt64) = (0, 0)
     /// Whether a key was found in two used pages, which shows that the file mixes pages of different ages.
     private var hasDuplicateKeys = false
 
@@ -44,18 +44,18 @@ struct SalvagedKeys: ~Copyable {
                 "DELETE FROM key_values WHERE (id = ?1 OR key = ?2) AND modified_slot < ?3 RETURNING checksum")
             try row.bind(to: older, count: 2)
             try older.bind(row.integer(5), at: 3)
-            while try older.step() { rowsHash &-= older.unsigned(0) }
+            while try older.step() { copiedRowsHash &-= older.unsigned(0) }
             try row.bind(to: insertKey)
             guard try insertKey.runCounting() > 0 else { return }
         }
-        rowsHash &+= row.unsigned(7)
-        lastWriteSlot = max(lastWriteSlot, row.modifiedSlot)
+        copiedRowsHash &+= row.unsignedInteger(7)
+        highestKeyModifiedSlot = max(highestKeyModifiedSlot, row.keyModifiedSlot)
         if isDoubtful { try connection.prepare("INSERT OR IGNORE INTO doubtful_keys VALUES (?1)").run(with: row.unsignedRowID) }
     }
 
-    mutating func record(damaged row: RawRecord, _ connection: borrowing Connection) throws(StorageError) {
-        damagedChecksumTotals.stored &+= row.unsigned(7)
-        damagedChecksumTotals.computed &+= row.computedKeyChecksum
+    mutating func record(damagedRow row: RawRecord, _ connection: borrowing Connection) throws(StorageError) {
+        damagedRowsChecksumTotals.stored &+= row.unsignedInteger(7)
+        damagedRowsChecksumTotals.computed &+= row.computedKeyRowChecksum
         try connection.prepare("INSERT OR IGNORE INTO damaged_keys VALUES (?1, ?2)").run(with: row.unsignedRowID, row.bytes(1))
     }
 
@@ -63,37 +63,42 @@ struct SalvagedKeys: ~Copyable {
 
     /// Compares the copied keys with the state row and the keys' index, drops those that had been deleted, and returns the losses.
     /// `hasDestroyedRows` says that some pages of `key_values` are unreadable, which explains missing keys and a hash that does not match.
-    mutating func reconcile(statedHash: UInt64?, statedCount: Int?, hasDestroyedRows: Bool, _ connection: borrowing Connection)
+    mutating func reconcileWithStateRowAndIndex(
+        statedHash: UInt64?, statedCount: Int?, hasDestroyedRows: Bool, _ connection: borrowing Connection
+    )
         throws(StorageError) -> TableLosses
     {
         var losses = TableLosses()
-        guard rowsHash != statedHash else { return losses }
+        guard copiedRowsHash != statedHash else { return losses }
         let isIndexWhole = try Self.rowCount("listed", connection) == statedCount
-        if isIndexWhole { losses.deleted = try dropKeysNotInIndex(connection) }
-        guard rowsHash != statedHash else { return losses }
+        if isIndexWhole { losses.keysSkippedAsDeleted = try dropKeysNotInIndex(connection) }
+        guard copiedRowsHash != statedHash else { return losses }
         let unlisted = isIndexWhole ? "" : "UNION ALL SELECT key FROM damaged_keys WHERE id NOT IN (SELECT id FROM listed)"
         let listed = "SELECT key FROM listed WHERE id NOT IN (SELECT id FROM key_values)"
-        try losses.lost.add(
+        try losses.lostKeys.add(
             selectedBy: "SELECT key FROM (\(listed) \(unlisted)) WHERE key NOT IN (SELECT key FROM key_values)", connection)
         let missingCount = try (statedCount ?? 0) - Self.rowCount("key_values", connection)
-        losses.lost.count = max(losses.lost.count, missingCount)
-        guard rowsHash &+ damagedChecksumTotals.stored != statedHash, rowsHash &+ damagedChecksumTotals.computed != statedHash else {
+        losses.lostKeys.count = max(losses.lostKeys.count, missingCount)
+        guard copiedRowsHash &+ damagedRowsChecksumTotals.stored != statedHash,
+            copiedRowsHash &+ damagedRowsChecksumTotals.computed != statedHash
+        else {
             return losses
         }
-        try losses.doubtful.add(selectedBy: "SELECT key FROM doubtful_keys JOIN key_values USING (id)", connection)
+        try losses.possiblyStaleKeys.add(selectedBy: "SELECT key FROM doubtful_keys JOIN key_values USING (id)", connection)
         // The damaged rows do not explain the hash mismatch. Rows may be lost without trace, or some copied rows may be old versions.
-        losses.mayBeOutdated = true
-        losses.isCountExact = isIndexWhole || hasDestroyedRows && missingCount > 0 && !hasDuplicateKeys && losses.deleted.count == 0
+        losses.mayHaveOutdatedValues = true
+        losses.isLostKeyCountExact =
+            isIndexWhole || hasDestroyedRows && missingCount > 0 && !hasDuplicateKeys && losses.keysSkippedAsDeleted.count == 0
         return losses
     }
 
     /// Deletes the copied keys that the keys' index does not list, and returns those that came from pages in use. The others are not worth
     /// reporting, since free space normally holds remains of deleted rows.
-    private mutating func dropKeysNotInIndex(_ connection: borrowing Connection) throws(StorageError) -> TableLosses.Keys {
-        var deleted = TableLosses.Keys()
+    private mutating func dropKeysNotInIndex(_ connection: borrowing Connection) throws(StorageError) -> TableLosses.KeyTally {
+        var deleted = TableLosses.KeyTally()
         let rows = try connection.prepare("SELECT key, checksum, id IN doubtful_keys FROM key_values WHERE \(Self.notInIndexCondition)")
         while try rows.step() {
-            rowsHash &-= rows.unsigned(1)
+            copiedRowsHash &-= rows.unsigned(1)
             if rows.integer(2) == 0 { deleted.add(rows.bytes(0)) }
         }
         try connection.execute("DELETE FROM key_values WHERE \(Self.notInIndexCondition)")

@@ -5,15 +5,15 @@ import DecreeSQLite
 struct DatabaseTemplate: Sendable {
     private let bytes: [UInt8]
     /// Where the `migrations.applied_at` values lie in `bytes`. Each new file gets the current time written at these offsets.
-    private let appliedAtOffsets: [Int]
-    private let definitions: [String: [UInt8]]
+    private let migrationTimeByteOffsets: [Int]
+    private let schemaSQLByName: [String: [UInt8]]
 
     /// The template's value for `migrations.applied_at`. It is as long as a timestamp and occurs nowhere else, so it can be found and
     /// overwritten with the real time.
-    private static let timePlaceholder: String = "@@@@-@@-@@ @@:@@:@@"
+    private static let migrationTimePlaceholder: String = "@@@@-@@-@@ @@:@@:@@"
     /// The offsets of the write and read version in SQLite's file header. Both bytes are 2 for a file in WAL mode
     /// (<https://www.sqlite.org/fileformat2.html>).
-    private static let formatVersionOffsets: [Int] = [18, 19]
+    private static let headerFormatVersionOffsets: [Int] = [18, 19]
 
     private static let ledgerTemplate = Result<DatabaseTemplate, StorageError> { () throws(StorageError) in try DatabaseTemplate(.ledger) }
     private static let tableTemplate = Result<DatabaseTemplate, StorageError> { () throws(StorageError) in try DatabaseTemplate(.table) }
@@ -32,7 +32,7 @@ struct DatabaseTemplate: Sendable {
         // creation to SQLite, which then discards the leftover.
         for log in ["-wal", "-journal"] where try files.byteCount(of: path + log) != nil { return [] }
         var bytes: [UInt8] = try bytes(kind, vfs: vfs)
-        for offset in formatVersionOffsets { bytes[offset] = 2 }
+        for offset in headerFormatVersionOffsets { bytes[offset] = 2 }
         do throws(StorageError) {
             try files.write(bytes, to: part, at: 0)
             try files.sync(part)
@@ -50,9 +50,9 @@ struct DatabaseTemplate: Sendable {
     }
 
     /// The SQL of each table, index and view of a new file, by its name.
-    static func definitions(_ kind: DatabaseKind) throws(StorageError) -> [String: [UInt8]] { try template(kind).definitions }
+    static func schemaSQLByName(_ kind: DatabaseKind) throws(StorageError) -> [String: [UInt8]] { try template(kind).schemaSQLByName }
 
-    static func definitions(in connection: borrowing Connection) throws(StorageError) -> [String: [UInt8]] {
+    static func schemaSQLByName(in connection: borrowing Connection) throws(StorageError) -> [String: [UInt8]] {
         Dictionary(try connection.rows("SELECT name, sql FROM sqlite_schema") { ($0.text(0), $0.bytes(1)) }) { $1 }
     }
 
@@ -69,10 +69,10 @@ struct DatabaseTemplate: Sendable {
         try connection.execute(kind.creationPragmas)
         try connection.execute(try Self.creationScript(kind))
         let bytes: [UInt8] = try connection.serialized()
-        let placeholder = [UInt8](Self.timePlaceholder.utf8)
-        appliedAtOffsets = bytes.indices.filter { bytes[$0] == placeholder[0] && bytes[$0...].starts(with: placeholder) }
+        let placeholder = [UInt8](Self.migrationTimePlaceholder.utf8)
+        migrationTimeByteOffsets = bytes.indices.filter { bytes[$0] == placeholder[0] && bytes[$0...].starts(with: placeholder) }
         self.bytes = bytes
-        definitions = try Self.definitions(in: connection)
+        schemaSQLByName = try Self.schemaSQLByName(in: connection)
     }
 
     /// Returns one SQL script with the same result as all migrations. Running the migrations themselves would leave free pages in the
@@ -80,7 +80,7 @@ struct DatabaseTemplate: Sendable {
     private static func creationScript(_ kind: DatabaseKind) throws(StorageError) -> String {
         let model = try Connection(path: ":memory:", access: .readWrite, busyTimeout: 0)
         try Schema.migrate(model, kind, from: 0)
-        try model.execute("UPDATE migrations SET applied_at = '\(timePlaceholder)'")
+        try model.execute("UPDATE migrations SET applied_at = '\(migrationTimePlaceholder)'")
         func texts(_ sql: String) throws(StorageError) -> [String] { try model.rows(sql) { $0.text(0) } }
         var statements: [String] = try texts("SELECT sql FROM sqlite_schema WHERE sql IS NOT NULL ORDER BY rowid")
         for table in try texts("SELECT name FROM sqlite_schema WHERE type = 'table'") {
@@ -98,8 +98,8 @@ struct DatabaseTemplate: Sendable {
         let clock = try Connection(path: ":memory:", access: .readWrite, busyTimeout: 0, vfs: vfs)
         let time: String = try clock.text("SELECT \(Schema.currentTimeSQL)") ?? ""
         var dated: [UInt8] = bytes
-        for start in appliedAtOffsets {
-            for (offset, byte) in zip(start..<start + Self.timePlaceholder.utf8.count, time.utf8) { dated[offset] = byte }
+        for start in migrationTimeByteOffsets {
+            for (offset, byte) in zip(start..<start + Self.migrationTimePlaceholder.utf8.count, time.utf8) { dated[offset] = byte }
         }
         return dated
     }

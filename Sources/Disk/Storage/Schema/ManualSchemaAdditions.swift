@@ -4,19 +4,21 @@ import DecreeSQLite
 /// write down, and a unique one would refuse some. Statistics get outdated, and then make SQLite scan a table.
 enum ManualSchemaAdditions {
     /// A subquery for the names of Decree's own tables. They are the ones with triggers, which Decree adds to block other programs' writes.
-    private static let ownTablesSQL = "(SELECT tbl_name FROM sqlite_schema WHERE type = 'trigger')"
+    private static let decreeTableNamesSQL = "(SELECT tbl_name FROM sqlite_schema WHERE type = 'trigger')"
     /// The names of Decree's own indexes. A migration that adds an index must list it here, or each node drops it as a person's addition.
-    private static let ownIndexesSQL = "('key_values_by_expiry', 'transaction_locks_by_id')"
-    private static let additionsSQL = """
+    private static let decreeIndexNamesSQL = "('key_values_by_expiry', 'transaction_locks_by_id')"
+    private static let selectAdditionsSQL = """
         SELECT format('%s "%w"', type, name) FROM sqlite_schema
         WHERE type = 'table' AND name GLOB 'sqlite_stat*'
-            OR type = 'index' AND sql IS NOT NULL AND name NOT IN \(ownIndexesSQL) AND tbl_name IN \(ownTablesSQL)
+            OR type = 'index' AND sql IS NOT NULL AND name NOT IN \(decreeIndexNamesSQL) AND tbl_name IN \(decreeTableNamesSQL)
         """
 
     /// Returns the SQL that defines Decree's own tables and indexes. Comparing two results detects a manual `DROP` or `ALTER`, and ignores
     /// added indexes and `ANALYZE`.
-    static func ownDefinitions(_ connection: borrowing Connection) throws(StorageError) -> [String] {
-        try connection.rows("SELECT sql FROM sqlite_schema WHERE name IN \(ownTablesSQL) OR name IN \(ownIndexesSQL) ORDER BY name") {
+    static func decreeSchemaSQL(_ connection: borrowing Connection) throws(StorageError) -> [String] {
+        try connection.rows(
+            "SELECT sql FROM sqlite_schema WHERE name IN \(decreeTableNamesSQL) OR name IN \(decreeIndexNamesSQL) ORDER BY name"
+        ) {
             $0.text(0)
         }
     }
@@ -25,7 +27,7 @@ enum ManualSchemaAdditions {
     /// false, and they stay until the next call.
     @discardableResult
     static func drop(_ connection: borrowing Connection) throws(StorageError) -> Bool {
-        let all = try connection.rows(additionsSQL) { $0.text(0) }
+        let all = try connection.rows(selectAdditionsSQL) { $0.text(0) }
         do throws(StorageError) {
             for addition in all { try connection.execute("DROP \(addition)") }
             return !all.isEmpty

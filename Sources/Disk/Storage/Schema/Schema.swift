@@ -8,13 +8,13 @@ import DecreeSQLite
 /// in `migrations/`. A file's schema version is the number of migrations that it has applied, and it records each with a checksum.
 enum Schema {
     /// The first schema version in which a table file has page checksums and the column `state.machine_hash`.
-    static let pageChecksumsVersion = 21
+    static let firstVersionWithPageChecksums = 21
     static let firstReleasedVersion = 3
 
     /// Throws if the file is not a Decree database of this kind, or if its schema is newer than this program's or differs from it. Returns
     /// the file's schema version, or 0 if it has none yet.
     @discardableResult
-    static func check(_ connection: borrowing Connection, _ kind: DatabaseKind) throws(StorageError) -> Int {
+    static func checkCompatibility(_ connection: borrowing Connection, _ kind: DatabaseKind) throws(StorageError) -> Int {
         let (application, version) = (
             try connection.integer("PRAGMA application_id") ?? 0, try connection.integer("PRAGMA user_version") ?? 0
         )
@@ -56,12 +56,12 @@ enum Schema {
             try recordMigration(migration, connection)
             try connection.execute("PRAGMA user_version = \(migration.number)")
         }
-        if kind == .ledger { try insertOperationNames(connection) }
+        if kind == .ledger { try insertWriteCommandNames(connection) }
     }
 
     /// Adds any missing write commands to the SQL table `operations`, from which the ledger's views get the names of logged commands. This
     /// saves writing a migration for each new command.
-    private static func insertOperationNames(_ connection: borrowing Connection) throws(StorageError) {
+    private static func insertWriteCommandNames(_ connection: borrowing Connection) throws(StorageError) {
         for operation in Catalog.variants where operation is any WriteOperation {
             let insert = try connection.prepare("INSERT OR IGNORE INTO operations (number, name, steps) VALUES (?1, ?2, ?3)")
             let number = Int64(operation.code.number) + (operation.code.isCollection ? 256 : 0)
@@ -92,13 +92,13 @@ enum Schema {
         _ connection: borrowing Connection, _ kind: DatabaseKind, after migration: Migration
     ) throws(StorageError) {
         switch (kind, migration.number) {
-        case (.ledger, 2): try LedgerChecksum.backfill(connection)
-        case (.ledger, 3): try SegmentMap.backfillChecksum(connection)
-        case (.ledger, 5): try StoredStarts.backfill(connection)
-        case (.table, 2): try RowChecksum.backfill(connection)
+        case (.ledger, 2): try LedgerChecksum.addMissingChecksums(connection)
+        case (.ledger, 3): try LogSegmentMap.backfillChecksum(connection)
+        case (.ledger, 5): try BootHistoryTable.completeMigratedRow(connection)
+        case (.table, 2): try RowChecksum.addMissingChecksums(connection)
         case (.table, 18): try TableState.backfillTTLCounts(connection)
         case (.table, 19): try TableState.backfillChecksum(connection)
-        case (.table, pageChecksumsVersion): try StateMachineTables.writeHash(connection)
+        case (.table, firstVersionWithPageChecksums): try AuxiliaryStateTables.updateCombinedChecksum(connection)
         default: break
         }
     }

@@ -6,13 +6,14 @@ import DecreeSQLite
 enum SnapshotFile {
     /// Turns a table's copy from SQLite's backup API into a self-contained snapshot file. It removes the write-ahead log and free pages,
     /// and stores `group`, the Paxos group's configurations and settings up to the snapshot's slot.
-    static func makeSelfContained(_ path: String, _ group: GroupRecord, vfs: String?, checksums: PageChecksums? = nil) throws(StorageError)
+    static func makeSelfContained(_ path: String, _ group: ConfigurationHistory, vfs: String?, checksums: PageChecksums? = nil)
+        throws(StorageError)
     {
         let mode = try withWriteConnection(path, vfs, checksums) { (connection) throws(StorageError) in
             let mode = try connection.text("PRAGMA journal_mode = DELETE")
             try connection.execute("PRAGMA synchronous = OFF")
             let transaction = try connection.begin()
-            try GroupRecord.clear(connection)
+            try ConfigurationHistory.deleteAllRows(connection)
             try group.write(connection)
             try transaction.commit()
             let freePageCount = try connection.integer("PRAGMA freelist_count") ?? 0
@@ -32,19 +33,21 @@ enum SnapshotFile {
         -> TableState
     {
         invariant(witness.incarnation.isWitness, "only a witness skips slots without their rows")
-        let state = TableState(owner: witness.owner, incarnation: witness.incarnation, generation: witness.generation, appliedUpTo: slot)
-        try makeEmpty(path, state, environment)
+        let state = TableState(
+            owner: witness.owner, incarnation: witness.incarnation, fileGeneration: witness.fileGeneration, appliedUpTo: slot)
+        try createEmptyTable(path, state, environment)
         return state
     }
 
     /// Replaces any file at `path` with an empty table, which has applied nothing and belongs to no running replica.
-    static func replaceWithEmpty(_ path: String, for owner: ReplicaOwner, _ environment: StorageEnvironment) throws(StorageError) {
+    static func replaceWithEmptyTable(_ path: String, for owner: ReplicaOwner, _ environment: StorageEnvironment) throws(StorageError) {
         try environment.fileSystem.delete(path)
-        try makeEmpty(path, TableState(owner: owner, incarnation: Incarnation(random: 1, isWitness: false), generation: 1), environment)
+        try createEmptyTable(
+            path, TableState(owner: owner, incarnation: Incarnation(random: 1, isWitness: false), fileGeneration: 1), environment)
     }
 
     /// Creates an empty table at `path`, where no file exists yet. The commit syncs the whole file.
-    private static func makeEmpty(_ path: String, _ state: TableState, _ environment: StorageEnvironment) throws(StorageError) {
+    private static func createEmptyTable(_ path: String, _ state: TableState, _ environment: StorageEnvironment) throws(StorageError) {
         try environment.fileSystem.write(try DatabaseTemplate.bytes(.table, vfs: environment.vfs), to: path, at: 0)
         try withWriteConnection(path, environment.vfs) { (connection) throws(StorageError) in
             let transaction = try connection.begin()
@@ -55,7 +58,7 @@ enum SnapshotFile {
 
     /// Writes the owner, incarnation and generation of `state` into a snapshot's file, so that it can serve as that replica's table. The
     /// file keeps its name, and is durable on return.
-    static func adopt(
+    static func convertToReplicaTable(
         _ path: String, checksums: PageChecksums, as state: TableState, forgetsSessions: Bool = false, _ environment: StorageEnvironment
     ) throws(StorageError) {
         try withWriteConnection(path, environment.vfs, checksums) { (connection) throws(StorageError) in
@@ -63,10 +66,10 @@ enum SnapshotFile {
             try Schema.upgrade(connection, .table)
             try connection.execute("PRAGMA synchronous = FULL")
             let transaction = try connection.begin()
-            try GroupRecord.clear(connection)
+            try ConfigurationHistory.deleteAllRows(connection)
             if forgetsSessions {
                 try connection.execute("DELETE FROM sessions")
-                try StateMachineTables.writeHash(connection)
+                try AuxiliaryStateTables.updateCombinedChecksum(connection)
             }
             try state.writeOwner(connection)
             try transaction.commit()

@@ -9,7 +9,7 @@ import DecreeShardState
 /// `SLOT.hash` also says whether a quorum has confirmed the snapshot, by having the same rows at its slot. Only a confirmed snapshot
 /// survives a restart, and may be used to rebuild this replica's own table.
 ///
-/// SQLite opens a file here only to make it or to check it. No snapshot changes once it has its final name, but `SnapshotSpace` may delete
+/// SQLite opens a file here only to make it or to check it. No snapshot changes once it has its final name, but `SnapshotSpaceAllocator` may delete
 /// it at any time to free disk space.
 struct SnapshotFolder: Sendable {
     let path: String
@@ -19,9 +19,9 @@ struct SnapshotFolder: Sendable {
     private var usageBySlot: [Slot: SnapshotUsage] = [:]
 
     /// The path of the table's copy while a snapshot is being made.
-    var makingPath: String { path + "/making.sqlite" }
+    var snapshotInProgressPath: String { path + "/making.sqlite" }
     /// The path of a snapshot while it is being turned into the replica's table.
-    var adoptingPath: String { path + "/adopting.sqlite" }
+    var snapshotBeingInstalledPath: String { path + "/adopting.sqlite" }
 
     func filePath(_ slot: Slot) -> String { "\(path)/\(slot.rawValue).sqlite" }
     private func hashPath(_ slot: Slot) -> String { "\(path)/\(slot.rawValue).hash" }
@@ -32,32 +32,34 @@ struct SnapshotFolder: Sendable {
         self.fileSystem = fileSystem
         try fileSystem.makeDirectory(path)
         let names = try fileSystem.names(in: path).sorted()
-        try deleteUnfinishedCopy()
-        try deleteUnfinishedAdoption()
+        try deleteUnfinishedSnapshot()
+        try deleteUnfinishedInstallation()
         var slots = Set<Slot>()
         for name in names {
             let parts = name.split(separator: ".", omittingEmptySubsequences: false)
             if parts.count == 2, parts[1] == "sqlite" || parts[1] == "hash", let slot = UInt64(parts[0]) { slots.insert(Slot(slot)) }
         }
         for slot in slots.sorted(by: >) {
-            if let line = try SnapshotHashFile(at: slot, in: path, fileSystem), line.isAgreed {
-                snapshots.append(line.offer)
+            if let line = try SnapshotHashFile(at: slot, in: path, fileSystem), line.isConfirmedByQuorum {
+                snapshots.append(line.describedSnapshot)
             } else {
                 try delete(slot)
             }
         }
     }
 
-    func deleteUnfinishedCopy() throws(StorageError) { try deleteFilesWithPrefix("making.") }
+    func deleteUnfinishedSnapshot() throws(StorageError) { try deleteFilesWithPrefix("making.") }
 
-    func deleteUnfinishedAdoption() throws(StorageError) { try deleteFilesWithPrefix("adopting.") }
+    func deleteUnfinishedInstallation() throws(StorageError) { try deleteFilesWithPrefix("adopting.") }
 
     private func deleteFilesWithPrefix(_ prefix: String) throws(StorageError) {
         for name in try fileSystem.names(in: path).sorted() where name.hasPrefix(prefix) { try fileSystem.delete(path + "/" + name) }
     }
 
     /// The newest snapshot at `slot` or above whose rows a quorum has confirmed. The caller still has to verify its file.
-    func newestAgreed(atLeast slot: Slot) -> SnapshotOffer? { snapshots.first { $0.slot >= slot && $0.unconfirmedRowsHash == nil } }
+    func newestConfirmedByQuorum(atLeast slot: Slot) -> SnapshotOffer? {
+        snapshots.first { $0.slot >= slot && $0.rowsHashAwaitingQuorum == nil }
+    }
 
     subscript(slot: Slot) -> SnapshotUsage {
         get { usageBySlot[slot] ?? SnapshotUsage() }
@@ -71,25 +73,25 @@ struct SnapshotFolder: Sendable {
         do { return try fileSystem.byteCount(of: filePath(slot)) != nil } catch { return true }
     }
 
-    func offer(at slot: Slot) -> SnapshotOffer? { snapshots.first { $0.slot == slot } }
+    func snapshot(at slot: Slot) -> SnapshotOffer? { snapshots.first { $0.slot == slot } }
 
     /// Durably renames the synced file at `snapshotInProgressPath` to the snapshot at the slot of `state`. Then it deletes the oldest
     /// snapshots beyond `countMax`, except those being sent and the newest one that a quorum has confirmed.
-    mutating func addFinishedCopy(_ state: TableState, byteCount size: UInt64, hash: UInt64, countMax: Int) throws(StorageError)
+    mutating func addFinishedSnapshot(_ state: TableState, byteCount size: UInt64, hash: UInt64, countMax: Int) throws(StorageError)
         -> SnapshotOffer
     {
         let slot = state.appliedUpTo
-        let rows = TableHash(slot: slot, value: state.rowsHash, isCopy: state.isUnverifiedCopy)
-        let offer = SnapshotOffer(slot: slot, byteCount: size, hash: hash, unconfirmedRowsHash: rows)
+        let rows = TableHash(slot: slot, value: state.keyRowsChecksum, isOfUnverifiedPeerCopy: state.isUnverifiedCopyFromPeer)
+        let offer = SnapshotOffer(slot: slot, byteCount: size, fileHash: hash, rowsHashAwaitingQuorum: rows)
         try delete(slot)
-        try fileSystem.write(SnapshotHashFile(offer: offer).bytes, to: hashPath(slot), at: 0)
+        try fileSystem.write(SnapshotHashFile(describedSnapshot: offer).bytes, to: hashPath(slot), at: 0)
         try fileSystem.sync(hashPath(slot))
-        try fileSystem.rename(makingPath, to: filePath(slot))
+        try fileSystem.rename(snapshotInProgressPath, to: filePath(slot))
         try fileSystem.syncDirectory(path)
         snapshots.append(offer)
         snapshots.sort { $0.slot > $1.slot }
-        usageBySlot[slot] = SnapshotUsage(isCoveredByTable: true)
-        let agreed = newestAgreed(atLeast: .none)?.slot
+        usageBySlot[slot] = SnapshotUsage(hasTableReachedSnapshotSlot: true)
+        let agreed = newestConfirmedByQuorum(atLeast: .none)?.slot
         for old in snapshots.dropFirst(max(1, countMax)) where old.slot < slot && old.slot != agreed {
             if !self[old.slot].isInTransfer { try delete(old.slot) }
         }
@@ -97,12 +99,12 @@ struct SnapshotFolder: Sendable {
     }
 
     /// Records that a quorum of replicas had the same rows as this snapshot at its slot, so that it may be used to rebuild the table.
-    mutating func markAgreed(at slot: Slot) throws(StorageError) {
-        guard let index = snapshots.firstIndex(where: { $0.slot == slot }), snapshots[index].unconfirmedRowsHash != nil else { return }
-        let offer = SnapshotOffer(slot: slot, byteCount: snapshots[index].byteCount, hash: snapshots[index].hash)
+    mutating func markConfirmedByQuorum(at slot: Slot) throws(StorageError) {
+        guard let index = snapshots.firstIndex(where: { $0.slot == slot }), snapshots[index].rowsHashAwaitingQuorum != nil else { return }
+        let offer = SnapshotOffer(slot: slot, byteCount: snapshots[index].byteCount, fileHash: snapshots[index].fileHash)
         // Overwrite the hash file in place: the new line is longer, so nothing of the old one remains. A torn write leaves an invalid line,
         // and the next start then deletes the snapshot.
-        try fileSystem.write(SnapshotHashFile(offer: offer).bytes, to: hashPath(slot), at: 0)
+        try fileSystem.write(SnapshotHashFile(describedSnapshot: offer).bytes, to: hashPath(slot), at: 0)
         try fileSystem.sync(hashPath(slot))
         snapshots[index] = offer
     }
@@ -118,7 +120,7 @@ struct SnapshotFolder: Sendable {
     /// Reads the whole snapshot, and returns whether it still has its size and hash. If not, it also deletes the snapshot.
     mutating func verifyOrDelete(_ offer: SnapshotOffer) throws(StorageError) -> Bool {
         guard try fileSystem.byteCount(of: filePath(offer.slot)) == offer.byteCount,
-            try SnapshotHash.of(filePath(offer.slot), byteCount: offer.byteCount, fileSystem) == offer.hash
+            try SnapshotHash.ofFile(filePath(offer.slot), byteCount: offer.byteCount, fileSystem) == offer.fileHash
         else {
             try delete(offer.slot)
             return false
@@ -130,33 +132,35 @@ struct SnapshotFolder: Sendable {
     mutating func readChunk(_ offer: SnapshotOffer, at offset: UInt64) throws(StorageError) -> [UInt8]? {
         // A snapshot is normally verified when it is offered. A peer that resumes a download after this node's restart skips that step, so
         // verify the file here.
-        if self[offer.slot].stage == .unused, try !verifyOrDelete(offer) { return nil }
+        if self[offer.slot].transferStage == .unused, try !verifyOrDelete(offer) { return nil }
         let bytes: [UInt8] = try fileSystem.read(filePath(offer.slot), at: offset, count: SnapshotChunk.bytesMax)
         let end: UInt64 = offset + UInt64(bytes.count)
         guard end == min(offer.byteCount, offset + UInt64(SnapshotChunk.bytesMax)) else {
             try delete(offer.slot)
             return nil
         }
-        self[offer.slot].stage = end == offer.byteCount ? .sent : .beingRead
+        self[offer.slot].transferStage = end == offer.byteCount ? .sent : .beingRead
         return bytes
     }
 
     /// Deletes the snapshots that have been unused for long and are older than the log's first entry. Nothing can bring them up to date,
     /// since the entries that follow them are compacted. A snapshot that is ahead of the table is kept.
-    mutating func deleteUselessSnapshots(coveredUpTo: Slot, compactedUpTo: Slot) throws(StorageError) {
+    mutating func deleteObsoleteSnapshots(tableAppliedUpTo coveredUpTo: Slot, compactedUpTo: Slot) throws(StorageError) {
         for slot in snapshots.map(\.slot) {
-            self[slot].idleReviewCount += 1
-            if slot <= coveredUpTo { self[slot].isCoveredByTable = true }
-            if !exists(slot) || self[slot].isCoveredByTable && self[slot].isLongUnused && slot < compactedUpTo { try delete(slot) }
+            self[slot].retentionChecksSinceLastUse += 1
+            if slot <= coveredUpTo { self[slot].hasTableReachedSnapshotSlot = true }
+            if !exists(slot) || self[slot].hasTableReachedSnapshotSlot && self[slot].isLongUnused && slot < compactedUpTo {
+                try delete(slot)
+            }
         }
     }
 
     /// The snapshots that may be deleted to free disk space, because the table has all their writes. The oldest comes first.
-    func expendableSnapshots(noticed: @escaping @Sendable (String) -> Void) -> [SnapshotSpace.DeletableSnapshot] {
-        snapshots.reversed().filter { self[$0.slot].isCoveredByTable }.map {
-            SnapshotSpace.DeletableSnapshot(
+    func deletableSnapshots(onNotice noticed: @escaping @Sendable (String) -> Void) -> [SnapshotSpaceAllocator.DeletableSnapshot] {
+        snapshots.reversed().filter { self[$0.slot].hasTableReachedSnapshotSlot }.map {
+            SnapshotSpaceAllocator.DeletableSnapshot(
                 path: filePath($0.slot), byteCount: $0.byteCount, isInTransfer: self[$0.slot].isInTransfer,
-                awaitsReader: self[$0.slot].awaitsReader, onNotice: noticed)
+                isOfferedForTransfer: self[$0.slot].isOfferedButUnread, logDeletion: noticed)
         }
     }
 }
@@ -165,7 +169,7 @@ struct SnapshotFolder: Sendable {
 enum SnapshotHash {
     /// Returns the file's hash. It also verifies each page against `checksums`, and adds the checksums that are still unknown there. If
     /// `shouldContinue` returns false, reading stops and the result is meaningless.
-    static func of(
+    static func ofFile(
         _ path: String, byteCount: UInt64, _ fileSystem: any StorageFileSystem, checksums: PageChecksums? = nil,
         while shouldContinue: () -> Bool = { true }
     )

@@ -5,13 +5,13 @@ import DecreeSQLite
 /// The one line in a snapshot's `SLOT.hash`: the slot and the snapshot's size in decimal, and its hash in hexadecimal. The word `agreed`
 /// follows once a quorum of replicas has confirmed the snapshot's rows.
 struct SnapshotHashFile {
-    let offer: SnapshotOffer
+    let describedSnapshot: SnapshotOffer
 
-    private static let agreedMarker = "agreed"
+    private static let quorumConfirmedMarker = "agreed"
 
-    var isAgreed: Bool { offer.unconfirmedRowsHash == nil }
+    var isConfirmedByQuorum: Bool { describedSnapshot.rowsHashAwaitingQuorum == nil }
 
-    init(offer: SnapshotOffer) { self.offer = offer }
+    init(describedSnapshot: SnapshotOffer) { self.describedSnapshot = describedSnapshot }
 
     /// Reads `SLOT.hash`. Returns nil if it or its snapshot is missing, if it is malformed, or if its slot or size is not the snapshot's.
     init?(at slot: Slot, in folder: String, _ fileSystem: any StorageFileSystem) throws(StorageError) {
@@ -22,15 +22,17 @@ struct SnapshotHashFile {
         let line = String(decoding: try fileSystem.read(path + ".hash", at: 0, count: Int(length)), as: UTF8.self)
         let words = line.split { $0 == " " || $0 == "\n" }
         guard line.hasSuffix("\n"), 3...4 ~= words.count, UInt64(words[0]) == slot.rawValue, UInt64(words[1]) == size,
-            let hash = UInt64(words[2], radix: 16), words.count == 3 || words[3] == Self.agreedMarker
+            let hash = UInt64(words[2], radix: 16), words.count == 3 || words[3] == Self.quorumConfirmedMarker
         else { return nil }
-        // A snapshot counts as unconfirmed if it has an `unconfirmedRowsHash`. The file does not store that hash, so 0 is a placeholder.
+        // A snapshot counts as unconfirmed if it has an `rowsHashAwaitingQuorum`. The file does not store that hash, so 0 is a placeholder.
         let rows = words.count == 4 ? nil : TableHash(slot: slot, value: 0)
-        offer = SnapshotOffer(slot: slot, byteCount: size, hash: hash, unconfirmedRowsHash: rows)
+        describedSnapshot = SnapshotOffer(slot: slot, byteCount: size, fileHash: hash, rowsHashAwaitingQuorum: rows)
     }
 
     var bytes: [UInt8] {
-        let words = ["\(offer.slot.rawValue)", "\(offer.byteCount)", hexadecimal(offer.hash)] + (isAgreed ? [Self.agreedMarker] : [])
+        let words =
+            ["\(describedSnapshot.slot.rawValue)", "\(describedSnapshot.byteCount)", hexadecimal(describedSnapshot.fileHash)]
+            + (isConfirmedByQuorum ? [Self.quorumConfirmedMarker] : [])
         return Array((words.joined(separator: " ") + "\n").utf8)
     }
 }

@@ -23,7 +23,7 @@ extension SnapshotStore {
             switch received {
             case nil: return
             case .failure(let error): refuseSnapshot(slot, error.description)
-            case .success(let installation): pauseTableAndAdopt(installation)
+            case .success(let installation): pauseTableAndInstall(installation)
             }
         }
     }
@@ -31,7 +31,7 @@ extension SnapshotStore {
     private struct Installation: Sendable {
         let slot: Slot
         let replayThrough: Slot
-        let contents: SnapshotContents
+        let contents: VerifiedSnapshotMetadata
         /// The file's page checksums, computed in the same pass that checked the file against the hash sent by the peer.
         let checksums: PageChecksums
     }
@@ -39,43 +39,43 @@ extension SnapshotStore {
     /// Checks that the received file matches the peer's hash, and belongs to this shard and slot. It moves the file to
     /// `snapshotBeingInstalledPath`, which the next start cleans up if the node crashes.
     private func verifyReceivedSnapshot(_ slot: Slot, _ state: inout SnapshotStoreState) throws(StorageError) -> (
-        SnapshotContents, PageChecksums
+        VerifiedSnapshotMetadata, PageChecksums
     ) {
-        let path = state.folder.adoptingPath
+        let path = state.folder.snapshotBeingInstalledPath
         guard let incoming = state.receiver.incoming, incoming.offer.slot == slot, incoming.isComplete else {
             throw StorageError(.other, "the snapshot at slot \(slot) is incomplete")
         }
         let offer = incoming.offer
         var checksums = PageChecksums(PageMap(unknownBytes: offer.byteCount))
         guard
-            try SnapshotHash.of(
+            try SnapshotHash.ofFile(
                 state.receiver.partialFilePath(slot), byteCount: offer.byteCount, environment.fileSystem, checksums: checksums)
-                == offer.hash
+                == offer.fileHash
         else { throw StorageError(.damaged, "the snapshot at slot \(slot) is not what the peer sent: its hash is another") }
         try state.receiver.moveReceivedFile(of: slot, to: path)
-        let contents: SnapshotContents
-        if expectedTableState.incarnation.isWitness {
-            contents = try SnapshotContents(replacingLogStartAt: path, of: expectedTableState, environment)
-            checksums = try TableChecksums(path: path, environment: environment).compute()
+        let contents: VerifiedSnapshotMetadata
+        if tableStateAtOpen.incarnation.isWitness {
+            contents = try VerifiedSnapshotMetadata(replacingLogStartAt: path, of: tableStateAtOpen, environment)
+            checksums = try PageChecksumLoader(tablePath: path, environment: environment).computeFromFile()
         } else {
-            contents = try SnapshotContents(path: path, vfs: environment.vfs, checksums: checksums, hasMakersHash: true)
+            contents = try VerifiedSnapshotMetadata(path: path, vfs: environment.vfs, checksums: checksums, isFileHashVerified: true)
         }
-        let found = contents.state.owner
-        let expectedOwner = expectedTableState.owner
+        let found = contents.tableState.owner
+        let expectedOwner = tableStateAtOpen.owner
         guard found.cluster == expectedOwner.cluster, found.shard == expectedOwner.shard, found.shardName == expectedOwner.shardName else {
             throw StorageError(.foreign, "the snapshot at slot \(slot) is that of shard \(found.shardName) of cluster \(found.cluster)")
         }
-        guard contents.state.appliedUpTo == slot else {
-            throw StorageError(.damaged, "the snapshot stands at slot \(contents.state.appliedUpTo), not at \(slot)")
+        guard contents.tableState.appliedUpTo == slot else {
+            throw StorageError(.damaged, "the snapshot stands at slot \(contents.tableState.appliedUpTo), not at \(slot)")
         }
         return (contents, checksums)
     }
 
     private func refuseSnapshot(_ slot: Slot, _ reason: String) {
-        executor.assertOwnedByCaller()
+        executor.assertCallerIsOnExecutor()
         let isOpen: Void? = state.perform { (state) throws(StorageError) in
             try discardIncomingSnapshot(&state)
-            try state.folder.deleteUnfinishedAdoption()
+            try state.folder.deleteUnfinishedInstallation()
             state.isInstalling = false
         }
         guard isOpen != nil else { return }
@@ -83,11 +83,11 @@ extension SnapshotStore {
         makeSnapshotIfRequested()
     }
 
-    private func pauseTableAndAdopt(_ installation: Installation) {
-        table.pause(for: installation.slot) { [self] isBehind in
+    private func pauseTableAndInstall(_ installation: Installation) {
+        table.pauseIfBehindSnapshot(at: installation.slot) { [self] isBehind in
             executor.enqueue { [self] in
                 if isBehind {
-                    adoptAsNextTable(installation)
+                    convertSnapshotToNextTable(installation)
                 } else {
                     refuseSnapshot(installation.slot, "the table has come further than slot \(installation.slot) by itself")
                 }
@@ -95,75 +95,82 @@ extension SnapshotStore {
         }
     }
 
-    private func adoptAsNextTable(_ installation: Installation) {
-        executor.assertOwnedByCaller()
-        var copy = expectedTableState
-        copy.isUnverifiedCopy = true
-        let adopted = state.performAllowingStall { [copy] (state) throws(StorageError) -> (TableState, PageChecksums)? in
+    private func convertSnapshotToNextTable(_ installation: Installation) {
+        executor.assertCallerIsOnExecutor()
+        var copy = tableStateAtOpen
+        copy.isUnverifiedCopyFromPeer = true
+        let adopted = state.performReturningTransientError { [copy] (state) throws(StorageError) -> (TableState, PageChecksums)? in
             do throws(StorageError) {
-                let files = TableFiles(directory, environment.fileSystem)
-                let tableState = try files.adopt(state.folder.adoptingPath, checksums: installation.checksums, as: copy, environment)
-                let path = ReplicaDirectory.tablePath(directory, generation: tableState.generation)
+                let files = TableFiles(replicaDirectory, environment.fileSystem)
+                let tableState = try files.convertSnapshotToNextTable(
+                    state.folder.snapshotBeingInstalledPath, checksums: installation.checksums, as: copy, environment)
+                let path = ReplicaDirectory.tablePath(replicaDirectory, generation: tableState.fileGeneration)
                 return (
                     tableState,
-                    try TableChecksums(path: path, environment: environment).open(
-                        as: tableState, WriteAheadLog(), noticed: handlers.onNotice)
+                    try PageChecksumLoader(tablePath: path, environment: environment).loadOrRecompute(
+                        as: tableState, WriteAheadLog(), noticed: handlers.onOperatorNotice)
                 )
             } catch {
                 guard error.kind == .damaged else { throw error }
                 // The table was paused for the installation, and would stay paused. Report damage, which reopens the replica and so resumes
                 // it.
-                table.damage.reportSuspicion("the snapshot that was to replace it is damaged: \(error)")
+                table.damageReporter.reportSuspectedDamage("the snapshot that was to replace it is damaged: \(error)")
                 return nil
             }
         }
         switch adopted {
         case nil, .success(nil): return
-        case .failure: executor.enqueue(after: Self.retryInterval) { [self] in adoptAsNextTable(installation) }
+        case .failure: executor.enqueue(after: Self.fullDiskRetryInterval) { [self] in convertSnapshotToNextTable(installation) }
         case .success(let (tableState, checksums)?): commitAndSwitchTable(installation, to: tableState, checksums)
         }
     }
 
     private func commitAndSwitchTable(_ installation: Installation, to tableState: TableState, _ checksums: PageChecksums) {
-        executor.assertOwnedByCaller()
+        executor.assertCallerIsOnExecutor()
         let contents = installation.contents
-        let adoption = SnapshotAdoption(
-            slot: installation.slot, stamp: contents.state.stamp, group: contents.group, generation: tableState.generation,
+        let adoption = SnapshotInstallRecord(
+            slot: installation.slot, lastEntryStamp: contents.tableState.lastAppliedStamp, configurationHistory: contents.groupRecord,
+            tableGeneration: tableState.fileGeneration,
             isFromPeer: true)
         ledger.perform(
-            { (file) throws(StorageError) in try file.attemptWrite { (file) throws(StorageError) in try file.adopt(adoption) } },
+            { (file) throws(StorageError) in
+                try file.attemptWrite { (file) throws(StorageError) in try file.recordSnapshotInstall(adoption) }
+            },
             then: { [self] stallCause in
                 if stallCause == nil {
-                    let path = ReplicaDirectory.tablePath(directory, generation: tableState.generation)
-                    table.switchOver(to: path, checksums: checksums, tableState) { [self] in
-                        executor.enqueue { [self] in deleteTables(before: tableState) }
+                    let path = ReplicaDirectory.tablePath(replicaDirectory, generation: tableState.fileGeneration)
+                    table.switchToSnapshotFile(to: path, checksums: checksums, tableState) { [self] in
+                        executor.enqueue { [self] in deleteTableFiles(olderThan: tableState) }
                         replayLog(installation, from: installation.slot)
                     }
                 } else {
-                    executor.enqueue(after: Self.retryInterval) { [self] in commitAndSwitchTable(installation, to: tableState, checksums) }
+                    executor.enqueue(after: Self.fullDiskRetryInterval) { [self] in
+                        commitAndSwitchTable(installation, to: tableState, checksums)
+                    }
                 }
             })
     }
 
-    private func deleteTables(before tableState: TableState) {
-        executor.assertOwnedByCaller()
+    private func deleteTableFiles(olderThan tableState: TableState) {
+        executor.assertCallerIsOnExecutor()
         _ = state.perform { (state) throws(StorageError) in
-            TableFiles(directory, environment.fileSystem).updateSymlink(to: tableState.generation, noticed: handlers.onNotice)
-            try TableFiles(directory, environment.fileSystem).delete { $0 < tableState.generation }
+            TableFiles(replicaDirectory, environment.fileSystem).pointTableSymlink(
+                to: tableState.fileGeneration, noticed: handlers.onOperatorNotice)
+            try TableFiles(replicaDirectory, environment.fileSystem).deleteGenerations { $0 < tableState.fileGeneration }
             state.isInstalling = false
         }
         makeSnapshotIfRequested()
     }
 
     /// The replay after an installation reads at most this many log rows at a time, so that the ledger can commit in between.
-    private static let replayRowsMax = 4096
+    private static let logRowsPerReplayReadMax = 4096
 
     private func replayLog(_ installation: Installation, from slot: Slot) {
         ledger.perform(
             { [limits = environment.limits] (file) throws(StorageError) in
                 try file.readIntactEntries(
-                    from: slot.next, through: installation.replayThrough, byteLimit: limits.replayBytesMax,
-                    countLimit: min(limits.replayEntriesMax, Self.replayRowsMax))
+                    from: slot.next, through: installation.replayThrough, byteLimit: limits.logReplayChunkBytesMax,
+                    countLimit: min(limits.logReplayChunkEntriesMax, Self.logRowsPerReplayReadMax))
             },
             then: { [self] entries in
                 table.replay(entries) { [self] slot, stamp in
@@ -175,7 +182,7 @@ extension SnapshotStore {
     private func reportInstalled(_ installation: Installation, _ appliedUpTo: Slot, _ stamp: Stamp) {
         ledger.perform(
             { (file) throws(StorageError) in
-                let group = installation.contents.group
+                let group = installation.contents.groupRecord
                 return InstalledSnapshot(
                     slot: installation.slot, appliedUpTo: appliedUpTo, stamp: stamp, configurations: group.configurations,
                     settings: group.settings, membership: try file.membership())

@@ -8,7 +8,7 @@ package import DecreeShardState
 extension SnapshotStore {
     /// A transfer is abandoned after this many periodic checks without a new chunk, which is five minutes. Starting over can help, since
     /// the sender may be gone, or may have a smaller snapshot by then.
-    private static let idleTransferChecksMax: Int = 600
+    private static let idleChecksBeforeTransferTimeout: Int = 600
 
     package func store(_ chunk: SnapshotChunk) {
         executor.enqueue { [self] in
@@ -29,20 +29,20 @@ extension SnapshotStore {
                 && !exchange(&state.isTransferCheckScheduled, with: true)
         }
         guard isDue == true else { return }
-        executor.enqueue(after: Self.retryInterval) { [weak self] in
+        executor.enqueue(after: Self.fullDiskRetryInterval) { [weak self] in
             guard let self else { return }
-            if let event = state.perform(checkTransfer), let event { handlers.onCompletion(event) }
+            if let event = state.perform(abandonTransferIfStuck), let event { handlers.onCompletion(event) }
             storePendingChunks()
             scheduleTransferCheck()
         }
     }
 
-    private func checkTransfer(_ state: inout SnapshotStoreState) throws(StorageError) -> StorageEvent? {
+    private func abandonTransferIfStuck(_ state: inout SnapshotStoreState) throws(StorageError) -> StorageEvent? {
         state.isTransferCheckScheduled = false
-        state.idleTransferCheckCount += 1
-        let partial: SnapshotReceiver.Incoming? = state.receiver.incoming.flatMap { $0.isComplete ? nil : $0 }
+        state.transferChecksSinceLastChunk += 1
+        let partial: SnapshotReceiver.IncomingSnapshot? = state.receiver.incoming.flatMap { $0.isComplete ? nil : $0 }
         guard let slot = partial?.offer.slot ?? state.pendingChunks.first.map({ Slot($0.slot) }) else { return nil }
-        guard state.idleTransferCheckCount < Self.idleTransferChecksMax else {
+        guard state.transferChecksSinceLastChunk < Self.idleChecksBeforeTransferTimeout else {
             return try abandonTransfer(slot, "its transfer has not moved for five minutes", &state)
         }
         guard let partial, let shortage = claimDiskSpace(partial.offer.byteCount, state) else { return nil }
@@ -50,50 +50,51 @@ extension SnapshotStore {
     }
 
     private func storePendingChunks() {
-        executor.assertOwnedByCaller()
-        while let event = state.perform(storeFirstChunk), let event {
+        executor.assertCallerIsOnExecutor()
+        while let event = state.perform(storeOldestPendingChunk), let event {
             handlers.onCompletion(event)
-            guard case .snapshotStored = event else { return }
+            guard case .snapshotBytesStored = event else { return }
         }
     }
 
-    private func storeFirstChunk(_ state: inout SnapshotStoreState) throws(StorageError) -> StorageEvent? {
+    private func storeOldestPendingChunk(_ state: inout SnapshotStoreState) throws(StorageError) -> StorageEvent? {
         guard let chunk = state.pendingChunks.first else { return nil }
-        let offer = SnapshotOffer(slot: Slot(chunk.slot), byteCount: chunk.byteCount, hash: chunk.hash)
+        let offer = SnapshotOffer(slot: Slot(chunk.slot), byteCount: chunk.byteCount, fileHash: chunk.hash)
         if let incoming = state.receiver.incoming, incoming.offer != offer { try discardIncomingSnapshot(&state) }
         var shortage = claimDiskSpace(offer.byteCount, state)
         if shortage != nil {
             // Free space by deleting older table files. They were kept in case they were the only copy of the data, but a peer is now
             // sending one.
-            try TableFiles(directory, environment.fileSystem).delete { $0 < expectedTableState.generation }
+            try TableFiles(replicaDirectory, environment.fileSystem).deleteGenerations { $0 < tableStateAtOpen.fileGeneration }
             shortage = claimDiskSpace(offer.byteCount, state)
         }
         if let shortage {
-            guard state.receiver.incoming != nil else { return .snapshotLacksSpace(shortage) }
+            guard state.receiver.incoming != nil else { return .noDiskSpaceForSnapshot(shortage) }
             return try abandonTransfer(offer.slot, "the disk needs \(shortage)", &state)
         }
         do throws(StorageError) {
             let upTo: UInt64 = try state.receiver.store(chunk)
             state.pendingChunks.removeFirst()
-            state.idleTransferCheckCount = 0
+            state.transferChecksSinceLastChunk = 0
             if upTo == offer.byteCount {
-                snapshotSpace.releaseClaim(state.folder.adoptingPath)
+                snapshotSpace.releaseClaimedSpace(state.folder.snapshotBeingInstalledPath)
             } else {
                 _ = claimDiskSpace(offer.byteCount, state)
             }
-            return .snapshotStored(slot: offer.slot, upTo: upTo)
+            return .snapshotBytesStored(slot: offer.slot, upTo: upTo)
         } catch {
             guard error.kind == .full else { throw error }
-            snapshotSpace.deleteIdleSnapshots()
-            return .snapshotLacksSpace(DiskShortage(bytes: offer.byteCount - (state.receiver.incoming?.storedBytes ?? 0)))
+            snapshotSpace.deleteSnapshotsNotInTransfer()
+            return .noDiskSpaceForSnapshot(DiskShortage(missingBytes: offer.byteCount - (state.receiver.incoming?.storedBytes ?? 0)))
         }
     }
 
     /// Reserves disk space for the incoming snapshot. Returns nil on success, and otherwise how much space is missing. A witness reserves
     /// nothing: its snapshot is only a few bytes, and installing it frees space by truncating the log.
     private func claimDiskSpace(_ byteCount: UInt64, _ state: SnapshotStoreState) -> DiskShortage? {
-        guard !expectedTableState.incarnation.isWitness, state.receiver.incoming?.isComplete != true else { return nil }
-        return snapshotSpace.claimSpace(state.folder.adoptingPath, byteCount: byteCount, written: state.receiver.incoming?.storedBytes ?? 0)
+        guard !tableStateAtOpen.incarnation.isWitness, state.receiver.incoming?.isComplete != true else { return nil }
+        return snapshotSpace.claimSpace(
+            state.folder.snapshotBeingInstalledPath, byteCount: byteCount, written: state.receiver.incoming?.storedBytes ?? 0)
     }
 
     private func abandonTransfer(_ slot: Slot, _ reason: String, _ state: inout SnapshotStoreState) throws(StorageError) -> StorageEvent {
@@ -104,7 +105,7 @@ extension SnapshotStore {
 
     func discardIncomingSnapshot(_ state: inout SnapshotStoreState) throws(StorageError) {
         try state.receiver.discardTransfer()
-        state.idleTransferCheckCount = 0
-        snapshotSpace.releaseClaim(state.folder.adoptingPath)
+        state.transferChecksSinceLastChunk = 0
+        snapshotSpace.releaseClaimedSpace(state.folder.snapshotBeingInstalledPath)
     }
 }

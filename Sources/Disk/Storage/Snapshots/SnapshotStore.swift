@@ -16,17 +16,17 @@ package final class SnapshotStore: SnapshotPort, Sendable {
     let ledger: LedgerStore
     /// The table's state row when the replica was opened. A received snapshot takes its owner and incarnation from it when it becomes the
     /// table. Its generation (the number in the table's file name) is never updated, and serves as a lower bound for later tables.
-    let expectedTableState: TableState
-    let directory: String
+    let tableStateAtOpen: TableState
+    let replicaDirectory: String
     let state: GuardedFile<SnapshotStoreState>
 
-    var snapshotSpace: SnapshotSpace { table.writer.snapshotSpace }
+    var snapshotSpace: SnapshotSpaceAllocator { table.writer.snapshotSpace }
 
     /// How long to wait before retrying a write that found the disk full.
-    static let retryInterval = TimeSpan.milliseconds(500)
+    static let fullDiskRetryInterval = TimeSpan.milliseconds(500)
 
     init(
-        _ state: SnapshotStoreState, directory: String, expectedTableState: TableState, table: TableStore, ledger: LedgerStore,
+        _ state: SnapshotStoreState, replicaDirectory: String, tableStateAtOpen: TableState, table: TableStore, ledger: LedgerStore,
         environment: StorageEnvironment,
         executor: any StorageExecutor, handlers: StorageHandlers
     ) {
@@ -35,55 +35,55 @@ package final class SnapshotStore: SnapshotPort, Sendable {
         self.environment = environment
         self.table = table
         self.ledger = ledger
-        self.expectedTableState = expectedTableState
-        self.directory = directory
+        self.tableStateAtOpen = tableStateAtOpen
+        self.replicaDirectory = replicaDirectory
         var state: SnapshotStoreState = state
-        let hasFiles: Bool = state.hasFiles
-        state.isReviewScheduled = hasFiles
+        let hasFiles: Bool = state.hasSnapshotFiles
+        state.isRetentionCheckScheduled = hasFiles
         self.state = GuardedFile(state, onFailure: handlers.onFailure)
         guard hasFiles else { return }
-        reviewRetention()
+        runRetentionCheck()
         scheduleTransferCheck()
     }
 
-    package func offer(atLeast: Slot, isFresh: Bool) {
+    package func findOrMakeSnapshot(atLeast: Slot, mustBeNew isFresh: Bool) {
         executor.enqueue { [self] in
-            guard !expectedTableState.incarnation.isWitness else { return handlers.onCompletion(.snapshotOffered(nil)) }
+            guard !tableStateAtOpen.incarnation.isWitness else { return handlers.onCompletion(.snapshotReadyToSend(nil)) }
             // Requests for snapshots have to be answered in order, so offer an existing snapshot only if no earlier request is waiting.
             let found: SnapshotOffer?? = state.perform { (state) throws(StorageError) in
-                if !isFresh, state.requestedMinimumSlots.isEmpty, let offer = try offerIntactSnapshot(atLeast: atLeast, &state) {
+                if !isFresh, state.minimumSlotsOfWaitingRequests.isEmpty, let offer = try offerIntactSnapshot(atLeast: atLeast, &state) {
                     return offer
                 }
-                state.requestedMinimumSlots.append(atLeast)
+                state.minimumSlotsOfWaitingRequests.append(atLeast)
                 return nil
             }
             guard let found else { return }
-            if let found { handlers.onCompletion(.snapshotOffered(found)) } else { makeSnapshotIfRequested() }
+            if let found { handlers.onCompletion(.snapshotReadyToSend(found)) } else { makeSnapshotIfRequested() }
         }
     }
 
-    package func read(_ request: ChunkRequest) {
+    package func read(_ request: SnapshotChunkRequest) {
         executor.enqueue { [self] in
             let chunk: SnapshotChunk?? = state.perform { (state) throws(StorageError) in
-                guard let offer = state.folder.offer(at: request.slot), request.offset < offer.byteCount,
+                guard let offer = state.folder.snapshot(at: request.snapshotSlot), request.offset < offer.byteCount,
                     let bytes = try withSnapshotFile(
                         offer, &state, { (state) throws(StorageError) in try state.folder.readChunk(offer, at: request.offset) })
                 else { return nil }
                 return SnapshotChunk(
-                    slot: offer.slot.rawValue, byteCount: offer.byteCount, hash: offer.hash, offset: request.offset, bytes: bytes)
+                    slot: offer.slot.rawValue, byteCount: offer.byteCount, hash: offer.fileHash, offset: request.offset, bytes: bytes)
             }
-            if let chunk { handlers.onCompletion(.snapshotRead(request, chunk)) }
+            if let chunk { handlers.onCompletion(.snapshotChunkRead(request, chunk)) }
         }
     }
 
-    package func recordJudgement(_ slot: Slot, _ judgement: SnapshotJudgement) {
+    package func recordVerificationResult(_ slot: Slot, _ judgement: SnapshotVerificationResult) {
         executor.enqueue { [self] in
             // A full disk is not fatal here: the confirmation is just not recorded, as if no quorum had given it.
-            let isOpen: Result<Void, StorageError>? = state.performAllowingStall { (state) throws(StorageError) in
+            let isOpen: Result<Void, StorageError>? = state.performReturningTransientError { (state) throws(StorageError) in
                 switch judgement {
-                case .confirmedByQuorum: try state.folder.markAgreed(at: slot)
-                case .disputed, .contradictedByQuorum: try state.folder.delete(slot)
-                case .damageSuspected: try checkRows(at: slot, &state)
+                case .confirmedByQuorum: try state.folder.markConfirmedByQuorum(at: slot)
+                case .disputedWithoutQuorum, .contradictedByQuorum: try state.folder.delete(slot)
+                case .damageSuspected: try verifySnapshotRows(at: slot, &state)
                 }
             }
             if isOpen != nil, judgement == .contradictedByQuorum {
@@ -97,31 +97,31 @@ package final class SnapshotStore: SnapshotPort, Sendable {
         state.beginClosing()
         executor.enqueue { [self] in
             _ = state.perform { (state) throws(StorageError) in
-                snapshotSpace.setDeletable([], in: state.folder.path)
-                snapshotSpace.releaseClaim(state.folder.adoptingPath)
-                snapshotSpace.releaseClaim(state.folder.makingPath)
+                snapshotSpace.setDeletableSnapshots([], in: state.folder.path)
+                snapshotSpace.releaseClaimedSpace(state.folder.snapshotBeingInstalledPath)
+                snapshotSpace.releaseClaimedSpace(state.folder.snapshotInProgressPath)
             }
             state.close()
         }
     }
 
     private func offerIntactSnapshot(atLeast: Slot, _ state: inout SnapshotStoreState) throws(StorageError) -> SnapshotOffer? {
-        while let offer = state.folder.newestAgreed(atLeast: atLeast) {
-            if try verifyAndOfferAgain(offer, &state) { return offer }
+        while let offer = state.folder.newestConfirmedByQuorum(atLeast: atLeast) {
+            if try verifyExistingSnapshot(offer, &state) { return offer }
         }
         return nil
     }
 
     /// Verifies an existing snapshot before it is offered again to a peer or a backup. If it is damaged, deletes it and returns false.
-    private func verifyAndOfferAgain(_ offer: SnapshotOffer, _ state: inout SnapshotStoreState) throws(StorageError) -> Bool {
+    private func verifyExistingSnapshot(_ offer: SnapshotOffer, _ state: inout SnapshotStoreState) throws(StorageError) -> Bool {
         let slot: Slot = offer.slot
         let isOffered: Bool? = try withSnapshotFile(offer, &state) { (state) throws(StorageError) in
             guard try state.folder.verifyOrDelete(offer) else { return nil }
             // A snapshot from before this process started may have been made by an older release, which could copy damaged pages from its
             // table. The file's hash does not show such damage, so check the contents too.
-            let isInherited = state.folder[slot].stage == .unused && state.folder[slot].isCoveredByTable
-            if isInherited, try findDamage(in: state.folder.filePath(slot), hasMakersHash: true) != nil { return nil }
-            state.folder[slot].stage = .offered
+            let isInherited = state.folder[slot].transferStage == .unused && state.folder[slot].hasTableReachedSnapshotSlot
+            if isInherited, try findDamage(in: state.folder.filePath(slot), isFileHashVerified: true) != nil { return nil }
+            state.folder[slot].transferStage = .offered
             return true
         }
         return isOffered != nil
@@ -132,18 +132,18 @@ package final class SnapshotStore: SnapshotPort, Sendable {
     private func withSnapshotFile<Value>(
         _ offer: SnapshotOffer, _ state: inout SnapshotStoreState, _ body: (inout SnapshotStoreState) throws(StorageError) -> Value?
     ) throws(StorageError) -> Value? {
-        defer { publishExpendableSnapshots(&state) }
+        defer { publishDeletableSnapshots(&state) }
         do throws(StorageError) {
             if state.folder.exists(offer.slot) {
                 if let value = try body(&state) { return value }
-                handlers.onNotice(
+                handlers.onOperatorNotice(
                     "\(state.folder.filePath(offer.slot)) is not what was written, and is gone: a new snapshot will be made when needed")
             }
         } catch {
             if state.folder.exists(offer.slot) {
                 // The error is fatal to the process. Delete the snapshot, so that it does not fail again after the restart, unless it has
                 // writes that the table lacks.
-                if state.folder[offer.slot].isCoveredByTable { try? state.folder.delete(offer.slot) }
+                if state.folder[offer.slot].hasTableReachedSnapshotSlot { try? state.folder.delete(offer.slot) }
                 throw error
             }
         }
@@ -154,19 +154,19 @@ package final class SnapshotStore: SnapshotPort, Sendable {
     /// Verifies all rows of a snapshot that a backup has reported as damaged, and deletes it if it is. If the file matches its hash but has
     /// damaged rows, they were copied from the table, so the table is checked too. Page checksums miss such damage if bad memory or a bug
     /// changed a page before its checksum was computed.
-    private func checkRows(at slot: Slot, _ state: inout SnapshotStoreState) throws(StorageError) {
-        guard let offer = state.folder.offer(at: slot) else { return }
+    private func verifySnapshotRows(at slot: Slot, _ state: inout SnapshotStoreState) throws(StorageError) {
+        guard let offer = state.folder.snapshot(at: slot) else { return }
         _ = try withSnapshotFile(offer, &state) { (state) throws(StorageError) -> Bool? in
             guard try state.folder.verifyOrDelete(offer) else { return nil }
             guard let damage = try findDamage(in: state.folder.filePath(slot)) else { return true }
-            table.damage.reportSuspicion("its copy is damaged: \(damage)")
+            table.damageReporter.reportSuspectedDamage("its copy is damaged: \(damage)")
             return nil
         }
     }
 
-    private func findDamage(in path: String, hasMakersHash: Bool = false) throws(StorageError) -> StorageError? {
+    private func findDamage(in path: String, isFileHashVerified hasMakersHash: Bool = false) throws(StorageError) -> StorageError? {
         do throws(StorageError) {
-            _ = try SnapshotContents(path: path, vfs: environment.vfs, hasMakersHash: hasMakersHash)
+            _ = try VerifiedSnapshotMetadata(path: path, vfs: environment.vfs, isFileHashVerified: hasMakersHash)
             return nil
         } catch {
             guard error.kind == .damaged else { throw error }
@@ -179,12 +179,12 @@ package final class SnapshotStore: SnapshotPort, Sendable {
     /// Starts copying the table if a request waits for a snapshot, and none is being made or installed. Requests that arrive during the
     /// copy are answered with the same snapshot.
     func makeSnapshotIfRequested() {
-        executor.assertOwnedByCaller()
+        executor.assertCallerIsOnExecutor()
         let path: String?? = state.perform { (state) throws(StorageError) in
-            guard !state.isMakingSnapshot, !state.requestedMinimumSlots.isEmpty, !state.isInstalling else { return nil }
+            guard !state.isMakingSnapshot, !state.minimumSlotsOfWaitingRequests.isEmpty, !state.isInstalling else { return nil }
             state.isMakingSnapshot = true
-            try state.folder.deleteUnfinishedCopy()
-            return state.folder.makingPath
+            try state.folder.deleteUnfinishedSnapshot()
+            return state.folder.snapshotInProgressPath
         }
         guard let path, let path else { return }
         table.makeSnapshot(at: path) { [self] result in
@@ -192,38 +192,38 @@ package final class SnapshotStore: SnapshotPort, Sendable {
             case .failure(let error): executor.enqueue { [self] in abandonSnapshot(error) }
             case .success(let copy):
                 ledger.perform(
-                    { (file) throws(StorageError) in try file.groupRecord(upTo: copy.state.appliedUpTo) },
+                    { (file) throws(StorageError) in try file.configurationHistory(upTo: copy.state.appliedUpTo) },
                     then: { [self] group in executor.enqueue { [self] in finishSnapshot(copy, group) } })
             }
         }
     }
 
-    private func finishSnapshot(_ copy: TableCopy, _ group: GroupRecord) {
-        executor.assertOwnedByCaller()
-        let outcome = state.performAllowingStall { (state) throws(StorageError) -> Result<SnapshotOffer, SnapshotFailure> in
+    private func finishSnapshot(_ copy: FinishedTableCopy, _ group: ConfigurationHistory) {
+        executor.assertCallerIsOnExecutor()
+        let outcome = state.performReturningTransientError { (state) throws(StorageError) -> Result<SnapshotOffer, SnapshotFailure> in
             do throws(StorageError) {
                 return try saveAsSnapshot(copy, group, &state)
             } catch {
                 guard error.kind == .damaged else { throw error }
-                if copy.checksums.mismatch == nil { table.damage.reportSuspicion("its copy is damaged: \(error)") }
+                if copy.checksums.mismatch == nil { table.damageReporter.reportSuspectedDamage("its copy is damaged: \(error)") }
                 return .failure(.other(error))
             }
         }
         switch outcome?.mapError(SnapshotFailure.other).flatMap({ $0 }) {
         case nil: return
         case .failure(let failure): abandonSnapshot(failure)
-        case .success(let offer): answerOfferRequests(offer)
+        case .success(let offer): answerSnapshotRequests(offer)
         }
     }
 
     private func saveAsSnapshot(
-        _ copy: TableCopy, _ group: GroupRecord, _ state: inout SnapshotStoreState
+        _ copy: FinishedTableCopy, _ group: ConfigurationHistory, _ state: inout SnapshotStoreState
     ) throws(StorageError) -> Result<SnapshotOffer, SnapshotFailure> {
         let tableState = copy.state
-        let path: String = state.folder.makingPath
+        let path: String = state.folder.snapshotInProgressPath
         // If a snapshot at this slot exists already, keep it and discard the new copy, since a peer may be downloading the existing file.
-        if let offer = state.folder.offer(at: tableState.appliedUpTo), try verifyAndOfferAgain(offer, &state) {
-            try state.folder.deleteUnfinishedCopy()
+        if let offer = state.folder.snapshot(at: tableState.appliedUpTo), try verifyExistingSnapshot(offer, &state) {
+            try state.folder.deleteUnfinishedSnapshot()
             return .success(offer)
         }
         try SnapshotFile.makeSelfContained(path, group, vfs: environment.vfs, checksums: copy.checksums)
@@ -232,40 +232,40 @@ package final class SnapshotStore: SnapshotPort, Sendable {
             return .failure(.other(.damaged(path, "it is not what was written")))
         }
         var shortage: DiskShortage?
-        let hash: UInt64 = try SnapshotHash.of(path, byteCount: size, environment.fileSystem, checksums: copy.checksums) {
+        let hash: UInt64 = try SnapshotHash.ofFile(path, byteCount: size, environment.fileSystem, checksums: copy.checksums) {
             shortage = snapshotSpace.claimSpace(path, byteCount: size, written: size)
             return shortage == nil
         }
         if let shortage { return .failure(.lacksSpace(shortage)) }
         try environment.fileSystem.sync(path)
-        let offer: SnapshotOffer = try state.folder.addFinishedCopy(
-            tableState, byteCount: size, hash: hash, countMax: environment.limits.snapshotsMax)
-        state.folder[offer.slot].stage = .offered
-        publishExpendableSnapshots(&state)
+        let offer: SnapshotOffer = try state.folder.addFinishedSnapshot(
+            tableState, byteCount: size, hash: hash, countMax: environment.limits.snapshotsKeptMax)
+        state.folder[offer.slot].transferStage = .offered
+        publishDeletableSnapshots(&state)
         return .success(offer)
     }
 
     private func abandonSnapshot(_ failure: SnapshotFailure) {
-        executor.assertOwnedByCaller()
-        _ = state.perform { (state) throws(StorageError) in try state.folder.deleteUnfinishedCopy() }
+        executor.assertCallerIsOnExecutor()
+        _ = state.perform { (state) throws(StorageError) in try state.folder.deleteUnfinishedSnapshot() }
         switch failure {
-        case .lacksSpace(let shortage): handlers.onCompletion(.snapshotLacksSpace(shortage))
+        case .lacksSpace(let shortage): handlers.onCompletion(.noDiskSpaceForSnapshot(shortage))
         case .other(let error):
-            handlers.onNotice("no snapshot could be made: \(error)")
-            if error.kind == .full { snapshotSpace.deleteIdleSnapshots() }
+            handlers.onOperatorNotice("no snapshot could be made: \(error)")
+            if error.kind == .full { snapshotSpace.deleteSnapshotsNotInTransfer() }
         }
-        answerOfferRequests(nil)
+        answerSnapshotRequests(nil)
     }
 
-    private func answerOfferRequests(_ offer: SnapshotOffer?) {
+    private func answerSnapshotRequests(_ offer: SnapshotOffer?) {
         let waiting = state.perform { (state) throws(StorageError) in
-            defer { state.requestedMinimumSlots = [] }
+            defer { state.minimumSlotsOfWaitingRequests = [] }
             state.isMakingSnapshot = false
-            snapshotSpace.releaseClaim(state.folder.makingPath)
-            return state.requestedMinimumSlots
+            snapshotSpace.releaseClaimedSpace(state.folder.snapshotInProgressPath)
+            return state.minimumSlotsOfWaitingRequests
         }
         // A request for a higher slot than the snapshot's gets nil, since the snapshot is of no use to it.
-        for atLeast in waiting ?? [] { handlers.onCompletion(.snapshotOffered(offer.flatMap { $0.slot >= atLeast ? $0 : nil })) }
+        for atLeast in waiting ?? [] { handlers.onCompletion(.snapshotReadyToSend(offer.flatMap { $0.slot >= atLeast ? $0 : nil })) }
     }
 }
 
@@ -278,11 +278,11 @@ struct SnapshotStoreState: Sendable {
     var isMakingSnapshot = false
     var isInstalling = false
     /// For each request that waits for a snapshot, the lowest snapshot slot that it accepts.
-    var requestedMinimumSlots: [Slot] = []
-    var isReviewScheduled: Bool = false
+    var minimumSlotsOfWaitingRequests: [Slot] = []
+    var isRetentionCheckScheduled: Bool = false
     var isTransferCheckScheduled: Bool = false
     /// How many periodic checks of the incoming transfer have run since its last chunk was stored.
-    var idleTransferCheckCount: Int = 0
+    var transferChecksSinceLastChunk: Int = 0
 
-    var hasFiles: Bool { !folder.snapshots.isEmpty || receiver.incoming != nil }
+    var hasSnapshotFiles: Bool { !folder.snapshots.isEmpty || receiver.incoming != nil }
 }

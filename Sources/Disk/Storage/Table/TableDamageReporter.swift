@@ -8,30 +8,30 @@ final class TableDamageReporter: Sendable {
     private let ledger: LedgerStore
     private let fileSystem: any StorageFileSystem
     private let handlers: StorageHandlers
-    private let table: Mutex<(path: String, checksums: PageChecksums)>
-    private let isReported = Atomic(false)
+    private let currentTableFile: Mutex<(path: String, checksums: PageChecksums)>
+    private let hasReportedDamage = Atomic(false)
 
     init(path: String, checksums: PageChecksums, ledger: LedgerStore, _ fileSystem: any StorageFileSystem, handlers: StorageHandlers) {
         self.ledger = ledger
         self.fileSystem = fileSystem
         self.handlers = handlers
-        table = Mutex((path, checksums))
+        currentTableFile = Mutex((path, checksums))
     }
 
     /// Switches to the snapshot file that replaces the table, so that later damage is reported for that file.
-    func replaceTable(_ path: String, _ checksums: PageChecksums) { table.withLock { $0 = (path, checksums) } }
+    func replaceTable(_ path: String, _ checksums: PageChecksums) { currentTableFile.withLock { $0 = (path, checksums) } }
 
-    var path: String { table.withLock { $0.path } }
+    var path: String { currentTableFile.withLock { $0.path } }
 
     /// Reports suspected damage if `decree verify` has left a `SuspectTableMarker` file. An error in reading that file is ignored, since
     /// the next call tries again.
-    func checkForSuspectMark() {
-        if let reason = try? SuspectMark(ofTable: path, fileSystem).reason() { reportSuspicion(reason) }
+    func reportIfMarkedSuspect() {
+        if let reason = try? SuspectTableMarker(ofTable: path, fileSystem).readReason() { reportSuspectedDamage(reason) }
     }
 
     /// Reports that the table may be damaged, so that the next opening checks all of its rows. The table is kept if it passes that check.
-    func reportSuspicion(_ reason: String) {
-        let (path, checksums) = table.withLock { $0 }
+    func reportSuspectedDamage(_ reason: String) {
+        let (path, checksums) = currentTableFile.withLock { $0 }
         checksums.recordMismatch(reason)
         report(.damaged(path, reason))
     }
@@ -39,15 +39,17 @@ final class TableDamageReporter: Sendable {
     /// Handles an error that has made the table unusable. Damage makes the node reopen the replica; any other error goes to
     /// `handlers.onFailure`.
     func report(_ error: StorageError) {
-        let (path, mismatch) = table.withLock { ($0.path, $0.checksums.mismatch) }
+        let (path, mismatch) = currentTableFile.withLock { ($0.path, $0.checksums.mismatch) }
         guard error.kind == .damaged else { return handlers.onFailure(error) }
-        guard !isReported.exchange(true, ordering: .relaxed) else { return }
+        guard !hasReportedDamage.exchange(true, ordering: .relaxed) else { return }
         ledger.perform(
             { [fileSystem] (file) throws(StorageError) in
-                try SuspectMark(ofTable: path, fileSystem).set(mismatch ?? "a read has failed")
+                try SuspectTableMarker(ofTable: path, fileSystem).create(mismatch ?? "a read has failed")
                 // If the page checksums have missed this damage, discard the table, so that it is rebuilt without a check. Keep it if it is
                 // the group's only copy.
-                if mismatch == nil, try !GroupRecord.read(file.connection).hasSingleMember { try file.abandonTable(fileSystem) }
+                if mismatch == nil, try !ConfigurationHistory.read(file.connection).hasSingleMember {
+                    try file.abandonDamagedTable(fileSystem)
+                }
             },
             then: { [handlers] _ in handlers.onCompletion(.tableDamaged(mismatch.map { "\(path): \($0)" } ?? error.description)) })
     }

@@ -4,27 +4,29 @@ import DecreeSQLite
 extension TableStore {
     /// If the table's share of cache memory shrinks by at least this much, free memory is returned to the system. Less is not worth a walk
     /// through the heap.
-    private static let releasedBytesMin = 4 << 20
+    private static let cacheShrinkToReturnMemoryBytes = 4 << 20
 
     /// Records that the table is in use. If it was idle, this starts the periodic recomputation of its share of the node's cache memory.
     func recordCacheUse() {
-        guard let share = writer.share, share.recordUse() else { return }
-        executor.enqueue { [self] in reviewCacheShare(share) }
+        guard let share = writer.cacheShare, share.recordTableAccess() else { return }
+        executor.enqueue { [self] in rebalanceCacheMemory(share) }
     }
 
     /// Recomputes the table's share of the node's cache memory from the size of its files, and resizes its caches. It repeats periodically
     /// until the table is idle.
-    private func reviewCacheShare(_ share: CacheShare) {
+    private func rebalanceCacheMemory(_ share: TableCacheShare) {
         let before = share.bytesPerCache
         let goesOn = table.perform { (table) throws(StorageError) in
             // Ignore errors, since the file sizes only weight the table's share of cache memory. If the disk fails, the next read or write
             // reports it.
             let sizes = [table.path, table.path + "-wal"].compactMap { try? environment.fileSystem.byteCount(of: $0) }
             let goesOn = share.rebalance(fileBytes: Int(clamping: sizes.reduce(0, +)))
-            try table.fitCaches(byteCount: share.bytesPerCache, isIdle: !goesOn)
+            try table.resizeCaches(byteCount: share.bytesPerCache, isIdle: !goesOn)
             return goesOn
         }
-        if before - share.bytesPerCache >= Self.releasedBytesMin { FreeMemory.giveBackSoon() }
-        if goesOn == true { executor.enqueue(after: CacheShare.rebalanceInterval) { [weak self] in self?.reviewCacheShare(share) } }
+        if before - share.bytesPerCache >= Self.cacheShrinkToReturnMemoryBytes { FreeMemory.giveBackSoon() }
+        if goesOn == true {
+            executor.enqueue(after: TableCacheShare.rebalanceInterval) { [weak self] in self?.rebalanceCacheMemory(share) }
+        }
     }
 }

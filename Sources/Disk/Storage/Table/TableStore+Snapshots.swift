@@ -5,25 +5,26 @@ import DecreeSQLite
 extension TableStore {
     /// Copies the table, with everything applied by now, to `path`, which must not exist yet. It copies in steps, with other work between
     /// them. A failure ends only the copy: the table stays in use.
-    func makeSnapshot(at path: String, then: @escaping @Sendable (Result<TableCopy, SnapshotFailure>) -> Void) {
+    func makeSnapshot(at path: String, then: @escaping @Sendable (Result<FinishedTableCopy, SnapshotFailure>) -> Void) {
         writer.executor.enqueue { [self] in copySnapshotStep(.first, to: path, then) }
     }
 
     /// Copies the next pages of a snapshot, and schedules the next step. Before the last step it has the newest changes written to the
     /// file. The snapshot could otherwise be seconds old, and peers keep the hashes that verify it only for recent slots.
     private func copySnapshotStep(
-        _ step: TableBackup.Step, to path: String, _ then: @escaping @Sendable (Result<TableCopy, SnapshotFailure>) -> Void
+        _ step: SnapshotCopier.CopyStep, to path: String, _ then: @escaping @Sendable (Result<FinishedTableCopy, SnapshotFailure>) -> Void
     ) {
         switch writer.copySnapshotStep(step, to: path) {
         case nil: return
-        case .hasMore: writer.executor.enqueue { [self] in copySnapshotStep(.next, to: path, then) }
-        case .needsLastBatch: takeSnapshotBatch { [self] in copySnapshotStep(.last(atLeast: $0), to: path, then) }
-        case .awaitsBatch: writer.executor.enqueue(after: TableWriter.retryInterval) { [self] in copySnapshotStep(step, to: path, then) }
+        case .hasMorePages: writer.executor.enqueue { [self] in copySnapshotStep(.next, to: path, then) }
+        case .needsNewestChangesWritten: writeLastBatchForSnapshot { [self] in copySnapshotStep(.last(atLeast: $0), to: path, then) }
+        case .awaitsStalledBatchWrite:
+            writer.executor.enqueue(after: TableWriter.stalledWriteRetryInterval) { [self] in copySnapshotStep(step, to: path, then) }
         case .ended(let result): then(result)
         }
     }
 
-    func findAppliedSlot(then: @escaping @Sendable (Slot) -> Void) {
+    func getLastAppliedSlot(then: @escaping @Sendable (Slot) -> Void) {
         executor.enqueue { [self] in
             if let slot = table.perform({ (table) throws(StorageError) in table.appliedUpTo }) { then(slot) }
         }
@@ -38,11 +39,11 @@ extension TableStore {
 
     /// Pauses the table until `switchToSnapshotFile`, if it has not applied the snapshot's `slot` yet. Entries and reads that arrive
     /// meanwhile are queued.
-    func pause(for slot: Slot, then: @escaping @Sendable (_ isBehind: Bool) -> Void) {
+    func pauseIfBehindSnapshot(at slot: Slot, then: @escaping @Sendable (_ isBehind: Bool) -> Void) {
         executor.enqueue { [self] in
             let isBehind = table.perform { (table) throws(StorageError) in
-                table.isPaused = table.appliedUpTo < slot
-                return table.isPaused
+                table.isPausedForSnapshotInstall = table.appliedUpTo < slot
+                return table.isPausedForSnapshotInstall
             }
             if let isBehind { then(isBehind) }
         }
@@ -53,14 +54,15 @@ extension TableStore {
     ///
     /// The table is paused, so it makes no more batches. If the writer still has a batch that waits for a lock or for disk space, that
     /// batch is dropped with the old file.
-    func switchOver(to path: String, checksums: PageChecksums, _ expected: TableState, then: @escaping @Sendable () -> Void) {
-        damage.replaceTable(path, checksums)
-        writer.switchOver(to: path, checksums: checksums, expected) { [self] state, machine in
+    func switchToSnapshotFile(to path: String, checksums: PageChecksums, _ expected: TableState, then: @escaping @Sendable () -> Void) {
+        damageReporter.replaceTable(path, checksums)
+        writer.switchToSnapshotFile(to: path, checksums: checksums, expected) { [self] state, machine in
             executor.enqueue { [self] in
                 let isOpen: Void? = table.perform { (table) throws(StorageError) in
                     var next = AppliedTable(
-                        path: path, checksums: checksums, state, machine, environment: environment, hashEvery: table.hashEvery)
-                    next.takePendingWork(from: &table)
+                        path: path, checksums: checksums, state, machine, environment: environment,
+                        slotsPerTableHash: table.slotsPerTableHash)
+                    next.inheritPendingWork(from: &table)
                     table = next
                 }
                 guard isOpen != nil else { return }
@@ -73,7 +75,7 @@ extension TableStore {
     /// Applies log entries without reporting their outcomes. Then it passes the slot and the stamp that the table has reached to `then`.
     func replay(_ entries: [SlottedEntry], then: @escaping @Sendable (_ slot: Slot, _ stamp: Stamp) -> Void) {
         executor.enqueue { [self] in
-            let isDone = TableWork.callback { [self] in
+            let isDone = TableWork.runCallback { [self] in
                 let point = table.perform { (table) throws(StorageError) in (table.appliedUpTo, table.appliedStamp) }
                 if let point { then(point.0, point.1) }
             }

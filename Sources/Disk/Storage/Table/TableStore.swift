@@ -11,31 +11,31 @@ import Synchronization
 /// too slow, so changes collect in memory (`AppliedTable`), and `TableWriter` writes them as a *batch* on another executor. Neither entries
 /// nor reads wait for that write, unless it takes so long that memory fills up. Short work runs *inline*, on the caller's thread, and work
 /// that can't run yet waits in the *backlog*.
-package final class TableStore: TablePort, LedgerDependent, Sendable {
+package final class TableStore: TablePort, TableMaintenanceHooks, Sendable {
     let executor: any StorageExecutor
     let handlers: StorageHandlers
     let environment: StorageEnvironment
     let table: GuardedFile<AppliedTable>
     let writer: TableWriter
-    let damage: TableDamageReporter
-    private let viewReader: ViewReader
-    private let reportsChanges = Atomic(false)
+    let damageReporter: TableDamageReporter
+    private let longReadRunner: LongReadRunner
+    private let reportsChangedKeys = Atomic(false)
     /// Copies of the table's `keyCount` and `hasAssignedKeyRange`, which other threads read without taking the table's lock.
     private let appliedKeyCount = Atomic<UInt64>(0)
-    private let hasAppliedKeyRange: Atomic<Bool>
+    private let isKeyRangeAssigned: Atomic<Bool>
     /// Whether a write to the file that `makeDurable` has forced is still in flight.
-    private let isFlushing = Atomic(false)
+    private let isForcedWriteInFlight = Atomic(false)
 
-    private let isLockReleaseScheduled = Atomic(false)
+    private let isReadTransactionEndScheduled = Atomic(false)
     /// Set while the table's thread does nothing but poll for pages from the disk. It then holds the table's lock for mere microseconds, so
     /// a read on the event loop that finds the lock taken tries it again.
-    private let isPollingDisk = Atomic(false)
+    private let isPollingForDiskPages = Atomic(false)
 
     /// How long reads on the event loop keep their SQLite read transaction open for reuse, and with it their locks on the file.
-    private static let lockReleaseDelay = TimeSpan.milliseconds(5)
+    private static let readTransactionEndDelay = TimeSpan.milliseconds(5)
     /// The period of the timer that triggers batches: under light load, an applied entry stays only in memory for this long. A crash loses
     /// nothing, since startup replays such entries from the ledger.
-    private static let writeInterval = TimeSpan.milliseconds(100)
+    private static let batchTimerInterval = TimeSpan.milliseconds(100)
 
     init(
         _ table: consuming sending AppliedTable, file: consuming sending TableFile, ledger: LedgerStore, nodeDirectory: String,
@@ -46,17 +46,18 @@ package final class TableStore: TablePort, LedgerDependent, Sendable {
         self.executor = executor
         self.handlers = handlers
         self.environment = environment
-        viewReader = ViewReader(executor: readerExecutor, handlers: handlers)
-        damage = TableDamageReporter(path: file.path, checksums: file.checksums, ledger: ledger, environment.fileSystem, handlers: handlers)
-        let failed: @Sendable (StorageError) -> Void = damage.report
-        hasAppliedKeyRange = Atomic(table.hasKeyRange)
+        longReadRunner = LongReadRunner(executor: readerExecutor, handlers: handlers)
+        damageReporter = TableDamageReporter(
+            path: file.path, checksums: file.checksums, ledger: ledger, environment.fileSystem, handlers: handlers)
+        let failed: @Sendable (StorageError) -> Void = damageReporter.report
+        isKeyRangeAssigned = Atomic(table.hasAssignedKeyRange)
         let guarded = GuardedFile(table, onFailure: failed)
         self.table = guarded
         writer = TableWriter(
             file, nodeDirectory: nodeDirectory, environment: environment, executor: writerExecutor, handlers: handlers, failed: failed
         ) { state in
             executor.enqueue {
-                _ = guarded.perform { (table) throws(StorageError) in table.closeReader(at: state) }
+                _ = guarded.perform { (table) throws(StorageError) in table.closeFileReader(at: state) }
                 FreeMemory.giveBackSoon()
             }
         }
@@ -67,33 +68,33 @@ package final class TableStore: TablePort, LedgerDependent, Sendable {
     /// The number of keys in all databases. It may lag slightly behind what has been applied.
     package var keyCount: UInt64 { appliedKeyCount.load(ordering: .relaxed) }
 
-    package var hasKeyRange: Bool { hasAppliedKeyRange.load(ordering: .relaxed) }
+    package var knowsServedKeyRange: Bool { isKeyRangeAssigned.load(ordering: .relaxed) }
 
-    private func publishKeyRange(of table: borrowing AppliedTable) {
-        if !hasKeyRange, table.hasKeyRange { hasAppliedKeyRange.store(true, ordering: .relaxed) }
+    private func publishWhetherKeyRangeIsAssigned(of table: borrowing AppliedTable) {
+        if !knowsServedKeyRange, table.hasAssignedKeyRange { isKeyRangeAssigned.store(true, ordering: .relaxed) }
     }
 
     /// The path of the table's file. It changes when the table is rebuilt or replaced by a snapshot.
-    package var path: String { damage.path }
+    package var path: String { damageReporter.path }
 
     /// What blocks the write of the current batch (a file lock, a reader or a full disk), or nil if nothing does.
-    package var stall: StorageStall? { writer.stall }
+    package var writerStall: StorageStall? { writer.lastReportedStall }
 
     package func apply(_ entries: [SlottedEntry]) {
         // Only commands count as use of the table. Otherwise the no-ops of elections would give cache memory to a thousand idle tables.
         if entries.contains(where: { if case .command = $0.entry.content { true } else { false } }) { recordCacheUse() }
         guard !entries.isEmpty, !applyInline(entries) else { return }
         executor.enqueue { [self] in
-            isPollingDisk.store(false, ordering: .relaxed)
-            runWithFollowUp { (table, after) throws(StorageError) in
-                table.requestKeys(ofLater: entries)
-                try perform(.apply(entries), &table, &after)
+            isPollingForDiskPages.store(false, ordering: .relaxed)
+            withTableLocked { (table, after) throws(StorageError) in
+                table.requestRowsFromDisk(forLater: entries)
+                try performWork(.apply(entries), &table, &after)
             }
         }
     }
 
-    package func findExpired(at time: UInt64, fromStart: Bool, onlyDebt: Bool = false) {
-        executor.enqueue { [self] in performOrQueue(.findExpired(time, fromStart: fromStart, onlyDebt: onlyDebt)) }
+    package func findExpiredKeys(at time: UInt64, includingReported fromStart: Bool, onlyToKeepUp onlyDebt: Bool = false) {
+        executor.enqueue { [self] in performOrQueue(.findExpiredKeys(time, fromStart: fromStart, onlyDebt: onlyDebt)) }
     }
 
     package func read(_ queries: [Query], at time: ReadTime) {
@@ -102,24 +103,26 @@ package final class TableStore: TablePort, LedgerDependent, Sendable {
         executor.enqueue { [self] in performOrQueue(.read(queries, time)) }
     }
 
-    package func dropReads(keeping count: Int) { executor.enqueue { [self] in performOrQueue(.dropReads(keeping: count)) } }
+    package func dropOldestReads(keeping count: Int) { executor.enqueue { [self] in performOrQueue(.dropOldestReads(keeping: count)) } }
 
-    package func dropLongReads(through number: UInt64) { viewReader.drop(through: number) }
+    package func dropLongReads(throughReadNumber number: UInt64) { longReadRunner.cancelQueries(through: number) }
 
-    package func answerInline(_ query: Query, at point: ReadPoint) -> Outcome? { tryInlineRead { $0.inlineAnswer(query, at: point) } }
-
-    package func lendString(of key: Key, at point: ReadPoint, to body: (UnsafeRawBufferPointer?) -> Void) -> Bool {
-        tryInlineRead { $0.lendString(of: key, at: point, to: body) ? true : nil } ?? false
+    package func answerInline(_ query: Query, at point: InlineReadRequirements) -> Outcome? {
+        tryInlineRead { $0.answerOnCallerThread(query, at: point) }
     }
 
-    package func readInline(at point: ReadPoint, _ read: (any ReadableRows, StateMachine) -> Outcome?) -> Outcome? {
+    package func withStringValue(of key: Key, at point: InlineReadRequirements, to body: (UnsafeRawBufferPointer?) -> Void) -> Bool {
+        tryInlineRead { $0.withStringValue(of: key, at: point, to: body) ? true : nil } ?? false
+    }
+
+    package func readInline(at point: InlineReadRequirements, _ read: (any ReadableRows, StateMachine) -> Outcome?) -> Outcome? {
         tryInlineRead { $0.readInline(at: point, read) }
     }
 
     private func tryInlineRead<Answer: Sendable>(_ read: (inout AppliedTable) -> Answer?) -> Answer? {
         var answer: Answer?
-        let isAnswered = executor.readConcurrently {
-            answer = withTableIfAvailable(read)
+        let isAnswered = executor.runReadOnlyEvenIfBusy {
+            answer = withTableIfLockIsFree(read)
             return answer != nil
         }
         // Record the use only after the read, since recording may enqueue work on the executor (`rebalanceCacheMemory`).
@@ -129,47 +132,47 @@ package final class TableStore: TablePort, LedgerDependent, Sendable {
 
     /// Runs `read` on the caller's thread if the table's lock is free. If the read leaves a SQLite read transaction open, this schedules
     /// its end.
-    private func withTableIfAvailable<Answer: Sendable>(_ read: (inout AppliedTable) -> Answer?) -> Answer? {
+    private func withTableIfLockIsFree<Answer: Sendable>(_ read: (inout AppliedTable) -> Answer?) -> Answer? {
         var holdsLocks = false
-        let answer: Answer? = table.performIfAvailable(mayRetry: isPollingDisk.load(ordering: .relaxed)) { table, isCrowded in
+        let answer: Answer? = table.performIfLockIsFree(mayRetry: isPollingForDiskPages.load(ordering: .relaxed)) { table, isCrowded in
             defer { holdsLocks = table.holdsFileLocks }
             // If threads compete for the table's lock, look only at memory. Starting a disk read takes as long as a whole query, and the
             // table's thread can do that while the event loop serves its sockets.
             return isCrowded ? table.withoutFileAccess(read) : read(&table)
         }
-        if holdsLocks, !isLockReleaseScheduled.exchange(true, ordering: .relaxed) {
-            executor.enqueue(after: Self.lockReleaseDelay) { [weak self] in
-                self?.isLockReleaseScheduled.store(false, ordering: .relaxed)
-                self?.releaseLocks()
+        if holdsLocks, !isReadTransactionEndScheduled.exchange(true, ordering: .relaxed) {
+            executor.enqueue(after: Self.readTransactionEndDelay) { [weak self] in
+                self?.isReadTransactionEndScheduled.store(false, ordering: .relaxed)
+                self?.endReadTransaction()
             }
         }
         return answer
     }
 
-    private func releaseLocks() { _ = table.perform { (table) throws(StorageError) in try table.releaseLocks() } }
+    private func endReadTransaction() { _ = table.perform { (table) throws(StorageError) in try table.endReadTransaction() } }
 
     package func run(_ job: any TableJob) {
         recordCacheUse()
-        executor.enqueue { [self] in performOrQueue(.job(job)) }
+        executor.enqueue { [self] in performOrQueue(.runJob(job)) }
     }
 
-    package func openView() { executor.enqueue { [self] in performOrQueue(.openView) } }
+    package func openRowsView() { executor.enqueue { [self] in performOrQueue(.openRowsView) } }
 
     /// Answers the queries on the caller's thread if all of them are short, and no other work waits. Returns whether it has answered.
     private func answerAllInline(_ queries: [Query], at time: ReadTime) -> Bool {
-        guard queries.count <= AppliedTable.inlineCountMax else { return false }
-        return executor.readIfIdle {
-            let answers = withTableIfAvailable { table -> [Outcome]? in
-                guard table.waitingReads.isEmpty, !table.backlog.hasReads else { return nil }
+        guard queries.count <= AppliedTable.inlineCommandsMax else { return false }
+        return executor.runReadOnlyIfIdle {
+            let answers = withTableIfLockIsFree { table -> [Outcome]? in
+                guard table.waitingReads.isEmpty, !table.backlog.hasQueuedReads else { return nil }
                 var answers: [Outcome] = []
                 answers.reserveCapacity(queries.count)
                 for query in queries {
-                    guard let answer = table.inlineAnswer(query, at: ReadPoint(time: time)) else { return nil }
+                    guard let answer = table.answerOnCallerThread(query, at: InlineReadRequirements(readTime: time)) else { return nil }
                     answers.append(answer)
                 }
                 return answers
             }
-            if let answers { handlers.onCompletion(.answers(answers)) }
+            if let answers { handlers.onCompletion(.readsAnswered(answers)) }
             return answers != nil
         }
     }
@@ -177,35 +180,35 @@ package final class TableStore: TablePort, LedgerDependent, Sendable {
     /// Applies a few small entries on the caller's thread if no other work waits, since two thread switches would take longer than the
     /// work. Returns whether it has applied them.
     private func applyInline(_ entries: [SlottedEntry]) -> Bool {
-        guard entries.count <= AppliedTable.inlineCountMax, entries.commandCount <= AppliedTable.inlineCountMax else { return false }
+        guard entries.count <= AppliedTable.inlineCommandsMax, entries.commandCount <= AppliedTable.inlineCommandsMax else { return false }
         return executor.runIfIdle {
-            let after = table.perform { (table) throws(StorageError) -> TableFollowUp? in
-                guard table.fitsInline(entries) else { return nil }
-                var after = TableFollowUp()
-                try apply(entries, isAnswered: true, &table, &after)
-                publishKeyRange(of: table)
+            let after = table.perform { (table) throws(StorageError) -> ActionsAfterUnlock? in
+                guard table.canApplyInline(entries) else { return nil }
+                var after = ActionsAfterUnlock()
+                try applyEntries(entries, isAnswered: true, &table, &after)
+                publishWhetherKeyRangeIsAssigned(of: table)
                 // If a batch is due, let the table's thread form it. Forming it may free the previous batch, which is too slow for the
                 // caller's thread.
-                if table.isBatchDue { after.continuations.append { [self] in executor.enqueue { [self] in drainBacklog() } } }
-                after.needsIntervalTimer = table.beginIntervalIfNeeded()
+                if table.isBatchDue { after.callbacks.append { [self] in executor.enqueue { [self] in drainBacklog() } } }
+                after.mustStartBatchTimer = table.startBatchTimerIfNeeded()
                 return after
             }
             guard let after, let after else { return false }
-            runFollowUp(after)
+            runActionsAfterUnlock(after)
             return true
         }
     }
 
-    package func reportChanges(_ isWanted: Bool) { reportsChanges.store(isWanted, ordering: .relaxed) }
+    package func setKeyChangeReporting(_ isWanted: Bool) { reportsChangedKeys.store(isWanted, ordering: .relaxed) }
 
     package func checkForDamage(_ missing: MissingRows) {
-        executor.enqueue { [self] in _ = table.perform { (table) throws(StorageError) in try table.check(missing) } }
+        executor.enqueue { [self] in _ = table.perform { (table) throws(StorageError) in try table.checkForDamage(missing) } }
     }
 
     package func hashRows(at slot: Slot) {
         executor.enqueue { [self] in
             let hash = table.perform { (table) throws(StorageError) in table.rowsHash(at: slot) }
-            if let hash { handlers.onCompletion(.rowsHashed(hash)) }
+            if let hash { handlers.onCompletion(.requestedTableHashReady(hash)) }
         }
     }
 
@@ -213,13 +216,13 @@ package final class TableStore: TablePort, LedgerDependent, Sendable {
     /// without an answer.
     package func close() {
         table.beginClosing()
-        writer.share?.release()
-        viewReader.close()
+        writer.cacheShare?.release()
+        longReadRunner.close()
         executor.enqueue { [self] in
             // If a snapshot is about to replace the table, nothing in the table is worth writing.
             let last = table.perform { (table) throws(StorageError) -> TableBatch? in
-                try table.releaseLocks()
-                return table.isDirty && !table.isPaused ? table.takeBatch() : nil
+                try table.endReadTransaction()
+                return table.hasUnbatchedChanges && !table.isPausedForSnapshotInstall ? table.takeBatch() : nil
             }
             // Close the reading connection first. The writer's is then the last one, and empties the write-ahead log as it closes.
             table.close()
@@ -229,90 +232,93 @@ package final class TableStore: TablePort, LedgerDependent, Sendable {
     }
 
     /// Has everything that is applied by now written to the file, and then calls `then` on the writer's executor.
-    private func flush(then: @escaping @Sendable () -> Void) {
+    private func writeAppliedChangesToFile(then: @escaping @Sendable () -> Void) {
         executor.enqueue { [self] in
-            runWithFollowUp { (table, _) throws(StorageError) in table.flush(then: then) }
+            withTableLocked { (table, _) throws(StorageError) in table.requestWriteToFile(then: then) }
         }
     }
 
-    package var byteCount: Int { writer.usedBytes.load(ordering: .relaxed) }
+    package var byteCount: Int { writer.usedFileBytes.load(ordering: .relaxed) }
 
     /// Has the newest changes written as soon as possible, for the snapshot that is being copied. The last slot of that batch becomes the
     /// snapshot's slot. `then` gets it on the writer's executor, between that batch and the next.
-    func takeSnapshotBatch(then: @escaping @Sendable (Slot) -> Void) {
+    func writeLastBatchForSnapshot(then: @escaping @Sendable (Slot) -> Void) {
         executor.enqueue { [self] in
-            runWithFollowUp { (table, _) throws(StorageError) in table.onSnapshotBatch = then }
+            withTableLocked { (table, _) throws(StorageError) in table.onLastBatchForSnapshot = then }
         }
     }
 
-    func checkIfMarkedSuspect() { damage.checkForSuspectMark() }
+    func verifyIfMarkedAsDamaged() { damageReporter.reportIfMarkedSuspect() }
 
     /// Writes and checkpoints the table while the disk is full, so that the ledger can compact its log and free space. The ledger calls
     /// this repeatedly, so a call starts no new write while the previous one is in flight.
-    func makeDurable() {
+    func flushAndCheckpoint() {
         writer.executor.enqueue { [writer] in writer.checkpointOnFullDisk() }
-        guard !isFlushing.exchange(true, ordering: .relaxed) else { return }
-        flush { [self] in
-            isFlushing.store(false, ordering: .relaxed)
+        guard !isForcedWriteInFlight.exchange(true, ordering: .relaxed) else { return }
+        writeAppliedChangesToFile { [self] in
+            isForcedWriteInFlight.store(false, ordering: .relaxed)
             writer.checkpointOnFullDisk()
         }
     }
 
     /// Performs `work` now, or queues it if the table is blocked or earlier work waits. This keeps all answers in order.
     func performOrQueue(_ work: TableWork) {
-        runWithFollowUp { (table, after) throws(StorageError) in try perform(work, &table, &after) }
+        withTableLocked { (table, after) throws(StorageError) in try performWork(work, &table, &after) }
     }
 
     /// Performs the queued entries and reads, until none are left or the table is blocked again.
     func drainBacklog() {
         guard !table.isClosing else { return }
-        runWithFollowUp { (table, after) throws(StorageError) in try perform(table.backlog.takeAll(), &table, &after) }
+        withTableLocked { (table, after) throws(StorageError) in try performWork(table.backlog.takeAll(), &table, &after) }
     }
 
     /// Runs `body` under the table's lock, and collects the events to send, the batch to write and the timers to start. They are handled
     /// after the lock is released, since an event's handler may call the table again immediately.
-    private func runWithFollowUp(_ body: (inout AppliedTable, inout TableFollowUp) throws(StorageError) -> Void) {
-        executor.assertOwnedByCaller()
+    private func withTableLocked(_ body: (inout AppliedTable, inout ActionsAfterUnlock) throws(StorageError) -> Void) {
+        executor.assertCallerIsOnExecutor()
         let after = table.perform { (table) throws(StorageError) in
-            var after = TableFollowUp()
+            var after = ActionsAfterUnlock()
             // First report any jump of the clock by which keys expire. A table that was just opened or installed may have a `ClockOffset`
             // that the replica does not know yet.
-            if let change = table.takeTimeChange() { after.events.append(.expiry(change)) }
+            if let change = table.takeReportIfClockJumped() { after.events.append(.keyExpiryReported(change)) }
             try body(&table, &after)
-            try table.releaseLocks()
-            isPollingDisk.store(
-                table.waitingReads.blocker == .disk || table.backlog.yield?.missingKeys.isEmpty == false, ordering: .relaxed)
-            if let parts = table.takePartChanges() { after.add(parts) }
+            try table.endReadTransaction()
+            isPollingForDiskPages.store(
+                table.waitingReads.waitReason == .diskRead || table.backlog.threadYield?.keysAwaitingDisk.isEmpty == false,
+                ordering: .relaxed)
+            if let parts = table.takeTransactionRecordChanges() { after.addEvent(parts) }
             appliedKeyCount.store(table.keyCount, ordering: .relaxed)
-            publishKeyRange(of: table)
-            after.continuations += table.takeCompletedFlushes().map { done in { [writer] in writer.executor.enqueue(done) } }
-            if let batch = table.takeBatchIfDue() { after.batches = [batch] }
-            if !table.isDirty, let seal = table.onSnapshotBatch.take() {
+            publishWhetherKeyRangeIsAssigned(of: table)
+            after.callbacks += table.takeSatisfiedWriteWaiters().map { done in { [writer] in writer.executor.enqueue(done) } }
+            if let batch = table.takeBatchIfDue() { after.batchesToWrite = [batch] }
+            if !table.hasUnbatchedChanges, let seal = table.onLastBatchForSnapshot.take() {
                 let slot: Slot = table.appliedUpTo
-                after.events.append(.snapshotSealed(slot))
-                after.continuations.append { [writer] in writer.executor.enqueue { seal(slot) } }
+                after.events.append(.snapshotSlotFixed(slot))
+                after.callbacks.append { [writer] in writer.executor.enqueue { seal(slot) } }
             }
             // The changes in memory have just moved into a batch, so work that waited for free memory can continue.
-            if !after.batches.isEmpty, !table.isBlocked {
-                try perform(table.backlog.takeAll(), &table, &after)
-                try table.releaseLocks()
+            if !after.batchesToWrite.isEmpty, !table.mustQueueWork {
+                try performWork(table.backlog.takeAll(), &table, &after)
+                try table.endReadTransaction()
             }
-            after.needsIntervalTimer = table.beginIntervalIfNeeded()
-            if let delay = table.takePollDelay() { after.continuations.append { [self] in enqueueUnlessClosing(after: delay, pollDisk) } }
+            after.mustStartBatchTimer = table.startBatchTimerIfNeeded()
+            if let delay = table.takeDelayUntilDiskPoll() {
+                after.callbacks.append { [self] in enqueueUnlessClosing(after: delay, pollForRequestedPages) }
+            }
             // Put this event before `applied`, or the leader would propose another step for a long command that needs none.
-            if let wants = table.takeWantsStepChange() { after.events.insert(.stepWantedChanged(wants), at: 0) }
-            for (read, source) in table.recorder.longReads.takeAddedReads() {
-                after.continuations.append { [self] in answer(read, from: source) }
+            if let wants = table.takeLongCommandStepRequest() { after.events.insert(.longCommandNeedsStep(wants), at: 0) }
+            for (read, source) in table.recorder.longReadViews.takeReadsToStart() {
+                after.callbacks.append { [self] in startLongRead(read, from: source) }
             }
             return after
         }
-        if let after { runFollowUp(after) }
+        if let after { runActionsAfterUnlock(after) }
     }
 
-    private func pollDisk() {
-        runWithFollowUp { (table, after) throws(StorageError) in
-            table.pollDisk()
-            if !table.isBlocked { try perform(table.backlog.takeAll(), &table, &after) }
+    private func pollForRequestedPages() {
+        withTableLocked { (table, after) throws(StorageError) in
+            table.pollForRequestedPages()
+            if !table.mustQueueWork { try performWork(table.backlog.takeAll(), &table, &after) }
         }
     }
 
@@ -323,121 +329,124 @@ package final class TableStore: TablePort, LedgerDependent, Sendable {
 
     /// Passes a long read to another thread (`LongReadRunner`). When the read is done, this releases its view of the rows, and resumes the
     /// reads that waited because too many views were open.
-    private func answer(_ read: LongReadViews.Read, from source: LongReadViews.Source) {
-        viewReader.answer(read, from: source) { [self] error in
+    private func startLongRead(_ read: LongReadViews.Read, from source: LongReadViews.ViewAndChanges) {
+        longReadRunner.answer(read, from: source) { [self] error in
             executor.enqueue { [self] in
                 guard !table.isClosing else { return }
-                runWithFollowUp { (table, after) throws(StorageError) in
+                withTableLocked { (table, after) throws(StorageError) in
                     if let error { throw error }
-                    table.recorder.longReads.finishOldestRead()
-                    if table.waitingReads.blocker == .longReads {
-                        table.waitingReads.blocker = nil
-                        try perform(.resumeWaitingReads, &table, &after)
+                    table.recorder.longReadViews.finishOldestRead()
+                    if table.waitingReads.waitReason == .tooManyLongReads {
+                        table.waitingReads.waitReason = nil
+                        try performWork(.resumeWaitingReads, &table, &after)
                     }
                 }
             }
         }
     }
 
-    private func runFollowUp(_ after: TableFollowUp) {
-        invariant(after.batches.count <= 1, "one turn of the table takes at most one batch")
+    private func runActionsAfterUnlock(_ after: ActionsAfterUnlock) {
+        invariant(after.batchesToWrite.count <= 1, "one turn of the table takes at most one batch")
         for event in after.events { handlers.onCompletion(event) }
-        for batch in after.batches {
+        for batch in after.batchesToWrite {
             writer.write(batch) { [self] in
                 // End the SQLite read transaction that reads on the event loop have left open. It sees the file as before the batch, and
                 // would keep the checkpoint that follows from emptying the write-ahead log.
-                releaseLocks()
+                endReadTransaction()
                 executor.enqueue { [self] in didWriteBatch() }
             }
         }
-        if after.needsIntervalTimer {
-            scheduleIntervalTicks(environment.batchPace.beginWait(), looks: environment.limits.pauseChecksPerInterval)
+        if after.mustStartBatchTimer {
+            scheduleBatchTimerTicks(
+                environment.batchWritePacer.registerWaitingTable(), tickCount: environment.limits.idleChecksPerBatchInterval)
         }
-        for work in after.continuations { work() }
+        for work in after.callbacks { work() }
     }
 
     private func didWriteBatch() {
-        runWithFollowUp { (table, after) throws(StorageError) in
+        withTableLocked { (table, after) throws(StorageError) in
             table.didWriteBatch()
-            try perform(table.backlog.takeAll(), &table, &after)
+            try performWork(table.backlog.takeAll(), &table, &after)
         }
     }
 
     /// Runs one interval of the batch timer, divided into ticks. Each tick checks whether writes have paused, and the last one ends the
     /// interval.
-    private func scheduleIntervalTicks(_ wait: BatchPace.Wait, looks: Int) {
-        let whole = Self.writeInterval * Int64(wait.intervalCount)
-        executor.enqueue(after: TimeSpan(nanoseconds: whole.nanoseconds / Int64(environment.limits.pauseChecksPerInterval))) {
+    private func scheduleBatchTimerTicks(_ wait: BatchWritePacer.WaitingTableToken, tickCount looks: Int) {
+        let whole = Self.batchTimerInterval * Int64(wait.batchDelayFactor)
+        executor.enqueue(after: TimeSpan(nanoseconds: whole.nanoseconds / Int64(environment.limits.idleChecksPerBatchInterval))) {
             [weak self] in
-            self?.runWithFollowUp { (table, _) throws(StorageError) in
-                if looks > 1 { table.checkForPause() } else { table.endIntervals(wait.intervalCount) }
+            self?.withTableLocked { (table, _) throws(StorageError) in
+                if looks > 1 { table.checkForPauseInWrites() } else { table.endBatchTimerIntervals(wait.batchDelayFactor) }
             }
-            if looks > 1 { self?.scheduleIntervalTicks(wait, looks: looks - 1) }
+            if looks > 1 { self?.scheduleBatchTimerTicks(wait, tickCount: looks - 1) }
         }
     }
 
-    private func perform(_ works: [TableWork], _ table: inout AppliedTable, _ after: inout TableFollowUp) throws(StorageError) {
-        for (index, work) in works.enumerated() { try perform(work, before: works[(index + 1)...], &table, &after) }
+    private func performWork(_ works: [TableWork], _ table: inout AppliedTable, _ after: inout ActionsAfterUnlock) throws(StorageError) {
+        for (index, work) in works.enumerated() { try performWork(work, before: works[(index + 1)...], &table, &after) }
     }
 
-    private func perform(
-        _ work: TableWork, before later: ArraySlice<TableWork> = [], _ table: inout AppliedTable, _ after: inout TableFollowUp
+    private func performWork(
+        _ work: TableWork, before later: ArraySlice<TableWork> = [], _ table: inout AppliedTable, _ after: inout ActionsAfterUnlock
     ) throws(StorageError) {
-        if table.isReadyForWork { table.requestKeys(of: work, before: later) }
+        if table.isReadyForWork { table.requestRowsFromDisk(for: work, followedBy: later) }
         guard table.isReadyForWork || table.mayOvertakeBacklog(work) else { return table.backlog.append(work) }
         switch work {
-        case .apply(let entries): try apply(entries, isAnswered: true, &table, &after)
-        case .replay(let entries): try apply(entries, isAnswered: false, &table, &after)
+        case .apply(let entries): try applyEntries(entries, isAnswered: true, &table, &after)
+        case .replay(let entries): try applyEntries(entries, isAnswered: false, &table, &after)
         case .read(let queries, let time):
-            guard !table.waitingReads.isSlicePending else { return table.waitingReads.append(queries[...], at: time) }
-            table.beginReadSlice()
-            let count = try answer(queries, at: time, &table, &after)
+            guard !table.waitingReads.isAwaitingTimeSlice else { return table.waitingReads.append(queries[...], at: time) }
+            table.beginReadTimeSlice()
+            let count = try answerQueries(queries, at: time, &table, &after)
             table.waitingReads.append(queries[count...], at: time)
-            endReadSlice(&table, &after)
+            endReadTimeSlice(&table, &after)
         case .resumeWaitingReads:
-            table.beginReadSlice()
-            while !table.isReadBudgetSpent, table.waitingReads.blocker == nil, let (queries, time) = table.waitingReads.nextGroup {
-                let count = try answer(queries, at: time, &table, &after)
+            table.beginReadTimeSlice()
+            while !table.isReadTimeSliceUsedUp, table.waitingReads.waitReason == nil,
+                let (queries, time) = table.waitingReads.nextQueriesWithSameTime
+            {
+                let count = try answerQueries(queries, at: time, &table, &after)
                 table.waitingReads.removeFirst(count)
             }
-            endReadSlice(&table, &after)
-        case .dropReads(let count):
-            let droppedCount = table.waitingReads.drop(keeping: count)
+            endReadTimeSlice(&table, &after)
+        case .dropOldestReads(let count):
+            let droppedCount = table.waitingReads.dropOldest(keeping: count)
             if droppedCount > 0 { after.events.append(.readsDropped(droppedCount)) }
-        case .job(let job):
+        case .runJob(let job):
             try table.run(job)
-            after.events.append(.jobDone)
-        case .openView: after.events.append(table.openView())
-        case .findExpired(let time, let fromStart, let onlyDebt):
-            after.events.append(.expiry(try table.findExpired(at: time, fromStart: fromStart, onlyDebt: onlyDebt)))
-        case .reportRolledForward(let slot): after.events.append(.applied(upTo: slot, []))
-        case .callback(let body): after.continuations.append(body)
+            after.events.append(.tableJobDone)
+        case .openRowsView: after.events.append(table.openRowsView())
+        case .findExpiredKeys(let time, let fromStart, let onlyDebt):
+            after.events.append(.keyExpiryReported(try table.findExpiredKeys(at: time, fromStart: fromStart, onlyDebt: onlyDebt)))
+        case .reportStartupReplayDone(let slot): after.events.append(.entriesApplied(upTo: slot, []))
+        case .runCallback(let body): after.callbacks.append(body)
         }
     }
 
     /// Answers the queries in order, until one has to wait or the reads' time slice is used up. Returns how many it has answered.
-    private func answer(
-        _ queries: [Query], at time: ReadTime, _ table: inout AppliedTable, _ after: inout TableFollowUp
+    private func answerQueries(
+        _ queries: [Query], at time: ReadTime, _ table: inout AppliedTable, _ after: inout ActionsAfterUnlock
     ) throws(StorageError) -> Int {
         // First report changes to the records of cross-shard transactions, since the replica has to know which of them are open at this
         // read.
-        if let parts = table.takePartChanges() { after.add(parts) }
-        let answers = try table.answers(queries, at: time)
-        if !answers.isEmpty { after.events.append(.answers(answers)) }
+        if let parts = table.takeTransactionRecordChanges() { after.addEvent(parts) }
+        let answers = try table.answerQueries(queries, at: time)
+        if !answers.isEmpty { after.events.append(.readsAnswered(answers)) }
         return answers.count
     }
 
     /// Ends the reads' time slice, and schedules the next one if reads still wait. New reads then wait for that slice too. Otherwise
     /// hundreds of them, already queued on the executor, could run before the next entry is applied.
-    private func endReadSlice(_ applied: inout AppliedTable, _ after: inout TableFollowUp) {
-        guard let delay = applied.endReadSlice() else { return }
-        after.continuations.append { [self] in enqueueUnlessClosing(after: delay) { [self] in performOrQueue(.resumeWaitingReads) } }
+    private func endReadTimeSlice(_ applied: inout AppliedTable, _ after: inout ActionsAfterUnlock) {
+        guard let delay = applied.endReadTimeSlice() else { return }
+        after.callbacks.append { [self] in enqueueUnlessClosing(after: delay) { [self] in performOrQueue(.resumeWaitingReads) } }
     }
 
-    private func apply(
-        _ entries: [SlottedEntry], isAnswered: Bool, _ table: inout AppliedTable, _ after: inout TableFollowUp
+    private func applyEntries(
+        _ entries: [SlottedEntry], isAnswered: Bool, _ table: inout AppliedTable, _ after: inout ActionsAfterUnlock
     ) throws(StorageError) {
-        table.beginApplying(isAnswered: isAnswered, notesChanges: reportsChanges.load(ordering: .relaxed))
+        table.configureApplying(isAnswered: isAnswered, notesChanges: reportsChangedKeys.load(ordering: .relaxed))
         // Skip entries that are already applied: a snapshot that includes them may have replaced the table since they were queued.
         let applied = table.appliedUpTo
         let rest = entries.drop { $0.slot <= applied }
@@ -445,16 +454,16 @@ package final class TableStore: TablePort, LedgerDependent, Sendable {
         outcomes.reserveCapacity(rest.count)
         var hashes: [TableHash] = []
         let count = try table.apply(rest, to: &outcomes, &hashes)
-        if let expired = table.takeExpiredCounts(), isAnswered { environment.expiredTotals.add(expired) }
+        if let expired = table.takeExpiredKeyAndFieldCounts(), isAnswered { environment.keyExpiryStatistics.add(expired) }
         // Report any jump of the clock by which keys expire before the outcomes, since the replica needs the new time when it acts on them.
-        if let change = table.takeTimeChange() { after.events.append(.expiry(change)) }
+        if let change = table.takeReportIfClockJumped() { after.events.append(.keyExpiryReported(change)) }
         let waiting = rest.dropFirst(count)
         if !waiting.isEmpty { table.backlog.append(isAnswered ? .apply(Array(waiting)) : .replay(Array(waiting))) }
         guard isAnswered, let last = waiting.isEmpty ? entries.last?.slot : table.appliedUpTo else { return }
-        if count > 0 || waiting.isEmpty { after.events.append(.applied(upTo: last, outcomes)) }
-        after.events += hashes.map(StorageEvent.tableHashed)
-        for line in table.recorder.takeNotices() { after.continuations.append { [handlers] in handlers.onNotice(line) } }
-        if let expiry = table.takeEarlierExpiry() { after.events.append(.expiry(expiry)) }
+        if count > 0 || waiting.isEmpty { after.events.append(.entriesApplied(upTo: last, outcomes)) }
+        after.events += hashes.map(StorageEvent.periodicTableHashReady)
+        for line in table.recorder.takeOperatorNotices() { after.callbacks.append { [handlers] in handlers.onOperatorNotice(line) } }
+        if let expiry = table.takeReportIfExpiryIsSooner() { after.events.append(.keyExpiryReported(expiry)) }
     }
 }
 
@@ -466,31 +475,31 @@ enum TableWork: Sendable {
     case read([Query], ReadTime)
     /// Continues answering the reads that had to wait (`WaitingReads`), for one more time slice.
     case resumeWaitingReads
-    case dropReads(keeping: Int)
-    case job(any TableJob)
-    case openView
-    case findExpired(UInt64, fromStart: Bool, onlyDebt: Bool)
+    case dropOldestReads(keeping: Int)
+    case runJob(any TableJob)
+    case openRowsView
+    case findExpiredKeys(UInt64, fromStart: Bool, onlyDebt: Bool)
     /// Tells the replica that the entries that startup had left unapplied are now applied, up to this slot.
-    case reportRolledForward(to: Slot)
+    case reportStartupReplayDone(to: Slot)
     /// Calls the closure once all earlier work is done.
-    case callback(@Sendable () -> Void)
+    case runCallback(@Sendable () -> Void)
 }
 
 /// What has to be sent, written or scheduled once the table's lock is released.
-private struct TableFollowUp: Sendable {
+private struct ActionsAfterUnlock: Sendable {
     var events: [StorageEvent] = []
     /// The batch to write, if any. It is an array because an optional batch would make this struct large, and it is copied for each entry.
-    var batches: [TableBatch] = []
-    var needsIntervalTimer = false
-    var continuations: [@Sendable () -> Void] = []
+    var batchesToWrite: [TableBatch] = []
+    var mustStartBatchTimer = false
+    var callbacks: [@Sendable () -> Void] = []
 
     /// Inserts an event with changed records of cross-shard transactions, ahead of the `applied` event of the entries that changed them.
     /// The leader has to know that a transaction has locked keys before it tells the coordinator so, since the coordinator's prepare
     /// request may follow immediately.
-    mutating func add(_ parts: TransactionRecordChanges) {
+    mutating func addEvent(_ parts: TransactionRecordChanges) {
         let start: Int = events.lastIndex { if case .transactionRecordsChanged = $0 { true } else { false } } ?? 0
         events.insert(
             .transactionRecordsChanged(parts),
-            at: events[start...].firstIndex { if case .applied = $0 { true } else { false } } ?? events.count)
+            at: events[start...].firstIndex { if case .entriesApplied = $0 { true } else { false } } ?? events.count)
     }
 }

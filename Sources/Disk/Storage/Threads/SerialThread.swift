@@ -17,10 +17,10 @@ package final class SerialThread: StorageExecutor {
         var isAsleep = false
         var isStopping = false
         /// The thread that `stop` has yet to join.
-        var unjoinedThread: pthread_t?
+        var threadToJoin: pthread_t?
         /// The thread's id, for `isCallerOnExecutor`. `threadToJoin` can't serve for that: the thread may already run before `init` sets
         /// it, and may still run after `stop` has cleared it.
-        var runningThread: pthread_t?
+        var ownThreadID: pthread_t?
     }
 
     /// A closure that waits for its deadline. These are kept in a heap, since one thread holds the timers of thousands of files.
@@ -57,13 +57,13 @@ package final class SerialThread: StorageExecutor {
             throw StorageError(.other, "no thread could be started: \(String(cString: strerror(code)))")
         }
         let started = thread
-        state.withLock { $0.unjoinedThread = started }
+        state.withLock { $0.threadToJoin = started }
     }
 
-    package var isOwnedByCaller: Bool { state.withLock { $0.runningThread } == pthread_self() }
+    package var isCallerOnExecutor: Bool { state.withLock { $0.ownThreadID } == pthread_self() }
 
     package func enqueue(_ work: @escaping @Sendable () -> Void) {
-        updateAndWake { $0.readyWork.append(work) }
+        updateStateAndWakeThread { $0.readyWork.append(work) }
     }
 
     package func enqueue(after delay: TimeSpan, _ work: @escaping @Sendable () -> Void) {
@@ -87,14 +87,14 @@ package final class SerialThread: StorageExecutor {
     /// Returns once all work enqueued so far is done and the thread has ended. Delayed work that is not due yet is dropped. Don't call it
     /// on the thread itself, and enqueue nothing afterwards.
     package func stop() {
-        updateAndWake { $0.isStopping = true }
-        let thread = state.withLock { $0.unjoinedThread.take() }
+        updateStateAndWakeThread { $0.isStopping = true }
+        let thread = state.withLock { $0.threadToJoin.take() }
         guard let thread else { return }
         invariant(pthread_equal(thread, pthread_self()) == 0, "a thread does not wait for its own end")
         pthread_join(thread, nil)
     }
 
-    private func updateAndWake(_ change: (inout State) -> Void) {
+    private func updateStateAndWakeThread(_ change: (inout State) -> Void) {
         let wasAsleep = state.withLock { state in
             change(&state)
             defer { state.isAsleep = false }
@@ -104,7 +104,7 @@ package final class SerialThread: StorageExecutor {
     }
 
     fileprivate func run() {
-        state.withLock { $0.runningThread = pthread_self() }
+        state.withLock { $0.ownThreadID = pthread_self() }
         while true {
             switch nextAction() {
             case .run(let work): for item in work { item() }

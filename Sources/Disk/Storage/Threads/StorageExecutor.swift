@@ -14,31 +14,31 @@ package protocol StorageExecutor: Sendable {
     func runIfIdle(_ work: () -> Bool) -> Bool
     /// Like `runIfIdle`, for a read-only closure that takes its own locks. It does not occupy the executor, so closures that are enqueued
     /// meanwhile can run at the same time.
-    func readIfIdle(_ work: () -> Bool) -> Bool
+    func runReadOnlyIfIdle(_ work: () -> Bool) -> Bool
     /// Like `runReadOnlyIfIdle`, but can run `work` even while the executor is busy. It is for reads that need not see the effects of the
     /// closures that are already enqueued.
-    func readConcurrently(_ work: () -> Bool) -> Bool
+    func runReadOnlyEvenIfBusy(_ work: () -> Bool) -> Bool
     /// Runs `work` and returns how long it took.
-    func measure(_ work: () -> Void) -> TimeSpan
+    func measureDuration(_ work: () -> Void) -> TimeSpan
     /// Whether the calling code runs on this executor: inside a closure that was passed to `enqueue` or `runIfIdle`.
-    var isOwnedByCaller: Bool { get }
+    var isCallerOnExecutor: Bool { get }
 }
 
 extension StorageExecutor {
     package func runIfIdle(_ work: () -> Bool) -> Bool { false }
-    package func readIfIdle(_ work: () -> Bool) -> Bool { runIfIdle(work) }
-    package func readConcurrently(_ work: () -> Bool) -> Bool { readIfIdle(work) }
+    package func runReadOnlyIfIdle(_ work: () -> Bool) -> Bool { runIfIdle(work) }
+    package func runReadOnlyEvenIfBusy(_ work: () -> Bool) -> Bool { runReadOnlyIfIdle(work) }
 
     /// True by default: an executor without threads of its own runs all work on its caller's thread.
-    package var isOwnedByCaller: Bool { true }
+    package var isCallerOnExecutor: Bool { true }
 
     /// Ends the process unless the caller runs on this executor. It guards functions that rely on the executor's serial order.
-    package func assertOwnedByCaller(file: StaticString = #fileID, line: UInt = #line) {
-        invariant(isOwnedByCaller, "a store's work runs on its executor", file: file, line: line)
+    package func assertCallerIsOnExecutor(file: StaticString = #fileID, line: UInt = #line) {
+        invariant(isCallerOnExecutor, "a store's work runs on its executor", file: file, line: line)
     }
 
-    package func measure(_ work: () -> Void) -> TimeSpan {
-        assertOwnedByCaller()
+    package func measureDuration(_ work: () -> Void) -> TimeSpan {
+        assertCallerIsOnExecutor()
         let start: UInt64 = DispatchTime.now().uptimeNanoseconds
         work()
         return TimeSpan(nanoseconds: Int64(DispatchTime.now().uptimeNanoseconds - start))

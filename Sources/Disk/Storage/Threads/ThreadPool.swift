@@ -14,19 +14,19 @@ package final class ThreadPool: Sendable {
         /// The threads without work, as a stack: the most recently used one is taken first.
         var idleThreads: [SerialThread] = []
         /// Queues that have work and no thread.
-        var waitingQueues: Deque<SerialQueue> = []
+        var queuesWaitingForThread: Deque<SerialQueue> = []
     }
 
     private let name: String
     private let threadsMax: Int
-    fileprivate let timer: SerialThread
+    fileprivate let timerThread: SerialThread
     private let state = Mutex(State())
 
     /// Creates a pool with one thread. `timerThread` only enqueues delayed closures once they are due, so several pools can share it.
-    package init(name: String, threadsMax: Int, timer: SerialThread) throws(StorageError) {
+    package init(name: String, threadsMax: Int, timerThread: SerialThread) throws(StorageError) {
         self.name = name
         self.threadsMax = threadsMax
-        self.timer = timer
+        self.timerThread = timerThread
         let first = try SerialThread(name: "\(name) 1")
         state.withLock { state in
             state.threads = [first]
@@ -48,7 +48,7 @@ package final class ThreadPool: Sendable {
                 state.threads.append(thread)
                 return thread
             }
-            state.waitingQueues.append(queue)
+            state.queuesWaitingForThread.append(queue)
             return nil
         }
         if let thread { thread.enqueue { [self] in runQueues(startingWith: queue, on: thread) } }
@@ -60,8 +60,8 @@ package final class ThreadPool: Sendable {
             let hasMore = queue.runPendingWork()
             let next = state.withLock { state -> SerialQueue? in
                 // A queue with more work goes behind the waiting queues, so that it can't starve them.
-                if hasMore { state.waitingQueues.append(queue) }
-                if let next = state.waitingQueues.popFirst() { return next }
+                if hasMore { state.queuesWaitingForThread.append(queue) }
+                if let next = state.queuesWaitingForThread.popFirst() { return next }
                 state.idleThreads.append(thread)
                 return nil
             }
@@ -89,16 +89,16 @@ package final class SerialQueue: StorageExecutor {
     /// only under the lock of `state`.
     private let isIdle = Atomic<Bool>(true)
     /// The thread that runs this queue's work right now, or 0. It is a thread of the pool, or the caller of `runIfIdle`.
-    private let ownerThread = Atomic<pthread_t>(0)
+    private let threadRunningWork = Atomic<pthread_t>(0)
 
     package init(_ pool: ThreadPool) { self.pool = pool }
 
-    package var isOwnedByCaller: Bool { ownerThread.load(ordering: .relaxed) == pthread_self() }
+    package var isCallerOnExecutor: Bool { threadRunningWork.load(ordering: .relaxed) == pthread_self() }
 
     package func enqueue(_ work: @escaping @Sendable () -> Void) { enqueue(work, isLast: false) }
 
     package func enqueue(after delay: TimeSpan, _ work: @escaping @Sendable () -> Void) {
-        pool.timer.enqueue(after: delay) { [weak self] in self?.enqueue(work, isLast: false) }
+        pool.timerThread.enqueue(after: delay) { [weak self] in self?.enqueue(work, isLast: false) }
     }
 
     package func runIfIdle(_ work: () -> Bool) -> Bool {
@@ -109,17 +109,17 @@ package final class SerialQueue: StorageExecutor {
             return true
         }
         guard isIdle else { return false }
-        defer { if finishTurn() { pool.assignThread(to: self) } }
-        return runAsOwner(work)
+        defer { if releaseThreadUnlessWorkIsLeft() { pool.assignThread(to: self) } }
+        return runOnCurrentThread(work)
     }
 
-    package func readIfIdle(_ work: () -> Bool) -> Bool { isIdle.load(ordering: .acquiring) && work() }
-    package func readConcurrently(_ work: () -> Bool) -> Bool { work() }
+    package func runReadOnlyIfIdle(_ work: () -> Bool) -> Bool { isIdle.load(ordering: .acquiring) && work() }
+    package func runReadOnlyEvenIfBusy(_ work: () -> Bool) -> Bool { work() }
 
     /// Stops the queue, and returns once all closures enqueued so far have run. Later ones are dropped, and so are delayed ones that are
     /// not due yet. It must not be called on a thread of the pool, since it blocks until such a thread has emptied the queue.
     package func stop() {
-        invariant(!isOwnedByCaller, "a queue's work does not wait for the queue to stop")
+        invariant(!isCallerOnExecutor, "a queue's work does not wait for the queue to stop")
         let done = DispatchSemaphore(value: 0)
         enqueue({ done.signal() }, isLast: true)
         done.wait()
@@ -143,20 +143,20 @@ package final class SerialQueue: StorageExecutor {
             defer { state.pendingWork = [] }
             return state.pendingWork
         }
-        runAsOwner { for item in work { item() } }
-        return finishTurn()
+        runOnCurrentThread { for item in work { item() } }
+        return releaseThreadUnlessWorkIsLeft()
     }
 
-    private func runAsOwner<Result>(_ work: () -> Result) -> Result {
-        invariant(ownerThread.load(ordering: .relaxed) == 0, "one thread at a time runs a queue's work")
-        ownerThread.store(pthread_self(), ordering: .relaxed)
-        defer { ownerThread.store(0, ordering: .relaxed) }
+    private func runOnCurrentThread<Result>(_ work: () -> Result) -> Result {
+        invariant(threadRunningWork.load(ordering: .relaxed) == 0, "one thread at a time runs a queue's work")
+        threadRunningWork.store(pthread_self(), ordering: .relaxed)
+        defer { threadRunningWork.store(0, ordering: .relaxed) }
         return work()
     }
 
     /// Lets the current thread leave this queue. Returns true if more closures were enqueued meanwhile, so that the queue still needs a
     /// thread.
-    private func finishTurn() -> Bool {
+    private func releaseThreadUnlessWorkIsLeft() -> Bool {
         state.withLock { state in
             state.hasThread = !state.pendingWork.isEmpty
             isIdle.store(!state.hasThread && !state.hasStopped, ordering: .releasing)

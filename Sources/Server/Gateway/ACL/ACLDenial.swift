@@ -8,7 +8,7 @@ package enum ACLDenial: Hashable, Sendable {
     case database(Int64)
 
     /// Returns the text with which `ACL DRYRUN` describes this denial. It is the same as Redis's.
-    func explanation(for user: String) -> String {
+    func denialMessage(for user: String) -> String {
         switch self {
         case .command(let name): "User \(user) has no permissions to run the '\(name)' command"
         case .key(let key): "User \(user) has no permissions to access the '\(String(decoding: key, as: UTF8.self))' key"
@@ -19,7 +19,7 @@ package enum ACLDenial: Hashable, Sendable {
 
     func error(for user: String) -> RequestError {
         switch self {
-        case .command: RequestError("NOPERM \(explanation(for: user))")
+        case .command: RequestError("NOPERM \(denialMessage(for: user))")
         case .database: RequestError("NOPERM No permissions to access database")
         case .key: RequestError("NOPERM No permissions to access a key")
         case .channel: RequestError("NOPERM No permissions to access a channel")
@@ -27,7 +27,7 @@ package enum ACLDenial: Hashable, Sendable {
     }
 
     /// The reason and the object that `ACL LOG` shows for this denial. Keys and channels are truncated to 128 bytes.
-    var logFields: (reason: ACLLog.Reason, object: String) {
+    var aclLogFields: (reason: ACLLog.DenialReason, object: String) {
         switch self {
         case .command(let name): (.command, name)
         case .database(let number): (.database, String(number))

@@ -9,9 +9,9 @@ struct ACLSelector: Hashable, Sendable {
         let glob: Glob
         var access: KeyUse.Access
 
-        static let all = KeyPattern(text: "*", glob: Glob(Array("*".utf8)), access: .readWrite)
+        static let allKeys = KeyPattern(text: "*", glob: Glob(Array("*".utf8)), access: .readWrite)
 
-        var rule: String { (access == .readWrite ? "~" : access == .read ? "%R~" : "%W~") + text }
+        var aclRuleText: String { (access == .readWrite ? "~" : access == .read ? "%R~" : "%W~") + text }
     }
 
     /// The commands that this selector allows, each identified by its `CommandSpecification` object. `commandRules` keeps the rules that
@@ -27,39 +27,39 @@ struct ACLSelector: Hashable, Sendable {
     private(set) var allowsAllKeys = false
     private var channelPatterns: [String] = []
     /// The numbers of the allowed databases. Nil if all are allowed.
-    private var databases: Set<Int64>?
+    private var allowedDatabases: Set<Int64>?
 
     static let unrestricted = ACLSelector(
-        allowedCommands: allCommands, commandRules: ["+@all"], keyPatterns: [.all], allowsAllKeys: true, channelPatterns: ["*"])
+        allowedCommands: allCommands, commandRules: ["+@all"], keyPatterns: [.allKeys], allowsAllKeys: true, channelPatterns: ["*"])
 
     /// The command rules as `ACL GETUSER` prints them. `keyRulesText` and `channelRulesText` do the same for keys and channels.
-    var commandText: String { commandRules.joined(separator: " ") }
-    var keyText: String { keyPatterns.map(\.rule).joined(separator: " ") }
-    var channelText: String { channelPatterns.map { "&" + $0 }.joined(separator: " ") }
+    var commandRulesText: String { commandRules.joined(separator: " ") }
+    var keyRulesText: String { keyPatterns.map(\.aclRuleText).joined(separator: " ") }
+    var channelRulesText: String { channelPatterns.map { "&" + $0 }.joined(separator: " ") }
 
-    private var databaseText: String? {
-        databases.map { $0.isEmpty ? "resetdbs" : "db=" + $0.sorted().map(String.init).joined(separator: ",") }
+    private var databaseRulesText: String? {
+        allowedDatabases.map { $0.isEmpty ? "resetdbs" : "db=" + $0.sorted().map(String.init).joined(separator: ",") }
     }
 
-    var ruleText: String {
+    var allRulesText: String {
         // As in Redis, `resetchannels` precedes the channel patterns, to show that no other channel is allowed.
-        let parts = [keyText, allowsAllChannels ? "" : "resetchannels", channelText, databaseText ?? "", commandText]
+        let parts = [keyRulesText, allowsAllChannels ? "" : "resetchannels", channelRulesText, databaseRulesText ?? "", commandRulesText]
         return parts.filter { !$0.isEmpty }.joined(separator: " ")
     }
 
     /// The first command rule that an older node can't parse, or nil if there is none. Older means below feature level 4, the cluster's
     /// compatibility version. Such a rule has a first argument, as in `+select|0`, or names a newer subcommand.
-    var ruleNeedingFeatureLevel4: String? {
+    var ruleUnknownToOlderNodes: String? {
         commandRules.first { rule in
             let subject = String(rule.dropFirst())
-            return Self.commandAndArgument(in: subject) != nil || Self.commandsNeedingFeatureLevel4.contains(subject)
+            return Self.commandAndFirstArgument(in: subject) != nil || Self.commandsUnknownToOlderNodes.contains(subject)
         }
     }
 
-    private static let commandsNeedingFeatureLevel4: Set<String> = ["decree|relay", "decree|resetclock", "decree|waits", "sentinel|reset"]
+    private static let commandsUnknownToOlderNodes: Set<String> = ["decree|relay", "decree|resetclock", "decree|waits", "sentinel|reset"]
 
     private var allowsAllChannels: Bool { channelPatterns == ["*"] }
-    var isUnrestricted: Bool { commandRules == ["+@all"] && allowsAllKeys && allowsAllChannels && databases == nil }
+    var isUnrestricted: Bool { commandRules == ["+@all"] && allowsAllKeys && allowsAllChannels && allowedDatabases == nil }
 
     // MARK: - Applying ACL rules
 
@@ -76,26 +76,26 @@ struct ACLSelector: Hashable, Sendable {
             allowedCommands = []
             allowedFirstArguments = [:]
             commandRules = ["-@all"]
-        case ("allkeys", _): try allowKeys("*", .readWrite)
+        case ("allkeys", _): try allowKeyPattern("*", .readWrite)
         case ("resetkeys", _):
             keyPatterns = []
             allowsAllKeys = false
         case ("allchannels", _), ("&*", _): channelPatterns = ["*"]
         case ("resetchannels", _): channelPatterns = []
-        case ("alldbs", _): databases = nil
-        case ("resetdbs", _): databases = []
+        case ("alldbs", _): allowedDatabases = nil
+        case ("resetdbs", _): allowedDatabases = []
         case _ where word.hasPrefix("db="):
             let numbers: [Int64?] = word.dropFirst(3).split(separator: ",", omittingEmptySubsequences: false).map { Int64($0) }
             guard numbers.allSatisfy({ $0 ?? -1 >= 0 }) else { throw RuleProblem("write db=0,1 with the numbers of databases") }
-            databases = Set(numbers.compactMap(\.self))
+            allowedDatabases = Set(numbers.compactMap(\.self))
         case (_, "+"), (_, "-"): try applyCommandRule(String(decoding: Self.lowercased(rest.utf8), as: UTF8.self), rule.first == "+")
-        case (_, "~"): try allowKeys(rest, .readWrite)
+        case (_, "~"): try allowKeyPattern(rest, .readWrite)
         case (_, "%"):
             let uses: [String: KeyUse.Access] = ["R": .read, "W": .write, "RW": .readWrite, "WR": .readWrite]
             guard let tilde = rest.firstIndex(of: "~"), let use = uses[rest[..<tilde].uppercased()] else {
                 throw RuleProblem("write %R~pattern, %W~pattern or %RW~pattern")
             }
-            try allowKeys(String(rest[rest.index(after: tilde)...]), use)
+            try allowKeyPattern(String(rest[rest.index(after: tilde)...]), use)
         case (_, "&"):
             guard !allowsAllChannels else { throw RuleProblem("all channels are allowed already: begin with resetchannels") }
             if !channelPatterns.contains(where: { $0.utf8.elementsEqual(rest.utf8) }) { channelPatterns.append(rest) }
@@ -111,7 +111,7 @@ struct ACLSelector: Hashable, Sendable {
             affected = CommandTable.allWithSubcommands.filter { $0.categories.contains(category) }
         } else if let command = CommandTable.named(subject) {
             affected = [command] + command.subcommands
-        } else if let (name, argument) = Self.commandAndArgument(in: subject) {
+        } else if let (name, argument) = Self.commandAndFirstArgument(in: subject) {
             guard isAllowed else { throw RuleProblem("a first argument can only be allowed: write -\(name) +\(name)|ARGUMENT") }
             guard !argument.isEmpty, !argument.contains(where: { $0 <= UInt8(ascii: " ") || $0 == UInt8(ascii: "|") }) else {
                 throw RuleProblem("write one first argument without spaces, as in +select|0")
@@ -131,7 +131,7 @@ struct ACLSelector: Hashable, Sendable {
 
     /// Splits the text of a rule such as `select|0` into the command and its first argument. Returns nil if there is no `|`, or if the text
     /// after it names a subcommand, as in `client|list`.
-    private static func commandAndArgument(in subject: String) -> (name: String, argument: Bytes)? {
+    private static func commandAndFirstArgument(in subject: String) -> (name: String, argument: Bytes)? {
         guard let bar = subject.firstIndex(of: "|"), !subject.hasPrefix("@"), !UnsupportedRedisCommands.contains(subject) else {
             return nil
         }
@@ -145,9 +145,9 @@ struct ACLSelector: Hashable, Sendable {
         bytes.map { UInt8(ascii: "A")...UInt8(ascii: "Z") ~= $0 ? $0 + 32 : $0 }
     }
 
-    private mutating func allowKeys(_ pattern: String, _ use: KeyUse.Access) throws(RuleProblem) {
+    private mutating func allowKeyPattern(_ pattern: String, _ use: KeyUse.Access) throws(RuleProblem) {
         if pattern == "*", use == .readWrite {
-            keyPatterns = [.all]
+            keyPatterns = [.allKeys]
             allowsAllKeys = true
         } else if allowsAllKeys {
             throw RuleProblem("all keys are allowed already: begin with resetkeys")
@@ -171,12 +171,14 @@ struct ACLSelector: Hashable, Sendable {
             allowedCommands.contains(ObjectIdentifier(command)) || command.flags.contains(.noAuth)
                 || allowsFirstArgument(of: command, arguments)
         else { return .command(command.name) }
-        if let databases, let denied = Self.usedDatabases(of: command, arguments, in: database).first(where: { !databases.contains($0) }) {
+        if let allowedDatabases,
+            let denied = Self.usedDatabases(of: command, arguments, in: database).first(where: { !allowedDatabases.contains($0) })
+        {
             return .database(denied)
         }
         if !allowsAllKeys {
             let used = command.usedKeys(arguments)
-            if let denied = used.uses.first(where: { !allows($0.key, $0.access) }) { return .key(denied.key) }
+            if let denied = used.uses.first(where: { !allowsKey($0.key, $0.access) }) { return .key(denied.key) }
             if let pattern = used.patterns.first, !keyPatterns.contains(where: { $0.text == "*" && $0.access.contains(.read) }) {
                 return .key(pattern)
             }
@@ -206,7 +208,7 @@ struct ACLSelector: Hashable, Sendable {
         }
     }
 
-    func allows(_ key: [UInt8], _ use: KeyUse.Access) -> Bool {
+    func allowsKey(_ key: [UInt8], _ use: KeyUse.Access) -> Bool {
         keyPatterns.contains { $0.access.isSuperset(of: use) && $0.glob.matches(key) }
     }
 

@@ -13,32 +13,32 @@ extension Gateway {
     /// have been waiting for the users to load (`holdCommandsUntilUsersLoad`) resume.
     package func setUsers(_ users: Users, endsWait: Bool = true) {
         let log = NIOLoopBound<(ACLDenial, String) -> Void>(
-            { [weak self] in self?.recordDenial($0.logFields.reason, $0.logFields.object, nil, user: $1, in: .script) },
+            { [weak self] in self?.recordDenial($0.aclLogFields.reason, $0.aclLogFields.object, nil, user: $1, in: .script) },
             eventLoop: eventLoop)
-        scripts.engine?.use(users, of: shared) { denial, user in log.eventLoop.execute { log.value(denial, user) } }
-        onEveryLoop { $0.applyUsersToClients(users) }
-        guard endsWait, shared.options.withLock({ exchange(&$0.awaitsUsers, with: false) }) else { return }
+        scripts.engine?.setACLUsers(users, of: shared) { denial, user in log.eventLoop.execute { log.value(denial, user) } }
+        onEveryLoop { $0.reauthorizeClients(users) }
+        guard endsWait, shared.options.withLock({ exchange(&$0.awaitsACLUsersFromCluster, with: false) }) else { return }
         sharedStateChanged()
     }
 
-    package var awaitsUsers: Bool { options.awaitsUsers }
+    package var isWaitingForUsersToLoad: Bool { options.awaitsACLUsersFromCluster }
 
     /// Makes commands on keys wait until `setUsers` supplies the cluster's ACL users, which a starting node may not know yet. A waiting
     /// command is then checked against those users. It fails if they do not arrive within `request-timeout`.
-    package func awaitUsers() {
-        shared.options.withLock { $0.awaitsUsers = true }
+    package func holdCommandsUntilUsersLoad() {
+        shared.options.withLock { $0.awaitsACLUsersFromCluster = true }
         sharedStateChanged()
-        onEveryLoop { $0.expireRequestsAwaitingUsers() }
+        onEveryLoop { $0.timeOutWaitsForUsersToLoad() }
     }
 
-    private func expireRequestsAwaitingUsers() {
-        guard options.awaitsUsers else { return }
+    private func timeOutWaitsForUsersToLoad() {
+        guard options.awaitsACLUsersFromCluster else { return }
         let time: NIODeadline = eventLoop.now - .nanoseconds(settings.requestTimeout.nanoseconds)
-        for handler in handlers.values { handler.giveUpWaitingForUsers(takenBy: time) }
-        eventLoop.assumeIsolated().scheduleTask(in: .milliseconds(100)) { [weak self] in self?.expireRequestsAwaitingUsers() }
+        for handler in handlers.values { handler.timeOutWaitForUsersToLoad(ifReceivedBy: time) }
+        eventLoop.assumeIsolated().scheduleTask(in: .milliseconds(100)) { [weak self] in self?.timeOutWaitsForUsersToLoad() }
     }
 
-    private func applyUsersToClients(_ users: Users) {
+    private func reauthorizeClients(_ users: Users) {
         self.users = users
         for handler in connections {
             guard let client = handler.client else { continue }
@@ -50,11 +50,11 @@ extension Gateway {
                     continue
                 }
             } else {
-                client.user = users.anonymousUser
+                client.user = users.unauthenticatedClientUser
             }
             guard client.user?.selectors != former?.selectors else { continue }
-            if mayKeepReceivingMessages(client) {
-                trackedUserChanged(client)
+            if aclStillAllowsPushMessages(client) {
+                trackingClientACLChanged(client)
                 handler.reauthorizeWaitingRequests()
             } else {
                 handler.closeAndDropRequests()
@@ -66,7 +66,7 @@ extension Gateway {
     func authenticate(_ client: ClientState, as name: String, password: UnsafeRawBufferPointer, by command: String) throws(RequestError)
         -> User
     {
-        if let user = users[name], user.accepts(password) { return user }
+        if let user = users[name], user.acceptsPassword(password) { return user }
         recordDenial(.authentication, command, client, user: String(name.prefix(128)), in: .topLevel)
         throw RequestError("WRONGPASS invalid username-password pair or user is disabled.")
     }
@@ -74,18 +74,18 @@ extension Gateway {
     func logIn(_ client: ClientState, as user: User) {
         let isOther = client.user !== user
         client.user = user
-        if isOther { trackedUserChanged(client) }
+        if isOther { trackingClientACLChanged(client) }
         // While no users are defined, any password is accepted. Do not count that as authentication, so that the client has to log in again
         // once users are defined.
-        client.hasAuthenticated = !users.isUnconfigured
+        client.hasAuthenticated = !users.hasNoConfiguredUsers
     }
 
     /// Whether the client's current ACL rules still allow everything that pushes messages to it: its subscriptions, `MONITOR` and
     /// `CLIENT TRACKING`.
-    private func mayKeepReceivingMessages(_ client: ClientState) -> Bool {
+    private func aclStillAllowsPushMessages(_ client: ClientState) -> Bool {
         var requests: [[[UInt8]]] = []
         for (kind, names) in client.subscriptions { requests += names.map { [Array(kind.commandNames.subscribed.utf8), $0] } }
-        if shared.clients.withLock({ $0.monitors.contains(client.id) }) { requests.append([Array("monitor".utf8)]) }
+        if shared.clients.withLock({ $0.monitorClientIDs.contains(client.id) }) { requests.append([Array("monitor".utf8)]) }
         if client.tracking != nil { requests.append(["client", "tracking", "on"].map { Array($0.utf8) }) }
         return requests.allSatisfy { checkPermissions(of: CopiedArguments($0), from: client, in: .topLevel) == nil }
     }
@@ -93,20 +93,22 @@ extension Gateway {
     /// Checks a request against the ACL rules of the client's user. Returns the error for the client, or nil if the request is allowed. A
     /// denial is counted, and recorded for `ACL LOG`.
     func checkPermissions(
-        of command: CommandSpecification, _ arguments: Arguments, from client: ClientState, in context: ACLLog.Context,
+        of command: CommandSpecification, _ arguments: Arguments, from client: ClientState, in context: ACLLog.CommandContext,
         database: Database? = nil
     )
         -> RequestError?
     {
         guard let user = client.user else { return command.flags.contains(.noAuth) ? nil : RequestError("NOAUTH Authentication required.") }
-        guard let denial = user.denial(of: command, arguments, in: database ?? client.requestDatabase) else { return nil }
-        let (reason, object) = denial.logFields
+        guard let denial = user.denial(of: command, arguments, in: database ?? client.databaseForNextRequest) else { return nil }
+        let (reason, object) = denial.aclLogFields
         recordDenial(reason, object, client, in: context)
         return denial.error(for: user.name)
     }
 
     /// Checks a request that was accepted earlier against the present ACL rules. Returns the error, or nil if it is still allowed.
-    func checkPermissions(of request: CopiedArguments, from client: ClientState, in context: ACLLog.Context, database: Database? = nil)
+    func checkPermissions(
+        of request: CopiedArguments, from client: ClientState, in context: ACLLog.CommandContext, database: Database? = nil
+    )
         -> RequestError?
     {
         request.with { arguments in
@@ -120,7 +122,7 @@ extension Gateway {
     /// returns the error for `EXEC`.
     func checkPermissions(of transaction: QueuedTransaction, from client: ClientState) -> RequestError? {
         for request in transaction.requests {
-            guard let refusal = checkPermissions(of: request.sentArguments, from: client, in: .transaction, database: request.database)
+            guard let refusal = checkPermissions(of: request.originalArguments, from: client, in: .transaction, database: request.database)
             else { continue }
             client.unwatch()
             return RequestError("EXECABORT Transaction discarded because of: \(refusal.text)")
@@ -130,12 +132,14 @@ extension Gateway {
 
     /// Counts an ACL denial for `INFO`, and adds it to `ACL LOG`. `client` is nil for a command inside a script, because the script engine
     /// does not know the calling client.
-    func recordDenial(_ reason: ACLLog.Reason, _ object: String, _ client: ClientState?, user: String? = nil, in context: ACLLog.Context) {
+    func recordDenial(
+        _ reason: ACLLog.DenialReason, _ object: String, _ client: ClientState?, user: String? = nil, in context: ACLLog.CommandContext
+    ) {
         switch reason {
-        case .authentication: counters.refusedAuthentications += 1
-        case .command: counters.refusedCommands += 1
-        case .key, .database: counters.refusedKeys += 1
-        case .channel: counters.refusedChannels += 1
+        case .authentication: counters.failedAuthentications += 1
+        case .command: counters.aclCommandDenials += 1
+        case .key, .database: counters.aclKeyDenials += 1
+        case .channel: counters.aclChannelDenials += 1
         }
         let name = user ?? client?.user?.name ?? "default"
         let line = client?.clientListLine(at: eventLoop.now) ?? ""

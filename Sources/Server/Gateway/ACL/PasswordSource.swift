@@ -2,7 +2,7 @@
 /// `ACL SETUSER` may not, because a client could then make the node read its variables or files.
 package enum PasswordSource: Hashable, Sendable {
     /// The password is in this environment variable, as given by the ACL rule `password-env=NAME`.
-    case variable(String)
+    case environmentVariable(String)
     /// The password is in the file at this path, as given by the ACL rule `password-file=PATH`.
     case file(String)
 
@@ -12,7 +12,7 @@ package enum PasswordSource: Hashable, Sendable {
 
     /// A `Reader` that always throws. It is the default for ACL rules that do not come from a configuration file, since those must not read
     /// variables or files.
-    package static func refusingReader(_ source: PasswordSource) throws -> String {
+    package static func alwaysFailingReader(_ source: PasswordSource) throws -> String {
         throw RuleProblem("only the users' files may have this rule")
     }
 
@@ -24,7 +24,7 @@ package enum PasswordSource: Hashable, Sendable {
             guard !value.isEmpty, value.allSatisfy({ $0.isASCII && ($0.isLetter || $0.isNumber || $0 == "_") }) else {
                 throw RuleProblem("write the variable's name alone, as in password-env=APP_PASSWORD")
             }
-            self = .variable(value)
+            self = .environmentVariable(value)
         case "password-file":
             guard !value.isEmpty else { throw RuleProblem("name the file, as in password-file=/run/secrets/app") }
             self = .file(value)

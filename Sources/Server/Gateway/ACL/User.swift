@@ -8,7 +8,7 @@ package final class User: Sendable {
     /// Whether the user is enabled, by the ACL rule `on`. A disabled user can't log in.
     let isEnabled: Bool
     /// Whether the user has the ACL rule `nopass`, with which every password is accepted.
-    let hasNoPassword: Bool
+    let acceptsAnyPassword: Bool
     /// The SHA-256 hashes of the user's passwords, in hexadecimal, in the order of the rules.
     let passwordHashes: [String]
     /// The user's sets of permissions. A request is allowed if any one selector allows all of it. The first is the root selector, which
@@ -18,21 +18,22 @@ package final class User: Sendable {
 
     var definition: UserDefinition {
         UserDefinition(
-            name: name, isEnabled: isEnabled, hasNoPassword: hasNoPassword, passwordHashes: passwordHashes, rootSelector: selectors[0],
+            name: name, isEnabled: isEnabled, acceptsAnyPassword: acceptsAnyPassword, passwordHashes: passwordHashes,
+            rootSelector: selectors[0],
             additionalSelectors: Array(selectors.dropFirst()))
     }
 
     init(_ definition: UserDefinition) {
         name = definition.name
         isEnabled = definition.isEnabled
-        hasNoPassword = definition.hasNoPassword
+        acceptsAnyPassword = definition.acceptsAnyPassword
         passwordHashes = definition.passwordHashes
         selectors = [definition.rootSelector] + definition.additionalSelectors
         isUnrestricted = definition.rootSelector.isUnrestricted
     }
 
-    func accepts(_ password: UnsafeRawBufferPointer) -> Bool {
-        isEnabled && (hasNoPassword || passwordHashes.contains(Self.passwordHash(password)))
+    func acceptsPassword(_ password: UnsafeRawBufferPointer) -> Bool {
+        isEnabled && (acceptsAnyPassword || passwordHashes.contains(Self.passwordHash(password)))
     }
 
     static func passwordHash(_ password: UnsafeRawBufferPointer) -> String {
@@ -51,16 +52,17 @@ package final class User: Sendable {
         return denials.first { if case .command = $0 { false } else { true } } ?? denials[0]
     }
 
-    var flags: [String] { [isEnabled ? "on" : "off"] + (hasNoPassword ? ["nopass"] : []) }
-    var mayUseAllKeys: Bool { selectors.contains(where: \.allowsAllKeys) }
+    var aclFlagNames: [String] { [isEnabled ? "on" : "off"] + (acceptsAnyPassword ? ["nopass"] : []) }
+    var mayAccessAllKeys: Bool { selectors.contains(where: \.allowsAllKeys) }
 
     /// Whether any key pattern of the user matches the key, for reading or for writing.
-    func mayUse(_ key: [UInt8]) -> Bool { selectors.contains { $0.allows(key, []) } }
+    func mayAccessKey(_ key: [UInt8]) -> Bool { selectors.contains { $0.allowsKey(key, []) } }
 
     /// The user's definition as one line of a Redis ACL file, which is also what `ACL LIST` shows.
     var aclLine: String {
-        let further = selectors.dropFirst().map { "(\($0.ruleText))" }
-        return (["user", name] + flags + passwordHashes.map { "#" + $0 } + [selectors[0].ruleText] + further).joined(separator: " ")
+        let further = selectors.dropFirst().map { "(\($0.allRulesText))" }
+        return (["user", name] + aclFlagNames + passwordHashes.map { "#" + $0 } + [selectors[0].allRulesText] + further).joined(
+            separator: " ")
     }
 }
 
@@ -68,14 +70,14 @@ package final class User: Sendable {
 struct UserDefinition {
     let name: String
     var isEnabled = false
-    var hasNoPassword = false
+    var acceptsAnyPassword = false
     var passwordHashes: [String] = []
     var rootSelector = ACLSelector()
     var additionalSelectors: [ACLSelector] = []
 
     /// Applies a rule that a client has sent with `ACL SETUSER`. Throws if the rule removes a password that the user does not have. The
     /// same rule is tolerated in an ACL file, because earlier releases accepted such files.
-    mutating func apply(requested rule: String) throws(RuleProblem) {
+    mutating func applySetUserRule(_ rule: String) throws(RuleProblem) {
         let count: Int = passwordHashes.count
         try apply(rule)
         if rule.first == "<" || rule.first == "!", passwordHashes.count == count {
@@ -89,10 +91,10 @@ struct UserDefinition {
         case "on": isEnabled = true
         case "off": isEnabled = false
         case "nopass":
-            hasNoPassword = true
+            acceptsAnyPassword = true
             passwordHashes = []
         case "resetpass":
-            hasNoPassword = false
+            acceptsAnyPassword = false
             passwordHashes = []
         case "clearselectors": additionalSelectors = []
         case "reset": self = UserDefinition(name: name)
@@ -116,20 +118,20 @@ struct UserDefinition {
         switch rule.first {
         case ">", "<":
             let hash = Array(rest.utf8).withUnsafeBytes(User.passwordHash)
-            updatePasswordHashes(hash, adds: rule.first == ">")
+            addOrRemovePasswordHash(hash, adds: rule.first == ">")
         case "#", "!":
             guard rest.utf8.count == 64, rest.allSatisfy({ "0123456789abcdef".contains($0) }) else {
                 throw RuleProblem("a password's hash has 64 digits, 0 to 9 and a to f: SHA-256")
             }
-            updatePasswordHashes(rest, adds: rule.first == "#")
+            addOrRemovePasswordHash(rest, adds: rule.first == "#")
         default: return false
         }
         return true
     }
 
-    private mutating func updatePasswordHashes(_ hash: String, adds: Bool) {
+    private mutating func addOrRemovePasswordHash(_ hash: String, adds: Bool) {
         guard adds else { return passwordHashes.removeAll { $0 == hash } }
-        hasNoPassword = false
+        acceptsAnyPassword = false
         if !passwordHashes.contains(hash) { passwordHashes.append(hash) }
     }
 }
@@ -137,15 +139,17 @@ struct UserDefinition {
 extension UserDefinition {
     /// Rules that show that Redis or Valkey wrote an ACL line, and not a person: `ACL SAVE` and `ACL LIST` put at least one of them into
     /// every line.
-    private static let serverGeneratedRules: Set<String> = ["sanitize-payload", "skip-sanitize-payload", "resetchannels", "alldbs", "&*"]
+    private static let rulesMarkingGeneratedLines: Set<String> = [
+        "sanitize-payload", "skip-sanitize-payload", "resetchannels", "alldbs", "&*",
+    ]
 
     /// The user's name for error messages, cut off after the first `>`, `<`, `#` or `!`. These characters begin a password, which a typing
     /// error such as `user bob>secret` makes part of the name.
     var redactedName: String { name.firstIndex { "><#!".contains($0) }.map { "\(name[...$0])…" } ?? name }
 
     /// Parses a line of the form `user NAME RULE …`.
-    init(line: some StringProtocol, read: PasswordSource.Reader = PasswordSource.refusingReader) throws(RuleProblem) {
-        let words: [String] = Self.joiningSelectors(line.split { $0 == " " || $0 == "\t" }.map { String($0) })
+    init(line: some StringProtocol, read: PasswordSource.Reader = PasswordSource.alwaysFailingReader) throws(RuleProblem) {
+        let words: [String] = Self.joiningParenthesizedRules(line.split { $0 == " " || $0 == "\t" }.map { String($0) })
         guard words.first?.lowercased() == "user", words.count > 1 else { throw RuleProblem("a user's line begins with: user NAME") }
         self.init(name: words[1])
         for index in words.indices.dropFirst(2) {
@@ -159,7 +163,7 @@ extension UserDefinition {
         }
         // An enabled user without a password can't log in, so reject the line as a mistake. But accept it if Redis or Valkey generated it,
         // so that their ACL files load unchanged.
-        if isEnabled, !hasNoPassword, passwordHashes.isEmpty, Self.serverGeneratedRules.isDisjoint(with: words) {
+        if isEnabled, !acceptsAnyPassword, passwordHashes.isEmpty, Self.rulesMarkingGeneratedLines.isDisjoint(with: words) {
             throw RuleProblem("user \(redactedName) is on and has no password: write one as #HASH, or nopass, or off")
         }
     }
@@ -168,11 +172,11 @@ extension UserDefinition {
         guard let source = try PasswordSource(rule: rule) else { return try apply(rule) }
         let password: String
         do { password = try read(source) } catch { throw RuleProblem("\(error)") }
-        updatePasswordHashes(Array(password.utf8).withUnsafeBytes(User.passwordHash), adds: true)
+        addOrRemovePasswordHash(Array(password.utf8).withUnsafeBytes(User.passwordHash), adds: true)
     }
 
     /// Returns the words of a line with each parenthesized selector joined into a single word, so that it can be applied as one rule.
-    static func joiningSelectors(_ parts: [String]) -> [String] {
+    static func joiningParenthesizedRules(_ parts: [String]) -> [String] {
         var words: [String] = []
         for part in parts {
             if let last = words.last, last.hasPrefix("("), !last.hasSuffix(")") {

@@ -10,7 +10,7 @@ package struct UserChanges: Codable, Hashable, Sendable {
     private var lines: [String: String] = [:]
 
     /// The limit on the total size of the changed users' ACL lines. It is small because every node polls all of them once a second.
-    private static let bytesMax: Int = 512 << 10
+    private static let totalLineBytesMax: Int = 512 << 10
 
     package init() {}
 
@@ -18,15 +18,15 @@ package struct UserChanges: Codable, Hashable, Sendable {
 
     /// Returns a rule of this user that an older node can't parse, such as `+select|0`, or nil if there is none. Older means below feature
     /// level 4, the cluster's compatibility version.
-    package func ruleNeedingFeatureLevel4(for name: String) -> String? {
+    package func ruleUnknownToOlderNodes(for name: String) -> String? {
         guard let line = lines[name], let definition = try? UserDefinition(line: line) else { return nil }
-        return User(definition).selectors.compactMap(\.ruleNeedingFeatureLevel4).first
+        return User(definition).selectors.compactMap(\.ruleUnknownToOlderNodes).first
     }
 
     /// Returns the users in effect: `files`, the users of the configuration files, with these changes applied. A changed user whose ACL
     /// line this release can't parse is removed, so that it gets no access.
     package func applied(to files: Users) -> Users {
-        lines.isEmpty ? files : files.replacing(lines.mapValues { (try? UserDefinition(line: $0)).map(User.init) })
+        lines.isEmpty ? files : files.replacingUsers(lines.mapValues { (try? UserDefinition(line: $0)).map(User.init) })
     }
 
     /// Records the effect of `ACL SETUSER`, `ACL DELUSER` or `ACL LOAD`, and returns the reply for the client. `files` are the users of the
@@ -35,7 +35,7 @@ package struct UserChanges: Codable, Hashable, Sendable {
         let users: Users = applied(to: files)
         var reply: Reply = .ok
         switch request {
-        case .reload: lines = [:]
+        case .reloadFromFiles: lines = [:]
         case .delete(let names):
             guard !names.contains("default") else { throw RequestError("ERR The 'default' user cannot be removed") }
             let found = Set<String>(names.filter { users[$0] != nil })
@@ -43,8 +43,8 @@ package struct UserChanges: Codable, Hashable, Sendable {
             reply = .integer(Int64(found.count))
         case .set(let name, let rules):
             var definition: UserDefinition = users[name]?.definition ?? UserDefinition(name: name)
-            for rule in UserDefinition.joiningSelectors(rules) where !rule.isEmpty {
-                do throws(RuleProblem) { try definition.apply(requested: rule) } catch {
+            for rule in UserDefinition.joiningParenthesizedRules(rules) where !rule.isEmpty {
+                do throws(RuleProblem) { try definition.applySetUserRule(rule) } catch {
                     throw RequestError("ERR Error in ACL SETUSER modifier '\(rule.prefix(128))': \(error.text)")
                 }
             }
@@ -56,8 +56,9 @@ package struct UserChanges: Codable, Hashable, Sendable {
                 throw RequestError("ERR Error in ACL SETUSER: a name or a pattern has a space or a parenthesis that an ACL file can't hold")
             }
             lines[name] = line
-            guard lines.reduce(0, { $0 + $1.key.utf8.count + $1.value.utf8.count }) <= Self.bytesMax else {
-                throw RequestError("ERR the changed users would take more than \(Self.bytesMax) bytes: move some into the users' file")
+            guard lines.reduce(0, { $0 + $1.key.utf8.count + $1.value.utf8.count }) <= Self.totalLineBytesMax else {
+                throw RequestError(
+                    "ERR the changed users would take more than \(Self.totalLineBytesMax) bytes: move some into the users' file")
             }
         }
         version += 1

@@ -6,41 +6,41 @@
 package struct Users: Sendable {
     private let byName: [String: User]
     /// Whether no users are defined, in which case every client may do everything.
-    package let isUnconfigured: Bool
+    package let hasNoConfiguredUsers: Bool
 
     /// The users of a cluster that defines none: every client is `default`, which needs no password and may do everything.
     package static let unrestricted = Users(
-        ["default": User(UserDefinition(name: "default", isEnabled: true, hasNoPassword: true, rootSelector: .unrestricted))],
-        isUnconfigured: true)
+        ["default": User(UserDefinition(name: "default", isEnabled: true, acceptsAnyPassword: true, rootSelector: .unrestricted))],
+        hasNoConfiguredUsers: true)
 
-    private init(_ byName: [String: User], isUnconfigured: Bool) {
+    private init(_ byName: [String: User], hasNoConfiguredUsers: Bool) {
         self.byName = byName
-        self.isUnconfigured = isUnconfigured
+        self.hasNoConfiguredUsers = hasNoConfiguredUsers
     }
 
     /// Parses the text of an ACL file, whose lines have Redis's form `user NAME RULE …`. Empty lines, and those that begin with `#`, are
     /// skipped. Without a line for `default`, every client has to authenticate.
     package init(
-        text: String, read: PasswordSource.Reader = PasswordSource.refusingReader
-    ) throws(UsersProblem) {
+        text: String, read: PasswordSource.Reader = PasswordSource.alwaysFailingReader
+    ) throws(UsersFileError) {
         var users: [String: User] = [:]
         for (index, line) in text.split(omittingEmptySubsequences: false, whereSeparator: \.isNewline).enumerated() {
             guard let first = line.first(where: { !$0.isWhitespace }), first != "#" else { continue }
             let definition: UserDefinition
             do throws(RuleProblem) { definition = try UserDefinition(line: line, read: read) } catch {
-                throw UsersProblem(line: index + 1, text: error.text)
+                throw UsersFileError(lineNumber: index + 1, message: error.text)
             }
             guard users.updateValue(User(definition), forKey: definition.name) == nil else {
-                throw UsersProblem(line: index + 1, text: "user \(definition.redactedName) has a line already")
+                throw UsersFileError(lineNumber: index + 1, message: "user \(definition.redactedName) has a line already")
             }
         }
         if users["default"] == nil { users["default"] = User(UserDefinition(name: "default")) }
-        self.init(users, isUnconfigured: false)
+        self.init(users, hasNoConfiguredUsers: false)
     }
 
     /// Validates the text of an ACL file, and returns the environment variables and files from which it takes passwords. It does not read
     /// them.
-    package static func passwordSources(in text: String) throws(UsersProblem) -> [PasswordSource] {
+    package static func passwordSources(in text: String) throws(UsersFileError) -> [PasswordSource] {
         var sources: [PasswordSource] = []
         _ = try Users(text: text) { source in
             sources.append(source)
@@ -51,7 +51,7 @@ package struct Users: Sendable {
 
     /// Splits the text of an ACL file into lines of words, and replaces each plaintext password by its hash. The result defines the same
     /// users without revealing their passwords.
-    package static func hashedLines(of text: String) -> [[String]] {
+    package static func linesWithHashedPasswords(of text: String) -> [[String]] {
         text.split(whereSeparator: \.isNewline).filter { line in (line.first { !$0.isWhitespace } ?? "#") != "#" }.map { line in
             line.split { $0 == " " || $0 == "\t" }.enumerated().map { index, word -> String in
                 guard index >= 2, word.first == ">" || word.first == "<" else { return String(word) }
@@ -61,10 +61,10 @@ package struct Users: Sendable {
     }
 
     /// Returns a copy in which the given users are added or replaced. A nil value deletes the user of that name.
-    func replacing(_ changed: [String: User?]) -> Users {
+    func replacingUsers(_ changed: [String: User?]) -> Users {
         var users: [String: User] = byName
         for (name, user) in changed { users[name] = user }
-        return Users(users, isUnconfigured: false)
+        return Users(users, hasNoConfiguredUsers: false)
     }
 
     /// All users, sorted by name, with `default` first.
@@ -74,26 +74,30 @@ package struct Users: Sendable {
 
     /// Whether the credentials are valid and their user may run `DECREE STATUS`. A nil `login` stands for a client that has not
     /// authenticated.
-    package func allowsStatus(to login: (name: String, password: [UInt8])?) -> Bool {
-        let named: User? = login.flatMap { login in byName[login.name].flatMap { login.password.withUnsafeBytes($0.accepts) ? $0 : nil } }
-        guard let user = login == nil ? anonymousUser : named, let status = CommandTable.named("decree|status") else { return false }
+    package func allowsStatusCommand(to login: (name: String, password: [UInt8])?) -> Bool {
+        let named: User? = login.flatMap { login in
+            byName[login.name].flatMap { login.password.withUnsafeBytes($0.acceptsPassword) ? $0 : nil }
+        }
+        guard let user = login == nil ? unauthenticatedClientUser : named, let status = CommandTable.named("decree|status") else {
+            return false
+        }
         return user.selectors.contains { $0.allowedCommands.contains(ObjectIdentifier(status)) }
     }
 
     subscript(name: String) -> User? { byName[name] }
 
-    package var needsLogin: Bool { anonymousUser == nil }
+    package var needsLogin: Bool { unauthenticatedClientUser == nil }
 
     /// Whether ACLs can deny anything. False only if the sole user is `default` with all rights and no password, as when no users are
     /// defined.
-    package var restrictsAnybody: Bool { byName.count > 1 || needsLogin || anonymousUser?.isUnrestricted != true }
+    package var restrictsAnybody: Bool { byName.count > 1 || needsLogin || unauthenticatedClientUser?.isUnrestricted != true }
 
     /// The user of a client that has not authenticated. Nil if authentication is required.
-    var anonymousUser: User? { byName["default"].flatMap { $0.isEnabled && $0.hasNoPassword ? $0 : nil } }
+    var unauthenticatedClientUser: User? { byName["default"].flatMap { $0.isEnabled && $0.acceptsAnyPassword ? $0 : nil } }
 }
 
 /// An error in the text of an ACL file. `lineNumber` counts from 1.
-package struct UsersProblem: Error, Hashable {
-    package let line: Int
-    package let text: String
+package struct UsersFileError: Error, Hashable {
+    package let lineNumber: Int
+    package let message: String
 }

@@ -6,42 +6,42 @@ import NIOCore
 struct WaitingRequests {
     /// The parsed request that can't start yet. It waits for earlier commands of its pipeline, for the end of `CLIENT PAUSE`, or for the
     /// node to load its ACL users.
-    var nextAction: Action?
+    var actionWaitingToStart: Action?
     /// The arguments of the most recently parsed request, kept for a new check if the ACL rules change. Nil for a request that will end
     /// soon, which is not checked again.
-    private(set) var nextArguments: CopiedArguments?
+    private(set) var lastParsedArguments: CopiedArguments?
     /// The blocking command, such as `BLPOP`, in which the client is waiting.
     private(set) var blockedCommand: BlockedCommand?
-    private(set) var blockedArguments: CopiedArguments?
+    private(set) var blockedCommandArguments: CopiedArguments?
 
     /// Copies the arguments of a request that can block, subscribe, relay or be paused, so that it can be checked again if the ACL rules
     /// change. Other requests are not copied, because they end within the request timeout.
-    mutating func keepArguments(_ arguments: Arguments, of action: Action, _ gateway: Gateway) {
+    mutating func keepArgumentsForACLRecheck(_ arguments: Arguments, of action: Action, _ gateway: Gateway) {
         let mayLast: Bool =
             switch action {
-            case .blocked, .subscription, .relay: true
-            default: gateway.mayHoldBackCommands
+            case .blockingCommand, .subscription, .relayConnection: true
+            default: gateway.mayPauseOrRefuseCommands
             }
-        nextArguments = mayLast ? CopiedArguments(arguments) : nil
+        lastParsedArguments = mayLast ? CopiedArguments(arguments) : nil
     }
 
     /// Records that the most recently parsed request now blocks the client as `command`, and keeps its arguments for later ACL checks.
     mutating func beginBlocking(_ command: BlockedCommand) {
         blockedCommand = command
-        blockedArguments = nextArguments
+        blockedCommandArguments = lastParsedArguments
     }
 
     mutating func endBlocking() {
         blockedCommand = nil
-        blockedArguments = nil
+        blockedCommandArguments = nil
     }
 }
 
 extension ClientHandler {
     /// Fails this connection's request that waits for the node to load its ACL users. Does nothing if the request arrived after `time`.
-    func giveUpWaitingForUsers(takenBy time: NIODeadline) {
-        guard waitingRequests.nextAction?.concernsKeys == true, let client, client.lastRequestAt <= time else { return }
-        waitingRequests.nextAction = .error(
+    func timeOutWaitForUsersToLoad(ifReceivedBy time: NIODeadline) {
+        guard waitingRequests.actionWaitingToStart?.mayReadOrWriteData == true, let client, client.lastRequestAt <= time else { return }
+        waitingRequests.actionWaitingToStart = .error(
             "UNAVAILABLE this node has not reached its cluster yet, and nothing has happened: decree status says what is missing")
         scheduleProcessing()
     }
@@ -49,25 +49,25 @@ extension ClientHandler {
     /// Checks the connection's waiting requests again after its ACL rules have changed, and fails those that are no longer allowed.
     func reauthorizeWaitingRequests() {
         guard let client else { return }
-        if isRelaying, let request = waitingRequests.nextArguments,
+        if isRelaying, let request = waitingRequests.lastParsedArguments,
             gateway.checkPermissions(of: request, from: client, in: .topLevel) != nil
         {
             return closeAndDropRequests()
         }
-        if let action = waitingRequests.nextAction {
-            var refusal = waitingRequests.nextArguments.flatMap { gateway.checkPermissions(of: $0, from: client, in: .topLevel) }
+        if let action = waitingRequests.actionWaitingToStart {
+            var refusal = waitingRequests.lastParsedArguments.flatMap { gateway.checkPermissions(of: $0, from: client, in: .topLevel) }
             if case .executeTransaction(let transaction) = action {
                 refusal = gateway.checkPermissions(of: transaction, from: client) ?? refusal
             }
             if let refusal {
-                waitingRequests.nextAction = .error(refusal.text)
+                waitingRequests.actionWaitingToStart = .error(refusal.text)
                 scheduleProcessing()
             }
         }
-        if let blocked = waitingRequests.blockedCommand, let request = waitingRequests.blockedArguments,
+        if let blocked = waitingRequests.blockedCommand, let request = waitingRequests.blockedCommandArguments,
             let refusal = gateway.checkPermissions(of: request, from: client, in: .topLevel)
         {
-            blocked.refuse(refusal)
+            blocked.abortWait(refusal)
         }
     }
 

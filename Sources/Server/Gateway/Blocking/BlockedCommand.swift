@@ -8,14 +8,16 @@ import DecreeShardState
 import NIOCore
 
 /// A parsed request for a command that blocks until an element is available, such as `BLPOP`.
-struct BlockedRequest {
+struct BlockingRequest {
     /// The non-blocking form of the command, such as `LPOP` for `BLPOP`.
-    let command: Command
-    let form: ReplyForm
-    let blocking: Blocking
+    let nonBlockingCommand: Command
+    let replyForm: ReplyForm
+    let waitCondition: Blocking
 
     /// Formats the reply like `replyForm`, except that "no element" becomes a null array, which is Redis's reply after a timeout.
-    var formAfterWaiting: ReplyForm { ReplyForm { [form] in $0 == BlockedCommand.emptyOutcome ? .nullArray : form.reply(to: $0) } }
+    var replyFormAfterWaiting: ReplyForm {
+        ReplyForm { [replyForm] in $0 == BlockedCommand.noElementOutcome ? .nullArray : replyForm.reply(to: $0) }
+    }
 }
 
 /// Carries out a blocking command such as `BLPOP` in two steps. First it sends a wait request (`AwaitElements`), which the shard's leader
@@ -27,18 +29,18 @@ struct BlockedRequest {
 final class BlockedCommand {
     private enum State {
         /// `XREAD` was given the ID `$`, and a read of each stream's last ID is in flight to replace it.
-        case resolvingIDs
+        case resolvingLastStreamIDs
         /// The client waits until the leader says that there is an element for it.
-        case waiting
+        case waitingForElement
         /// The timeout has passed with no element, but a key has the wrong type. The client gets an error if the type was wrong already
         /// when it blocked, and null otherwise. The leader's pending answer to the wait request tells which.
-        case awaitingTypeCheck
+        case awaitingWrongTypeCheck
         /// The non-blocking command (`LPOP` for `BLPOP`) is in flight. It may pop an element, so the client gets its reply even after the
         /// timeout.
-        case performing
+        case commandInFlight
         /// The client has disconnected while the non-blocking command was in flight. If that command pops an element, the element has to be
         /// put back.
-        case performingAfterDisconnect
+        case commandInFlightAfterDisconnect
         /// The client has been answered or has disconnected, and no command that could pop an element is in flight.
         case ended
 
@@ -46,52 +48,52 @@ final class BlockedCommand {
         /// element.
         var isWaiting: Bool {
             switch self {
-            case .resolvingIDs, .waiting, .awaitingTypeCheck: true
-            case .performing, .performingAfterDisconnect, .ended: false
+            case .resolvingLastStreamIDs, .waitingForElement, .awaitingWrongTypeCheck: true
+            case .commandInFlight, .commandInFlightAfterDisconnect, .ended: false
             }
         }
 
-        var isPerforming: Bool { self == .performing || self == .performingAfterDisconnect }
-        var needsReply: Bool { isWaiting || self == .performing }
+        var isCommandInFlight: Bool { self == .commandInFlight || self == .commandInFlightAfterDisconnect }
+        var needsReply: Bool { isWaiting || self == .commandInFlight }
     }
 
-    fileprivate static let emptyOutcome: Outcome = .items([])
+    fileprivate static let noElementOutcome: Outcome = .items([])
     /// The extra time that a client waits for the leader to wake it, if an element is present at its timeout. It does not pop that element
     /// immediately, because the leader may have reserved it for a client that blocked earlier.
-    private static let graceTime: TimeAmount = .milliseconds(250)
+    private static let graceAfterTimeout: TimeAmount = .milliseconds(250)
     private static let putBackAttemptsMax: Int = 600
 
     private let gateway: Gateway
     private let timeoutMilliseconds: Int64
     private let completion: (Result<ServiceReply, RequestError>) -> Void
-    private var connection: ConnectionID = .node
-    private var command: Command
+    private var connection: ConnectionID = .nodeInternal
+    private var nonBlockingCommand: Command
     private var awaitRequest: AwaitElements
     private var timer: Scheduled<Void>?
-    private var state: State = .waiting
+    private var state: State = .waitingForElement
     /// Whether the leader has this client in its queue of blocked clients, or may have reserved an element for it. `state` does not tell
     /// this: after `graceAfterTimeout`, the non-blocking command is sent while the client is still queued.
-    private var isQueued: Bool = false
+    private var isQueuedAtLeader: Bool = false
     /// Whether the client's timeout has passed. That alone does not end the command: a last attempt to find an element has to fail first.
     private var hasTimedOut: Bool = false
     /// The error that `abortWait` was given, for example after a change of the ACLs. If the non-blocking command is already in flight, the
     /// client gets this error only if that command finds no element.
-    private var refusal: RequestError?
+    private var abortError: RequestError?
     /// Sends the `CLIENT TRACKING` invalidation that `deferInvalidation` has postponed until after this command's reply.
-    private var heldInvalidation: (() -> Void)?
+    private var sendDeferredInvalidation: (() -> Void)?
 
     var keys: [Key] { awaitRequest.keys }
     /// Whether the command is `XREADGROUP`. Its client is also woken when the key no longer exists, and then gets an error.
     var isConsumerGroupRead: Bool { if case .groupEntries = awaitRequest.awaited { true } else { false } }
 
     /// `completion` is called once with the command's result. It is never called if the client disconnects first.
-    init(_ request: BlockedRequest, gateway: Gateway, completion: @escaping (Result<ServiceReply, RequestError>) -> Void) {
+    init(_ request: BlockingRequest, gateway: Gateway, completion: @escaping (Result<ServiceReply, RequestError>) -> Void) {
         self.gateway = gateway
         self.completion = completion
-        command = request.command
-        timeoutMilliseconds = request.blocking.timeoutMilliseconds
+        nonBlockingCommand = request.nonBlockingCommand
+        timeoutMilliseconds = request.waitCondition.timeoutMilliseconds
         awaitRequest = AwaitElements(
-            request.blocking, arrival: gateway.takeUniqueArrivalTime(at: Int64(clamping: gateway.wallClockMicroseconds())))
+            request.waitCondition, arrival: gateway.takeUniqueBlockingStartTime(at: Int64(clamping: gateway.wallClockMicroseconds())))
     }
 
     func begin(for client: ClientState) {
@@ -101,54 +103,55 @@ final class BlockedCommand {
         if timeoutMilliseconds > 0, timeoutMilliseconds < Int64.max / 4_000_000 {
             timer = gateway.eventLoop.assumeIsolated().scheduleTask(in: .milliseconds(timeoutMilliseconds)) { [self] in
                 hasTimedOut = true
-                if state == .waiting { checkAfterTimeout() }
+                if state == .waitingForElement { checkForElementAfterTimeout() }
             }
         }
-        if case .entries(let ids) = awaitRequest.awaited, ids.contains(.last) { return resolveLastIDs(ids) }
+        if case .entries(let ids) = awaitRequest.awaited, ids.contains(.last) { return resolveLastStreamIDs(ids) }
         // `XREADGROUP` is run once without blocking before it waits, because waiting alone does not register the consumer with its group.
         // That run is skipped if the client made the same one within the last second, to save a busy consumer an extra write each time.
         let isKnown: Bool =
-            client.lastConsumerRegistration.map { $0.command == command && client.lastRequestAt - $0.at < .seconds(1) } ?? false
+            client.lastStreamConsumerRegistration.map { $0.command == nonBlockingCommand && client.lastRequestAt - $0.at < .seconds(1) }
+            ?? false
         guard isConsumerGroupRead, !isKnown else { return waitAtLeader() }
-        client.lastConsumerRegistration = (command, client.lastRequestAt)
-        sendCommand()
+        client.lastStreamConsumerRegistration = (nonBlockingCommand, client.lastRequestAt)
+        sendNonBlockingCommand()
     }
 
     /// Replaces each `$` in `XREAD` with its stream's current last ID, and then starts to wait. This has to be done now, since `$` means
     /// the last ID at the time when the client blocks.
-    private func resolveLastIDs(_ ids: [StreamID]) {
+    private func resolveLastStreamIDs(_ ids: [StreamID]) {
         let read = StreamLastIDs(keys: awaitRequest.keys)
-        state = .resolvingIDs
+        state = .resolvingLastStreamIDs
         gateway.service.execute(.command(.query(.read(read)))) { [self] reply in
-            if state == .resolvingIDs { state = .waiting }
+            if state == .resolvingLastStreamIDs { state = .waitingForElement }
             guard case .outcome(let outcome) = reply, let last = read.ids(in: outcome) else { return end(with: reply) }
             func resolved(_ ids: [StreamID]) -> [StreamID] { zip(ids, last).map { $0 == .last ? $1 : $0 } }
             awaitRequest.awaited = .entries(resolved(ids))
-            if var read = command.operation as? StreamRead {
+            if var read = nonBlockingCommand.operation as? StreamRead {
                 read.ids = resolved(read.ids)
-                command = .query(.read(read))
+                nonBlockingCommand = .query(.read(read))
             }
             waitAtLeader()
-            if hasTimedOut { checkAfterTimeout() }
+            if hasTimedOut { checkForElementAfterTimeout() }
         }
     }
 
     private func waitAtLeader() {
         guard state.needsReply else { return }
-        isQueued = true
+        isQueuedAtLeader = true
         gateway.service.execute(.command(.query(.read(awaitRequest)))) { [self] reply in
             guard state.needsReply else { return }
-            isQueued = false
+            isQueuedAtLeader = false
             guard state.isWaiting else { return }
             switch reply {
-            case .outcome(.integer(0)) where state == .awaitingTypeCheck: end(with: .outcome(Self.emptyOutcome))
+            case .outcome(.integer(0)) where state == .awaitingWrongTypeCheck: end(with: .outcome(Self.noElementOutcome))
             case .outcome(.integer(0)):
                 awaitRequest.hasWaited = true
                 waitAtLeader()
             // The answer -1 means that the leader has not looked at the keys. Wait again, but leave `hasWaited` unset, so that a key of the
             // wrong type is still reported.
-            case .outcome(.integer(-1)) where state != .awaitingTypeCheck: waitAtLeader()
-            case .outcome(.integer): sendCommand()
+            case .outcome(.integer(-1)) where state != .awaitingWrongTypeCheck: waitAtLeader()
+            case .outcome(.integer): sendNonBlockingCommand()
             default: end(with: reply)
             }
         }
@@ -156,7 +159,7 @@ final class BlockedCommand {
 
     /// Asks the leader one last time, after the timeout, whether an element is available. The wait request is wrapped in a transaction,
     /// because there the leader answers it immediately with the number of elements at each key, instead of queueing it.
-    private func checkAfterTimeout() {
+    private func checkForElementAfterTimeout() {
         invariant(hasTimedOut, "only a timeout leads to the last check")
         guard state.needsReply else { return }
         var waited = awaitRequest
@@ -168,40 +171,40 @@ final class BlockedCommand {
                 case .integers(let firstCounts)? = outcomes.last
             else { return end(with: reply) }
             guard counts.contains(where: { $0 != 0 }) else {
-                return endAfterTypeCheck(of: zip(keys, firstCounts).filter { $1 == nil }.map(\.0))
+                return endAfterWrongTypeCheck(of: zip(keys, firstCounts).filter { $1 == nil }.map(\.0))
             }
-            timer = gateway.eventLoop.assumeIsolated().scheduleTask(in: Self.graceTime) { [self] in sendCommand() }
+            timer = gateway.eventLoop.assumeIsolated().scheduleTask(in: Self.graceAfterTimeout) { [self] in sendNonBlockingCommand() }
         }
     }
 
     /// Ends a wait that has timed out without an element. `keys` are the keys that now have the wrong type. That is an error only if the
     /// type was wrong already when the client blocked, which the leader's answer to the pending wait request tells. `StopAwaiting` makes
     /// the leader send that answer, if it has not done so yet.
-    private func endAfterTypeCheck(of keys: [Key]) {
-        guard !keys.isEmpty, !awaitRequest.hasWaited else { return end(with: .outcome(Self.emptyOutcome)) }
-        state = .awaitingTypeCheck
+    private func endAfterWrongTypeCheck(of keys: [Key]) {
+        guard !keys.isEmpty, !awaitRequest.hasWaited else { return end(with: .outcome(Self.noElementOutcome)) }
+        state = .awaitingWrongTypeCheck
         gateway.service.execute(.command(.query(.read(StopAwaiting(keys: keys, arrival: awaitRequest.arrival))))) { _ in }
     }
 
-    private func sendCommand() {
+    private func sendNonBlockingCommand() {
         guard state.isWaiting else { return }
-        state = .performing
-        gateway.service.execute(.command(command), connection: connection) { [self] reply in
-            defer { heldInvalidation.take()?() }
-            if state == .performingAfterDisconnect {
+        state = .commandInFlight
+        gateway.service.execute(.command(nonBlockingCommand), connection: connection) { [self] reply in
+            defer { sendDeferredInvalidation.take()?() }
+            if state == .commandInFlightAfterDisconnect {
                 state = .ended
                 return putBackElement(reply)
             }
-            state = .waiting
-            guard reply == .outcome(Self.emptyOutcome) || reply == .outcome(.value(nil)) else {
+            state = .waitingForElement
+            guard reply == .outcome(Self.noElementOutcome) || reply == .outcome(.value(nil)) else {
                 // If the command has failed, or may have popped from another of its keys, the element that the leader reserved for this
                 // client can still be reserved. Setting `isQueuedAtLeader` makes `end` tell the leader to release it.
                 let hasFailed = if case .outcome(.failed) = reply { true } else { false }
-                if awaitRequest.takesElement, awaitRequest.keys.count > 1 || hasFailed { isQueued = true }
+                if awaitRequest.takesElement, awaitRequest.keys.count > 1 || hasFailed { isQueuedAtLeader = true }
                 return end(with: reply)
             }
-            if let refusal { return end(with: .failure(refusal)) }
-            if hasTimedOut { end(with: .outcome(Self.emptyOutcome)) } else { waitAtLeader() }
+            if let abortError { return end(with: .failure(abortError)) }
+            if hasTimedOut { end(with: .outcome(Self.noElementOutcome)) } else { waitAtLeader() }
         }
     }
 
@@ -217,17 +220,17 @@ final class BlockedCommand {
 
     private func stopWaiting() {
         timer?.cancel()
-        guard isQueued else { return }
-        isQueued = false
+        guard isQueuedAtLeader else { return }
+        isQueuedAtLeader = false
         gateway.service.execute(.command(.query(.read(StopAwaiting(keys: awaitRequest.keys, arrival: awaitRequest.arrival))))) { _ in }
     }
 
     /// Postpones a `CLIENT TRACKING` invalidation until after this command's reply, if the non-blocking command is in flight and may have
     /// caused it. Returns whether it was postponed. Nothing is postponed while the client only waits for an element.
     func deferInvalidation(of keys: [Key]?, send: @escaping () -> Void) -> Bool {
-        guard state.isPerforming, heldInvalidation == nil, command.write != nil, let keys else { return false }
-        guard Set(command.keys.all).isSuperset(of: keys) else { return false }
-        heldInvalidation = send
+        guard state.isCommandInFlight, sendDeferredInvalidation == nil, nonBlockingCommand.write != nil, let keys else { return false }
+        guard Set(nonBlockingCommand.keys.all).isSuperset(of: keys) else { return false }
+        sendDeferredInvalidation = send
         return true
     }
 
@@ -236,41 +239,41 @@ final class BlockedCommand {
         guard state.isWaiting else { return false }
         end(
             with: withError
-                ? .failure(RequestError("UNBLOCKED client unblocked via CLIENT UNBLOCK")) : .success(.outcome(Self.emptyOutcome)))
+                ? .failure(RequestError("UNBLOCKED client unblocked via CLIENT UNBLOCK")) : .success(.outcome(Self.noElementOutcome)))
         return true
     }
 
     /// Ends the wait with an error. If the non-blocking command is already in flight and pops an element, the client gets that element
     /// instead, since the command was permitted when it was sent.
-    func refuse(_ error: RequestError) {
-        refusal = error
+    func abortWait(_ error: RequestError) {
+        abortError = error
         if state.isWaiting { end(with: .failure(error)) }
     }
 
     /// Ends the wait without a reply, since the connection has closed.
     func clientDisconnected() {
-        state = state.isPerforming ? .performingAfterDisconnect : .ended
+        state = state.isCommandInFlight ? .commandInFlightAfterDisconnect : .ended
         stopWaiting()
     }
 
     /// Pushes back the element that the command has popped for a client that has disconnected.
     private func putBackElement(_ reply: ServiceReply) {
-        guard case .outcome(let outcome) = reply, let push = command.write?.operation.undoing(outcome) else { return }
-        sendWithRetries(.mutation(.write(push)), attemptsLeft: Self.putBackAttemptsMax)
+        guard case .outcome(let outcome) = reply, let push = nonBlockingCommand.write?.operation.undoing(outcome) else { return }
+        putBackWithRetries(.mutation(.write(push)), attemptsLeft: Self.putBackAttemptsMax)
     }
 
     /// Sends the list push that puts a popped element back. After a failure that certainly wrote nothing, such as a locked key, it retries
     /// every second, because the client is gone and can't retry.
-    private func sendWithRetries(_ push: Command, attemptsLeft: Int) {
+    private func putBackWithRetries(_ push: Command, attemptsLeft: Int) {
         gateway.service.execute(.command(push), connection: connection) { [self] reply in
             switch reply {
-            case .failed(let failure) where failure.isDefinite: break
+            case .failed(let failure) where failure.isDefinitelyNotApplied: break
             case .outcome(.failed(.conflict)), .outcome(.failed(.undecided)), .outcome(.failed(.keysElsewhere)): break
             default: return
             }
             guard attemptsLeft > 1 else { return }
             gateway.eventLoop.assumeIsolated().scheduleTask(in: .seconds(1)) { [self] in
-                sendWithRetries(push, attemptsLeft: attemptsLeft - 1)
+                putBackWithRetries(push, attemptsLeft: attemptsLeft - 1)
             }
         }
     }

@@ -12,16 +12,17 @@ extension Gateway {
     /// copy of a shard has been replaced or is stale. Only one event loop's gateway gets this call, and it notifies the clients of all
     /// loops.
     package func keysChanged(_ changes: KeyChanges?) {
-        guard let changes else { return invalidateAllCaches() }
+        guard let changes else { return invalidateAllClientCaches() }
         if !options.keyspaceEvents.isOff {
             for change in changes.changes {
                 for publication in options.keyspaceEvents.publications(change) { _ = deliverToLocalSubscribers(publication) }
             }
         }
         withClientDirectory { clients in
-            guard !clients.tracking.modes.isEmpty else { return }
-            if changes.isFlushed { clients.invalidateAll() }
-            let writer: UInt64? = clients.tracking.ownWrites.takeWriter(of: changes) ?? Self.scriptClient(of: changes, clients.tracking)
+            guard !clients.tracking.modesByClient.isEmpty else { return }
+            if changes.isFlushed { clients.invalidateAllClientCaches() }
+            let writer: UInt64? =
+                clients.tracking.noLoopWrites.takeWritingClientID(of: changes) ?? Self.noLoopClientOfScript(of: changes, clients.tracking)
             let keys: [Key] = changes.changes.map(\.key)
             clients.tracking.recentChanges.add(keys, by: writer)
             clients.invalidate(keys, by: writer)
@@ -30,53 +31,53 @@ extension Gateway {
 
     /// Invalidates the whole cache of every `CLIENT TRACKING` client, because this node may have missed key changes. When the node loses
     /// contact with its peers, every shard triggers this. So further calls within 50 ms are combined into one later invalidation.
-    private func invalidateAllCaches() {
-        guard shared.clients.withLock({ !$0.tracking.modes.isEmpty }) else { return }
-        missedChangesCount = missedChangesCount.map { $0 + 1 } ?? 0
-        guard missedChangesCount == 0 else { return }
-        withClientDirectory { $0.invalidateAll() }
+    private func invalidateAllClientCaches() {
+        guard shared.clients.withLock({ !$0.tracking.modesByClient.isEmpty }) else { return }
+        deferredClientCacheFlushCount = deferredClientCacheFlushCount.map { $0 + 1 } ?? 0
+        guard deferredClientCacheFlushCount == 0 else { return }
+        withClientDirectory { $0.invalidateAllClientCaches() }
         eventLoop.assumeIsolated().scheduleTask(in: .milliseconds(50)) { [weak self] in
-            if let count = self?.missedChangesCount.take(), count > 0 { self?.invalidateAllCaches() }
+            if let count = self?.deferredClientCacheFlushCount.take(), count > 0 { self?.invalidateAllClientCaches() }
         }
     }
 
     /// If a script made these changes, and its client has `CLIENT TRACKING … NOLOOP` on, returns that client's id.
-    private static func scriptClient(of changes: KeyChanges, _ tracking: Tracking) -> UInt64? {
-        guard !tracking.clientsByScriptToken.isEmpty, case .transaction(let effects)? = changes.cause.command as? Mutation,
+    private static func noLoopClientOfScript(of changes: KeyChanges, _ tracking: ClientTracking) -> UInt64? {
+        guard !tracking.noLoopClientsByScriptToken.isEmpty, case .transaction(let effects)? = changes.cause.command as? Mutation,
             let reply = effects.reply,
             let reads = try? ProcedureReply(bytes: reply).reads
         else { return nil }
-        return tracking.clientsByScriptToken[reads.tracker]
+        return tracking.noLoopClientsByScriptToken[reads.tracker]
     }
 
     /// Records a write that a `CLIENT TRACKING … NOLOOP` client is about to send, so that the client gets no invalidation for it. Only
     /// plain writes of one key are recorded. Returns that key, or nil if nothing was recorded.
-    func recordOwnWrite(_ mutation: Mutation, _ client: ClientState) -> Key? {
+    func recordNoLoopWrite(_ mutation: Mutation, _ client: ClientState) -> Key? {
         guard case .write = mutation, case let keys = mutation.keys.all, keys.count == 1 else { return nil }
-        shared.clients.withLock { $0.tracking.ownWrites.add(mutation, of: keys[0], by: client.id) }
+        shared.clients.withLock { $0.tracking.noLoopWrites.add(mutation, of: keys[0], by: client.id) }
         return keys[0]
     }
 
     /// If the write of a `CLIENT TRACKING … NOLOOP` client has failed, sends that client an invalidation for the key. An identical write by
     /// another client may have been mistaken for the failed one, in which case the client was not told of that change.
-    func ownWriteEnded(_ key: Key, _ reply: ServiceReply, _ client: ClientState) {
+    func noLoopWriteEnded(_ key: Key, _ reply: ServiceReply, _ client: ClientState) {
         guard case .failed = reply else { return }
         withClientDirectory { clients in
-            clients.tracking.ownWrites.forget(key)
+            clients.tracking.noLoopWrites.removeWrites(key)
             clients.invalidate([key], for: client.id)
         }
     }
 
     /// Empties the cache of a `CLIENT TRACKING … NOLOOP` client whose script has failed. The script may have written, or may still do so,
     /// without the client's knowledge. The client also gets a new `noLoopScriptToken`, so that such late writes do not count as its own.
-    func invalidateAfterFailedScript(_ client: ClientState) {
+    func flushClientCacheAfterFailedScript(_ client: ClientState) {
         guard var mode = client.tracking, mode.ignoresOwnWrites else { return }
-        mode.scriptToken = parser.random()
+        mode.noLoopScriptToken = parser.random()
         setTracking(client, mode)
         withClientDirectory { $0.invalidate(nil, for: client.id) }
     }
 
-    func setTracking(_ client: ClientState, _ mode: Tracking.Mode?) {
+    func setTracking(_ client: ClientState, _ mode: ClientTracking.Mode?) {
         // Do not start tracking for a closed connection. This can happen because a `CLIENT TRACKING ON` within `MULTI` runs after the
         // commit, and the client may have disconnected by then.
         guard mode == nil || handlers[client.id] != nil else { return }
@@ -87,17 +88,17 @@ extension Gateway {
 
     /// Updates a `CLIENT TRACKING` client after its ACL rules have changed. If the new rules forbid some keys, the client's whole cache is
     /// invalidated, because it will get no more invalidations for the forbidden keys.
-    func trackedUserChanged(_ client: ClientState) {
+    func trackingClientACLChanged(_ client: ClientState) {
         guard let mode = client.tracking else { return }
         withClientDirectory { clients in
             clients.tracking.set(mode, for: client.id, of: client.user)
-            if client.user?.mayUseAllKeys != true { clients.invalidate(nil, for: client.id) }
+            if client.user?.mayAccessAllKeys != true { clients.invalidate(nil, for: client.id) }
         }
     }
 
     /// Returns whether the client caches what the current command reads, and resets its `CLIENT CACHING YES|NO`, which applies to one
     /// command only. `keys` is nil if the keys are not known yet, as for a script.
-    private func takeCachingChoice(_ keys: [Key]?, _ client: ClientState) -> Bool {
+    private func consumeClientCachingChoice(_ keys: [Key]?, _ client: ClientState) -> Bool {
         guard var mode = client.tracking else { return false }
         let isWanted: Bool =
             switch mode.kind {
@@ -115,15 +116,15 @@ extension Gateway {
 
     /// Returns the node's counter of key changes, or nil if the client does not cache what it reads. It is read before a script is sent, so
     /// that `trackKeysReadByScript` can later tell which keys have changed while the script ran.
-    func markChangesBeforeScript(_ client: ClientState) -> UInt64? {
-        takeCachingChoice(nil, client) ? shared.clients.withLock { $0.tracking.recentChanges.takeMark() } : nil
+    func beginTrackingScriptRun(_ client: ClientState) -> UInt64? {
+        consumeClientCachingChoice(nil, client) ? shared.clients.withLock { $0.tracking.recentChanges.recordFromCurrentCounter() } : nil
     }
 
     /// Starts `CLIENT TRACKING` for the keys that a script has read. Returns those that may have changed since the script was sent, which
     /// the caller has to invalidate. `mark` is the result of `beginTrackingScriptRun`.
-    func trackScriptRead(_ keys: [Key], since mark: UInt64, _ client: ClientState) -> [Key] {
+    func trackKeysReadByScript(_ keys: [Key], since mark: UInt64, _ client: ClientState) -> [Key] {
         withClientDirectory { clients in
-            let changed: [Key] = clients.tracking.trackScriptRead(client.id, keys, since: mark)
+            let changed: [Key] = clients.tracking.trackKeysReadByScript(client.id, keys, since: mark)
             clients.evictTrackedKeys(over: options.trackedKeysMax)
             return changed
         }
@@ -131,8 +132,8 @@ extension Gateway {
 
     /// Tracks the keys of a read if the client caches them, and returns whether it does. This happens before the read is sent, so that no
     /// change is missed.
-    func trackReadIfCached(_ keys: [[UInt8]], _ client: ClientState) -> Bool {
-        guard takeCachingChoice(keys, client) else { return false }
+    func trackKeysIfClientCaches(_ keys: [[UInt8]], _ client: ClientState) -> Bool {
+        guard consumeClientCachingChoice(keys, client) else { return false }
         withClientDirectory { clients in
             clients.tracking.trackRead(client.id, keys)
             clients.evictTrackedKeys(over: options.trackedKeysMax)

@@ -15,7 +15,7 @@ struct ClusterEmulation {
 
     private static let peersUnknownError: Reply = .error("CLUSTERDOWN this node does not know its peers yet")
     /// The estimated time from a primary's connections closing until the other nodes have assigned its clients a new primary.
-    private static let failoverTime: TimeAmount = .milliseconds(400)
+    private static let expectedFailoverDuration: TimeAmount = .milliseconds(400)
 
     /// Returns nil unless the cluster runs with `cluster-mode: emulated`.
     init?(_ gateway: Gateway, _ client: ClientState) {
@@ -26,23 +26,23 @@ struct ClusterEmulation {
 
     /// Whether this node is the one that the client is told is its primary. If so, the `READONLY` command is ignored, because some
     /// libraries send it on every connection and still expect the newest data from their primary.
-    var isAtPrimary: Bool {
-        slotMap.map { $0.topology.hasAssignedPrimary && $0.topology.primary.node == $0.topology.ownMember.node } ?? false
+    var isThisNodeClientsPrimary: Bool {
+        slotMap.map { $0.topology.hasAssignedPrimary && $0.topology.primary.node == $0.topology.memberForThisNode.node } ?? false
     }
 
     /// Builds a reply from the current slot map, without assigning a primary to the client's machine. It is for commands such as
     /// `CLUSTER INFO`, whose senders are monitoring agents and need no primary.
-    func replyFromKnownSlotMap(_ reply: (SlotMap) -> Reply) -> Reply { slotMap.map(reply) ?? Self.peersUnknownError }
+    func replyFromCurrentSlotMap(_ reply: (SlotMap) -> Reply) -> Reply { slotMap.map(reply) ?? Self.peersUnknownError }
 
     /// Assigns a primary node to the client's machine if it has none. The reply is delayed until the other nodes have had time to learn of
     /// that, so that all of them name the same primary.
     func replyAfterAssigningPrimary(_ reply: @escaping (SlotMap) -> Reply) -> Action {
-        .gathering { completion in
-            gateway.sentinelClients.whenStarted {
-                _ = gateway.sentinelClients.requestPrimary(for: client)
-                whenPrimaryIsSettled {
-                    if isAtPrimary { client.readsLocally = false }
-                    completion(replyFromKnownSlotMap(reply))
+        .gatheringFromAllLoops { completion in
+            gateway.sentinelEmulation.whenNodeHasStarted {
+                _ = gateway.sentinelEmulation.assignPrimaryIfNeeded(for: client)
+                whenNodesAgreeOnPrimary {
+                    if isThisNodeClientsPrimary { client.readsFromLocalReplica = false }
+                    completion(replyFromCurrentSlotMap(reply))
                 }
             }
         }
@@ -50,36 +50,37 @@ struct ClusterEmulation {
 
     /// Returns the `MOVED` or `CLUSTERDOWN` error that sends a client to another node, for when this node can't reach a majority or all
     /// shards. Most libraries refresh their slot map only after one of these two errors, or when they can't connect.
-    func redirection(of command: CommandSpecification, _ arguments: Arguments) -> Action {
-        guard let map = slotMap, map.topology.primary.node != map.topology.ownMember.node,
+    func redirectToServingNode(for command: CommandSpecification, _ arguments: Arguments) -> Action {
+        guard let map = slotMap, map.topology.primary.node != map.topology.memberForThisNode.node,
             let key = command.usedKeys(arguments).uses.first?.key
         else {
-            return .lastReply(.error("CLUSTERDOWN this node reaches no majority, or not all shards: nothing has happened"))
+            return .replyAndClose(.error("CLUSTERDOWN this node reaches no majority, or not all shards: nothing has happened"))
         }
-        return .lastReply(map.movedError(key))
+        return .replyAndClose(map.movedError(key))
     }
 
     /// Returns a `MOVED` error for a write on a `READONLY` connection, or nil if the write may run here. Such a write shows that the
     /// client's slot map is outdated. Without a `MOVED`, the ioredis library would never refresh that map, and would keep reading stale
     /// data from arbitrary nodes.
-    func redirection(ofWriteAfterReadonly command: CommandSpecification, _ arguments: Arguments) -> Action? {
+    func redirectWriteOnReadonlyConnection(_ command: CommandSpecification, _ arguments: Arguments) -> Action? {
         guard let map = slotMap, map.topology.hasAssignedPrimary, let key = command.usedKeys(arguments).uses.first?.key else { return nil }
-        if isAtPrimary { client.readsLocally = false }
+        if isThisNodeClientsPrimary { client.readsFromLocalReplica = false }
         return .reply(map.movedError(key))
     }
 
     /// Runs `body` once all nodes have had time to agree on this client's primary. If that primary is unreachable, it first waits for the
     /// failover, because a library that is given a dead primary may take seconds to ask again.
-    private func whenPrimaryIsSettled(_ body: @escaping () -> Void) {
-        guard let view = gateway.options.sentinel, view.isServing, let primary = slotMap?.topology.primary.node, primary != view.ownNode,
-            !view.reachedPeers.contains(primary.id)
-        else { return gateway.sentinelClients.whenSettled(for: client, body) }
-        gateway.eventLoop.assumeIsolated().scheduleTask(in: Self.failoverTime, body)
+    private func whenNodesAgreeOnPrimary(_ body: @escaping () -> Void) {
+        guard let view = gateway.options.sentinel, view.canOwnNodeServeClients, let primary = slotMap?.topology.primary.node,
+            primary != view.ownNode,
+            !view.reachablePeers.contains(primary.id)
+        else { return gateway.sentinelEmulation.whenPeersKnowClientsPrimary(for: client, body) }
+        gateway.eventLoop.assumeIsolated().scheduleTask(in: Self.expectedFailoverDuration, body)
     }
 
     private var slotMap: SlotMap? {
-        gateway.sentinelClients.knownTopology(for: client).map {
-            SlotMap(topology: $0, offersTLS: gateway.shared.offersTLS.load(ordering: .relaxed))
+        gateway.sentinelEmulation.currentTopology(for: client).map {
+            SlotMap(topology: $0, clientPortOffersTLS: gateway.shared.offersTLS.load(ordering: .relaxed))
         }
     }
 }

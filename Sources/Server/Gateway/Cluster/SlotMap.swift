@@ -11,53 +11,53 @@ struct SlotMap {
     private typealias Member = ClientTopology.Member
 
     let topology: ClientTopology
-    let offersTLS: Bool
+    let clientPortOffersTLS: Bool
 
     private static let fullSlotRange: [Reply] = [.integer(0), .integer(Int64(HashSlot.count - 1))]
 
-    var shardID: String { String(decoding: SHA1.hexadecimal(Array(topology.clusterName.utf8)), as: UTF8.self) }
+    var emulatedShardID: String { String(decoding: SHA1.hexadecimal(Array(topology.clusterName.utf8)), as: UTF8.self) }
 
     /// The reply to `CLUSTER SLOTS`.
-    var slotsReply: Reply {
-        let nodes: [Reply] = members.filter(isOnline).map { member -> Reply in
+    var clusterSlotsReply: Reply {
+        let nodes: [Reply] = members.filter(isReportedOnline).map { member -> Reply in
             .array([.text(member.clientAddress.host), .integer(Int64(member.clientAddress.port)), .text(member.id), .map([])])
         }
         return .array([.array(Self.fullSlotRange + nodes)])
     }
 
     /// The reply to `CLUSTER SHARDS`.
-    var shardsReply: Reply {
+    var clusterShardsReply: Reply {
         let nodes: [Reply] = members.map { member -> Reply in
             var fields: [(String, Reply)] = [("id", .text(member.id)), ("port", .integer(Int64(member.clientAddress.port)))]
             // Over TLS, the valkey-swift library reads the port only from `tls-port`.
-            if offersTLS { fields.append(("tls-port", .integer(Int64(member.clientAddress.port)))) }
+            if clientPortOffersTLS { fields.append(("tls-port", .integer(Int64(member.clientAddress.port)))) }
             fields += [("ip", .text(member.clientAddress.host)), ("endpoint", .text(member.clientAddress.host))]
             fields.append(("role", .text(isPrimary(member) ? "master" : "replica")))
             // Report a nonzero offset, because the Lettuce library does not read from a replica whose offset is 0.
             fields.append(("replication-offset", .integer(1)))
-            fields.append(("health", .text(isOnline(member) ? "online" : "fail")))
+            fields.append(("health", .text(isReportedOnline(member) ? "online" : "fail")))
             return .map(fields.flatMap { [.text($0), $1] })
         }
         return .array([.map([.text("slots"), .array(Self.fullSlotRange), .text("nodes"), .array(nodes)])])
     }
 
     /// The text of the reply to `CLUSTER NODES`.
-    var nodesText: String { members.map { nodeLine(of: $0) + "\n" }.joined() }
+    var clusterNodesText: String { members.map { clusterNodesLine(of: $0) + "\n" }.joined() }
 
     /// Returns the reply to `CLUSTER REPLICAS` for the node with this id.
-    func replicasReply(of id: String) -> Reply {
+    func clusterReplicasReply(of id: String) -> Reply {
         guard let member = members.first(where: { $0.id == id }) else { return .error("ERR Unknown node \(id)") }
         guard isPrimary(member) else { return .error("ERR The specified node is not a master") }
-        return .array(topology.replicas.map { .text(nodeLine(of: $0)) })
+        return .array(topology.replicas.map { .text(clusterNodesLine(of: $0)) })
     }
 
     /// The text of the reply to `CLUSTER INFO`.
-    var infoText: String {
-        let serves: Bool = topology.ownMember.isServing
+    var clusterInfoText: String {
+        let serves: Bool = topology.memberForThisNode.canServeClients
         let servedCount: Int = serves ? HashSlot.count : 0
         let numbers: [(String, Int)] = [
             ("slots_assigned", HashSlot.count), ("slots_ok", servedCount), ("slots_pfail", 0), ("slots_fail", HashSlot.count - servedCount),
-            ("known_nodes", members.count), ("size", 1), ("current_epoch", epoch), ("my_epoch", epoch),
+            ("known_nodes", members.count), ("size", 1), ("current_epoch", reportedConfigEpoch), ("my_epoch", reportedConfigEpoch),
             ("stats_messages_sent", 0), ("stats_messages_received", 0),
         ]
         return "cluster_state:\(serves ? "ok" : "fail")\r\n" + numbers.map { "cluster_\($0):\($1)\r\n" }.joined()
@@ -67,27 +67,27 @@ struct SlotMap {
     func movedError(_ key: [UInt8]) -> Reply { .error("MOVED \(HashSlot.of(key)) \(endpoint(of: topology.primary))") }
 
     private var members: [Member] { [topology.primary] + topology.replicas }
-    private var epoch: Int { Int(topology.epoch) + 1 }
+    private var reportedConfigEpoch: Int { Int(topology.primaryAssignmentEpoch) + 1 }
 
     private func isPrimary(_ member: Member) -> Bool { member.node == topology.primary.node }
 
     /// Whether to report the node as online. The client's primary is always reported so: without a majority, this node can only guess which
     /// node works, and the client would not try one that is marked as failed.
-    private func isOnline(_ member: Member) -> Bool { member.isServing || isPrimary(member) }
+    private func isReportedOnline(_ member: Member) -> Bool { member.canServeClients || isPrimary(member) }
 
     /// Returns `host:port`. An IPv6 host gets no brackets, because Redis writes none.
     private func endpoint(of member: Member) -> String { "\(member.clientAddress.host):\(member.clientAddress.port)" }
 
-    private func nodeLine(of member: Member) -> String {
-        let isOwn: Bool = member.node == topology.ownMember.node
+    private func clusterNodesLine(of member: Member) -> String {
+        let isOwn: Bool = member.node == topology.memberForThisNode.node
         var flags: [String] = isOwn ? ["myself"] : []
         flags.append(isPrimary(member) ? "master" : "slave")
-        if !isOnline(member) { flags.append("fail") }
+        if !isReportedOnline(member) { flags.append("fail") }
         var words: [String] = [member.id, "\(endpoint(of: member))@\(member.node.peer.port)", flags.joined(separator: ",")]
         words.append(isPrimary(member) ? "-" : topology.primary.id)
         // The two zeros are the times of the last ping and pong.
-        words.append("0 0 \(epoch)")
-        words.append(isOwn || isOnline(member) ? "connected" : "disconnected")
+        words.append("0 0 \(reportedConfigEpoch)")
+        words.append(isOwn || isReportedOnline(member) ? "connected" : "disconnected")
         if isPrimary(member) { words.append("0-\(HashSlot.count - 1)") }
         return words.joined(separator: " ")
     }

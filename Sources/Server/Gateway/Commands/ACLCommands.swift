@@ -8,7 +8,8 @@ import Synchronization
 enum ACLCommands {
     static let all: [CommandSpecification] = [
         CommandSpecification(
-            "auth", arity: -2, .handshake, .connection, since: "1.0.0", "Authenticates the connection: the one user has no password.",
+            "auth", arity: -2, .allowedBeforeAuthentication, .connection, since: "1.0.0",
+            "Authenticates the connection: the one user has no password.",
             handler: authenticate),
         CommandSpecification(
             container: "acl", .server, since: "6.0.0", "A container for commands about users and rights.", subcommands),
@@ -17,7 +18,8 @@ enum ACLCommands {
     private static let subcommands: [CommandSpecification] = [
         // Syntax: `ACL CAT [category]`.
         CommandSpecification(
-            "acl|cat", arity: -2, .anytime, .server, since: "6.0.0", "Lists the categories of commands, or the commands of one."
+            "acl|cat", arity: -2, .noScriptLoadingOrStale, .server, since: "6.0.0",
+            "Lists the categories of commands, or the commands of one."
         ) { arguments, _, _ in
             guard arguments.count <= 3 else { throw RequestError.wrongArity("acl|cat") }
             guard arguments.count == 3 else { return .reply(.array(CommandDescription.Category.allCases.map { .text($0.rawValue) })) }
@@ -38,11 +40,11 @@ enum ACLCommands {
             guard let command = try CommandTable.command(of: request) else {
                 throw RequestError("ERR Command '\(arguments.prefix(3))' not found")
             }
-            return .reply(user.denial(of: command, request, in: client.database).map { .text($0.explanation(for: user.name)) } ?? .ok)
+            return .reply(user.denial(of: command, request, in: client.database).map { .text($0.denialMessage(for: user.name)) } ?? .ok)
         },
         // Syntax: `ACL GENPASS [bits]`.
         CommandSpecification(
-            "acl|genpass", arity: -2, .anytime, .server, since: "6.0.0", "Makes a random password."
+            "acl|genpass", arity: -2, .noScriptLoadingOrStale, .server, since: "6.0.0", "Makes a random password."
         ) { arguments, _, _ in
             guard arguments.count <= 3 else { throw RequestError.wrongArity("acl|genpass") }
             let bitCount = arguments.count == 3 ? try arguments.number(at: 2) : 256
@@ -54,14 +56,17 @@ enum ACLCommands {
         },
         CommandSpecification(
             "acl|getuser", arity: 3, .administrative, .server, since: "6.0.0", "Describes one user."
-        ) { arguments, _, gateway in .reply(gateway.users[arguments.text(2)].map(getUserReply) ?? .null) },
-        .help("acl", .server, since: "6.0.0"),
+        ) { arguments, _, gateway in .reply(gateway.users[arguments.text(2)].map(aclGetUserReply) ?? .null) },
+        .helpSubcommand("acl", .server, since: "6.0.0"),
         CommandSpecification(
             "acl|list", arity: 2, .administrative, .server, since: "6.0.0", "Lists the users with their rules."
         ) { _, _, gateway in .reply(.array(gateway.users.all.map { .text($0.aclLine) })) },
         CommandSpecification(
-            "acl|log", arity: -2, .administrative, .server, since: "6.0.0", "Lists what this node has refused lately.", handler: handleLog),
-        userChangeCommand("acl|load", arity: 2, "Takes back what SETUSER and DELUSER have done, so that the files hold.") { _ in .reload },
+            "acl|log", arity: -2, .administrative, .server, since: "6.0.0", "Lists what this node has refused lately.",
+            handler: handleACLLog),
+        userChangeCommand("acl|load", arity: 2, "Takes back what SETUSER and DELUSER have done, so that the files hold.") { _ in
+            .reloadFromFiles
+        },
         CommandSpecification(
             "acl|save", arity: 2, .administrative, .server, since: "6.0.0", "Answers OK: changes of users are durable at once."
         ) { _, _, _ in .reply(.ok) },
@@ -72,7 +77,7 @@ enum ACLCommands {
             "acl|users", arity: 2, .administrative, .server, since: "6.0.0", "Lists the users' names."
         ) { _, _, gateway in .reply(.array(gateway.users.all.map { .text($0.name) })) },
         CommandSpecification(
-            "acl|whoami", arity: 2, .anytime, .server, since: "6.0.0", "Returns the connection's user."
+            "acl|whoami", arity: 2, .noScriptLoadingOrStale, .server, since: "6.0.0", "Returns the connection's user."
         ) { _, client, _ in .reply(.text(client.user?.name ?? "default")) },
     ]
 
@@ -88,7 +93,7 @@ enum ACLCommands {
                 throw RequestError("ERR a change of users may have 65536 bytes: split it")
             }
             let request: UsersRequest = try request(arguments)
-            return .gathering { reply in gateway.service.administer(.node(.users(request))) { reply(Reply($0)) } }
+            return .gatheringFromAllLoops { reply in gateway.service.administer(.nodeWide(.changeUsers(request))) { reply(Reply($0)) } }
         }
     }
 
@@ -110,7 +115,7 @@ enum ACLCommands {
     /// and the form without a user fails with Redis's exact error text, which libraries look for.
     private static func authenticate(_ arguments: Arguments, _ client: ClientState, _ gateway: Gateway) throws(RequestError) -> Action {
         guard arguments.count <= 3 else { throw .syntax }
-        guard arguments.count == 3 || gateway.users["default"]?.hasNoPassword != true else {
+        guard arguments.count == 3 || gateway.users["default"]?.acceptsAnyPassword != true else {
             throw RequestError(
                 "ERR AUTH <password> called without any password configured for the default user. Are you sure your configuration is correct?"
             )
@@ -120,19 +125,19 @@ enum ACLCommands {
         return .reply(.ok)
     }
 
-    private static func getUserReply(of user: User) -> Reply {
+    private static func aclGetUserReply(of user: User) -> Reply {
         func fields(_ selector: ACLSelector) -> [Reply] {
-            ["commands", selector.commandText, "keys", selector.keyText, "channels", selector.channelText].map(Reply.text)
+            ["commands", selector.commandRulesText, "keys", selector.keyRulesText, "channels", selector.channelRulesText].map(Reply.text)
         }
         let login: [Reply] = [
-            .text("flags"), .set(user.flags.map(Reply.text)), .text("passwords"), .array(user.passwordHashes.map(Reply.text)),
+            .text("flags"), .set(user.aclFlagNames.map(Reply.text)), .text("passwords"), .array(user.passwordHashes.map(Reply.text)),
         ]
         let further = Reply.array(user.selectors.dropFirst().map { .map(fields($0)) })
         return .map(login + fields(user.selectors[0]) + [.text("selectors"), further])
     }
 
     /// Handles `ACL LOG [count | RESET]`.
-    private static func handleLog(_ arguments: Arguments, _: ClientState, _ gateway: Gateway) throws(RequestError) -> Action {
+    private static func handleACLLog(_ arguments: Arguments, _: ClientState, _ gateway: Gateway) throws(RequestError) -> Action {
         guard arguments.count <= 3 else { throw .wrongArity("acl|log") }
         if arguments.count == 3, arguments.isWord(2, "RESET") {
             gateway.shared.aclLog.withLock { $0.removeAll() }
@@ -145,9 +150,9 @@ enum ACLCommands {
         let time = { (instant: NIODeadline) in Reply.integer(wallClock - (now - instant).nanoseconds / 1_000_000) }
         let items = entries.prefix(Int(clamping: max(0, count))).map { entry in
             Reply.map([
-                .text("count"), .integer(Int64(entry.count)), .text("reason"), .text(entry.reason.rawValue),
-                .text("context"), .text(entry.context.rawValue), .text("object"), .text(entry.object),
-                .text("username"), .text(entry.user),
+                .text("count"), .integer(Int64(entry.denialCount)), .text("reason"), .text(entry.reason.rawValue),
+                .text("context"), .text(entry.context.rawValue), .text("object"), .text(entry.deniedObjectName),
+                .text("username"), .text(entry.userName),
                 .text("age-seconds"), .text(String(Double((now - entry.updatedAt).nanoseconds / 1_000_000) / 1000)),
                 .text("client-info"), .text(entry.clientInfo), .text("entry-id"), .integer(Int64(entry.id)),
                 .text("timestamp-created"), time(entry.createdAt), .text("timestamp-last-updated"), time(entry.updatedAt),

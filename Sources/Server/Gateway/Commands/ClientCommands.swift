@@ -5,24 +5,24 @@ import NIOCore
 
 /// `CLIENT`: commands about the connections of this node.
 enum ClientCommands {
-    static let container = CommandSpecification(
+    static let parentCommand = CommandSpecification(
         container: "client", .connection, since: "2.4.0", "A container for client connection commands.", subcommands)
 
     private static let subcommands: [CommandSpecification] = [
         TrackingCommands.cachingCommand,
         CommandSpecification(
-            "client|getname", arity: 2, .anytime, .connection, since: "2.6.9", "Returns the name of the connection."
+            "client|getname", arity: 2, .noScriptLoadingOrStale, .connection, since: "2.6.9", "Returns the name of the connection."
         ) { _, client, _ in .reply(client.name.isEmpty ? .null : .text(client.name)) },
         TrackingCommands.getRedirectCommand,
-        .help("client", .connection, categories: [.connection]),
+        .helpSubcommand("client", .connection, categories: [.connection]),
         CommandSpecification(
             "client|kill", arity: -3, .administrative, .connection, since: "2.4.0", complexity: "O(N)",
             "Closes connections of this node: one by its address, or all that match.", handler: killClients),
         CommandSpecification(
-            "client|id", arity: 2, .anytime, .connection, since: "5.0.0", "Returns the identifier of the connection."
+            "client|id", arity: 2, .noScriptLoadingOrStale, .connection, since: "5.0.0", "Returns the identifier of the connection."
         ) { _, client, _ in .reply(.integer(Int64(client.id))) },
         CommandSpecification(
-            "client|info", arity: 2, .anytime, .connection, tips: [.anyOutput], since: "6.2.0",
+            "client|info", arity: 2, .noScriptLoadingOrStale, .connection, tips: [.anyOutput], since: "6.2.0",
             "Returns information about the connection."
         ) { _, client, gateway in .reply(.verbatim(client.clientListLine(at: gateway.eventLoop.now) + "\n")) },
         CommandSpecification(
@@ -30,9 +30,10 @@ enum ClientCommands {
             "Lists the open connections of this node, or those of a TYPE, or with an ID.", handler: listClients),
         CommandSpecification(
             "client|no-evict", arity: 3, .administrative, .connection, since: "7.0.0", "Accepted; nothing is evicted.",
-            handler: acceptOnOrOff),
+            handler: handleIgnoredOnOffOption),
         CommandSpecification(
-            "client|no-touch", arity: 3, .anytime, .connection, since: "7.2.0", "Accepted; reads touch nothing.", handler: acceptOnOrOff),
+            "client|no-touch", arity: 3, .noScriptLoadingOrStale, .connection, since: "7.2.0", "Accepted; reads touch nothing.",
+            handler: handleIgnoredOnOffOption),
         // Syntax: `CLIENT PAUSE milliseconds [WRITE | ALL]`.
         CommandSpecification(
             "client|pause", arity: -3, .administrative, .connection, since: "2.9.50",
@@ -52,7 +53,7 @@ enum ClientCommands {
         },
         // Syntax: `CLIENT REPLY <ON | OFF | SKIP>`.
         CommandSpecification(
-            "client|reply", arity: 3, .anytime, .connection, since: "3.2.0", "Says whether the connection wants replies."
+            "client|reply", arity: 3, .noScriptLoadingOrStale, .connection, since: "3.2.0", "Says whether the connection wants replies."
         ) { arguments, client, _ in
             if arguments.isWord(2, "ON") {
                 client.replyMode = .on
@@ -60,7 +61,7 @@ enum ClientCommands {
                 client.replyMode = .off
             } else if arguments.isWord(2, "SKIP") {
                 // Skip two replies: that of this command, and that of the next.
-                if client.replyMode != .off { client.replyMode = .skipping(2) }
+                if client.replyMode != .off { client.replyMode = .skippingNextReplies(2) }
             } else {
                 throw RequestError.syntax
             }
@@ -78,7 +79,7 @@ enum ClientCommands {
             }
             let id = try arguments.number(at: 2)
             let withError = arguments.count == 4 && arguments.isWord(3, "ERROR")
-            return .gathering { reply in
+            return .gatheringFromAllLoops { reply in
                 gateway.gather { gateway in
                     gateway.handlers[UInt64(clamping: id)]?.waitingRequests.blockedCommand?.unblock(withError: withError) ?? false
                 } completion: { areUnblocked in
@@ -94,33 +95,36 @@ enum ClientCommands {
         },
         // Syntax: `CLIENT SETINFO <LIB-NAME name | LIB-VER version>`.
         CommandSpecification(
-            "client|setinfo", arity: 4, .anytime, .connection, since: "7.2.0", "Sets the name or version of the client's library."
+            "client|setinfo", arity: 4, .noScriptLoadingOrStale, .connection, since: "7.2.0",
+            "Sets the name or version of the client's library."
         ) { arguments, client, _ in
             if arguments.isWord(2, "LIB-NAME") {
-                client.libraryName = try validatedName(arguments, 3, "lib-name")
+                client.libraryName = try validatedClientOrLibraryName(arguments, 3, "lib-name")
             } else if arguments.isWord(2, "LIB-VER") {
-                client.libraryVersion = try validatedName(arguments, 3, "lib-ver")
+                client.libraryVersion = try validatedClientOrLibraryName(arguments, 3, "lib-ver")
             } else {
                 throw RequestError("ERR Unrecognized option '\(arguments.text(2))'")
             }
             return .reply(.ok)
         },
         CommandSpecification(
-            "client|setname", arity: 3, .anytime, .connection, since: "2.6.9", "Sets the name of the connection."
+            "client|setname", arity: 3, .noScriptLoadingOrStale, .connection, since: "2.6.9", "Sets the name of the connection."
         ) { arguments, client, _ in
-            client.name = try validatedName(arguments, 2)
+            client.name = try validatedClientOrLibraryName(arguments, 2)
             return .reply(.ok)
         },
     ]
 
-    private static func acceptOnOrOff(_ arguments: Arguments, _: ClientState, _: Gateway) throws(RequestError) -> Action {
+    private static func handleIgnoredOnOffOption(_ arguments: Arguments, _: ClientState, _: Gateway) throws(RequestError) -> Action {
         guard arguments.isWord(2, "ON") || arguments.isWord(2, "OFF") else { throw .syntax }
         return .reply(.ok)
     }
 
     /// Validates and returns a client name, or a library's name or version. It must be short, and free of spaces and control characters,
     /// because `CLIENT LIST` prints it within a line.
-    static func validatedName(_ arguments: Arguments, _ index: Int, _ noun: String = "Client names") throws(RequestError) -> String {
+    static func validatedClientOrLibraryName(_ arguments: Arguments, _ index: Int, _ noun: String = "Client names") throws(RequestError)
+        -> String
+    {
         guard arguments[index].allSatisfy({ (UInt8(ascii: "!")...UInt8(ascii: "~")).contains($0) }) else {
             throw RequestError("ERR \(noun) cannot contain spaces, newlines or special characters.")
         }
@@ -144,7 +148,7 @@ enum ClientCommands {
     }
 
     private static func listMatchingClients(_ gateway: Gateway, where isWanted: @escaping ClientFilter) -> Action {
-        .gathering { reply in
+        .gatheringFromAllLoops { reply in
             gateway.gather { gateway in
                 gateway.handlers.values.compactMap(\.client).filter(isWanted).map {
                     (id: $0.id, text: $0.clientListLine(at: gateway.eventLoop.now))
@@ -201,7 +205,7 @@ enum ClientCommands {
     private static func killMatchingClients(
         _ client: ClientState, _ gateway: Gateway, where isWanted: @escaping ClientFilter, reply: @escaping (Int) -> Reply
     ) -> Action {
-        .gathering(isLast: isWanted(client)) { completion in
+        .gatheringFromAllLoops(isLast: isWanted(client)) { completion in
             gateway.gather { [own = client.id] gateway -> Int in
                 let found = gateway.connections.filter { $0.client.map(isWanted) ?? false }
                 for handler in found where handler.client?.id != own { handler.closeNow() }

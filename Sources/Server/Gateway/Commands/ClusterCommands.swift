@@ -11,56 +11,56 @@ enum ClusterCommands {
         ) { _, _, gateway in gateway.settings.clusterMode == .emulated ? .reply(.ok) : .error(clusterDisabledError) },
         CommandSpecification(
             container: "cluster", .cluster, since: "3.0.0", "A container for the questions of Redis Cluster's clients.",
-            supportedSubcommands + refusedSubcommands),
+            supportedSubcommands + unsupportedSubcommands),
     ]
 
     /// Redis's exact error for a server without cluster mode. Client libraries look for this text.
     private static let clusterDisabledError: String = "ERR This instance has cluster support disabled"
 
     private static let supportedSubcommands: [CommandSpecification] = [
-        .help("cluster", .cluster),
+        .helpSubcommand("cluster", .cluster),
         subcommand("info", "Says whether this node serves, and how many nodes there are.") { cluster, _ in
-            .reply(cluster.replyFromKnownSlotMap { .verbatim($0.infoText) })
+            .reply(cluster.replyFromCurrentSlotMap { .verbatim($0.clusterInfoText) })
         },
         subcommand("keyslot", arity: 3, tips: [], "Returns the hash slot of a key.") { _, arguments in
             .reply(.integer(Int64(HashSlot.of(arguments.copy(2)))))
         },
         subcommand("links", since: "7.0.0", "Returns an empty list: there is no cluster bus.") { _, _ in .reply(.array([])) },
         subcommand("myid", tips: [], "Returns the ID of this node.") { cluster, _ in
-            .reply(cluster.replyFromKnownSlotMap { .text($0.topology.ownMember.id) })
+            .reply(cluster.replyFromCurrentSlotMap { .text($0.topology.memberForThisNode.id) })
         },
         subcommand("myshardid", since: "7.2.0", "Returns an ID that all nodes have in common.") { cluster, _ in
-            .reply(cluster.replyFromKnownSlotMap { .text($0.shardID) })
+            .reply(cluster.replyFromCurrentSlotMap { .text($0.emulatedShardID) })
         },
-        subcommand("nodes", "Describes all nodes.") { cluster, _ in cluster.replyAfterAssigningPrimary { .verbatim($0.nodesText) } },
+        subcommand("nodes", "Describes all nodes.") { cluster, _ in cluster.replyAfterAssigningPrimary { .verbatim($0.clusterNodesText) } },
         replicasSubcommand("replicas", since: "5.0.0"),
         subcommand("shards", since: "7.0.0", "Describes one shard with all slots and nodes.") { cluster, _ in
-            cluster.replyAfterAssigningPrimary(\.shardsReply)
+            cluster.replyAfterAssigningPrimary(\.clusterShardsReply)
         },
         replicasSubcommand("slaves", since: "3.0.0"),
         subcommand("slots", "Names a primary for all slots, and the other nodes that serve.") { cluster, _ in
-            cluster.replyAfterAssigningPrimary(\.slotsReply)
+            cluster.replyAfterAssigningPrimary(\.clusterSlotsReply)
         },
     ]
 
-    private static let refusedSubcommands: [CommandSpecification] = [
-        refusedSubcommand("addslots", arity: -3),
-        refusedSubcommand("addslotsrange", arity: -4, since: "7.0.0"),
-        refusedSubcommand("bumpepoch", arity: 2, tips: [.anyOutput]),
-        refusedSubcommand("count-failure-reports", arity: 3, [.admin, .stale], tips: [.anyOutput], instead: "decree status"),
-        refusedSubcommand("countkeysinslot", arity: 3, [.stale], instead: "DBSIZE"),
-        refusedSubcommand("delslots", arity: -3),
-        refusedSubcommand("delslotsrange", arity: -4, since: "7.0.0"),
-        refusedSubcommand("failover", arity: -2),
-        refusedSubcommand("flushslots", arity: 2),
-        refusedSubcommand("forget", arity: 3),
-        refusedSubcommand("getkeysinslot", arity: 4, [.stale], tips: [.anyOutput], instead: "SCAN"),
-        refusedSubcommand("meet", arity: -4),
-        refusedSubcommand("replicate", arity: 3),
-        refusedSubcommand("reset", arity: -2, [.admin, .noscript, .stale]),
-        refusedSubcommand("saveconfig", arity: 2),
-        refusedSubcommand("set-config-epoch", arity: 3),
-        refusedSubcommand("setslot", arity: -4),
+    private static let unsupportedSubcommands: [CommandSpecification] = [
+        unsupportedSubcommand("addslots", arity: -3),
+        unsupportedSubcommand("addslotsrange", arity: -4, since: "7.0.0"),
+        unsupportedSubcommand("bumpepoch", arity: 2, tips: [.anyOutput]),
+        unsupportedSubcommand("count-failure-reports", arity: 3, [.admin, .stale], tips: [.anyOutput], instead: "decree status"),
+        unsupportedSubcommand("countkeysinslot", arity: 3, [.stale], instead: "DBSIZE"),
+        unsupportedSubcommand("delslots", arity: -3),
+        unsupportedSubcommand("delslotsrange", arity: -4, since: "7.0.0"),
+        unsupportedSubcommand("failover", arity: -2),
+        unsupportedSubcommand("flushslots", arity: 2),
+        unsupportedSubcommand("forget", arity: 3),
+        unsupportedSubcommand("getkeysinslot", arity: 4, [.stale], tips: [.anyOutput], instead: "SCAN"),
+        unsupportedSubcommand("meet", arity: -4),
+        unsupportedSubcommand("replicate", arity: 3),
+        unsupportedSubcommand("reset", arity: -2, [.admin, .noscript, .stale]),
+        unsupportedSubcommand("saveconfig", arity: 2),
+        unsupportedSubcommand("set-config-epoch", arity: 3),
+        unsupportedSubcommand("setslot", arity: -4),
     ]
 
     private static func subcommand(
@@ -77,11 +77,11 @@ enum ClusterCommands {
     private static func replicasSubcommand(_ name: String, since: String) -> CommandSpecification {
         subcommand(name, arity: 3, flags: [.admin, .stale], since: since, "Describes all nodes but the primary.") { cluster, arguments in
             let id: String = arguments.prefix(2)
-            return .reply(cluster.replyFromKnownSlotMap { $0.replicasReply(of: id) })
+            return .reply(cluster.replyFromCurrentSlotMap { $0.clusterReplicasReply(of: id) })
         }
     }
 
-    private static func refusedSubcommand(
+    private static func unsupportedSubcommand(
         _ name: String, arity: Int, _ flags: [CommandDescription.Flag] = [.admin, .noAsyncLoading, .stale],
         tips: [CommandDescription.Tip] = [], since: String = "3.0.0", instead: String = "decree apply"
     ) -> CommandSpecification {

@@ -10,7 +10,7 @@ import Synchronization
 /// The `CONFIG` command. `CONFIG SET` changes only settings of this node. It can't change those from the cluster's configuration file,
 /// because they must be the same on all nodes.
 enum ConfigCommands {
-    static let container = CommandSpecification(
+    static let parentCommand = CommandSpecification(
         container: "config", .server, since: "2.0.0", "A container for settings commands.", subcommands)
 
     private static let subcommands: [CommandSpecification] = [
@@ -19,17 +19,17 @@ enum ConfigCommands {
             "Returns the values of settings; they are set in the cluster file."
         ) { arguments, _, gateway in
             let patterns = (2..<arguments.count).map { Glob(Array(arguments.text($0).lowercased().utf8)) }
-            let found = parameters(of: gateway).filter { name, _ in patterns.contains { $0.matches(Array(name.utf8)) } }
+            let found = configNamesAndValues(of: gateway).filter { name, _ in patterns.contains { $0.matches(Array(name.utf8)) } }
             return .reply(.map(found.flatMap { name, value -> [Reply] in [.text(name), .text(value)] }))
         },
-        .help("config", .server),
+        .helpSubcommand("config", .server),
         CommandSpecification(
             "config|resetstat", arity: 2, .administrative, .server, tips: [.askAllNodes, .allSucceed], since: "2.0.0",
             "Sets the node's totals in INFO and its metrics of commands to 0."
         ) { _, _, gateway in
             gateway.onEveryLoop { gateway in
                 gateway.counters = GatewayCounters()
-                gateway.clock.resetTimes()
+                gateway.clock.resetStatistics()
             }
             gateway.service.resetStatistics()
             return .reply(.ok)
@@ -40,11 +40,11 @@ enum ConfigCommands {
         ) { arguments, _, gateway in
             guard arguments.count.isMultiple(of: 2) else { throw RequestError.wrongArity("config|set") }
             try gateway.shared.options.withLock { (options) throws(RequestError) in
-                options = try updatedOptions(options, by: arguments, gateway)
+                options = try optionsAfterConfigSet(options, by: arguments, gateway)
             }
             gateway.sharedStateChanged()
             let options = gateway.options
-            gateway.shared.slowLog.withLock { $0.shorten(to: options.slowLog.entriesMax) }
+            gateway.shared.slowLog.withLock { $0.trim(toEntryCount: options.slowLog.entriesMax) }
             gateway.withClientDirectory { $0.evictTrackedKeys(over: options.trackedKeysMax) }
             return .reply(.ok)
         },
@@ -52,7 +52,7 @@ enum ConfigCommands {
 
     /// Returns the names and values for `CONFIG GET`, sorted by name. `appendonly`, `databases`, `maxmemory`, `save` and `timeout` are not
     /// real settings: they have the fixed values with which a Redis would behave like Decree.
-    private static func parameters(of gateway: Gateway) -> [(String, String)] {
+    private static func configNamesAndValues(of gateway: Gateway) -> [(String, String)] {
         let settings = gateway.settings
         let socket: UnixSocket? = gateway.options.sentinel?.ownNode.socket
         return [
@@ -60,17 +60,17 @@ enum ConfigCommands {
             ("cluster-enabled", settings.clusterMode == .emulated ? "yes" : "no"),
             ("databases", String(Database.count)),
             ("key-bytes", String(settings.keyBytesMax)),
-            ("latency-monitor-threshold", String(gateway.options.slowLog.latencyThresholdMilliseconds)),
+            ("latency-monitor-threshold", String(gateway.options.slowLog.latencyMonitorMilliseconds)),
             ("maxclients", String(gateway.options.clientsMax)),
             ("maxmemory", "0"),
             ("maxmemory-policy", "noeviction"),
-            ("notify-keyspace-events", gateway.options.keyspaceEvents.text),
-            ("port", String(gateway.address.port)),
+            ("notify-keyspace-events", gateway.options.keyspaceEvents.configValue),
+            ("port", String(gateway.clientPortAddress.port)),
             ("proto-max-bulk-len", String(gateway.limits.request.requestBytesMax)),
-            ("reads", gateway.readMode),
+            ("reads", gateway.readConsistencyName),
             ("request-timeout", String(settings.requestTimeout.nanoseconds / 1_000_000)),
             ("save", ""),
-            ("slowlog-log-slower-than", String(gateway.options.slowLog.thresholdMicroseconds ?? -1)),
+            ("slowlog-log-slower-than", String(gateway.options.slowLog.slowerThanMicroseconds ?? -1)),
             ("slowlog-max-len", String(gateway.options.slowLog.entriesMax)),
             ("staleness", String(settings.stalenessMax.nanoseconds / 1_000_000)),
             ("timeout", "0"),
@@ -79,13 +79,14 @@ enum ConfigCommands {
             ("unixsocket", socket?.path ?? ""),
             ("unixsocketperm", socket?.modeText ?? "0"),
             ("value-bytes", String(settings.valueBytesMax)),
-        ] + gateway.options.encodings.parameters
+        ] + gateway.options.encodingThresholds.parameters
     }
 
-    private static func updatedOptions(_ options: SharedGateway.Options, by arguments: Arguments, _ gateway: Gateway) throws(RequestError)
-        -> SharedGateway.Options
+    private static func optionsAfterConfigSet(_ options: SharedGatewayState.RuntimeOptions, by arguments: Arguments, _ gateway: Gateway)
+        throws(RequestError)
+        -> SharedGatewayState.RuntimeOptions
     {
-        let current = Dictionary(parameters(of: gateway), uniquingKeysWith: { $1 })
+        let current = Dictionary(configNamesAndValues(of: gateway), uniquingKeysWith: { $1 })
         var options = options
         var names = Set<String>()
         for index in stride(from: 2, to: arguments.count, by: 2) {
@@ -103,18 +104,18 @@ enum ConfigCommands {
             switch name {
             case "maxclients": options.clientsMax = try number(in: 1...gateway.limits.clientsMax)
             case "tracking-table-max-keys": options.trackedKeysMax = try number(in: 0...Int.max)
-            case "latency-monitor-threshold": options.slowLog.latencyThresholdMilliseconds = try number(in: 0...Int.max)
-            case "slowlog-max-len": options.slowLog.entriesMax = try number(in: 0...SlowLog.lengthMax)
+            case "latency-monitor-threshold": options.slowLog.latencyMonitorMilliseconds = try number(in: 0...Int.max)
+            case "slowlog-max-len": options.slowLog.entriesMax = try number(in: 0...SlowLog.configurableEntriesMax)
             case "slowlog-log-slower-than":
                 let threshold = try number(in: -1...Int.max / 1000)
-                options.slowLog.thresholdMicroseconds = threshold < 0 ? nil : Int64(threshold)
+                options.slowLog.slowerThanMicroseconds = threshold < 0 ? nil : Int64(threshold)
             case "notify-keyspace-events":
-                guard let events = KeyspaceEvents(value) else {
+                guard let events = KeyspaceEventFlags(value) else {
                     throw RequestError(failed + "Invalid event class character. Use 'Ag$lshzxeKEtmdn'.")
                 }
                 options.keyspaceEvents = events
             default:
-                guard options.encodings.set(name, arguments.integer(index + 1)) || value == present else {
+                guard options.encodingThresholds.set(name, arguments.integer(index + 1)) || value == present else {
                     throw RequestError(failed + "it can't be changed at run time; it is '\(present)'")
                 }
             }

@@ -10,16 +10,17 @@ enum ConnectionCommands {
     static let all: [CommandSpecification] = [
         CommandSpecification(
             "echo", arity: 2, .fastWhileLoadingOrStale, .connection, since: "1.0.0", "Returns the given string.",
-            scriptRole: .reply({ arguments, _ in echo(arguments) }), prepare: { arguments, _, _ in .reply(echo(arguments)) }
+            scriptRole: .reply({ arguments, _ in echo(arguments) }), makeTransactionStep: { arguments, _, _ in .reply(echo(arguments)) }
         ) { arguments, _, _ in .reply(echo(arguments)) },
         CommandSpecification(
-            "hello", arity: -1, .handshake, .connection, since: "6.0.0", "Handshakes with the node: protocol version and name.",
-            handler: hello),
+            "hello", arity: -1, .allowedBeforeAuthentication, .connection, since: "6.0.0",
+            "Handshakes with the node: protocol version and name.",
+            handler: handleHello),
         CommandSpecification(
             "ping", arity: -1, [.fast], .connection, tips: [.askAllShards, .allSucceed], since: "1.0.0",
             "Returns the node's liveliness response.", traits: .isAllowedToSubscribers,
             scriptRole: .reply({ arguments, _ in pong(arguments) }),
-            prepare: { arguments, client, _ in arguments.count == 1 && !client.isSubscriber ? .reply(pong(arguments)) : nil }
+            makeTransactionStep: { arguments, client, _ in arguments.count == 1 && !client.isSubscriber ? .reply(pong(arguments)) : nil }
         ) { arguments, client, _ in
             guard arguments.count <= 2 else { throw RequestError.wrongArity("ping") }
             // A RESP2 subscriber parses every reply as a Pub/Sub message, so its pong has to be an array too.
@@ -29,27 +30,28 @@ enum ConnectionCommands {
             return .reply(pong(arguments))
         },
         CommandSpecification(
-            "quit", arity: -1, .handshake, .connection, since: "1.0.0", "Closes the connection once all replies have gone out.",
-            traits: [.isNeverQueued, .isAllowedToSubscribers]
-        ) { _, _, _ in .lastReply(.ok) },
+            "quit", arity: -1, .allowedBeforeAuthentication, .connection, since: "1.0.0",
+            "Closes the connection once all replies have gone out.",
+            traits: [.bypassesMultiQueue, .isAllowedToSubscribers]
+        ) { _, _, _ in .replyAndClose(.ok) },
         CommandSpecification(
             "readonly", arity: 1, .fastWhileLoadingOrStale, .cluster, categories: [.connection], since: "3.0.0",
             "Lets this connection's queries be answered by the node's own datacenter, with bounded staleness."
-        ) { _, client, gateway in setReadsLocally(ClusterEmulation(gateway, client)?.isAtPrimary != true, client) },
+        ) { _, client, gateway in setAllowsStaleLocalReads(ClusterEmulation(gateway, client)?.isThisNodeClientsPrimary != true, client) },
         CommandSpecification(
             "readwrite", arity: 1, .fastWhileLoadingOrStale, .cluster, categories: [.connection], since: "3.0.0", "Takes READONLY back."
-        ) { _, client, _ in setReadsLocally(false, client) },
+        ) { _, client, _ in setAllowsStaleLocalReads(false, client) },
         CommandSpecification(
-            "reset", arity: 1, .handshake, .connection, since: "6.2.0", "Resets the connection.",
-            traits: [.isNeverQueued, .isAllowedToSubscribers]
+            "reset", arity: 1, .allowedBeforeAuthentication, .connection, since: "6.2.0", "Resets the connection.",
+            traits: [.bypassesMultiQueue, .isAllowedToSubscribers]
         ) { _, client, gateway in
             gateway.unsubscribeFromAll(client)
             gateway.stopMonitoring(client)
             if client.tracking != nil { gateway.setTracking(client, nil) }
             // Send the pending Pub/Sub messages now, because the client must not get any after the reply to `RESET`.
-            gateway.sendPushes()
+            gateway.deliverQueuedPushes()
             client.reset()
-            client.user = gateway.users.anonymousUser
+            client.user = gateway.users.unauthenticatedClientUser
             return .reply(.simple("RESET"))
         },
         CommandSpecification(
@@ -65,7 +67,7 @@ enum ConnectionCommands {
             "Returns on how many other nodes each write is durable at least when it is answered.", scriptRole: .node
         ) { arguments, _, gateway in
             try validateWaitArguments(arguments)
-            return .replyAfterWrites(.integer(Int64(gateway.service.guaranteedReplicaCount)))
+            return .replyAfterEarlierWrites(.integer(Int64(gateway.service.followersWithEachWriteMin)))
         },
         CommandSpecification(
             "waitaof", arity: 4, [], .generic, categories: [.connection], tips: [.askAllShards, .minimum], since: "7.2.0",
@@ -73,7 +75,7 @@ enum ConnectionCommands {
         ) { arguments, _, gateway in
             try validateWaitArguments(arguments)
             guard arguments.integer(1) ?? 0 <= 1 else { throw RequestError("ERR value is out of range, value must between 0 and 1") }
-            return .replyAfterWrites(.array([.integer(1), .integer(Int64(gateway.service.guaranteedReplicaCount))]))
+            return .replyAfterEarlierWrites(.array([.integer(1), .integer(Int64(gateway.service.followersWithEachWriteMin))]))
         },
     ]
 
@@ -89,8 +91,8 @@ enum ConnectionCommands {
     private static func echo(_ arguments: Arguments) -> Reply { .bulk(arguments.copy(1)) }
     private static func pong(_ arguments: Arguments) -> Reply { arguments.count > 1 ? echo(arguments) : .simple("PONG") }
 
-    private static func setReadsLocally(_ isLocal: Bool, _ client: ClientState) -> Action {
-        client.readsLocally = isLocal
+    private static func setAllowsStaleLocalReads(_ isLocal: Bool, _ client: ClientState) -> Action {
+        client.readsFromLocalReplica = isLocal
         return .reply(.ok)
     }
 
@@ -102,7 +104,7 @@ enum ConnectionCommands {
     }
 
     /// Handles `HELLO [version [AUTH user password] [SETNAME name]]`.
-    private static func hello(_ arguments: Arguments, _ client: ClientState, _ gateway: Gateway) throws(RequestError) -> Action {
+    private static func handleHello(_ arguments: Arguments, _ client: ClientState, _ gateway: Gateway) throws(RequestError) -> Action {
         var version = client.protocolVersion
         var name: String?
         var user = client.user
@@ -119,7 +121,7 @@ enum ConnectionCommands {
                 hasAuthenticated = true
                 index += 3
             } else if arguments.isWord(index, "SETNAME"), index + 1 < arguments.count {
-                name = try ClientCommands.validatedName(arguments, index + 1)
+                name = try ClientCommands.validatedClientOrLibraryName(arguments, index + 1)
                 index += 2
             } else {
                 throw RequestError("ERR Syntax error in HELLO option '\(arguments.text(index))'")

@@ -15,19 +15,19 @@ enum FunctionCommands {
             container: "function", .scripting, since: "7.0.0", "A container for commands about functions.", subcommands),
     ]
 
-    private static let allShardsTips: [CommandDescription.Tip] = [.askAllShards, .allSucceed]
+    private static let askAllShardsCommandTips: [CommandDescription.Tip] = [.askAllShards, .allSucceed]
 
     private static let subcommands: [CommandSpecification] = [
         CommandSpecification(
-            "function|delete", arity: 3, [.noscript, .write], .scripting, tips: allShardsTips, since: "7.0.0",
+            "function|delete", arity: 3, [.noscript, .write], .scripting, tips: askAllShardsCommandTips, since: "7.0.0",
             "Deletes a library and its functions."
         ) { arguments, _, _ in .mutation(.changeLibraries(.delete(name: arguments.copy(2))), .ok) },
         CommandSpecification(
             "function|dump", arity: 2, [.noscript], .scripting, since: "7.0.0", complexity: "O(N)",
             "Returns all libraries as one payload."
-        ) { _, _, _ in readLibraries { .bulk(LibraryDump.encode($0)) } },
+        ) { _, _, _ in replyFromStoredLibraries { .bulk(LibraryDump.encode($0)) } },
         CommandSpecification(
-            "function|flush", arity: -2, [.noscript, .write], .scripting, tips: allShardsTips, since: "7.0.0", complexity: "O(N)",
+            "function|flush", arity: -2, [.noscript, .write], .scripting, tips: askAllShardsCommandTips, since: "7.0.0", complexity: "O(N)",
             "Deletes all libraries and functions."
         ) { arguments, _, _ in
             guard arguments.count <= 3 else { throw tooManyArgumentsError(arguments) }
@@ -36,7 +36,7 @@ enum FunctionCommands {
             }
             return .mutation(.changeLibraries(.load([], .flush)), .ok)
         },
-        .help("function", .scripting, categories: [.scripting], since: "7.0.0"),
+        .helpSubcommand("function", .scripting, categories: [.scripting], since: "7.0.0"),
         CommandSpecification(
             "function|kill", arity: 2, [.noscript, .allowBusy], .scripting, tips: [.askAllShards, .oneSucceeds], since: "7.0.0",
             "Ends the scripts and functions that are running. They have written nothing.", handler: ScriptCommands.killScripts),
@@ -45,7 +45,7 @@ enum FunctionCommands {
             "Returns information about all libraries.", handler: listLibraries),
         // Syntax: `FUNCTION LOAD [REPLACE] source`.
         CommandSpecification(
-            "function|load", arity: -3, [.noscript, .write, .denyoom], .scripting, tips: allShardsTips, since: "7.0.0",
+            "function|load", arity: -3, [.noscript, .write, .denyoom], .scripting, tips: askAllShardsCommandTips, since: "7.0.0",
             "Creates a library."
         ) { arguments, _, _ in
             for index in 2..<arguments.count - 1 where !arguments.isWord(index, "REPLACE") {
@@ -54,43 +54,47 @@ enum FunctionCommands {
             return .loadLibraries([arguments.copy(arguments.count - 1)], arguments.count > 3 ? .replace : .append, answersName: true)
         },
         CommandSpecification(
-            "function|restore", arity: -3, [.noscript, .write, .denyoom], .scripting, tips: allShardsTips, since: "7.0.0",
+            "function|restore", arity: -3, [.noscript, .write, .denyoom], .scripting, tips: askAllShardsCommandTips, since: "7.0.0",
             complexity: "O(N)", "Creates the libraries of a payload.", handler: restoreLibraries),
         CommandSpecification(
             "function|stats", arity: 2, [.noscript, .allowBusy], .scripting, tips: [.anyOutput, .askAllShards, .answerSpecially],
             since: "7.0.0", "Returns how many libraries and functions there are."
-        ) { _, _, _ in readLibraries(statsReply) },
+        ) { _, _, _ in replyFromStoredLibraries(statsReply) },
     ]
 
     /// Defines `FCALL` or `FCALL_RO`, whose form is `FCALL function count key … argument …`.
     private static func fcallCommand(_ name: String, isReadOnly: Bool, _ summary: String) -> CommandSpecification {
         CommandSpecification(
-            name, arity: -3, ScriptCommands.flags(isReadOnly: isReadOnly), keys: ScriptCommands.keyPositions(isReadOnly: isReadOnly),
+            name, arity: -3, ScriptCommands.scriptCallFlags(isReadOnly: isReadOnly),
+            keys: ScriptCommands.keyPositions(isReadOnly: isReadOnly),
             .scripting,
             since: "7.0.0", complexity: "Depends on the function that is executed.", summary,
             scriptRole: .callFunction(isReadOnly: isReadOnly)
         ) { arguments, client, gateway in
-            .procedure(ProcedureRequest(arguments: CopiedArguments(arguments), keys: try storedKeys(arguments, client, gateway)))
+            .procedure(
+                ProcedureRequest(arguments: CopiedArguments(arguments), keys: try storageKeysOfFunctionCall(arguments, client, gateway)))
         }
     }
 
     /// Returns the keys of an `FCALL` request as they are stored: each name combined with the client's database number.
-    static func storedKeys(_ arguments: Arguments, _ client: ClientState, _ gateway: Gateway) throws(RequestError) -> [[UInt8]] {
+    static func storageKeysOfFunctionCall(_ arguments: Arguments, _ client: ClientState, _ gateway: Gateway) throws(RequestError)
+        -> [[UInt8]]
+    {
         let count = try Script.Call(function: arguments).keyCount
-        return try gateway.storedKeys(arguments, 3..<3 + count, in: client.requestDatabase)
+        return try gateway.databaseQualifiedKeys(arguments, 3..<3 + count, in: client.databaseForNextRequest)
     }
 
     private static func tooManyArgumentsError(_ arguments: Arguments) -> RequestError {
         RequestError("ERR unknown subcommand or wrong number of arguments for '\(arguments.prefix(1))'. Try FUNCTION HELP.")
     }
 
-    private static func readLibraries(_ reply: @escaping @Sendable ([FunctionLibrary]) -> Reply) -> Action {
+    private static func replyFromStoredLibraries(_ reply: @escaping @Sendable ([FunctionLibrary]) -> Reply) -> Action {
         .query(.command(.query(.libraries)), .values { reply($0.compactMap { $0.flatMap { try? FunctionLibrary(bytes: $0) } }) })
     }
 
     /// Returns the error for a `FUNCTION LOAD` or `FUNCTION RESTORE` that failed on a name conflict. It names the library or function that
     /// already exists. Returns nil if that has been deleted since the failure.
-    static func conflictError(of loaded: [FunctionLibrary], with stored: [Bytes?], _ policy: LibraryChange.Policy, isRestore: Bool)
+    static func nameConflictError(of loaded: [FunctionLibrary], with stored: [Bytes?], _ policy: LibraryChange.Policy, isRestore: Bool)
         -> String?
     {
         func text(_ name: Bytes) -> String { String(decoding: name, as: UTF8.self) }
@@ -130,8 +134,8 @@ enum FunctionCommands {
             index += 1
         }
         let glob = pattern.map { Glob($0) }
-        return readLibraries { [withCode] all in
-            .array(all.filter { glob?.matches($0.name) ?? true }.map { $0.description(withCode: withCode) })
+        return replyFromStoredLibraries { [withCode] all in
+            .array(all.filter { glob?.matches($0.name) ?? true }.map { $0.functionListEntry(withCode: withCode) })
         }
     }
 
@@ -157,7 +161,7 @@ enum FunctionCommands {
 }
 
 extension FunctionLibrary {
-    fileprivate func description(withCode: Bool) -> Reply {
+    fileprivate func functionListEntry(withCode: Bool) -> Reply {
         let functions = functions.map { function in
             Reply.map([
                 .text("name"), .bulk(function.name), .text("description"), function.description.map { .bulk($0) } ?? .null,

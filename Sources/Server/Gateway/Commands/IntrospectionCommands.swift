@@ -6,13 +6,15 @@ import DecreeRows
 enum IntrospectionCommands {
     /// The most command names that `COMMAND INFO` or `COMMAND DOCS` accepts. The limit bounds the reply, in which each name yields
     /// thousands of bytes.
-    private static let namesMax = 256
-    private static var tooManyNamesError: Action { .error("ERR more than \(namesMax) arguments; without a name all commands are returned") }
+    private static let commandNamesPerRequestMax = 256
+    private static var tooManyNamesError: Action {
+        .error("ERR more than \(commandNamesPerRequestMax) arguments; without a name all commands are returned")
+    }
 
-    static let command = CommandSpecification(
+    static let parentCommand = CommandSpecification(
         "command", arity: -1, [.loading, .stale], .server, categories: [.connection], tips: [.anyOrder], since: "2.8.13",
         complexity: "O(N)", "Returns detailed information about all commands.", subcommands: subcommands
-    ) { _, _, _ in .reply(.array(CommandTable.all.map(\.infoReply))) }
+    ) { _, _, _ in .reply(.array(CommandTable.all.map(\.commandInfoReply))) }
 
     private static let subcommands: [CommandSpecification] = [
         CommandSpecification(
@@ -24,39 +26,42 @@ enum IntrospectionCommands {
             "command|docs", arity: -2, [.loading, .stale], .server, categories: [.connection], tips: [.anyOrder], since: "7.0.0",
             complexity: "O(N)", "Returns documentary information about one, multiple or all commands."
         ) { arguments, _, _ in
-            guard arguments.count - 2 <= namesMax else { return tooManyNamesError }
+            guard arguments.count - 2 <= commandNamesPerRequestMax else { return tooManyNamesError }
             let commands =
                 arguments.count > 2 ? (2..<arguments.count).compactMap { CommandTable.named(arguments.text($0)) } : CommandTable.all
-            return .reply(.map(commands.flatMap { [.text($0.name), $0.docsReply] }))
+            return .reply(.map(commands.flatMap { [.text($0.name), $0.commandDocsReply] }))
         },
         // Syntax: `COMMAND GETKEYS command [argument …]`.
         CommandSpecification(
             "command|getkeys", arity: -3, [.loading, .stale], .server, categories: [.connection], since: "2.8.13", complexity: "O(N)",
             "Returns the keys that a whole command names."
-        ) { arguments, _, _ in .reply(.array(try keys(of: arguments.dropFirst(2)).map { .bulk($0.key) })) },
+        ) { arguments, _, _ in .reply(.array(try keysAndAccessFlags(of: arguments.dropFirst(2)).map { .bulk($0.key) })) },
         CommandSpecification(
             "command|getkeysandflags", arity: -3, [.loading, .stale], .server, categories: [.connection], since: "7.0.0",
             complexity: "O(N)",
             "Returns the keys that a whole command names, and how it uses each."
         ) { arguments, _, _ in
             .reply(
-                .array(try keys(of: arguments.dropFirst(2)).map { .array([.bulk($0.key), .set($0.flags.map { .simple($0.rawValue) })]) }))
+                .array(
+                    try keysAndAccessFlags(of: arguments.dropFirst(2)).map {
+                        .array([.bulk($0.key), .set($0.flags.map { .simple($0.rawValue) })])
+                    }))
         },
-        .help("command", .server, categories: [.connection]),
+        .helpSubcommand("command", .server, categories: [.connection]),
         CommandSpecification(
             "command|info", arity: -2, [.loading, .stale], .server, categories: [.connection], tips: [.anyOrder], since: "2.8.13",
             complexity: "O(N)", "Returns information about one, multiple or all commands."
         ) { arguments, _, _ in
-            guard arguments.count - 2 <= namesMax else { return tooManyNamesError }
-            guard arguments.count > 2 else { return .reply(.array(CommandTable.all.map(\.infoReply))) }
-            return .reply(.array((2..<arguments.count).map { CommandTable.named(arguments.text($0))?.infoReply ?? .null }))
+            guard arguments.count - 2 <= commandNamesPerRequestMax else { return tooManyNamesError }
+            guard arguments.count > 2 else { return .reply(.array(CommandTable.all.map(\.commandInfoReply))) }
+            return .reply(.array((2..<arguments.count).map { CommandTable.named(arguments.text($0))?.commandInfoReply ?? .null }))
         },
         CommandSpecification(
             "command|list", arity: -2, [.loading, .stale], .server, categories: [.connection], tips: [.anyOrder], since: "7.0.0",
             complexity: "O(N)", "Returns a list of command names, or FILTERBY ACLCAT, MODULE or PATTERN.", handler: listCommands),
     ]
 
-    private static func keys(of request: Arguments) throws(RequestError) -> [(key: Key, flags: [KeyPositions.Access])] {
+    private static func keysAndAccessFlags(of request: Arguments) throws(RequestError) -> [(key: Key, flags: [KeyPositions.Access])] {
         guard let command = CommandTable.find(request[0]) else { throw RequestError("ERR Invalid command specified") }
         guard command.acceptsArgumentCount(request.count) else {
             throw RequestError("ERR Invalid number of arguments specified for command")
@@ -92,7 +97,7 @@ enum IntrospectionCommands {
 
 extension CommandSpecification {
     /// This command's entry in the reply to `COMMAND` or `COMMAND INFO`.
-    fileprivate var infoReply: Reply {
+    fileprivate var commandInfoReply: Reply {
         let name = self.name
         let arity = self.arity
         let flags = self.flags
@@ -103,18 +108,18 @@ extension CommandSpecification {
             .text(name), .integer(Int64(arity)), .set(flags.map { .simple($0.rawValue) }),
             .integer(Int64(keys.first)), .integer(Int64(keys.last)), .integer(Int64(keys.step)),
             .set(categories.map { .simple("@" + $0.rawValue) }), .set(tips.map { .text($0.rawValue) }),
-            .set(keys.runs.map(\.keySpecificationReply)), .set(subcommands.map(\.infoReply)),
+            .set(keys.runs.map(\.keySpecificationReply)), .set(subcommands.map(\.commandInfoReply)),
         ])
     }
 
     /// This command's entry in the reply to `COMMAND DOCS`.
-    fileprivate var docsReply: Reply {
+    fileprivate var commandDocsReply: Reply {
         var items: [Reply] = [
             .text("summary"), .text(self.summary), .text("since"), .text(self.since), .text("group"), .text(self.group.rawValue),
             .text("complexity"), .text(self.complexity),
         ]
         if !subcommands.isEmpty {
-            items += [.text("subcommands"), .map(subcommands.flatMap { [.text($0.name), $0.docsReply] })]
+            items += [.text("subcommands"), .map(subcommands.flatMap { [.text($0.name), $0.commandDocsReply] })]
         }
         return .map(items)
     }
@@ -128,18 +133,21 @@ extension KeyPositions.Run {
             .text("begin_search"),
             .map([
                 .text("type"), .text(isAfterStreams ? "keyword" : "index"), .text("spec"),
-                .map(isAfterStreams ? beginSearchByKeyword : beginSearchByIndex),
+                .map(isAfterStreams ? keywordBeginSearchFields : indexBeginSearchFields),
             ]),
             .text("find_keys"),
-            .map([.text("type"), .text(isCounted ? "keynum" : "range"), .text("spec"), .map(isCounted ? findKeysByCount : findKeysByRange)]
+            .map([
+                .text("type"), .text(isCounted ? "keynum" : "range"), .text("spec"),
+                .map(isCounted ? keyCountFindKeysFields : rangeFindKeysFields),
+            ]
             ),
         ])
     }
 
-    private var beginSearchByIndex: [Reply] { [.text("index"), .integer(Int64(first))] }
-    private var beginSearchByKeyword: [Reply] { [.text("keyword"), .text("STREAMS"), .text("startfrom"), .integer(1)] }
+    private var indexBeginSearchFields: [Reply] { [.text("index"), .integer(Int64(first))] }
+    private var keywordBeginSearchFields: [Reply] { [.text("keyword"), .text("STREAMS"), .text("startfrom"), .integer(1)] }
 
-    private var findKeysByRange: [Reply] {
+    private var rangeFindKeysFields: [Reply] {
         [
             .text("lastkey"), .integer(Int64(isAfterStreams ? -1 : last < 0 ? last : last - first)), .text("keystep"),
             .integer(Int64(step)),
@@ -147,7 +155,7 @@ extension KeyPositions.Run {
         ]
     }
 
-    private var findKeysByCount: [Reply] {
+    private var keyCountFindKeysFields: [Reply] {
         [.text("keynumidx"), .integer(0), .text("firstkey"), .integer(1), .text("keystep"), .integer(Int64(step))]
     }
 }

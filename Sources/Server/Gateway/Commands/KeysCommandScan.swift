@@ -11,30 +11,30 @@ final class KeysCommandScan {
     private let gateway: Gateway
     private let pattern: [UInt8]
     private let database: Database
-    private let readsLocally: Bool
-    private let isStillWanted: () -> Bool
+    private let allowsStaleLocalReads: Bool
+    private let isReplyStillWanted: () -> Bool
     private let completion: (Reply) -> Void
-    private var keys: [Reply] = []
-    private var byteCount = 0
+    private var matchedKeys: [Reply] = []
+    private var estimatedReplyBytes = 0
     private var seenKeys: Set<[UInt8]> = []
 
     /// `completion` is called exactly once, even if the scan ends early because `isReplyStillWanted` returns false.
     init(
-        gateway: Gateway, pattern: [UInt8], in database: Database, readsLocally: Bool, isStillWanted: @escaping () -> Bool,
+        gateway: Gateway, pattern: [UInt8], in database: Database, allowsStaleLocalReads: Bool, isReplyStillWanted: @escaping () -> Bool,
         completion: @escaping (Reply) -> Void
     ) {
-        self.isStillWanted = isStillWanted
+        self.isReplyStillWanted = isReplyStillWanted
         self.gateway = gateway
         self.pattern = pattern
         self.database = database
-        self.readsLocally = readsLocally
+        self.allowsStaleLocalReads = allowsStaleLocalReads
         self.completion = completion
     }
 
     func begin() { readPage(from: 0) }
 
     private func readPage(from cursor: UInt64) {
-        let page = ServiceRequest.scan(cursor: cursor, count: 1000, pattern: pattern, isLocal: readsLocally, in: database)
+        let page = ServiceRequest.scan(cursor: cursor, count: 1000, pattern: pattern, isLocal: allowsStaleLocalReads, in: database)
         gateway.service.execute(page) { [self] in handlePage($0) }
     }
 
@@ -45,13 +45,15 @@ final class KeysCommandScan {
         case .outcome(.page(let next, let found)):
             // Remove duplicates if there are several shards. They are scanned one after another, so a key that moves between them during
             // the scan can be found twice.
-            keys += (gateway.service.shardCount == 1 ? found : found.filter { seenKeys.insert($0).inserted }).map { .bulk($0) }
-            byteCount += found.reduce(0) { $0 + $1.count + 16 }
-            if keys.count > gateway.limits.keysReplyMax || byteCount > gateway.limits.keysReplyBytesMax {
+            matchedKeys += (gateway.service.shardCount == 1 ? found : found.filter { seenKeys.insert($0).inserted }).map { .bulk($0) }
+            estimatedReplyBytes += found.reduce(0) { $0 + $1.count + 16 }
+            if matchedKeys.count > gateway.limits.keysCommandResultsMax || estimatedReplyBytes > gateway.limits.keysCommandReplyBytesMax {
                 completion(
-                    .error("ERR more than \(gateway.limits.keysReplyMax) keys or \(gateway.limits.keysReplyBytesMax) bytes: use SCAN"))
-            } else if next == 0 || !isStillWanted() {
-                completion(.array(keys))
+                    .error(
+                        "ERR more than \(gateway.limits.keysCommandResultsMax) keys or \(gateway.limits.keysCommandReplyBytesMax) bytes: use SCAN"
+                    ))
+            } else if next == 0 || !isReplyStillWanted() {
+                completion(.array(matchedKeys))
             } else {
                 gateway.eventLoop.assumeIsolated().execute { [self] in readPage(from: next) }
             }

@@ -24,34 +24,38 @@ enum PubSubCommands {
             container: "pubsub", .pubsub, since: "2.8.0", "A container for Pub/Sub commands.", subcommands),
     ]
 
-    private static let introspectionFlags: [CommandDescription.Flag] = [.pubsub, .loading, .stale]
+    private static let pubSubSubcommandFlags: [CommandDescription.Flag] = [.pubsub, .loading, .stale]
 
     private static let subcommands: [CommandSpecification] = [
-        introspectionSubcommand("pubsub|channels", since: "2.8.0", "Returns the channels that have subscribers on any node."),
-        .help("pubsub", .pubsub, since: "6.2.0"),
-        introspectionSubcommand("pubsub|numpat", arity: 2, since: "2.8.0", "Returns how many patterns have subscribers on any node."),
-        introspectionSubcommand("pubsub|numsub", since: "2.8.0", "Returns how many subscribers each channel has on all nodes."),
-        introspectionSubcommand("pubsub|shardchannels", since: "7.0.0", "Returns the shard channels that have subscribers on any node."),
-        introspectionSubcommand("pubsub|shardnumsub", since: "7.0.0", "Returns how many subscribers each shard channel has on all nodes."),
+        pubSubSubcommand("pubsub|channels", since: "2.8.0", "Returns the channels that have subscribers on any node."),
+        .helpSubcommand("pubsub", .pubsub, since: "6.2.0"),
+        pubSubSubcommand("pubsub|numpat", arity: 2, since: "2.8.0", "Returns how many patterns have subscribers on any node."),
+        pubSubSubcommand("pubsub|numsub", since: "2.8.0", "Returns how many subscribers each channel has on all nodes."),
+        pubSubSubcommand("pubsub|shardchannels", since: "7.0.0", "Returns the shard channels that have subscribers on any node."),
+        pubSubSubcommand("pubsub|shardnumsub", since: "7.0.0", "Returns how many subscribers each shard channel has on all nodes."),
     ]
 
     private static func subscribeCommand(_ kind: SubscriptionKind, since: String, _ summary: String) -> CommandSpecification {
         CommandSpecification(
-            kind.commandNames.subscribed, arity: -2, [.pubsub] + .anytime, keys: kind == .shardChannel ? .all(.notKey) : .none, .pubsub,
+            kind.commandNames.subscribed, arity: -2, [.pubsub] + .noScriptLoadingOrStale,
+            keys: kind == .shardChannel ? .all(.notKey) : .none, .pubsub,
             since: since, complexity: "O(N)", summary,
-            traits: [.isAllowedToSubscribers, kind == .pattern ? .namesPatterns : .namesChannels],
-            prepare: { _, client, _ in
+            traits: [.isAllowedToSubscribers, kind == .pattern ? .argumentsAreChannelPatterns : .argumentsAreChannels],
+            makeTransactionStep: { _, client, _ in
                 client.transaction?.hasSubscribeCommand = true
                 return nil
             },
-            handler: { arguments, client, gateway in .subscription(.subscribe(try validatedTopicNames(arguments, client, gateway)), kind) })
+            handler: { arguments, client, gateway in
+                .subscription(.subscribe(try validatedChannelsOrPatterns(arguments, client, gateway)), kind)
+            })
     }
 
     private static func unsubscribeCommand(_ kind: SubscriptionKind, since: String, _ summary: String) -> CommandSpecification {
         CommandSpecification(
-            kind.commandNames.unsubscribed, arity: -1, [.pubsub] + .anytime, keys: kind == .shardChannel ? .all(.notKey) : .none, .pubsub,
+            kind.commandNames.unsubscribed, arity: -1, [.pubsub] + .noScriptLoadingOrStale,
+            keys: kind == .shardChannel ? .all(.notKey) : .none, .pubsub,
             since: since, complexity: "O(N)", summary, traits: .isAllowedToSubscribers
-        ) { arguments, client, gateway in .subscription(.unsubscribe(try validatedTopicNames(arguments, client, gateway)), kind) }
+        ) { arguments, client, gateway in .subscription(.unsubscribe(try validatedChannelsOrPatterns(arguments, client, gateway)), kind) }
     }
 
     private static func publishCommand(_ name: String, isSharded: Bool, since: String, complexity: String, _ summary: String)
@@ -59,35 +63,37 @@ enum PubSubCommands {
     {
         @Sendable func publication(_ arguments: Arguments, _ gateway: Gateway) throws(RequestError) -> Publication {
             let byteCount = arguments[1].count + arguments[2].count
-            let bound = gateway.limits.publishedBytesMax
+            let bound = gateway.limits.publishedMessageBytesMax
             guard byteCount <= bound else { throw RequestError("ERR a message of \(byteCount) bytes is over the limit of \(bound)") }
             return try Publication(request: arguments, isSharded: isSharded)
         }
         return CommandSpecification(
             name, arity: 3, [.pubsub] + .fastWhileLoadingOrStale, keys: isSharded ? .one(.notKey) : .none, .pubsub, since: since,
             complexity: complexity,
-            summary, traits: .namesOneChannel, scriptRole: .publish(isSharded: isSharded),
-            prepare: { arguments, _, gateway in (try? publication(arguments, gateway)).map { .publication($0) } },
+            summary, traits: .firstArgumentIsChannel, scriptRole: .publish(isSharded: isSharded),
+            makeTransactionStep: { arguments, _, gateway in (try? publication(arguments, gateway)).map { .publication($0) } },
             handler: { arguments, _, gateway in .publish(try publication(arguments, gateway)) })
     }
 
-    private static func introspectionSubcommand(_ name: String, arity: Int = -2, since: String, _ summary: String) -> CommandSpecification {
+    private static func pubSubSubcommand(_ name: String, arity: Int = -2, since: String, _ summary: String) -> CommandSpecification {
         CommandSpecification(
-            name, arity: arity, introspectionFlags, .pubsub, since: since, complexity: arity < 0 ? "O(N)" : "O(1)", summary,
+            name, arity: arity, pubSubSubcommandFlags, .pubsub, since: since, complexity: arity < 0 ? "O(N)" : "O(1)", summary,
             scriptRole: .node
         ) {
             arguments, client, gateway in
             // In cluster mode, report 0 subscribers on a connection that uses this node as a replica. Socket.IO adds up the counts of all
             // nodes, and the primary's count already covers the whole cluster.
-            guard name.hasSuffix("numsub"), client.readsLocally, ClusterEmulation(gateway, client)?.isAtPrimary == false else {
-                return .reply(reply(to: arguments, gateway.shared))
+            guard name.hasSuffix("numsub"), client.readsFromLocalReplica,
+                ClusterEmulation(gateway, client)?.isThisNodeClientsPrimary == false
+            else {
+                return .reply(pubSubSubcommandReply(to: arguments, gateway.shared))
             }
             return .reply(.array((2..<arguments.count).flatMap { index -> [Reply] in [.bulk(arguments.copy(index)), .integer(0)] }))
         }
     }
 
     /// Returns the reply to `PUBSUB <CHANNELS | SHARDCHANNELS> [pattern]`, `PUBSUB <NUMSUB | SHARDNUMSUB> [channel …]` or `PUBSUB NUMPAT`.
-    static func reply(to arguments: Arguments, _ shared: SharedGateway) -> Reply {
+    static func pubSubSubcommandReply(to arguments: Arguments, _ shared: SharedGatewayState) -> Reply {
         let name: String = arguments.text(1).lowercased()
         let kind: SubscriptionKind = name.hasPrefix("shard") ? .shardChannel : .channel
         if name == "numpat" { return .integer(Int64(shared.clients.withLock { $0.subscriptions.topicCount(of: .pattern) })) }
@@ -98,18 +104,18 @@ enum PubSubCommands {
                 })
         }
         guard arguments.count <= 3 else { return .error(RequestError.syntax.text) }
-        let names: [Bytes] = shared.clients.withLock { $0.subscriptions.names(of: kind) }
+        let names: [Bytes] = shared.clients.withLock { $0.subscriptions.subscribedTopicNames(of: kind) }
         return .array((arguments.count == 3 ? names.filter(Glob(arguments.copy(2)).matches) : names).map { .bulk($0) })
     }
 
     /// Returns the channels or patterns that a request names. Throws if the client would have too many subscriptions, or if a name exceeds
     /// the length limit for keys, since each name stays in memory. Unlike keys, channels are shared by all databases.
-    private static func validatedTopicNames(_ arguments: Arguments, _ client: ClientState, _ gateway: Gateway) throws(RequestError)
+    private static func validatedChannelsOrPatterns(_ arguments: Arguments, _ client: ClientState, _ gateway: Gateway) throws(RequestError)
         -> [[UInt8]]
     {
         let names = try (1..<arguments.count).map { (index) throws(RequestError) in try gateway.parser.name(arguments, index) }
-        guard client.subscriptions.values.reduce(0, { $0 + $1.count }) + names.count <= gateway.limits.subscriptionsMax else {
-            throw RequestError("ERR a connection may have \(gateway.limits.subscriptionsMax) subscriptions")
+        guard client.subscriptions.values.reduce(0, { $0 + $1.count }) + names.count <= gateway.limits.subscriptionsPerClientMax else {
+            throw RequestError("ERR a connection may have \(gateway.limits.subscriptionsPerClientMax) subscriptions")
         }
         return names
     }

@@ -33,19 +33,20 @@ enum ScriptCommands {
             gateway.scripts.flush()
             return .reply(.ok)
         },
-        .help("script", .scripting, categories: [.scripting]),
+        .helpSubcommand("script", .scripting, categories: [.scripting]),
         CommandSpecification(
             "script|kill", arity: 2, [.noscript, .allowBusy], .scripting, tips: [.askAllShards, .oneSucceeds], since: "2.6.0",
             "Ends the scripts that are running. They have written nothing.", handler: killScripts),
         CommandSpecification(
             "script|load", arity: 3, [.noscript, .stale], .scripting, tips: [.askAllNodes, .allSucceed], since: "2.6.0",
-            complexity: "O(N)", "Keeps a script for EVALSHA, on all nodes, and returns the SHA-1 of its source.", prepare: queueScriptLoad
+            complexity: "O(N)", "Keeps a script for EVALSHA, on all nodes, and returns the SHA-1 of its source.",
+            makeTransactionStep: queueScriptLoad
         ) { arguments, _, gateway in
             guard let engine = gateway.scripts.engine else { return .error("ERR this node runs no scripts") }
             let source: Bytes = arguments.copy(2)
             let hash: Bytes = SHA1.hexadecimal(source)
             // Hold the client's next request until the script is compiled and cached, since it may be an `EVALSHA` of this script.
-            return .gathering { reply in
+            return .gatheringFromAllLoops { reply in
                 engine.compile(source, hash: hash, on: gateway.eventLoop).assumeIsolated().whenSuccess { error in
                     if error == nil { gateway.scripts.add(source) }
                     reply(error.map { .written($0) } ?? .bulk(hash))
@@ -64,20 +65,20 @@ enum ScriptCommands {
     private static func evalCommand(_ name: String, _ reference: Script.Reference, _ summary: String) -> CommandSpecification {
         let isReadOnly = reference.isReadOnly
         return CommandSpecification(
-            name, arity: -3, flags(isReadOnly: isReadOnly), keys: keyPositions(isReadOnly: isReadOnly), .scripting,
+            name, arity: -3, scriptCallFlags(isReadOnly: isReadOnly), keys: keyPositions(isReadOnly: isReadOnly), .scripting,
             since: isReadOnly ? "7.0.0" : "2.6.0", complexity: "Depends on the script that is executed.", summary,
             scriptRole: .evaluate(reference)
-        ) { arguments, client, gateway in .procedure(try procedureRequest(arguments, reference, client, gateway)) }
+        ) { arguments, client, gateway in .procedure(try makeScriptExecutionRequest(arguments, reference, client, gateway)) }
     }
 
     /// Handles `SCRIPT LOAD` inside `MULTI`. The script enters the nodes' script caches only after the commit, so the transaction keeps a
     /// copy, which an `EVALSHA` later in the same transaction can use.
-    private static func queueScriptLoad(_ arguments: Arguments, _ client: ClientState, _: Gateway) -> QueuedTransaction.Step? {
-        client.transaction?.load(script: arguments.copy(2))
+    private static func queueScriptLoad(_ arguments: Arguments, _ client: ClientState, _: Gateway) -> QueuedTransaction.ExecStep? {
+        client.transaction?.recordScriptLoad(source: arguments.copy(2))
         return nil
     }
 
-    static func flags(isReadOnly: Bool) -> [CommandDescription.Flag] {
+    static func scriptCallFlags(isReadOnly: Bool) -> [CommandDescription.Flag] {
         (isReadOnly ? [.readonly] : []) + [.noscript, .stale, .skipMonitor, .noMandatoryKeys, .movableKeys]
     }
 
@@ -98,7 +99,7 @@ enum ScriptCommands {
 
     /// Builds the request that asks the shard's leader to run a script. The call is rewritten as `EVALSHA` with the script's hash, and each
     /// key is combined with the client's database number, as it is in storage.
-    static func procedureRequest(_ arguments: Arguments, _ reference: Script.Reference, _ client: ClientState, _ gateway: Gateway)
+    static func makeScriptExecutionRequest(_ arguments: Arguments, _ reference: Script.Reference, _ client: ClientState, _ gateway: Gateway)
         throws(RequestError) -> ProcedureRequest
     {
         let call = try Script.Call(arguments, reference)
@@ -110,10 +111,11 @@ enum ScriptCommands {
         case .hash:
             var hash = Bytes(call.name)
             for index in hash.indices where UInt8(ascii: "A")...UInt8(ascii: "Z") ~= hash[index] { hash[index] += 32 }
-            source = Procedure.Source(hash: hash, text: gateway.scripts.cache.source(of: hash) ?? client.transaction?.loadedScripts[hash])
+            source = Procedure.Source(
+                hash: hash, text: gateway.scripts.cache.source(of: hash) ?? client.transaction?.loadedScriptsByHash[hash])
         }
         guard let text = source.text else { throw .noScript }
-        let keys: [Key] = try gateway.storedKeys(arguments, 3..<3 + call.keyCount, in: client.requestDatabase)
+        let keys: [Key] = try gateway.databaseQualifiedKeys(arguments, 3..<3 + call.keyCount, in: client.databaseForNextRequest)
         let command: Bytes = reference.isReadOnly ? readOnlyEvalshaName : evalshaName
         let wordBytes: Int = command.count + source.hash.count + arguments.dropFirst(2).byteCount
         let byteCount: Int = text.count + wordBytes + 3 * arguments.count
@@ -124,7 +126,7 @@ enum ScriptCommands {
         let words = CopiedArguments(count: arguments.count, byteCount: wordBytes) { index, copy in
             if index < 2 { (index == 0 ? command : source.hash).withUnsafeBytes(copy) } else { copy(arguments[index]) }
         }
-        return ProcedureRequest(arguments: words, source: source, keys: keys)
+        return ProcedureRequest(arguments: words, scriptSource: source, keys: keys)
     }
 
     private static let evalshaName = Bytes("EVALSHA".utf8)

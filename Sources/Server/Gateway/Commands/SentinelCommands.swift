@@ -12,21 +12,21 @@ enum SentinelCommands {
 
     /// Which nodes the reply to a subcommand names. A reply that names the primary or the replicas is delayed until the other nodes have
     /// had time to learn this client's primary.
-    private enum AgreementSubject { case nothing, primary, replicas }
+    private enum NodesNamedInReply { case nothing, primary, replicas }
 
-    static let container = CommandSpecification(
+    static let parentCommand = CommandSpecification(
         container: "sentinel", .server, since: "2.8.4", "A container for the questions that clients ask a Sentinel.", subcommands)
 
     private static let noSuchPrimaryError: Reply = .error("ERR No such master with that name")
     private static let peersUnknownError: Reply = .error("TRYAGAIN this node does not know its peers yet")
     /// The `s-down-time` field for a node that is down. Some libraries check for this field and ignore the `s_down` flag. Its value is a
     /// placeholder, since nodes do not track that time.
-    private static let downTimeFields: Fields = [("s-down-time", "1")]
+    private static let subjectivelyDownTimeFields: Fields = [("s-down-time", "1")]
 
     private static let subcommands: [CommandSpecification] = [
         topologySubcommand("ckquorum", about: .nothing, "Says whether this node serves.") { topology, _ in
-            let count: Int = topology.members(except: topology.ownMember.node).count(where: \.isAlive) + 1
-            return topology.ownMember.isServing
+            let count: Int = topology.members(except: topology.memberForThisNode.node).count(where: \.isAlive) + 1
+            return topology.memberForThisNode.canServeClients
                 ? .simple("OK \(count) usable Sentinels. This node reaches a majority")
                 : .error("NOQUORUM \(count) usable Sentinels. This node reaches no majority or not all shards, or stops")
         },
@@ -35,13 +35,13 @@ enum SentinelCommands {
             topology, _ in
             .array([.text(topology.primary.clientAddress.host), .text(String(topology.primary.clientAddress.port))])
         },
-        .help("sentinel", .server, categories: [.connection]),
-        topologySubcommand("master", about: .primary, "Describes this host's primary.") { topology, _ in primaryReply(topology) },
+        .helpSubcommand("sentinel", .server, categories: [.connection]),
+        topologySubcommand("master", about: .primary, "Describes this host's primary.") { topology, _ in sentinelMasterReply(topology) },
         topologySubcommand("masters", takesName: false, about: .primary, "Describes this host's primary, as the only one.") { topology, _ in
-            .array([primaryReply(topology)])
+            .array([sentinelMasterReply(topology)])
         },
         topologySubcommand("myid", takesName: false, about: .nothing, "Returns the ID of this node.") { topology, _ in
-            .text(topology.ownMember.id)
+            .text(topology.memberForThisNode.id)
         },
         topologySubcommand("replicas", about: .replicas, "Describes the nodes other than this host's primary.") { topology, _ in
             replicasReply(topology)
@@ -53,7 +53,7 @@ enum SentinelCommands {
                 return .error("NOQUORUM this node reaches no majority: ask another one")
             }
             guard Glob(arguments.copy(2)).matches(Array(view.clusterName.utf8)) else { return .reply(.integer(0)) }
-            gateway.sentinelClients.updateState { $0.reassignHostsToHomeNodes() }
+            gateway.sentinelEmulation.updateState { $0.failBackToPreferredPrimaries() }
             return .reply(.integer(1))
         },
         topologySubcommand("sentinels", about: .nothing, "Describes the other nodes, those of this datacenter first.") {
@@ -67,11 +67,12 @@ enum SentinelCommands {
     /// Defines a `SENTINEL` subcommand that tells a client about its primary, its replicas or the Sentinels. It is not flagged as
     /// administrative, so that an application's ACL user may send it.
     private static func topologySubcommand(
-        _ name: String, takesName: Bool = true, about subject: AgreementSubject, otherwise: Reply = noSuchPrimaryError, _ summary: String,
+        _ name: String, takesName: Bool = true, about subject: NodesNamedInReply, otherwise: Reply = noSuchPrimaryError, _ summary: String,
         reply: @escaping @Sendable (ClientTopology, ListenerKind) -> Reply
     ) -> CommandSpecification {
         CommandSpecification(
-            "sentinel|\(name)", arity: takesName ? 3 : 2, .anytime, .server, categories: [.connection], since: "2.8.4", summary
+            "sentinel|\(name)", arity: takesName ? 3 : 2, .noScriptLoadingOrStale, .server, categories: [.connection], since: "2.8.4",
+            summary
         ) {
             arguments, client, gateway in
             // StackExchange.Redis sends `SENTINEL MASTERS` on every connection, and treats any server that answers as a Sentinel. So refuse
@@ -81,35 +82,36 @@ enum SentinelCommands {
             }
             guard let view = gateway.options.sentinel else { return .reply(peersUnknownError) }
             guard !takesName || arguments.text(2) == view.clusterName else { return .reply(otherwise) }
-            return .gathering { completion in
-                awaitAgreement(on: subject, client, gateway) {
+            return .gatheringFromAllLoops { completion in
+                waitForSentinelsToAgree(on: subject, client, gateway) {
                     completion(
-                        gateway.sentinelClients.knownTopology(for: client).map { reply($0, client.listenerKind) } ?? peersUnknownError)
+                        gateway.sentinelEmulation.currentTopology(for: client).map { reply($0, client.listenerKind) } ?? peersUnknownError)
                 }
             }
         }
     }
 
-    private static func awaitAgreement(
-        on subject: AgreementSubject, _ client: ClientState, _ gateway: Gateway, then answer: @escaping () -> Void
+    private static func waitForSentinelsToAgree(
+        on subject: NodesNamedInReply, _ client: ClientState, _ gateway: Gateway, then answer: @escaping () -> Void
     ) {
         guard subject != .nothing else { return answer() }
-        gateway.sentinelClients.whenStarted {
-            _ = gateway.sentinelClients.requestPrimary(for: client, mayReturn: client.listenerKind != .sentinel)
-            if subject == .replicas { SentinelRoles(gateway, client).recordRequestForReplicas() }
-            gateway.sentinelClients.whenSettled(for: client, answer)
+        gateway.sentinelEmulation.whenNodeHasStarted {
+            _ = gateway.sentinelEmulation.assignPrimaryIfNeeded(for: client, mayFailBack: client.listenerKind != .sentinel)
+            if subject == .replicas { ClientRoleReporter(gateway, client).recordClientAskedForReplicas() }
+            gateway.sentinelEmulation.whenPeersKnowClientsPrimary(for: client, answer)
         }
     }
 
-    private static func primaryReply(_ topology: ClientTopology) -> Reply {
+    private static func sentinelMasterReply(_ topology: ClientTopology) -> Reply {
         let count: Int = topology.replicas.count
         let quorum: Int = (count + 1) / 2 + 1
         let fields: Fields = [
             ("flags", "master"), ("num-slaves", "\(count)"), ("num-other-sentinels", "\(count)"), ("quorum", "\(quorum)"),
-            ("config-epoch", "\(topology.epoch)"), ("down-after-milliseconds", "\(SentinelObservation.silenceMax.nanoseconds / 1_000_000)"),
+            ("config-epoch", "\(topology.primaryAssignmentEpoch)"),
+            ("down-after-milliseconds", "\(ReachabilitySample.peerSilenceTimeout.nanoseconds / 1_000_000)"),
             ("role-reported", "master"),
         ]
-        return memberReply(topology.primary, named: topology.clusterName, at: topology.primary.clientAddress, fields)
+        return nodeDescriptionReply(topology.primary, named: topology.clusterName, at: topology.primary.clientAddress, fields)
     }
 
     private static func replicasReply(_ topology: ClientTopology) -> Reply {
@@ -117,31 +119,34 @@ enum SentinelCommands {
         return .array(
             topology.replicas.map { member -> Reply in
                 let fields: Fields = [
-                    ("flags", member.isServing ? "slave" : "s_down,slave,disconnected"), ("role-reported", "slave"),
-                    ("master-link-status", member.isServing ? "ok" : "err"), ("master-link-down-time", "0"), ("master-host", primary.host),
+                    ("flags", member.canServeClients ? "slave" : "s_down,slave,disconnected"), ("role-reported", "slave"),
+                    ("master-link-status", member.canServeClients ? "ok" : "err"), ("master-link-down-time", "0"),
+                    ("master-host", primary.host),
                     ("master-port", "\(primary.port)"), ("slave-priority", "100"), ("slave-repl-offset", "0"),
                 ]
-                return memberReply(
+                return nodeDescriptionReply(
                     member, named: member.clientAddress.description, at: member.clientAddress,
-                    fields + (member.isServing ? [] : downTimeFields))
+                    fields + (member.canServeClients ? [] : subjectivelyDownTimeFields))
             })
     }
 
     /// Returns the reply to `SENTINEL SENTINELS`. A client that asks on the dedicated Sentinel port is told only of nodes that have such a
     /// port. The others would be listed with their data port, which its library would not accept as a Sentinel.
     private static func sentinelsReply(_ topology: ClientTopology, at entrance: ListenerKind) -> Reply {
-        let others: [ClientTopology.Member] = topology.members(except: topology.ownMember.node).filter {
+        let others: [ClientTopology.Member] = topology.members(except: topology.memberForThisNode.node).filter {
             entrance != .sentinel || $0.node.sentinel != nil
         }
         return .array(
             others.map {
-                memberReply(
+                nodeDescriptionReply(
                     $0, named: $0.id, at: $0.sentinelAddress,
-                    $0.isAlive ? [("flags", "sentinel")] : [("flags", "s_down,sentinel")] + downTimeFields)
+                    $0.isAlive ? [("flags", "sentinel")] : [("flags", "s_down,sentinel")] + subjectivelyDownTimeFields)
             })
     }
 
-    private static func memberReply(_ member: ClientTopology.Member, named name: String, at address: Address, _ more: Fields) -> Reply {
+    private static func nodeDescriptionReply(_ member: ClientTopology.Member, named name: String, at address: Address, _ more: Fields)
+        -> Reply
+    {
         let fields: Fields = [("name", name), ("ip", address.host), ("port", String(address.port)), ("runid", member.id)]
         return .map((fields + more).flatMap { [.text($0), .text($1)] })
     }

@@ -12,18 +12,18 @@ enum ServerCommands {
             scriptRole: .node
         ) { arguments, client, gateway in
             let sections = Set((1..<arguments.count).map { arguments.text($0).lowercased() })
-            return SentinelRoles(gateway, client).answerInfo(sections)
+            return ClientRoleReporter(gateway, client).handleInfoCommand(sections)
         },
         noOpSaveCommand("bgrewriteaof", arity: 1),
         noOpSaveCommand("bgsave", arity: -1),
         CommandSpecification(
             "lastsave", arity: 1, .fastWhileLoadingOrStale, .server, categories: [.admin, .dangerous], tips: [.anyOutput], since: "1.0.0",
             "Returns the time: everything up to now is durable."
-        ) { _, _, gateway in .replyAfterWrites(.integer(Int64(gateway.wallClockMicroseconds() / 1_000_000))) },
+        ) { _, _, gateway in .replyAfterEarlierWrites(.integer(Int64(gateway.wallClockMicroseconds() / 1_000_000))) },
         CommandSpecification(
             container: "module", .server, since: "4.0.0", "A container for commands about modules.",
             [
-                .help("module", .server),
+                .helpSubcommand("module", .server),
                 CommandSpecification(
                     "module|list", arity: 2, [.admin, .noscript], .server, tips: [.anyOrder], since: "4.0.0",
                     "Returns an empty list: there are no modules."
@@ -36,9 +36,9 @@ enum ServerCommands {
             return .reply(.ok)
         },
         CommandSpecification(
-            "role", arity: 1, .anytime + [.fast], .server, categories: [.admin, .dangerous], since: "2.8.12",
+            "role", arity: 1, .noScriptLoadingOrStale + [.fast], .server, categories: [.admin, .dangerous], since: "2.8.12",
             "Returns the role that this node has for the client. Every node takes writes."
-        ) { _, client, gateway in SentinelRoles(gateway, client).answerRole() },
+        ) { _, client, gateway in ClientRoleReporter(gateway, client).handleRoleCommand() },
         noOpSaveCommand("save", arity: 1, [.noMulti]),
         CommandSpecification(
             "shutdown", arity: -1, [.admin, .noscript, .loading, .stale, .noMulti, .allowBusy], .server, since: "1.0.0",
@@ -64,7 +64,7 @@ enum ServerCommands {
             let entries = gateway.shared.slowLog.withLock { $0.entries }
             return .reply(.array(entries.prefix(count < 0 ? entries.count : Int(clamping: count)).map(\.reply)))
         },
-        .help("slowlog", .server, since: "6.2.0"),
+        .helpSubcommand("slowlog", .server, since: "6.2.0"),
         CommandSpecification(
             "slowlog|len", arity: 2, [.admin, .loading, .stale], .server, tips: [.askAllNodes, .sum, .anyOutput], since: "2.2.12",
             "Returns how many commands are in the slow log."
@@ -82,7 +82,7 @@ enum ServerCommands {
         CommandSpecification(
             name, arity: arity, [.admin, .noscript, .noAsyncLoading] + flags, .server, since: "1.0.0",
             "Answers OK: what has been acknowledged is durable."
-        ) { _, _, _ in .replyAfterWrites(.ok) }
+        ) { _, _, _ in .replyAfterEarlierWrites(.ok) }
     }
 
     private static func timeReply(_ microseconds: UInt64) -> Reply {

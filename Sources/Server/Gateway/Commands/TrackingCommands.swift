@@ -4,12 +4,13 @@ import DecreeRESP
 /// The subcommands of `CLIENT` for client-side caching.
 enum TrackingCommands {
     static let trackingCommand = CommandSpecification(
-        "client|tracking", arity: -3, .anytime, .connection, since: "6.0.0", "Tells the client when a key changes that it has read.",
+        "client|tracking", arity: -3, .noScriptLoadingOrStale, .connection, since: "6.0.0",
+        "Tells the client when a key changes that it has read.",
         handler: handleTracking)
 
     /// `CLIENT CACHING <YES | NO>` turns tracking on or off for the keys of the client's next command.
     static let cachingCommand = CommandSpecification(
-        "client|caching", arity: 3, .anytime, .connection, since: "6.0.0",
+        "client|caching", arity: 3, .noScriptLoadingOrStale, .connection, since: "6.0.0",
         "Says whether the client keeps what the next command reads."
     ) { arguments, client, _ in
         guard var mode = client.tracking, mode.kind == .optIn || mode.kind == .optOut else {
@@ -23,18 +24,18 @@ enum TrackingCommands {
             throw RequestError("ERR CLIENT CACHING \(word) is only valid when tracking is enabled in \(needed) mode.")
         }
         mode.cachesNextCommand = isCached
-        mode.isCachingChoiceUsed = false
+        mode.expiresCachingAtNextCommand = false
         client.tracking = mode
         return .reply(.ok)
     }
 
     static let getRedirectCommand = CommandSpecification(
-        "client|getredir", arity: 2, .anytime, .connection, since: "6.0.0",
+        "client|getredir", arity: 2, .noScriptLoadingOrStale, .connection, since: "6.0.0",
         "Returns which client is told of changed keys instead of this one."
     ) { _, client, _ in .reply(redirectIDReply(of: client)) }
 
     static let trackingInfoCommand = CommandSpecification(
-        "client|trackinginfo", arity: 2, .anytime, .connection, since: "6.2.0",
+        "client|trackinginfo", arity: 2, .noScriptLoadingOrStale, .connection, since: "6.2.0",
         "Returns what the connection has said about tracking."
     ) { _, client, gateway in
         var flags: [String] = []
@@ -50,7 +51,7 @@ enum TrackingCommands {
         }
         if let next = client.tracking?.cachesNextCommand { flags.append(next ? "caching-yes" : "caching-no") }
         if client.tracking?.ignoresOwnWrites == true { flags.append("noloop") }
-        if let redirect = client.tracking?.redirect, !gateway.isConnected(redirect) { flags.append("broken_redirect") }
+        if let redirect = client.tracking?.redirectClientID, !gateway.isClientConnected(redirect) { flags.append("broken_redirect") }
         return .reply(
             .map([
                 .text("flags"), .set(flags.map { .text($0) }), .text("redirect"), redirectIDReply(of: client),
@@ -59,7 +60,9 @@ enum TrackingCommands {
     }
 
     /// Returns the id of the client that gets this client's invalidations: 0 if they are not redirected, and -1 if tracking is off.
-    private static func redirectIDReply(of client: ClientState) -> Reply { .integer(client.tracking.map { Int64($0.redirect ?? 0) } ?? -1) }
+    private static func redirectIDReply(of client: ClientState) -> Reply {
+        .integer(client.tracking.map { Int64($0.redirectClientID ?? 0) } ?? -1)
+    }
 
     /// Handles `CLIENT TRACKING <ON | OFF> [REDIRECT id] [PREFIX prefix …] [BCAST] [OPTIN] [OPTOUT] [NOLOOP]`.
     private static func handleTracking(_ arguments: Arguments, _ client: ClientState, _ gateway: Gateway) throws(RequestError) -> Action {
@@ -79,7 +82,7 @@ enum TrackingCommands {
             if arguments.isWord(index, "REDIRECT"), index + 1 < arguments.count {
                 index += 1
                 guard redirect == nil else { throw RequestError("ERR A client can only redirect to a single other client") }
-                guard let id = arguments.integer(index), id > 0, gateway.isConnected(UInt64(id)) else {
+                guard let id = arguments.integer(index), id > 0, gateway.isClientConnected(UInt64(id)) else {
                     throw RequestError("ERR The client ID you want redirect to does not exist")
                 }
                 redirect = UInt64(id)
@@ -103,10 +106,10 @@ enum TrackingCommands {
         guard !isOptIn || !isOptOut else { throw RequestError("ERR You can't specify both OPTIN mode and OPTOUT mode") }
         guard !isBroadcast || !(isOptIn || isOptOut) else { throw RequestError("ERR OPTIN and OPTOUT are not compatible with BCAST") }
         let before = client.tracking?.kind
-        let kind: Tracking.Mode.Kind
+        let kind: ClientTracking.Mode.Kind
         if isBroadcast {
             let earlier: [[UInt8]] = if case .broadcast(let prefixes)? = before { prefixes } else { [] }
-            kind = .broadcast(prefixes: try mergedPrefixes(earlier, prefixes))
+            kind = .broadcast(prefixes: try mergedBroadcastPrefixes(earlier, prefixes))
         } else {
             kind = isOptIn ? .optIn : isOptOut ? .optOut : .allReads
         }
@@ -117,13 +120,15 @@ enum TrackingCommands {
                 "ERR You can't switch \(what) before disabling tracking for this client, and then re-enabling it with a different mode.")
         }
         gateway.setTracking(
-            client, Tracking.Mode(kind: kind, redirect: redirect, ignoresOwnWrites: ignoresOwnWrites, scriptToken: gateway.parser.random()))
+            client,
+            ClientTracking.Mode(
+                kind: kind, redirectClientID: redirect, ignoresOwnWrites: ignoresOwnWrites, noLoopScriptToken: gateway.parser.random()))
         return .reply(.ok)
     }
 
     /// Returns the client's earlier `BCAST` prefixes with the new ones added, and throws if any two overlap. With no prefix at all, the
     /// result is the empty prefix, which matches all keys.
-    private static func mergedPrefixes(_ earlier: [[UInt8]], _ prefixes: [[UInt8]]) throws(RequestError) -> [[UInt8]] {
+    private static func mergedBroadcastPrefixes(_ earlier: [[UInt8]], _ prefixes: [[UInt8]]) throws(RequestError) -> [[UInt8]] {
         let known = Set<[UInt8]>(earlier)
         let all: [[UInt8]] = prefixes.isEmpty && earlier.isEmpty ? [[]] : earlier + prefixes.filter { !known.contains($0) }
         // Find overlapping prefixes by sorting: if any two overlap, then two adjacent ones do. Comparing all pairs would stall the event

@@ -1,13 +1,13 @@
 import DecreeCommands
 import DecreeRESP
 
-/// The commands `MULTI`, `EXEC`, `DISCARD`, `WATCH` and `UNWATCH`. `TransactionQueue` queues the commands between `MULTI` and `EXEC`.
+/// The commands `MULTI`, `EXEC`, `DISCARD`, `WATCH` and `UNWATCH`. `TransactionBuilder` queues the commands between `MULTI` and `EXEC`.
 enum TransactionCommands {
-    private static let flags: [CommandDescription.Flag] = .anytime + [.fast, .allowBusy]
+    private static let commonCommandFlags: [CommandDescription.Flag] = .noScriptLoadingOrStale + [.fast, .allowBusy]
 
     static let all: [CommandSpecification] = [
         CommandSpecification(
-            "discard", arity: 1, flags, .transactions, since: "2.0.0", "Discards a transaction.", traits: .isNeverQueued
+            "discard", arity: 1, commonCommandFlags, .transactions, since: "2.0.0", "Discards a transaction.", traits: .bypassesMultiQueue
         ) { _, client, _ in
             guard client.transaction != nil else { throw RequestError("ERR DISCARD without MULTI") }
             client.transaction = nil
@@ -16,7 +16,7 @@ enum TransactionCommands {
         },
         CommandSpecification(
             "exec", arity: 1, [.noscript, .loading, .stale, .skipSlowlog], .transactions, since: "1.2.0", complexity: "O(N)",
-            "Carries out the queued commands together, unless a watched key has changed.", traits: .isNeverQueued
+            "Carries out the queued commands together, unless a watched key has changed.", traits: .bypassesMultiQueue
         ) { _, client, gateway in
             guard let transaction = client.transaction else { throw RequestError("ERR EXEC without MULTI") }
             client.transaction = nil
@@ -25,37 +25,37 @@ enum TransactionCommands {
                 throw RequestError("EXECABORT Transaction discarded because of previous errors.")
             }
             // The user's ACL rules may have changed since the commands were queued.
-            if !client.isUnrestricted, let refusal = gateway.checkPermissions(of: transaction, from: client) { throw refusal }
+            if !client.skipsACLChecks, let refusal = gateway.checkPermissions(of: transaction, from: client) { throw refusal }
             return .executeTransaction(transaction)
         },
         CommandSpecification(
-            "multi", arity: 1, flags, .transactions, since: "1.2.0", "Starts a transaction.",
-            traits: .isNeverQueued
+            "multi", arity: 1, commonCommandFlags, .transactions, since: "1.2.0", "Starts a transaction.",
+            traits: .bypassesMultiQueue
         ) { _, client, _ in
             guard client.transaction == nil else { throw RequestError("ERR MULTI calls can not be nested") }
             client.transaction = QueuedTransaction(in: client.database)
             return .reply(.ok)
         },
         CommandSpecification(
-            "unwatch", arity: 1, flags, .transactions, since: "2.2.0", "Forgets the watched keys."
+            "unwatch", arity: 1, commonCommandFlags, .transactions, since: "2.2.0", "Forgets the watched keys."
         ) { _, client, _ in
             client.unwatch()
             return .reply(.ok)
         },
         CommandSpecification(
-            "watch", arity: -2, flags, keys: .all(.readOnly), .transactions, since: "2.2.0", complexity: "O(N)",
-            "Lets the next transaction happen only if these keys have not changed until then.", traits: .isNeverQueued
+            "watch", arity: -2, commonCommandFlags, keys: .all(.readOnly), .transactions, since: "2.2.0", complexity: "O(N)",
+            "Lets the next transaction happen only if these keys have not changed until then.", traits: .bypassesMultiQueue
         ) { arguments, client, gateway in
             guard client.transaction == nil else { throw RequestError("ERR WATCH inside MULTI is not allowed") }
-            let keys = try gateway.storedKeys(arguments, 1..<arguments.count, in: client.database)
+            let keys = try gateway.databaseQualifiedKeys(arguments, 1..<arguments.count, in: client.database)
             // Limit the total size of the watched keys, because `EXEC` puts them all into one Paxos log entry. There each key also carries
             // an 8-byte version.
-            let byteCount = keys.reduce(client.watchedByteCount) { $0 + $1.count + 8 }
+            let byteCount = keys.reduce(client.watchedKeyBytes) { $0 + $1.count + 8 }
             let bound = 2 * gateway.limits.commandBytesMax
             guard byteCount <= bound else {
                 throw RequestError("ERR watched keys of \(byteCount) bytes are over the limit of \(bound): watch fewer keys")
             }
-            client.watchedByteCount = byteCount
+            client.watchedKeyBytes = byteCount
             return .watch(keys)
         },
     ]

@@ -16,11 +16,11 @@ struct ActionDispatcher {
     enum DispatchResult {
         case started
         /// The action has not begun, because it has to wait for the replies to earlier commands, as a write behind reads does.
-        case mustWait
+        case mustWaitForEarlierCommands
         /// The connection takes no further request, and closes after its replies.
-        case lastRequest
+        case closeAfterReplies
         /// The connection's further input is forwarded to another node.
-        case relaying
+        case relayingToOtherNode
         /// The connection takes no further request until this command has ended.
         case blocked(BlockedCommand)
     }
@@ -35,46 +35,48 @@ struct ActionDispatcher {
     func dispatch(_ action: Action) -> DispatchResult {
         switch action {
         case .reply(let reply): replies.append(reply, client.protocolVersion)
-        case .lastReply(let reply):
+        case .replyAndClose(let reply):
             replies.append(reply, client.protocolVersion)
-            return .lastRequest
+            return .closeAfterReplies
         case .gatheredReply(let gathered, let isLast):
-            answer(gathered)
-            if isLast { return .lastRequest }
-        case .hangUp: return .lastRequest
+            answerWhenGathered(gathered)
+            if isLast { return .closeAfterReplies }
+        case .hangUp: return .closeAfterReplies
         case .query(let request, let form, let words): return startQuery(request, form, orElse: words)
         case .mutation(let mutation, let form): return startMutation(mutation, form)
-        case .blocked(let request): return makeBlockedCommand(request)
-        case .replyAfterWrites(let reply): return answer(after: .query) { [reply] }
+        case .blockingCommand(let request): return makeBlockedCommand(request)
+        case .replyAfterEarlierWrites(let reply): return answerNow(orderedAs: .query) { [reply] }
         case .publish(let publication)
-        where handler.pipelineOrder.currentKind == .mutation && handler.pipelineOrder.allowsOthersAmongWrites:
-            return begin(.mutation, as: .other) { _ in handler.pipelineOrder.hold(publication) }
+        where handler.pipelineOrder.orderingOfCommandsInFlight == .mutation && handler.pipelineOrder.mayInterleaveReadsWithWrites:
+            return beginCommand(.mutation, as: .other) { _ in handler.pipelineOrder.holdBack(publication) }
         case .publish(let publication):
             let wasHolding: Bool = replies.holdPushes()
             defer { if !wasHolding { replies.releasePushes() } }
-            return answer(after: .query) { [.integer(Int64(gateway.publish(publication)))] }
+            return answerNow(orderedAs: .query) { [.integer(Int64(gateway.publish(publication)))] }
         // Subscribe only after all earlier commands are answered. Otherwise a RESP2 client could mistake a published message for the reply
         // to one of them.
-        case .subscription(let change, let kind): return answer(after: .alone) { gateway.changeSubscriptions(change, kind, of: client) }
+        case .subscription(let change, let kind):
+            return answerNow(orderedAs: .barrier) { gateway.changeSubscriptions(change, kind, of: client) }
         case .watch(let keys): return TransactionExecutor(handler: handler).watch(keys, self)
         case .executeTransaction(let transaction): return TransactionExecutor(handler: handler).execute(transaction, self)
         case .procedure(let request):
             let procedure: Procedure = makeProcedure(request)
-            return begin(orderKind(of: procedure), as: .script) { run(PendingScript(procedure, $0)) }
+            return beginCommand(pipelineOrdering(of: procedure), as: .script) { run(PendingScript(procedure, $0)) }
         case .loadLibraries(let sources, let policy, let answersName):
             // Later commands wait for this one, since a write could otherwise overtake it while the libraries are being compiled.
-            return begin(.alone, as: .write) { loadLibraries(sources[...], after: [], policy, answersName: answersName, $0) }
+            return beginCommand(.barrier, as: .write) { loadLibraries(sources[...], after: [], policy, answersName: answersName, $0) }
         case .administration(let request):
             // An administration request is ordered like a read: it waits for the client's earlier writes, and later writes wait for it.
-            return begin(.query, as: .other) { [handler] sequence in
-                gateway.service.administer(request) { handler.completed(sequence, withOwnReply: Reply($0)) }
+            return beginCommand(.query, as: .other) { [handler] sequence in
+                gateway.service.administer(request) { handler.commandCompleted(sequence, withGatewayReply: Reply($0)) }
             }
-        case .relay(let address):
-            guard let sequence = reserveReply(.alone, as: .other, .value) else { return .mustWait }
+        case .relayConnection(let address):
+            guard let sequence = reserveReply(.barrier, as: .other, .value) else { return .mustWaitForEarlierCommands }
             NodeRelay.open(to: address, for: handler, sequence)
-            return .relaying
+            return .relayingToOtherNode
         // Later commands wait for `KEYS`, because it scans in several round trips, and a later read could otherwise overtake it.
-        case .keys(let pattern, let database): return begin(.alone, as: .read) { collectKeys(matching: pattern, in: database, $0) }
+        case .listMatchingKeys(let pattern, let database):
+            return beginCommand(.barrier, as: .read) { collectKeys(matching: pattern, in: database, $0) }
         }
         return .started
     }
@@ -86,45 +88,54 @@ struct ActionDispatcher {
             sender.sendsReadThroughLog(query, of: query.keys.all),
             reserveReply(.mutation, as: .read, form) != nil
         {
-            handler.pipelineOrder.hold(query)
+            handler.pipelineOrder.holdBack(query)
             return .started
         }
         // Some costly reads, such as `LCS`, can't be sent through the log like other reads behind a write. They are sent as a procedure
         // instead, which the leader runs like a script. That keeps their order without waiting for the writes.
-        if let words, case .command = request, client.tracking == nil, handler.pipelineOrder.hasPlainWrites {
+        if let words, case .command = request, client.tracking == nil, handler.pipelineOrder.hasWriteCommandInFlight {
             let procedure = makeProcedure(ProcedureRequest(arguments: words, keys: request.keys))
-            if orderKind(of: procedure) == .mutation { return begin(.mutation, as: .read) { run(PendingScript(procedure, $0)) } }
+            if pipelineOrdering(of: procedure) == .mutation {
+                return beginCommand(.mutation, as: .read) { run(PendingScript(procedure, $0)) }
+            }
         }
-        return begin(orderKind(ofRead: request), as: .read, form) { sequence in
-            if client.tracking != nil { replies.ring.track(TrackedCommand(reading: request.keys, client, gateway), of: sequence) }
+        return beginCommand(pipelineOrdering(ofRead: request), as: .read, form) { sequence in
+            if client.tracking != nil {
+                replies.owedReplies.attachTrackingState(TrackingClientCommand(reading: request.keys, client, gateway), of: sequence)
+            }
             let fallback = words.map { PendingScript(makeProcedure(ProcedureRequest(arguments: $0, keys: request.keys)), sequence) }
             sender.execute(request, sequence) { [handler] reply in
-                if let fallback, reply == .outcome(.failed(.needsProcedure)) { return handler.sender.run(fallback: fallback) }
-                handler.completed(sequence, reply, isQuery: true)
+                if let fallback, reply == .outcome(.failed(.needsProcedure)) { return handler.sender.run(fallbackForRead: fallback) }
+                handler.commandCompleted(sequence, reply, isQuery: true)
             }
         }
     }
 
     private func startMutation(_ mutation: Mutation, _ form: ReplyForm) -> DispatchResult {
         // Later commands wait for a mutation that affects every shard, because it takes several steps and they could otherwise overtake it.
-        begin(mutation.isClusterWide ? .alone : orderKind(ofWrite: mutation.keys, [.mutation(mutation)]), as: .write, form) { sequence in
-            if client.tracking != nil { replies.ring.track(TrackedCommand(writing: mutation, client, gateway), of: sequence) }
-            let ownKey: Key? = client.tracking?.ignoresOwnWrites == true ? gateway.recordOwnWrite(mutation, client) : nil
+        beginCommand(mutation.isClusterWide ? .barrier : pipelineOrdering(ofWrite: mutation.keys, [.mutation(mutation)]), as: .write, form)
+        { sequence in
+            if client.tracking != nil {
+                replies.owedReplies.attachTrackingState(TrackingClientCommand(writing: mutation, client, gateway), of: sequence)
+            }
+            let ownKey: Key? = client.tracking?.ignoresOwnWrites == true ? gateway.recordNoLoopWrite(mutation, client) : nil
             sender.execute(.command(.mutation(mutation)), sequence) { [handler] reply in
-                if let ownKey, let client = handler.client { handler.gateway.ownWriteEnded(ownKey, reply, client) }
-                handler.completed(sequence, reply, isQuery: false)
+                if let ownKey, let client = handler.client { handler.gateway.noLoopWriteEnded(ownKey, reply, client) }
+                handler.commandCompleted(sequence, reply, isQuery: false)
             }
         }
     }
 
-    private func makeBlockedCommand(_ request: BlockedRequest) -> DispatchResult {
+    private func makeBlockedCommand(_ request: BlockingRequest) -> DispatchResult {
         // A blocked command does not count against the admission control limit, since it puts no load on its shard while it waits.
-        guard let sequence = reserveReply(.alone, as: .other, request.formAfterWaiting, isWork: false) else { return .mustWait }
+        guard let sequence = reserveReply(.barrier, as: .other, request.replyFormAfterWaiting, isWork: false) else {
+            return .mustWaitForEarlierCommands
+        }
         let command = BlockedCommand(request, gateway: gateway) { [handler] result in
             handler.waitingRequests.endBlocking()
             switch result {
-            case .success(let reply): handler.completed(sequence, reply, isQuery: false)
-            case .failure(let error): handler.completed(sequence, withOwnReply: .error(error.text))
+            case .success(let reply): handler.commandCompleted(sequence, reply, isQuery: false)
+            case .failure(let error): handler.commandCompleted(sequence, withGatewayReply: .error(error.text))
             }
         }
         return .blocked(command)
@@ -133,8 +144,9 @@ struct ActionDispatcher {
     private func collectKeys(matching pattern: [UInt8], in database: Database, _ sequence: Int) {
         let isWanted: () -> Bool = { [handler] in handler.isOpen }
         let collection = KeysCommandScan(
-            gateway: gateway, pattern: pattern, in: database, readsLocally: client.readsLocally, isStillWanted: isWanted
-        ) { [handler] in handler.completed(sequence, ReplyRing.Answer.reply($0), isQuery: true) }
+            gateway: gateway, pattern: pattern, in: database, allowsStaleLocalReads: client.readsFromLocalReplica,
+            isReplyStillWanted: isWanted
+        ) { [handler] in handler.commandCompleted(sequence, ReplyRing.Answer.readyReply($0), isQuery: true) }
         collection.begin()
     }
 
@@ -142,17 +154,17 @@ struct ActionDispatcher {
 
     /// Computes the replies and queues them for the client now. Returns `.mustWaitForEarlierCommands` instead if a command of the ordering
     /// class `kind` has to wait for those in flight.
-    private func answer(after kind: PipelineOrder.Kind, with makeReplies: () -> [Reply]) -> DispatchResult {
-        guard handler.pipelineOrder.admits(kind) else { return .mustWait }
+    private func answerNow(orderedAs kind: PipelineOrder.OrderingClass, with makeReplies: () -> [Reply]) -> DispatchResult {
+        guard handler.pipelineOrder.canStartWithoutWaiting(kind) else { return .mustWaitForEarlierCommands }
         for reply in makeReplies() { replies.append(reply, client.protocolVersion) }
         return .started
     }
 
-    private func answer(_ gathered: GatheredReply) {
-        let sequence: Int = replies.reserve(client.protocolVersion)
+    private func answerWhenGathered(_ gathered: GatheredReply) {
+        let sequence: Int = replies.reserveReplySlot(client.protocolVersion)
         replies.holdRequests(until: sequence)
         // This bypasses the memory limit on replies, since `INFO` has to work when memory is short.
-        gathered.completion = { [handler] in handler.storeReply(sequence, .reply($0)) }
+        gathered.completion = { [handler] in handler.storeReply(sequence, .readyReply($0)) }
     }
 
     // MARK: - Scripts
@@ -160,8 +172,9 @@ struct ActionDispatcher {
     /// Sends a script to its shard, and sets up `CLIENT TRACKING` for it. The position of its reply is already reserved.
     func run(_ script: PendingScript) {
         if let mode = client.tracking {
-            script.procedure.tracker = mode.scriptToken
-            replies.ring.track(TrackedCommand(running: script.procedure, client, gateway), of: script.sequence)
+            script.procedure.tracker = mode.noLoopScriptToken
+            replies.owedReplies.attachTrackingState(
+                TrackingClientCommand(running: script.procedure, client, gateway), of: script.replySequence)
         }
         sender.run(script)
     }
@@ -170,8 +183,8 @@ struct ActionDispatcher {
     /// rules may have changed while the request waited.
     private func makeProcedure(_ request: ProcedureRequest) -> Procedure {
         Procedure(
-            requests: [request.arguments], sources: request.source.map { [$0] } ?? [], database: client.database,
-            replyVersion: UInt8(client.protocolVersion.rawValue), keys: request.keys, user: client.restrictedUserName)
+            requests: [request.arguments], sources: request.scriptSource.map { [$0] } ?? [], database: client.database,
+            replyVersion: UInt8(client.protocolVersion.rawValue), keys: request.keys, user: client.userNameForACLChecks)
     }
 
     /// Compiles the libraries of `FUNCTION LOAD` or `FUNCTION RESTORE` one after the other, and then stores them all with one command.
@@ -179,7 +192,7 @@ struct ActionDispatcher {
         _ sources: ArraySlice<Bytes>, after loaded: [FunctionLibrary], _ policy: LibraryChange.Policy, answersName: Bool, _ sequence: Int
     ) {
         guard let engine = gateway.scripts.engine else {
-            return handler.completed(sequence, withOwnReply: .error("ERR this node runs no scripts"))
+            return handler.commandCompleted(sequence, withGatewayReply: .error("ERR this node runs no scripts"))
         }
         guard let source = sources.first else {
             gateway.service.execute(
@@ -188,20 +201,20 @@ struct ActionDispatcher {
                 if reply == .outcome(.failed(.libraryExists)) || reply == .outcome(.failed(.functionExists)) {
                     handler.gateway.service.execute(.command(.query(.libraries))) {
                         guard case .outcome(.values(let stored)) = $0,
-                            let error = FunctionCommands.conflictError(of: loaded, with: stored, policy, isRestore: !answersName)
-                        else { return handler.completed(sequence, reply, isQuery: false) }
-                        handler.completed(sequence, withOwnReply: .error(error))
+                            let error = FunctionCommands.nameConflictError(of: loaded, with: stored, policy, isRestore: !answersName)
+                        else { return handler.commandCompleted(sequence, reply, isQuery: false) }
+                        handler.commandCompleted(sequence, withGatewayReply: .error(error))
                     }
                     return
                 }
-                guard reply == .outcome(.done) else { return handler.completed(sequence, reply, isQuery: false) }
-                handler.completed(sequence, withOwnReply: answersName ? .string(loaded.first?.name) : .ok)
+                guard reply == .outcome(.done) else { return handler.commandCompleted(sequence, reply, isQuery: false) }
+                handler.commandCompleted(sequence, withGatewayReply: answersName ? .string(loaded.first?.name) : .ok)
             }
             return
         }
         engine.library(source, on: gateway.eventLoop).assumeIsolated().whenSuccess { [self] in
             switch $0 {
-            case .error(let error): handler.completed(sequence, withOwnReply: .written(error))
+            case .error(let error): handler.commandCompleted(sequence, withGatewayReply: .written(error))
             case .library(let library):
                 loadLibraries(sources.dropFirst(), after: loaded + [library], policy, answersName: answersName, sequence)
             }
@@ -212,57 +225,71 @@ struct ActionDispatcher {
 
     /// Reserves the next position in the order of replies, and calls `start` with its sequence number. Does nothing, and returns
     /// `.mustWaitForEarlierCommands`, if the command can't start yet.
-    func begin(_ kind: PipelineOrder.Kind, as counted: CommandKind, _ form: ReplyForm = .value, start: (Int) -> Void) -> DispatchResult {
-        guard let sequence = reserveReply(kind, as: counted, form) else { return .mustWait }
-        if kind == .mutation { sender.sendHeldBeforeWrite() }
+    func beginCommand(
+        _ kind: PipelineOrder.OrderingClass, as counted: CommandLatencyClass, _ form: ReplyForm = .value, start: (Int) -> Void
+    ) -> DispatchResult {
+        guard let sequence = reserveReply(kind, as: counted, form) else { return .mustWaitForEarlierCommands }
+        if kind == .mutation { sender.sendHeldCommandsBeforeWrite() }
         start(sequence)
         return .started
     }
 
-    private func reserveReply(_ order: PipelineOrder.Kind, as kind: CommandKind, _ form: ReplyForm, isWork: Bool = true) -> Int? {
-        guard handler.pipelineOrder.begin(order, sequence: replies.ring.nextSequence) else { return nil }
-        let work: Int = isWork ? handler.reader.currentRequest.work + (kind == .script ? Admission.scriptWork : 0) : 0
+    private func reserveReply(_ order: PipelineOrder.OrderingClass, as kind: CommandLatencyClass, _ form: ReplyForm, isWork: Bool = true)
+        -> Int?
+    {
+        guard handler.pipelineOrder.tryBeginCommand(order, sequence: replies.owedReplies.nextSequence) else { return nil }
+        let work: Int =
+            isWork ? handler.reader.currentRequest.admissionWorkUnits + (kind == .script ? AdmissionControl.extraWorkUnitsPerScript : 0) : 0
         let command = CommandInFlight(
-            startedAt: handler.reader.currentRequest.startedAt, kind: kind, commandOrdinal: client.lastCommand?.ordinal ?? 0, shard: nil,
-            work: work,
-            request: handler.reader.currentRequest.takeSlowLogCopy())
-        if kind == .read { handler.pipelineOrder.readBegan(ordinal: command.commandOrdinal) }
-        return replies.reserve(for: command, form, client.protocolVersion)
+            startedAt: handler.reader.currentRequest.startedAt, kind: kind, commandTableIndex: client.lastCommand?.statisticsIndex ?? 0,
+            shardIndex: nil,
+            estimatedProcessingCost: work,
+            requestCopyForSlowLog: handler.reader.currentRequest.takeArgumentsForSlowLog())
+        if kind == .read { handler.pipelineOrder.recordReadCommand(commandOrdinal: command.commandTableIndex) }
+        return replies.reserveReplySlot(for: command, form, client.protocolVersion)
     }
 
-    private func orderKind(ofRead request: ServiceRequest) -> PipelineOrder.Kind {
+    private func pipelineOrdering(ofRead request: ServiceRequest) -> PipelineOrder.OrderingClass {
         switch request {
-        case .command, .localQuery, .needsOtherShard, .keyCounts: .query
+        case .command, .localReplicaQuery, .crossShardProcedure, .keyspaceStatistics: .query
         // With several shards, `SCAN` and `DBSIZE` can be delayed at a leader by cross-shard transactions that are not yet decided. They
         // get an ordering class of their own, so that a later `GET` can't overtake them.
-        case .scan, .count: gateway.service.shardCount > 1 ? .keyspace : .query
-        case .randomKey: .keyspace
+        case .scan, .totalKeyCount: gateway.service.shardCount > 1 ? .keyspaceWideRead : .query
+        case .randomKey: .keyspaceWideRead
         }
     }
 
-    func orderKind(ofWrite keys: @autoclosure () -> CommandKeys, _ commands: @autoclosure () -> [Command]) -> PipelineOrder.Kind {
+    func pipelineOrdering(ofWrite keys: @autoclosure () -> CommandKeys, _ commands: @autoclosure () -> [Command])
+        -> PipelineOrder.OrderingClass
+    {
         guard gateway.service.shardCount > 1, case .several(let all) = keys() else { return .mutation }
-        guard gateway.service.placement(of: all) == .severalShards else { return .mutation }
+        guard gateway.service.shardPlacement(of: all) == .severalShards else { return .mutation }
         // A write that reads keys by pattern (`SORT … BY`) can't overlap with other commands, because cross-shard writes are ordered only
         // by the keys that they name explicitly.
-        return commands().contains { $0.operation?.hasKeyPatterns == true } ? .alone : .crossShard
+        return commands().contains { $0.operation?.hasKeyPatterns == true } ? .barrier : .crossShardWrite
     }
 
-    func orderKind(of procedure: Procedure) -> PipelineOrder.Kind {
+    func pipelineOrdering(of procedure: Procedure) -> PipelineOrder.OrderingClass {
         if gateway.service.shardCount > 1 {
-            guard !procedure.keys.isEmpty, gateway.service.placement(of: procedure.keys) != .severalShards,
-                procedure.scriptNames.allSatisfy({ gateway.scripts.history[$0].staysInShard == true })
-            else { return .alone }
+            guard !procedure.keys.isEmpty, gateway.service.shardPlacement(of: procedure.keys) != .severalShards,
+                procedure.scriptHashesAndFunctionNames.allSatisfy({ gateway.scripts.runHistory[$0].usesOnlyOneShard == true })
+            else { return .barrier }
         }
         let joinsWrites: Bool =
-            handler.pipelineOrder.currentKind == .mutation && handler.pipelineOrder.allowsOthersAmongWrites
-            && !handler.pipelineOrder.holdsPublications
-        return joinsWrites && sender.shardKeepsOrder(of: procedure) ? .mutation : .procedure
+            handler.pipelineOrder.orderingOfCommandsInFlight == .mutation && handler.pipelineOrder.mayInterleaveReadsWithWrites
+            && !handler.pipelineOrder.hasHeldBackPublish
+        return joinsWrites && sender.shardKeepsPipelineOrder(of: procedure) ? .mutation : .procedure
     }
 }
 
 extension ServiceRequest {
     var keys: [Key] {
-        if case .command(let command) = self { command.keys.all } else if case .localQuery(let query) = self { query.keys.all } else { [] }
+        if case .command(let command) = self {
+            command.keys.all
+        } else if case .localReplicaQuery(let query) = self {
+            query.keys.all
+        } else {
+            []
+        }
     }
 }

@@ -12,7 +12,7 @@ final class ClientState {
     let remoteAddress: String
     let localAddress: String
     let listenerKind: ListenerKind
-    var sentinelState = SentinelRoles.ConnectionState()
+    var sentinelState = ClientRoleReporter.ConnectionState()
 
     let connectedAt: NIODeadline
     var lastRequestAt: NIODeadline
@@ -23,21 +23,21 @@ final class ClientState {
     var libraryVersion = ""
     /// The size of the client's buffered requests and unsent replies. Amounts that are too small to count against the node's limits are
     /// left at 0.
-    var heldBytes = HeldBytes()
+    var memoryUsage = ClientMemoryUsage()
     /// The database that the client has chosen with `SELECT`.
     var database = Database.first
     /// The database that the next request applies to. Within `MULTI`, this is the one chosen by the last queued `SELECT`, if there is one.
-    var requestDatabase: Database { transaction?.database ?? database }
+    var databaseForNextRequest: Database { transaction?.databaseForNextRequest ?? database }
     /// Whether the client has sent `READONLY`, which lets this datacenter's replica answer its reads.
-    var readsLocally = false
+    var readsFromLocalReplica = false
     var replyMode = ReplyMode.on
     /// The ACL user that the client acts as. Nil if authentication is required and has not happened yet.
-    var user: User? { didSet { isUnrestricted = listenerKind != .sentinel && user?.isUnrestricted == true } }
+    var user: User? { didSet { skipsACLChecks = listenerKind != .sentinel && user?.isUnrestricted == true } }
     /// Whether the client may run every command, so that access checks can be skipped: its user has all rights, and it has not connected to
     /// the Sentinel port.
-    private(set) var isUnrestricted: Bool
+    private(set) var skipsACLChecks: Bool
     /// The name of the user whose ACL rules the client's scripts have to obey. Nil if the client may do everything.
-    var restrictedUserName: [UInt8]? { isUnrestricted ? nil : Array((user?.name ?? "").utf8) }
+    var userNameForACLChecks: [UInt8]? { skipsACLChecks ? nil : Array((user?.name ?? "").utf8) }
     /// Whether the client has authenticated as a configured ACL user. It stays false on a node that has no users configured.
     var hasAuthenticated = false
 
@@ -45,16 +45,16 @@ final class ClientState {
     enum ReplyMode: Hashable {
         case on, off
         /// After `CLIENT REPLY SKIP`: the given number of following commands get no reply.
-        case skipping(Int)
+        case skippingNextReplies(Int)
     }
 
     /// Returns whether `CLIENT REPLY` suppresses the reply to the command that begins now, and counts that command as skipped.
-    func takeReplySuppression() -> Bool {
+    func consumeClientReplyMode() -> Bool {
         switch replyMode {
         case .on: return false
         case .off: return true
-        case .skipping(let count):
-            replyMode = count > 1 ? .skipping(count - 1) : .on
+        case .skippingNextReplies(let count):
+            replyMode = count > 1 ? .skippingNextReplies(count - 1) : .on
             return true
         }
     }
@@ -62,21 +62,21 @@ final class ClientState {
     /// The commands that the client has queued since `MULTI`. Nil outside a transaction.
     var transaction: QueuedTransaction?
     /// The keys that the client watches, each with the version that it had at the `WATCH`.
-    private(set) var watchedVersions: [WatchedKey] = []
+    private(set) var watchedKeyVersions: [WatchedKey] = []
     private var watchedKeys: Set<Key> = []
     /// The total size of the watched keys, including those of a `WATCH` that has no answer yet.
-    var watchedByteCount: Int = 0
+    var watchedKeyBytes: Int = 0
     /// Increases each time the client's watched keys are cleared. It lets a late answer to an earlier `WATCH` be recognized and ignored.
     private(set) var watchGeneration = 0
 
     /// The names of the channels and patterns that the client has subscribed to.
     var subscriptions: [SubscriptionKind: Set<[UInt8]>] = [:]
     /// The client's `CLIENT TRACKING` options. Nil while tracking is off.
-    var tracking: Tracking.Mode?
+    var tracking: ClientTracking.Mode?
 
     /// The last `XREADGROUP` that was run once without blocking to register its consumer with the group, and the time of that run. A
     /// repetition of the command within a second skips the registration.
-    var lastConsumerRegistration: (command: Command, at: NIODeadline)?
+    var lastStreamConsumerRegistration: (command: Command, at: NIODeadline)?
 
     var isSubscriber: Bool { !subscriptions.isEmpty && subscriptions.values.contains { !$0.isEmpty } }
 
@@ -89,22 +89,22 @@ final class ClientState {
 
     /// Adds the keys of a `WATCH` once the shards have reported their versions. Does nothing if the watched keys were cleared meanwhile, so
     /// that `watchGeneration` has changed. A key that is watched already keeps its earlier version.
-    func watch(_ keys: [WatchedKey], number: Int) {
+    func addWatchedKeys(_ keys: [WatchedKey], generation number: Int) {
         guard number == watchGeneration else { return }
-        for key in keys where watchedKeys.insert(key.key).inserted { watchedVersions.append(key) }
+        for key in keys where watchedKeys.insert(key.key).inserted { watchedKeyVersions.append(key) }
     }
 
     func unwatch() {
-        watchedVersions = []
+        watchedKeyVersions = []
         watchedKeys = []
-        watchedByteCount = 0
+        watchedKeyBytes = 0
         watchGeneration += 1
     }
 
     init(id: UInt64, listenerKind: ListenerKind, remoteAddress: String, localAddress: String, connectedAt: NIODeadline, user: User?) {
         self.user = user
         self.listenerKind = listenerKind
-        isUnrestricted = listenerKind != .sentinel && user?.isUnrestricted == true
+        skipsACLChecks = listenerKind != .sentinel && user?.isUnrestricted == true
         self.id = id
         self.remoteAddress = remoteAddress
         self.localAddress = localAddress
@@ -117,7 +117,7 @@ final class ClientState {
         protocolVersion = .resp2
         name = ""
         database = .first
-        readsLocally = false
+        readsFromLocalReplica = false
         replyMode = .on
         transaction = nil
         hasAuthenticated = false
@@ -129,17 +129,17 @@ final class ClientState {
         let age = (now - connectedAt).nanoseconds / 1_000_000_000
         let idle = (now - lastRequestAt).nanoseconds / 1_000_000_000
         var flags: String =
-            (readsLocally ? "r" : "") + (isSubscriber ? "P" : "") + (tracking == nil ? "" : "t") + (transaction == nil ? "" : "x")
+            (readsFromLocalReplica ? "r" : "") + (isSubscriber ? "P" : "") + (tracking == nil ? "" : "t") + (transaction == nil ? "" : "x")
         if listenerKind == .socket { flags += "U" }
         let counts = [SubscriptionKind.channel, .pattern, .shardChannel].map { subscriptions[$0]?.count ?? 0 }
-        let held = heldBytes.waitingRequests + heldBytes.unfinishedRequest
+        let held = memoryUsage.bufferedRequestBytes + memoryUsage.incompleteRequestBytes
         // Keep the fields in the order of Redis 7, because some clients parse this line by position.
         return "id=\(id) addr=\(remoteAddress) laddr=\(localAddress) fd=\(id) name=\(name) age=\(age) idle=\(idle)"
             + " flags=\(flags.isEmpty ? "N" : flags) db=\(database.number) sub=\(counts[0]) psub=\(counts[1]) ssub=\(counts[2])"
             + " multi=\(transaction?.requests.count ?? -1) qbuf=\(held) qbuf-free=0 argv-mem=0"
-            + " multi-mem=\(transaction?.byteCount ?? 0) rbs=0 rbp=0 obl=0 oll=0 omem=\(heldBytes.replies) tot-mem=\(held + heldBytes.replies)"
-            + " events=r cmd=\(lastCommand?.name ?? "NULL") user=\(PrintableText.line(user?.name ?? "default")) redir=\(tracking?.redirect.map { String($0) } ?? "-1")"
-            + " resp=\(protocolVersion.rawValue) lib-name=\(libraryName) lib-ver=\(libraryVersion) watch=\(watchedVersions.count)"
+            + " multi-mem=\(transaction?.requestByteCount ?? 0) rbs=0 rbp=0 obl=0 oll=0 omem=\(memoryUsage.unsentReplyBytes) tot-mem=\(held + memoryUsage.unsentReplyBytes)"
+            + " events=r cmd=\(lastCommand?.name ?? "NULL") user=\(PrintableText.line(user?.name ?? "default")) redir=\(tracking?.redirectClientID.map { String($0) } ?? "-1")"
+            + " resp=\(protocolVersion.rawValue) lib-name=\(libraryName) lib-ver=\(libraryVersion) watch=\(watchedKeyVersions.count)"
     }
 }
 

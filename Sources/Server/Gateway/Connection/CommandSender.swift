@@ -20,71 +20,77 @@ struct CommandSender {
     /// Whether a read of these keys should be sent through the Paxos log, like a write. It then stays ordered behind the connection's
     /// earlier writes without waiting for their replies. `query` is nil for a read-only transaction.
     func sendsReadThroughLog(_ query: Query? = nil, of keys: @autoclosure () -> [Key]) -> Bool {
-        guard handler.pipelineOrder.allowsOthersAmongWrites, case let keys = keys(), let first = keys.first else { return false }
+        guard handler.pipelineOrder.mayInterleaveReadsWithWrites, case let keys = keys(), let first = keys.first else { return false }
         // A node that stores no copy of the shard gets the answer from the leader, which requires a higher feature level of the shard.
         // `GET` needs level 5: below it, the leader applies the size limit for a write's answer. Other reads need level 6: every replica
         // computes the answer, and in release 0.5.0 a long read would stall the replica's log.
         let isGet = if case .get? = query { true } else { false }
-        let needed: FeatureLevel = service.hasTable(for: first) ? .v3 : isGet ? .v5 : .v6
-        let hasCredit = service.hasTable(for: first) || handler.pipelineOrder.hasReadCredit(for: handler.client?.lastCommand?.ordinal ?? 0)
+        let needed: FeatureLevel = service.hasLocalTable(for: first) ? .v3 : isGet ? .v5 : .v6
+        let hasCredit =
+            service.hasLocalTable(for: first)
+            || handler.pipelineOrder.hasCreditForReadThroughLog(commandOrdinal: handler.client?.lastCommand?.statisticsIndex ?? 0)
         guard hasCredit, query?.isLong != true else { return false }
-        return service.featureLevel(of: first) >= needed.rawValue && service.placement(of: keys) == .oneShard
+        return service.featureLevel(of: first) >= needed.rawValue && service.shardPlacement(of: keys) == .oneShard
     }
 
     /// Whether the shard runs this script before the connection's later commands in all cases. Older shards (below feature level 3) do not:
     /// a script that conflicts with another write is retried after those commands.
-    func shardKeepsOrder(of procedure: Procedure) -> Bool { service.featureLevel(of: procedure.keys.first) >= FeatureLevel.v3.rawValue }
+    func shardKeepsPipelineOrder(of procedure: Procedure) -> Bool {
+        service.featureLevel(of: procedure.keys.first) >= FeatureLevel.v3.rawValue
+    }
 
     /// Sends a read or a write, whose reply will have the position `sequence`. A command that spans shards, or follows one that does, is
     /// held back until all earlier commands are answered.
     func execute(_ request: ServiceRequest, _ sequence: Int, completion: @escaping (ServiceReply) -> Void) {
         if case .command(let command) = request,
-            handler.pipelineOrder.holdIfCrossShard((command, completion), isPlainRead: { service.isPlainRead($0) })
+            handler.pipelineOrder.holdBackIfCrossShard((command, completion), isPlainRead: { service.isSingleShardRead($0) })
         {
             return handler.commandRouted(sequence, to: nil)
         }
         handler.commandRouted(sequence, to: service.execute(request, connection: connection, completion: completion))
     }
 
-    func sendHeldBeforeWrite() { while let step = handler.pipelineOrder.takeStepBeforeWrite() { perform(step) } }
+    func sendHeldCommandsBeforeWrite() { while let step = handler.pipelineOrder.takeInstructionBeforeWrite() { perform(step) } }
 
     /// Sends the held-back commands that no longer have to wait for earlier ones. Scripts and cross-shard commands are sent even if the
     /// connection has closed, since a client may disconnect right after sending its writes and still expect them to run.
-    func sendReleasedCommands() {
-        guard handler.pipelineOrder.inFlightCount > 0 else { return }
-        if let commands = handler.pipelineOrder.takeCrossShard(isPlainRead: { service.isPlainRead($0) }) {
+    func sendDueHeldCommands() {
+        guard handler.pipelineOrder.inFlightCommandCount > 0 else { return }
+        if let commands = handler.pipelineOrder.takeDueCrossShardCommands(isPlainRead: { service.isSingleShardRead($0) }) {
             service.execute(inOrder: commands, connection: connection)
         }
-        while let step = handler.pipelineOrder.takeScriptStep() { perform(step) }
-        while handler.isOpen, let step = handler.pipelineOrder.takeStep(firstOwed: handler.replies.ring.oldestSequence) { perform(step) }
+        while let step = handler.pipelineOrder.takeNextScriptInstruction() { perform(step) }
+        while handler.isOpen,
+            let step = handler.pipelineOrder.takeDueInstruction(oldestOwedReply: handler.replies.owedReplies.oldestSequence)
+        { perform(step) }
     }
 
-    private func perform(_ step: PipelineOrder.Step) {
+    private func perform(_ step: PipelineOrder.SenderInstruction) {
         switch step {
-        case .sendReadsThroughLog(let reads): sendThroughLog(reads[...])
-        case .sendPlainReads(let reads):
+        case .sendReadsThroughLog(let reads): sendReadsThroughLog(reads[...])
+        case .sendReadsBypassingLog(let reads):
             for (query, sequence) in reads {
-                execute(.command(.query(query)), sequence) { handler.completed(sequence, $0, isQuery: true) }
+                execute(.command(.query(query)), sequence) { handler.commandCompleted(sequence, $0, isQuery: true) }
             }
-            sendReleasedCommands()
-        case .run(let script, let position):
+            sendDueHeldCommands()
+        case .sendScriptThroughLog(let script, let position):
             script.procedure.position = position
             send(.command(.mutation(.procedure(script.procedure))), for: script)
-        case .tryAsRead(let script): tryAsRead(script)
-        case .answer(let script, let reply): handleReply(reply, for: script)
+        case .tryScriptAsReadOnly(let script): tryAsReadOnly(script)
+        case .deliverScriptReply(let script, let reply): handleReply(reply, for: script)
         case .runAcrossShards(let script):
             script.isAcrossShards = true
-            send(.needsOtherShard(script.procedure), for: script)
+            send(.crossShardProcedure(script.procedure), for: script)
         case .publish(let publication, let sequence):
-            handler.completed(sequence, withOwnReply: .integer(Int64(gateway.publish(publication))))
+            handler.commandCompleted(sequence, withGatewayReply: .integer(Int64(gateway.publish(publication))))
         }
     }
 
-    private func sendThroughLog(_ all: ArraySlice<PipelineOrder.Read>) {
-        var rest: ArraySlice<PipelineOrder.Read> = all
+    private func sendReadsThroughLog(_ all: ArraySlice<PipelineOrder.HeldRead>) {
+        var rest: ArraySlice<PipelineOrder.HeldRead> = all
         while let first = rest.first?.query.keys.first {
-            let group = rest.prefix(PipelineOrder.readsPerEntryMax).prefix {
-                service.placement(of: [first] + $0.query.keys.all) == .oneShard
+            let group = rest.prefix(PipelineOrder.readsPerLogEntryMax).prefix {
+                service.shardPlacement(of: [first] + $0.query.keys.all) == .oneShard
             }
             // `group` is empty if the shard boundaries have changed, so that the first read's keys are no longer in one shard. That read is
             // then sent alone, and fails with the appropriate error.
@@ -96,12 +102,12 @@ struct CommandSender {
         }
     }
 
-    private func finish(_ reads: [PipelineOrder.Read], with reply: ServiceReply) {
-        handler.pipelineOrder.loggedReadsEnded(count: reads.count)
+    private func finish(_ reads: [PipelineOrder.HeldRead], with reply: ServiceReply) {
+        handler.pipelineOrder.readsThroughLogAnswered(count: reads.count)
         for (index, read) in reads.enumerated() {
-            var readReply = reply.adjustedForLoggedRead
+            var readReply = reply.withIndeterminateAsUnavailable
             if case .outcome(.transaction(let outcomes?)) = reply, index < outcomes.count { readReply = .outcome(outcomes[index]) }
-            handler.completed(read.sequence, readReply, isQuery: true)
+            handler.commandCompleted(read.sequence, readReply, isQuery: true)
         }
     }
 
@@ -110,76 +116,81 @@ struct CommandSender {
     /// Starts a script. One that is known to be read-only is answered inline if the connection has nothing else in flight. Any other is
     /// sent now, or is held back until `PipelineOrder` knows what follows it in the pipeline.
     func run(_ script: PendingScript) {
-        let record = gateway.scripts.history[script.procedure.name]
-        let keepsOrder = shardKeepsOrder(of: script.procedure)
-        script.procedure.notes = gateway.procedureNotes
-        script.isFirstRun = record.readOnlyRunsNeeded == nil && !script.procedure.isTransaction && !script.procedure.scriptNames.isEmpty
-        script.isAcrossShards = handler.pipelineOrder.currentKind == .alone && service.placement(of: script.procedure.keys) != .oneShard
-        if keepsOrder, !script.isAcrossShards, record.isReader || script.isFirstRun { script.state = .probablyReadOnly }
+        let record = gateway.scripts.runHistory[script.procedure.name]
+        let keepsOrder = shardKeepsPipelineOrder(of: script.procedure)
+        script.procedure.notes = gateway.requestedScriptReplyDetails
+        script.hasNeverRunBefore =
+            record.runsUntilPresumedReadOnly == nil && !script.procedure.isTransaction
+            && !script.procedure.scriptHashesAndFunctionNames.isEmpty
+        script.isAcrossShards =
+            handler.pipelineOrder.orderingOfCommandsInFlight == .barrier && service.shardPlacement(of: script.procedure.keys) != .oneShard
+        if keepsOrder, !script.isAcrossShards, record.isPresumedReadOnly || script.hasNeverRunBefore { script.state = .probablyReadOnly }
         handler.pipelineOrder.scriptBegan(script)
 
-        if !keepsOrder, let older = formBelowLevel3(of: script.procedure) {
-            sendHeldBeforeWrite()
+        if !keepsOrder, let older = legacyFormat(of: script.procedure) {
+            sendHeldCommandsBeforeWrite()
             send(.command(.mutation(.procedure(older))), for: script)
-        } else if handler.pipelineOrder.currentKind == .mutation {
-            perform(.run(script, at: .amongCommands))
-        } else if record.isReader, handler.pipelineOrder.inFlightCount == 1, let (outcome, shard) = service.answerInline(script.procedure) {
-            handler.commandRouted(script.sequence, to: shard)
+        } else if handler.pipelineOrder.orderingOfCommandsInFlight == .mutation {
+            perform(.sendScriptThroughLog(script, at: .amongCommands))
+        } else if record.isPresumedReadOnly, handler.pipelineOrder.inFlightCommandCount == 1,
+            let (outcome, shard) = service.answerInline(script.procedure)
+        {
+            handler.commandRouted(script.replySequence, to: shard)
             handleReply(.outcome(outcome), for: script)
         } else {
-            handler.pipelineOrder.hold(script)
+            handler.pipelineOrder.holdBack(script)
         }
     }
 
     /// Resends a read that was too costly for the normal path, as a procedure that the leader runs like a script. The connection's later
     /// writes wait for its answer.
-    func run(fallback script: PendingScript) {
+    func run(fallbackForRead script: PendingScript) {
         handler.pipelineOrder.scriptBegan(script)
-        perform(.run(script, at: nil))
+        perform(.sendScriptThroughLog(script, at: nil))
     }
 
     /// Converts the procedure for an older shard (below feature level 3), where each script call has to carry its source. Returns nil if
     /// the result is too large and the shard's level is known. The caller then sends the current format, which is delayed until the shard
     /// reaches level 3, as a new shard soon does.
-    private func formBelowLevel3(of procedure: Procedure) -> Procedure? {
+    private func legacyFormat(of procedure: Procedure) -> Procedure? {
         let older = procedure.withSourcesInRequests
         let fits = Command.mutation(.procedure(older)).byteCount <= gateway.limits.commandBytesMax
         return fits || service.featureLevel(of: procedure.keys.first) == 0 ? older : nil
     }
 
-    private func tryAsRead(_ script: PendingScript) {
+    private func tryAsReadOnly(_ script: PendingScript) {
         var procedure = script.procedure
         procedure.position = .amongProcedures
-        if !script.isFirstRun { procedure.dropTexts() }
+        if !script.hasNeverRunBefore { procedure.dropTexts() }
         let shard = service.execute(.command(.query(.script(ScriptRead(procedure)))), connection: connection) { reply in
             switch reply {
             // Do not retry through the log if the shard is unavailable: that attempt would only wait for the same timeout again.
-            case .outcome(.value), .failed(.unavailable): handler.pipelineOrder.readEnded(script, with: reply)
-            default: handler.pipelineOrder.readEnded(script, with: nil)
+            case .outcome(.value), .failed(.unavailable): handler.pipelineOrder.readOnlyAttemptEnded(script, with: reply)
+            default: handler.pipelineOrder.readOnlyAttemptEnded(script, with: nil)
             }
-            if handler.isOpen { handler.scheduleProcessing() } else { sendReleasedCommands() }
+            if handler.isOpen { handler.scheduleProcessing() } else { sendDueHeldCommands() }
         }
-        handler.commandRouted(script.sequence, to: shard)
+        handler.commandRouted(script.replySequence, to: shard)
     }
 
     private func send(_ request: ServiceRequest, for script: PendingScript) {
-        gateway.shared.scriptsInFlight.add(1, ordering: .relaxed)
+        gateway.shared.inFlightScriptCount.add(1, ordering: .relaxed)
         let shard = service.execute(request, connection: connection) { reply in
-            gateway.shared.scriptsInFlight.subtract(1, ordering: .relaxed)
+            gateway.shared.inFlightScriptCount.subtract(1, ordering: .relaxed)
             handleReply(reply, for: script)
         }
-        handler.commandRouted(script.sequence, to: shard)
+        handler.commandRouted(script.replySequence, to: shard)
     }
 
     private func handleReply(_ reply: ServiceReply, for script: PendingScript) {
-        let hasStrayed: Bool = reply == .needsOtherShard
+        let hasStrayed: Bool = reply == .procedureNeedsOtherShard
         if service.shardCount > 1, case .outcome = reply {
-            for name in script.procedure.scriptNames {
-                gateway.scripts.history.update(name) { $0.staysInShard = $0.staysInShard != false && !hasStrayed }
+            for name in script.procedure.scriptHashesAndFunctionNames {
+                gateway.scripts.runHistory.update(name) { $0.usesOnlyOneShard = $0.usesOnlyOneShard != false && !hasStrayed }
             }
         }
         guard hasStrayed else { return finish(script, with: reply) }
-        if handler.pipelineOrder.hold(strayed: script) { return handler.scheduleProcessing() }
+        if handler.pipelineOrder.holdForCrossShardRetry(script: script) { return handler.scheduleProcessing() }
         let text = "the script has needed another shard for the first time, with later commands behind it: nothing happened, send it again"
         finish(script, with: .failed(.unavailable(text)))
     }
@@ -187,22 +198,25 @@ struct CommandSender {
     private func finish(_ script: PendingScript, with reply: ServiceReply) {
         handler.pipelineOrder.scriptEnded(script)
         guard case .outcome(.value(let bytes?)) = reply, let answer = try? ProcedureReply(bytes: bytes) else {
-            if case .failed = reply, let client = handler.client { gateway.invalidateAfterFailedScript(client) }
-            return handler.completed(script.sequence, reply, isQuery: false)
+            if case .failed = reply, let client = handler.client { gateway.flushClientCacheAfterFailedScript(client) }
+            return handler.commandCompleted(script.replySequence, reply, isQuery: false)
         }
         // Remember whether this run was read-only, to choose how the script is sent next time. For a run across shards, the transaction's
         // coordinator records that instead.
-        if !script.isAcrossShards { gateway.scripts.history.update(script.procedure.name) { $0.addRun(isRead: answer.couldBeRead) } }
-        gateway.sendToMonitors(callsOf: answer)
-        if let reads = answer.reads { handler.replies.ring.waitingSlot(script.sequence)?.trackedCommand?.scriptKeys = reads.keys }
+        if !script.isAcrossShards { gateway.scripts.runHistory.update(script.procedure.name) { $0.recordRun(isRead: answer.couldBeRead) } }
+        gateway.sendScriptCommandsToMonitors(from: answer)
+        if let reads = answer.reads {
+            handler.replies.owedReplies.unansweredSlot(script.replySequence)?.trackedCommand?.keysReadByScript = reads.keys
+        }
         let wasHolding: Bool = handler.replies.holdPushes()
         defer { if !wasHolding { handler.replies.releasePushes() } }
-        handler.pipelineOrder.replyEstimate.observe(answer.reply.count)
+        handler.pipelineOrder.replyEstimate.recordReplySize(answer.reply.count)
         let steps = script.transactionSteps(of: answer)
         if steps == nil || answer.origins.isEmpty {
             for publication in answer.publications { _ = gateway.publish(publication) }
         }
-        guard let steps else { return handler.completed(script.sequence, .reply(.written(answer.reply)), isQuery: false) }
-        TransactionExecutor(handler: handler).completed(script.sequence, .outcome(.transaction([])), of: steps, isQuery: false)
+        guard let steps else { return handler.commandCompleted(script.replySequence, .readyReply(.written(answer.reply)), isQuery: false) }
+        TransactionExecutor(handler: handler).transactionCompleted(
+            script.replySequence, .outcome(.transaction([])), of: steps, isQuery: false)
     }
 }

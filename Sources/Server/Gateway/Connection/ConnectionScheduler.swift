@@ -3,32 +3,32 @@ import NIOCore
 /// Decides when each connection of an event loop next gets its turn to start requests and send replies.
 final class ConnectionScheduler {
     private let eventLoop: any EventLoop
-    private let clock: CommandClock
-    private let throttleTime: TimeAmount
+    private let clock: CommandLatencyRecorder
+    private let throttleDuration: TimeAmount
     private var readyConnections: [ClientHandler] = []
     /// The connections that are being processed. This array is swapped with `readyConnections`, so that neither has to be allocated again.
-    private var batch: [ClientHandler] = []
-    private var lastReader: ObjectIdentifier?
+    private var connectionsBeingProcessed: [ClientHandler] = []
+    private var lastConnectionReadFrom: ObjectIdentifier?
     private var yieldedConnections: [ClientHandler] = []
     private var throttledConnections: [ClientHandler] = []
     /// The connections that `CLIENT PAUSE` holds up, by their clients' ids. `position` is the order in which they were paused, and will
     /// resume.
     private var pausedConnections: [UInt64: (position: Int, handler: ClientHandler)] = [:]
-    private var lastPausePosition: Int = 0
+    private var pauseOrderCounter: Int = 0
     private var waitingForMemory: [UInt64: ClientHandler] = [:]
 
-    init(eventLoop: any EventLoop, clock: CommandClock, throttleTime: TimeAmount) {
+    init(eventLoop: any EventLoop, clock: CommandLatencyRecorder, throttleDuration: TimeAmount) {
         self.eventLoop = eventLoop
         self.clock = clock
-        self.throttleTime = throttleTime
+        self.throttleDuration = throttleDuration
     }
 
-    var isBatchScheduled: Bool { !readyConnections.isEmpty }
+    var hasReadyConnections: Bool { !readyConnections.isEmpty }
 
     /// Records that this connection's socket was just read. Returns true if the event loop's previous read was from the same socket. The
     /// connection is then probably the only active one, and gains nothing from delaying its replies to batch them.
-    func recordRead(by handler: ClientHandler) -> Bool {
-        exchange(&lastReader, with: ObjectIdentifier(handler)) == ObjectIdentifier(handler)
+    func recordSocketRead(by handler: ClientHandler) -> Bool {
+        exchange(&lastConnectionReadFrom, with: ObjectIdentifier(handler)) == ObjectIdentifier(handler)
     }
 
     /// Queues the connection to be processed in the event loop's next task, so that all replies that become ready until then are sent in
@@ -37,10 +37,10 @@ final class ConnectionScheduler {
         readyConnections.append(handler)
         guard readyConnections.count == 1 else { return }
         eventLoop.assumeIsolated().execute { [self] in
-            clock.discardCachedTime()
-            swap(&readyConnections, &batch)
-            for handler in batch { handler.process() }
-            batch.removeAll(keepingCapacity: true)
+            clock.discardCachedClockReading()
+            swap(&readyConnections, &connectionsBeingProcessed)
+            for handler in connectionsBeingProcessed { handler.processRequestsAndReplies() }
+            connectionsBeingProcessed.removeAll(keepingCapacity: true)
         }
     }
 
@@ -50,7 +50,7 @@ final class ConnectionScheduler {
         yieldedConnections.append(handler)
         guard yieldedConnections.count == 1 else { return }
         eventLoop.assumeIsolated().scheduleTask(in: .milliseconds(1)) { [self] in
-            for handler in exchange(&yieldedConnections, with: []) { handler.process() }
+            for handler in exchange(&yieldedConnections, with: []) { handler.processRequestsAndReplies() }
         }
     }
 
@@ -59,15 +59,15 @@ final class ConnectionScheduler {
     func throttle(_ handler: ClientHandler) {
         throttledConnections.append(handler)
         guard throttledConnections.count == 1 else { return }
-        eventLoop.assumeIsolated().scheduleTask(in: throttleTime) { [self] in
+        eventLoop.assumeIsolated().scheduleTask(in: throttleDuration) { [self] in
             for handler in exchange(&throttledConnections, with: []) { handler.endThrottling() }
         }
     }
 
     func pause(_ handler: ClientHandler) {
         guard let client = handler.client, pausedConnections[client.id] == nil else { return }
-        lastPausePosition += 1
-        pausedConnections[client.id] = (position: lastPausePosition, handler: handler)
+        pauseOrderCounter += 1
+        pausedConnections[client.id] = (position: pauseOrderCounter, handler: handler)
     }
 
     /// Schedules all paused connections, in the order in which they were paused. A connection that still has to wait will pause itself
@@ -81,7 +81,7 @@ final class ConnectionScheduler {
 
     func memoryFreed() { for handler in exchange(&waitingForMemory, with: [:]).values { handler.scheduleProcessing() } }
 
-    func remove(_ client: UInt64) {
+    func removeClient(_ client: UInt64) {
         waitingForMemory[client] = nil
         pausedConnections[client] = nil
     }

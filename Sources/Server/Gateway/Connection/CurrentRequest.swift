@@ -5,24 +5,24 @@ import NIOCore
 struct CurrentRequest {
     var startedAt: NIODeadline = .uptimeNanoseconds(0)
     /// The request's estimated cost for admission control, where a short `SET` is 1. For `EXEC`, the cost of the whole transaction.
-    private(set) var work: Int = 0
-    private var slowLogCopies = RequestCopies()
-    private var slowLogCopy: RequestCopies.Handle?
+    private(set) var admissionWorkUnits: Int = 0
+    private var slowLogArgumentBuffer = SlowLogRequestBuffer()
+    private var argumentsForSlowLog: SlowLogRequestBuffer.RequestHandle?
 
-    mutating func countWork(of arguments: Arguments, byteCount: Int, isInTransaction: Bool) {
-        work = (isInTransaction ? work : 0) + Admission.work(of: arguments, byteCount: byteCount)
+    mutating func countWorkUnits(of arguments: Arguments, byteCount: Int, isInTransaction: Bool) {
+        admissionWorkUnits = (isInTransaction ? admissionWorkUnits : 0) + AdmissionControl.workUnits(of: arguments, byteCount: byteCount)
     }
 
     /// Copies the request for the slow log. `isOnlyRequest` says that all earlier requests are answered, so that their copies can be
     /// discarded.
     mutating func copyForSlowLog(of arguments: Arguments, isOnlyRequest: Bool) {
         if isOnlyRequest {
-            slowLogCopies.removeAll()
-        } else if slowLogCopies.isFull {
-            slowLogCopies = RequestCopies()
+            slowLogArgumentBuffer.removeAll()
+        } else if slowLogArgumentBuffer.isFull {
+            slowLogArgumentBuffer = SlowLogRequestBuffer()
         }
-        slowLogCopy = slowLogCopies.copy(arguments)
+        argumentsForSlowLog = slowLogArgumentBuffer.copy(arguments)
     }
 
-    mutating func takeSlowLogCopy() -> RequestCopies.Handle? { slowLogCopy.take() }
+    mutating func takeArgumentsForSlowLog() -> SlowLogRequestBuffer.RequestHandle? { argumentsForSlowLog.take() }
 }

@@ -15,30 +15,30 @@ final class NodeRelay: ChannelDuplexHandler {
     typealias OutboundIn = ByteBuffer
 
     /// The most relays that a node runs at a time. Each needs a file descriptor that the limit on clients does not count.
-    private static let countMax: Int = 256
+    private static let concurrentRelaysMax: Int = 256
     private static let connectTimeout: TimeAmount = .seconds(1)
 
     private let client: ClientHandler
-    private let node: any Channel
-    private var isReadHeldBack: Bool = false
-    private var isHalfClosed: Bool = false
+    private let otherNodeChannel: any Channel
+    private var isReadFromNodeDeferred: Bool = false
+    private var hasForwardedHalfClose: Bool = false
 
     private init(_ client: ClientHandler, _ node: any Channel) {
         self.client = client
-        self.node = node
+        self.otherNodeChannel = node
     }
 
     /// Connects to the other node, and then answers the `DECREE RELAY` request. `sequence` is the position of that reply. A failure closes
     /// the client's connection, since its input may already hold requests that are meant for the other node.
     static func open(to address: Address, for client: ClientHandler, _ sequence: Int) {
-        let shared: SharedGateway = client.gateway.shared
+        let shared: SharedGatewayState = client.gateway.shared
         func fail(_ text: String) {
-            shared.relayCount.subtract(1, ordering: .relaxed)
-            client.completed(sequence, withOwnReply: .error(text))
+            shared.relayedConnectionCount.subtract(1, ordering: .relaxed)
+            client.commandCompleted(sequence, withGatewayReply: .error(text))
             client.stop()
         }
-        guard shared.relayCount.add(1, ordering: .relaxed).newValue <= countMax else {
-            return fail("BUSY this node relays \(countMax) connections already")
+        guard shared.relayedConnectionCount.add(1, ordering: .relaxed).newValue <= concurrentRelaysMax else {
+            return fail("BUSY this node relays \(concurrentRelaysMax) connections already")
         }
         guard let bootstrap = ClientBootstrap(validatingGroup: client.gateway.eventLoop) else {
             return fail("ERR this node has no sockets")
@@ -49,12 +49,12 @@ final class NodeRelay: ChannelDuplexHandler {
     }
 
     private func start(_ sequence: Int) throws {
-        try node.pipeline.syncOperations.addHandler(self)
-        node.closeFuture.assumeIsolated().whenComplete { [client] _ in
-            client.gateway.shared.relayCount.subtract(1, ordering: .relaxed)
+        try otherNodeChannel.pipeline.syncOperations.addHandler(self)
+        otherNodeChannel.closeFuture.assumeIsolated().whenComplete { [client] _ in
+            client.gateway.shared.relayedConnectionCount.subtract(1, ordering: .relaxed)
             client.stop()
         }
-        client.completed(sequence, withOwnReply: .ok)
+        client.commandCompleted(sequence, withGatewayReply: .ok)
         client.relayOpened(self)
     }
 
@@ -68,28 +68,30 @@ final class NodeRelay: ChannelDuplexHandler {
 
     // MARK: - Forwarding from the client to the other node
 
-    var canAcceptInput: Bool { node.isWritable }
+    var canForwardClientInput: Bool { otherNodeChannel.isWritable }
 
-    func send(_ bytes: ByteBuffer) { node.writeAndFlush(bytes, promise: nil) }
+    func send(_ bytes: ByteBuffer) { otherNodeChannel.writeAndFlush(bytes, promise: nil) }
 
-    func close() { node.close(promise: nil) }
+    func close() { otherNodeChannel.close(promise: nil) }
 
-    func followClientState() {
-        if client.flow.isInputClosed, !exchange(&isHalfClosed, with: true) {
+    func forwardHalfCloseAndResumeReading() {
+        if client.flow.isInputClosed, !exchange(&hasForwardedHalfClose, with: true) {
             // Pass the client's half-close on once all its bytes are sent. An empty write completes after all writes before it.
-            node.writeAndFlush(ByteBuffer()).whenComplete { [node] _ in node.close(mode: .output, promise: nil) }
+            otherNodeChannel.writeAndFlush(ByteBuffer()).whenComplete { [otherNodeChannel] _ in
+                otherNodeChannel.close(mode: .output, promise: nil)
+            }
         }
-        if exchange(&isReadHeldBack, with: false) { node.read() }
+        if exchange(&isReadFromNodeDeferred, with: false) { otherNodeChannel.read() }
     }
 
     // MARK: - Forwarding from the other node to the client
 
     func read(context: ChannelHandlerContext) {
-        if client.replies.output.isWritable, client.replies.output.isEmpty { context.read() } else { isReadHeldBack = true }
+        if client.replies.output.isChannelWritable, client.replies.output.isEmpty { context.read() } else { isReadFromNodeDeferred = true }
     }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
-        guard !client.flow.hasTakenLastRequest else { return }
+        guard !client.flow.hasStoppedTakingRequests else { return }
         client.replies.push(unwrapInboundIn(data))
         client.scheduleProcessing()
     }

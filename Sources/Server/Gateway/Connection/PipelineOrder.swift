@@ -13,68 +13,68 @@ import DequeModule
 package struct PipelineOrder {
     /// Classifies commands by what they may overlap with. Consecutive commands of one class can be in flight together. A command of another
     /// class waits until they are all answered.
-    package enum Kind {
+    package enum OrderingClass {
         case query
         /// A write, or a read or script that is sent through the log to stay in order with the writes around it.
         case mutation
         /// A script, or a transaction that contains scripts, while the connection has only scripts in flight.
         case procedure
         /// A write to several shards, without scripts. Consecutive ones are handed to the router as one batch.
-        case crossShard
+        case crossShardWrite
         /// A read of the whole keyspace (`SCAN`, `DBSIZE` or `RANDOMKEY`) that a later read of single keys could otherwise overtake.
-        case keyspace
+        case keyspaceWideRead
         /// A command that waits for all earlier commands, and for which all later commands wait.
-        case alone
+        case barrier
     }
 
     /// A query, and the sequence number of its reply.
-    typealias Read = (query: Query, sequence: Int)
+    typealias HeldRead = (query: Query, sequence: Int)
 
-    enum Step {
-        case sendReadsThroughLog([Read])
-        case sendPlainReads([Read])
-        case run(PendingScript, at: Procedure.Position?)
-        case tryAsRead(PendingScript)
-        case answer(PendingScript, ServiceReply)
+    enum SenderInstruction {
+        case sendReadsThroughLog([HeldRead])
+        case sendReadsBypassingLog([HeldRead])
+        case sendScriptThroughLog(PendingScript, at: Procedure.Position?)
+        case tryScriptAsReadOnly(PendingScript)
+        case deliverScriptReply(PendingScript, ServiceReply)
         case runAcrossShards(PendingScript)
         case publish(Publication, sequence: Int)
     }
 
     /// The most consecutive reads that share one log entry. If a pipeline ends with more reads than this, they bypass the log instead, and
     /// wait for the replies to the writes before them.
-    static let readsPerEntryMax: Int = 8
+    static let readsPerLogEntryMax: Int = 8
     /// Limits the estimated total size of the replies to the reads and scripts that one connection sends through the log. The limit is
     /// needed because every replica computes those replies, and keeps them in memory while it applies a batch of entries.
-    private static let loggedBytesMax: Int = 8 << 20
+    private static let replyBytesThroughLogMax: Int = 8 << 20
     /// How many scripts one connection may have in flight. A leader runs scripts one at a time, so more would keep other clients' scripts
     /// waiting for too long.
-    private static let proceduresMax: Int = 96
+    private static let proceduresInFlightMax: Int = 96
     /// A read command that this connection has not used lately is sent through the log only while `creditsForReadsThroughLog` is at most
     /// this. So it can't spend many credits that another command has earned: small replies to `GET` say nothing about those to `LRANGE`.
-    private static let inheritedCreditMax = 12
+    private static let newCommandReadCreditsMax = 12
 
-    private(set) var currentKind: Kind = .query
+    private(set) var orderingOfCommandsInFlight: OrderingClass = .query
     /// How many commands have begun and are not answered, including those that are still held back and unsent.
-    package private(set) var inFlightCount: Int = 0
-    private var procedureCount: Int = 0
+    package private(set) var inFlightCommandCount: Int = 0
+    private var inFlightProcedureCount: Int = 0
     /// How many unanswered scripts have to go through the log, because they may write. While there is one, read-only scripts go through the
     /// log too, to stay in order with it.
-    private var loggedProcedureCount = 0
-    private var loggedReadCount: Int = 0
+    private var proceduresNeedingLogCount = 0
+    private var readsSentThroughLogCount: Int = 0
     /// The sequence number of the last command that has begun, which is its position in the connection's order of replies.
-    private var lastSequence: Int = 0
+    private var lastCommandSequence: Int = 0
     /// The estimated size of a reply to a read or a script. It starts at 256 KiB, so that `replyBytesThroughLogMax` lets a new connection
     /// send about 32 reads or scripts between its writes.
-    var replyEstimate = ReplyEstimate(valueBytesMax: 256 << 10)
+    var replyEstimate = ReplySizeEstimate(valueBytesMax: 256 << 10)
     /// How many more reads the connection may send through the log, if this node stores no copy of the shard. The leader then sends their
     /// replies over the link that also carries the results of all writes, where large replies would delay those. So small replies earn
     /// credits, and a large one cancels them all.
-    private var remoteReadCredit: Int = 1
+    private var creditsForReadsThroughLog: Int = 1
     /// Which read commands (`GET`, `LRANGE`, …) the connection has used since its last large reply. Each has the bit
     /// `statisticsIndex % 64`.
-    private var recentReadCommandBits: UInt64 = 0
+    private var recentReadCommandsBitmap: UInt64 = 0
 
-    private var heldReads: [Read] = []
+    private var heldReads: [HeldRead] = []
     private var heldScripts: Deque<PendingScript> = []
     /// The scripts that were sent as reads, bypassing the log, because they probably write nothing. In the pipeline they come before
     /// `heldScripts`.
@@ -83,175 +83,193 @@ package struct PipelineOrder {
     /// A command that spans shards, and the commands that follow it. They are held back until all earlier commands are answered.
     private var heldCrossShardCommands: [PipelinedCommand] = []
     /// Whether a command that spans shards is held back, or might still be in flight. Later commands are then held back behind it.
-    private var hasCrossShard: Bool = false
+    private var mayHaveCrossShardCommand: Bool = false
     /// A script that has turned out to need keys of another shard. It runs again, across shards, once all earlier commands are answered.
     private var scriptNeedingOtherShard: PendingScript?
 
     package init() {}
 
-    var isAtProcedureLimit: Bool { procedureCount >= Self.proceduresMax }
+    var isAtProcedureLimit: Bool { inFlightProcedureCount >= Self.proceduresInFlightMax }
 
     /// Whether the connection has writes in flight, or has only unsent scripts, which can still be sent in order with writes.
-    private var hasWrites: Bool {
-        inFlightCount > 0 && (currentKind == .mutation || currentKind == .procedure && inFlightCount == heldScripts.count)
+    private var hasWritesInFlight: Bool {
+        inFlightCommandCount > 0
+            && (orderingOfCommandsInFlight == .mutation
+                || orderingOfCommandsInFlight == .procedure && inFlightCommandCount == heldScripts.count)
     }
 
     /// Whether one more read or script may be sent through the log between the writes in flight. If not, it waits for their replies, which
     /// slows down a client with large replies.
-    var allowsOthersAmongWrites: Bool {
-        hasWrites && (heldReads.count + loggedReadCount + procedureCount) * replyEstimate.bytes < Self.loggedBytesMax
+    var mayInterleaveReadsWithWrites: Bool {
+        hasWritesInFlight
+            && (heldReads.count + readsSentThroughLogCount + inFlightProcedureCount) * replyEstimate.nextReplyBytes
+                < Self.replyBytesThroughLogMax
     }
 
     /// Whether an actual write is in flight, and not only reads and scripts that were sent through the log. A new read goes through the log
     /// only behind an actual write. Otherwise each read on a busy connection would follow the previous one into the log, for ever.
-    var hasPlainWrites: Bool { currentKind == .mutation && inFlightCount > heldReads.count + loggedReadCount + procedureCount }
+    var hasWriteCommandInFlight: Bool {
+        orderingOfCommandsInFlight == .mutation
+            && inFlightCommandCount > heldReads.count + readsSentThroughLogCount + inFlightProcedureCount
+    }
 
     /// Whether a `PUBLISH` is held back behind earlier writes. A later script or transaction then has to wait, because its own messages
     /// could otherwise be published before that one.
-    var holdsPublications: Bool { !heldPublications.isEmpty }
+    var hasHeldBackPublish: Bool { !heldPublications.isEmpty }
 
-    func hasReadCredit(for ordinal: Int) -> Bool {
-        remoteReadCredit > 0 && (remoteReadCredit <= Self.inheritedCreditMax || recentReadCommandBits & (1 &<< UInt64(ordinal)) != 0)
+    func hasCreditForReadThroughLog(commandOrdinal ordinal: Int) -> Bool {
+        creditsForReadsThroughLog > 0
+            && (creditsForReadsThroughLog <= Self.newCommandReadCreditsMax || recentReadCommandsBitmap & (1 &<< UInt64(ordinal)) != 0)
     }
 
     /// Whether a command of this ordering class can start now, without waiting for the commands in flight.
-    func admits(_ next: Kind) -> Bool { inFlightCount == 0 || next == currentKind && next != .alone || next == .mutation && hasWrites }
+    func canStartWithoutWaiting(_ next: OrderingClass) -> Bool {
+        inFlightCommandCount == 0 || next == orderingOfCommandsInFlight && next != .barrier || next == .mutation && hasWritesInFlight
+    }
 
     // MARK: Recording commands as they begin, are held back and end
 
     /// Counts a command as in flight. Returns false instead if it has to wait for earlier commands.
-    package mutating func begin(_ next: Kind, sequence: Int) -> Bool {
-        guard admits(next) else { return false }
-        if inFlightCount == 0 { hasCrossShard = false }
-        currentKind = next
-        inFlightCount += 1
-        lastSequence = sequence
+    package mutating func tryBeginCommand(_ next: OrderingClass, sequence: Int) -> Bool {
+        guard canStartWithoutWaiting(next) else { return false }
+        if inFlightCommandCount == 0 { mayHaveCrossShardCommand = false }
+        orderingOfCommandsInFlight = next
+        inFlightCommandCount += 1
+        lastCommandSequence = sequence
         return true
     }
 
     package mutating func commandCompleted() {
-        invariant(inFlightCount > 0, "a command is answered once")
-        inFlightCount -= 1
+        invariant(inFlightCommandCount > 0, "a command is answered once")
+        inFlightCommandCount -= 1
     }
 
     mutating func scriptBegan(_ script: PendingScript) {
-        procedureCount += 1
-        if script.state == .needsLogEntry { loggedProcedureCount += 1 }
+        inFlightProcedureCount += 1
+        if script.state == .needsLogEntry { proceduresNeedingLogCount += 1 }
     }
 
     mutating func scriptEnded(_ script: PendingScript) {
-        procedureCount -= 1
-        if script.state == .needsLogEntry { loggedProcedureCount -= 1 }
-        invariant(0 <= loggedProcedureCount && loggedProcedureCount <= procedureCount, "a script ends once")
+        inFlightProcedureCount -= 1
+        if script.state == .needsLogEntry { proceduresNeedingLogCount -= 1 }
+        invariant(0 <= proceduresNeedingLogCount && proceduresNeedingLogCount <= inFlightProcedureCount, "a script ends once")
     }
 
     /// Records the result of a script that was sent as a read, bypassing the log. `reply` is nil if that attempt has failed, for example
     /// because the script writes. The script is then sent again through the log.
-    mutating func readEnded(_ script: PendingScript, with reply: ServiceReply?) {
+    mutating func readOnlyAttemptEnded(_ script: PendingScript, with reply: ServiceReply?) {
         guard script.state == .probablyReadOnly else { return }
-        if let reply { script.state = .answeredAsRead(reply) } else { recallScriptsSentAsReads() }
+        if let reply { script.state = .answeredAsReadOnly(reply) } else { requeueReadOnlyScriptsForLog() }
     }
 
     /// Queues all scripts that were sent as reads to be sent again through the log, where they stay in order with a script that writes.
     /// Running them twice is safe: the first attempt wrote nothing, and its answer is ignored.
-    private mutating func recallScriptsSentAsReads() {
+    private mutating func requeueReadOnlyScriptsForLog() {
         while let script = scriptsSentAsReads.popLast() {
             script.state = .needsLogEntry
-            loggedProcedureCount += 1
+            proceduresNeedingLogCount += 1
             heldScripts.prepend(script)
         }
     }
 
-    mutating func readBegan(ordinal: Int) { recentReadCommandBits |= 1 &<< UInt64(ordinal) }
+    mutating func recordReadCommand(commandOrdinal ordinal: Int) { recentReadCommandsBitmap |= 1 &<< UInt64(ordinal) }
 
-    mutating func spendReadCredit() { remoteReadCredit = max(remoteReadCredit - 1, 0) }
-    mutating func loggedReadsEnded(count: Int) {
-        loggedReadCount -= count
-        invariant(loggedReadCount >= 0, "a logged read ends once")
+    mutating func spendCreditForReadThroughLog() { creditsForReadsThroughLog = max(creditsForReadsThroughLog - 1, 0) }
+    mutating func readsThroughLogAnswered(count: Int) {
+        readsSentThroughLogCount -= count
+        invariant(readsSentThroughLogCount >= 0, "a logged read ends once")
     }
 
-    mutating func inputEnded() { if inFlightCount == 0 { remoteReadCredit = 1 } }
+    mutating func resetReadCreditsIfIdle() { if inFlightCommandCount == 0 { creditsForReadsThroughLog = 1 } }
 
-    mutating func readEnded(byteCount: Int) {
-        replyEstimate.observe(byteCount)
-        remoteReadCredit = byteCount > 64 << 10 ? 0 : min(remoteReadCredit + 4, 256)
-        if remoteReadCredit == 0 { recentReadCommandBits = 0 }
+    mutating func recordReadReplySize(byteCount: Int) {
+        replyEstimate.recordReplySize(byteCount)
+        creditsForReadsThroughLog = byteCount > 64 << 10 ? 0 : min(creditsForReadsThroughLog + 4, 256)
+        if creditsForReadsThroughLog == 0 { recentReadCommandsBitmap = 0 }
     }
 
-    mutating func hold(_ query: Query) {
-        heldReads.append((query, lastSequence))
-        spendReadCredit()
+    mutating func holdBack(_ query: Query) {
+        heldReads.append((query, lastCommandSequence))
+        spendCreditForReadThroughLog()
     }
 
-    mutating func hold(_ script: PendingScript) { heldScripts.append(script) }
+    mutating func holdBack(_ script: PendingScript) { heldScripts.append(script) }
 
     /// Holds a `PUBLISH` until all earlier commands are answered. Later writes do not wait for it.
-    mutating func hold(_ publication: Publication) { heldPublications.append((publication, lastSequence)) }
+    mutating func holdBack(_ publication: Publication) { heldPublications.append((publication, lastCommandSequence)) }
 
     /// Holds back a command that spans shards, or follows one that does, until the earlier commands are answered. Returns false, and does
     /// nothing, for any other command.
-    mutating func holdIfCrossShard(_ command: PipelinedCommand, isPlainRead: (Command) -> Bool) -> Bool {
-        guard currentKind == .crossShard || currentKind == .query, hasCrossShard || !isPlainRead(command.command) else { return false }
-        hasCrossShard = true
+    mutating func holdBackIfCrossShard(_ command: PipelinedCommand, isPlainRead: (Command) -> Bool) -> Bool {
+        guard orderingOfCommandsInFlight == .crossShardWrite || orderingOfCommandsInFlight == .query,
+            mayHaveCrossShardCommand || !isPlainRead(command.command)
+        else { return false }
+        mayHaveCrossShardCommand = true
         heldCrossShardCommands.append(command)
         return true
     }
 
     /// Holds back a script that has turned out to need keys of another shard, so that it is run again across shards. Returns false if later
     /// commands have already begun, since the second run would be out of order with them.
-    mutating func hold(strayed script: PendingScript) -> Bool {
-        guard script.sequence == lastSequence else { return false }
+    mutating func holdForCrossShardRetry(script: PendingScript) -> Bool {
+        guard script.replySequence == lastCommandSequence else { return false }
         scriptNeedingOtherShard = script
-        currentKind = .alone
+        orderingOfCommandsInFlight = .barrier
         return true
     }
 
     // MARK: Releasing held-back commands to `CommandSender`
 
-    mutating func takeScriptStep() -> Step? {
-        guard procedureCount > 0 else { return nil }
-        if case .answeredAsRead(let reply)? = scriptsSentAsReads.first?.state { return .answer(scriptsSentAsReads.removeFirst(), reply) }
-        if currentKind == .mutation || loggedProcedureCount > 0 {
-            recallScriptsSentAsReads()
-            let position: Procedure.Position = currentKind == .mutation ? .amongCommands : .amongProcedures
-            return heldScripts.popFirst().map { .run($0, at: position) }
+    mutating func takeNextScriptInstruction() -> SenderInstruction? {
+        guard inFlightProcedureCount > 0 else { return nil }
+        if case .answeredAsReadOnly(let reply)? = scriptsSentAsReads.first?.state {
+            return .deliverScriptReply(scriptsSentAsReads.removeFirst(), reply)
+        }
+        if orderingOfCommandsInFlight == .mutation || proceduresNeedingLogCount > 0 {
+            requeueReadOnlyScriptsForLog()
+            let position: Procedure.Position = orderingOfCommandsInFlight == .mutation ? .amongCommands : .amongProcedures
+            return heldScripts.popFirst().map { .sendScriptThroughLog($0, at: position) }
         }
         // No held-back script is known to write, so try the next one as a read. Like any read that bypasses the log, it first waits until
         // the scripts that were sent through the log are answered.
-        guard procedureCount == scriptsSentAsReads.count + heldScripts.count, let script = heldScripts.popFirst() else { return nil }
+        guard inFlightProcedureCount == scriptsSentAsReads.count + heldScripts.count, let script = heldScripts.popFirst() else {
+            return nil
+        }
         scriptsSentAsReads.append(script)
-        return .tryAsRead(script)
+        return .tryScriptAsReadOnly(script)
     }
 
     /// Returns the next instruction for the held-back scripts and reads that precede a new write, or nil if none is left. They all have to
     /// be sent before that write.
-    mutating func takeStepBeforeWrite() -> Step? {
-        if let step = takeScriptStep() { return step }
+    mutating func takeInstructionBeforeWrite() -> SenderInstruction? {
+        if let step = takeNextScriptInstruction() { return step }
         guard !heldReads.isEmpty else { return nil }
-        loggedReadCount += heldReads.count
+        readsSentThroughLogCount += heldReads.count
         return .sendReadsThroughLog(exchange(&heldReads, with: []))
     }
 
     /// Returns the next instruction for the held-back commands, or nil if they still have to wait. It is called once the connection has
     /// started all requests that it can. `oldestOwedReply` is the sequence number of the oldest reply that the client has not been sent.
-    mutating func takeStep(firstOwed: Int) -> Step? {
-        if scriptNeedingOtherShard?.sequence == firstOwed { return scriptNeedingOtherShard.take().map(Step.runAcrossShards) }
+    mutating func takeDueInstruction(oldestOwedReply firstOwed: Int) -> SenderInstruction? {
+        if scriptNeedingOtherShard?.replySequence == firstOwed {
+            return scriptNeedingOtherShard.take().map(SenderInstruction.runAcrossShards)
+        }
         if heldPublications.first?.sequence == firstOwed {
             return .publish(heldPublications.removeFirst().publication, sequence: firstOwed)
         }
         guard !heldReads.isEmpty else { return nil }
-        guard inFlightCount == heldReads.count else {
-            let followsWrite: Bool = inFlightCount > heldReads.count + loggedReadCount
-            return followsWrite && heldReads.count <= Self.readsPerEntryMax ? takeStepBeforeWrite() : nil
+        guard inFlightCommandCount == heldReads.count else {
+            let followsWrite: Bool = inFlightCommandCount > heldReads.count + readsSentThroughLogCount
+            return followsWrite && heldReads.count <= Self.readsPerLogEntryMax ? takeInstructionBeforeWrite() : nil
         }
-        currentKind = .query
-        return .sendPlainReads(exchange(&heldReads, with: []))
+        orderingOfCommandsInFlight = .query
+        return .sendReadsBypassingLog(exchange(&heldReads, with: []))
     }
 
     /// Removes and returns `heldCrossShardCommands` once all earlier commands are answered. Returns nil until then.
-    mutating func takeCrossShard(isPlainRead: (Command) -> Bool) -> [PipelinedCommand]? {
-        guard !heldCrossShardCommands.isEmpty, inFlightCount == heldCrossShardCommands.count else { return nil }
-        hasCrossShard = heldCrossShardCommands.contains { !isPlainRead($0.command) }
+    mutating func takeDueCrossShardCommands(isPlainRead: (Command) -> Bool) -> [PipelinedCommand]? {
+        guard !heldCrossShardCommands.isEmpty, inFlightCommandCount == heldCrossShardCommands.count else { return nil }
+        mayHaveCrossShardCommand = heldCrossShardCommands.contains { !isPlainRead($0.command) }
         return exchange(&heldCrossShardCommands, with: [])
     }
 }

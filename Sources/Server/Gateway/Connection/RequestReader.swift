@@ -13,8 +13,8 @@ final class RequestReader {
     private var input = ByteBuffer()
     private var scanner: RequestScanner
     /// The parsed form of the long request at the start of the input, once the worker thread has finished parsing it.
-    private var parsedLongRequest: ParsedRequest?
-    private(set) var isParsing: Bool = false
+    private var parsedLongRequest: WorkerParseResult?
+    private(set) var isParsingOnWorker: Bool = false
 
     init(_ gateway: Gateway) {
         self.gateway = gateway
@@ -39,33 +39,35 @@ final class RequestReader {
 
     enum NextRequest {
         /// The input holds no complete request, or the request is long and is being parsed on the worker thread.
-        case notReady
+        case incompleteOrBeingParsed
         /// The request was empty, and gets no reply.
-        case empty
+        case emptyRequest
         /// The request was a short read that the fast path has already answered. Its reply is in the output buffer.
         case answeredInline
         case action(Action)
     }
 
     func takeRequest(_ interpreter: CommandInterpreter, for handler: ClientHandler) -> NextRequest {
-        guard input.readableBytes > 0 else { return .notReady }
+        guard input.readableBytes > 0 else { return .incompleteOrBeingParsed }
         scanner.isRestricted = interpreter.client.user == nil
         let taken: NextRequest = input.withUnsafeReadableBytes { bytes in
             do throws(ProtocolError) {
                 switch try scanner.scan(bytes) {
-                case .incomplete: return .notReady
-                case .empty: return .empty
+                case .incomplete: return .incompleteOrBeingParsed
+                case .empty: return .emptyRequest
                 case .request: break
                 }
             } catch {
                 gateway.counters.protocolErrors += 1
-                return .action(.lastReply(.error("ERR Protocol error: \(error.text)")))
+                return .action(.replyAndClose(.error("ERR Protocol error: \(error.text)")))
             }
             let byteCount: Int = scanner.position
-            if byteCount >= gateway.limits.longRequestBytes, beginParsing(for: interpreter.client, handler) { return .notReady }
+            if byteCount >= gateway.limits.workerParsingBytesMin, beginParsingOnWorker(for: interpreter.client, handler) {
+                return .incompleteOrBeingParsed
+            }
             return scanner.withArguments(in: bytes) { interpret($0, byteCount: byteCount, interpreter, handler) }
         }
-        if case .notReady = taken { return taken }
+        if case .incompleteOrBeingParsed = taken { return taken }
         // The request may have closed its connection and so discarded the input, hence the `min`.
         input.moveReaderIndex(forwardBy: min(scanner.position, input.readableBytes))
         scanner.reset()
@@ -74,36 +76,36 @@ final class RequestReader {
 
     /// Hands a long request to the worker thread for parsing, and returns whether the worker accepted it. The request stays in the input.
     /// Its ACL check and its statistics follow when it is started, after parsing.
-    private func beginParsing(for client: ClientState, _ handler: ClientHandler) -> Bool {
+    private func beginParsingOnWorker(for client: ClientState, _ handler: ClientHandler) -> Bool {
         guard parsedLongRequest == nil, let work = WorkerOffload(gateway) else { return false }
-        isParsing = work.parse(input, scanner, of: client) { [self] request in
+        isParsingOnWorker = work.parse(input, scanner, of: client) { [self] request in
             parsedLongRequest = request
-            isParsing = false
+            isParsingOnWorker = false
             handler.scheduleProcessing()
         }
-        return isParsing
+        return isParsingOnWorker
     }
 
     private func interpret(_ arguments: Arguments, byteCount: Int, _ interpreter: CommandInterpreter, _ handler: ClientHandler)
         -> NextRequest
     {
         let client: ClientState = interpreter.client
-        currentRequest.countWork(of: arguments, byteCount: byteCount, isInTransaction: client.transaction != nil)
+        currentRequest.countWorkUnits(of: arguments, byteCount: byteCount, isInTransaction: client.transaction != nil)
         client.lastRequestAt = currentRequest.startedAt
-        let reads: ImmediateReads = handler.immediateReads
+        let reads: InlineReadPath = handler.inlineReads
         let action: Action? = interpreter.interpret(arguments, parsed: parsedLongRequest.take(), reads: reads)
         if gateway.hasMonitors, client.lastCommand?.flags.contains(.admin) == false { gateway.sendToMonitors(arguments, of: client) }
         guard let action else {
-            currentRequest.startedAt = gateway.clock.recordInlineReply(
-                arguments, since: currentRequest.startedAt, client, readOf: reads.shard)
+            currentRequest.startedAt = gateway.clock.recordImmediateReply(
+                arguments, since: currentRequest.startedAt, client, readFromShard: reads.shardOfLastRead)
             return .answeredInline
         }
-        handler.waitingRequests.keepArguments(arguments, of: action, gateway)
-        if case .reply(.error(let text)) = action { gateway.clock.countError(text.utf8, command: client.lastCommand?.ordinal) }
+        handler.waitingRequests.keepArgumentsForACLRecheck(arguments, of: action, gateway)
+        if case .reply(.error(let text)) = action { gateway.clock.countErrorReply(text.utf8, command: client.lastCommand?.statisticsIndex) }
         if action.isAnsweredByGateway {
-            currentRequest.startedAt = gateway.clock.recordInlineReply(arguments, since: currentRequest.startedAt, client)
-        } else if gateway.clock.slowLogSettings.thresholdMicroseconds != nil {
-            currentRequest.copyForSlowLog(of: arguments, isOnlyRequest: handler.replies.ring.isEmpty)
+            currentRequest.startedAt = gateway.clock.recordImmediateReply(arguments, since: currentRequest.startedAt, client)
+        } else if gateway.clock.slowLogSettings.slowerThanMicroseconds != nil {
+            currentRequest.copyForSlowLog(of: arguments, isOnlyRequest: handler.replies.owedReplies.isEmpty)
         }
         return .action(action)
     }

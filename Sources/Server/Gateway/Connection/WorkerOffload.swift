@@ -7,7 +7,7 @@ import NIOCore
 
 /// The result of parsing a long request on the `GatewayWorker`. It is a class so that the optional parameter that carries it costs only a
 /// nil pointer for ordinary requests.
-final class ParsedRequest: Sendable {
+final class WorkerParseResult: Sendable {
     let result: Result<ParsedCommand, RequestError>
 
     init(_ parse: () throws(RequestError) -> ParsedCommand) { result = Result(catching: parse) }
@@ -27,7 +27,7 @@ struct WorkerOffload {
 
     /// Parses the request that `scanner` has found in `input`, on the worker thread. Returns false, and does nothing, if it is not a
     /// command on keys, or if the client is within `MULTI`.
-    func parse(_ input: ByteBuffer, _ scanner: RequestScanner, of client: ClientState, completion: @escaping (ParsedRequest) -> Void)
+    func parse(_ input: ByteBuffer, _ scanner: RequestScanner, of client: ClientState, completion: @escaping (WorkerParseResult) -> Void)
         -> Bool
     {
         @Sendable func withArguments<Value>(_ body: (Arguments) -> Value) -> Value {
@@ -39,10 +39,10 @@ struct WorkerOffload {
         }
         let parser: CommandParser = gateway.parser
         let database: Database = client.database
-        let encodings: EncodingBounds = gateway.options.encodings
-        let parse: @Sendable () -> ParsedRequest = {
+        let encodings: EncodingBounds = gateway.options.encodingThresholds
+        let parse: @Sendable () -> WorkerParseResult = {
             withArguments { arguments in
-                ParsedRequest { () throws(RequestError) in try parser.parse(command, arguments, in: database, encodings: encodings) }
+                WorkerParseResult { () throws(RequestError) in try parser.parse(command, arguments, in: database, encodings: encodings) }
             }
         }
         worker.run(for: gateway.eventLoop, parse, completion: completion)
@@ -50,8 +50,8 @@ struct WorkerOffload {
     }
 
     func encode(_ answer: ReplyRing.Answer, for slot: ReplyRing.Slot, completion: @escaping (ByteBuffer) -> Void) {
-        let form: ReplyForm = slot.form
-        let version: ProtocolVersion = slot.version
+        let form: ReplyForm = slot.replyForm
+        let version: ProtocolVersion = slot.protocolVersion
         let encode: @Sendable () -> ByteBuffer = {
             var bytes = ByteBuffer()
             bytes.write(answer, in: form, as: version)
@@ -64,10 +64,10 @@ struct WorkerOffload {
 extension ReplyRing.Answer {
     func hasItems(atLeast count: Int) -> Bool {
         switch self {
-        case .service(.outcome(let outcome)): outcome.itemCount(upTo: count) >= count
+        case .fromCommandService(.outcome(let outcome)): outcome.itemCount(upTo: count) >= count
         case .transaction(let outcomes, _): Outcome.items(outcomes).itemCount(upTo: count) >= count
-        case .reply(.array(let items)): items.count >= count
-        case .reply(.strings(let strings)): strings.count >= count
+        case .readyReply(.array(let items)): items.count >= count
+        case .readyReply(.strings(let strings)): strings.count >= count
         default: false
         }
     }

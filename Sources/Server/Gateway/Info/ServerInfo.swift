@@ -16,50 +16,50 @@ final class ServerInfo {
     private typealias Sections = [(section: String, fields: Fields)]
 
     /// The statistics of one event loop, which are summed over all loops for the reply.
-    private struct LoopStatistics {
+    private struct EventLoopStatistics {
         let counters: GatewayCounters
-        let totals: CommandTotals
+        let commandStatistics: PerCommandStatistics
         let blockedClients: [(keys: [[UInt8]], awaitsGroup: Bool)]
         let subscriberCount: Int
-        let watcherCount: Int
+        let clientsWatchingKeysCount: Int
         let commandsPerSecond: Int
     }
 
-    private let version: String
+    private let decreeVersion: String
     private let startedAt: NIODeadline
     /// How many of this object's requests for the shards' key counts are still unanswered.
     private var keyCountRequestsInFlight: Int = 0
 
-    private static let keyCountRequestsMax: Int = 8
+    private static let keyCountRequestsInFlightMax: Int = 8
     private static let keyCountTimeout: TimeAmount = .milliseconds(250)
 
-    init(version: String, startedAt: NIODeadline) {
-        self.version = version
+    init(decreeVersion: String, startedAt: NIODeadline) {
+        self.decreeVersion = decreeVersion
         self.startedAt = startedAt
     }
 
     /// Calls `completion` with the text of the requested sections, whose names must be in lower case. An empty set selects the default
     /// sections, which are all but the per-command statistics.
-    func text(of sections: Set<String>, _ gateway: Gateway, completion: @escaping (String) -> Void) {
+    func buildInfoText(of sections: Set<String>, _ gateway: Gateway, completion: @escaping (String) -> Void) {
         let showsKeys: Bool = sections.isEmpty || !sections.isDisjoint(with: ["keyspace", "default", "all", "everything"])
-        guard showsKeys else { return gatherFromLoops(sections, gateway, completion: completion) }
-        countKeys(gateway) { [self] _ in gatherFromLoops(sections, gateway, completion: completion) }
+        guard showsKeys else { return buildTextFromAllEventLoops(sections, gateway, completion: completion) }
+        countKeys(gateway) { [self] _ in buildTextFromAllEventLoops(sections, gateway, completion: completion) }
     }
 
-    private func gatherFromLoops(_ sections: Set<String>, _ gateway: Gateway, completion: @escaping (String) -> Void) {
+    private func buildTextFromAllEventLoops(_ sections: Set<String>, _ gateway: Gateway, completion: @escaping (String) -> Void) {
         gateway.gather { gateway in
-            LoopStatistics(
-                counters: gateway.counters, totals: gateway.clock.totals,
+            EventLoopStatistics(
+                counters: gateway.counters, commandStatistics: gateway.clock.commandStatistics,
                 blockedClients: gateway.handlers.values.compactMap { handler in
                     if let command = handler.waitingRequests.blockedCommand { return (command.keys, command.isConsumerGroupRead) }
                     // As in Redis, a client that `CLIENT PAUSE` holds up counts as blocked.
-                    return handler.waitingRequests.nextAction.map(gateway.isPaused) == true ? ([], false) : nil
+                    return handler.waitingRequests.actionWaitingToStart.map(gateway.shouldPause) == true ? ([], false) : nil
                 },
                 subscriberCount: gateway.handlers.values.count { $0.client?.isSubscriber ?? false },
-                watcherCount: gateway.handlers.values.count { $0.client?.watchedVersions.isEmpty == false },
+                clientsWatchingKeysCount: gateway.handlers.values.count { $0.client?.watchedKeyVersions.isEmpty == false },
                 commandsPerSecond: gateway.commandRate.commandsPerSecond(at: gateway.eventLoop.now))
         } completion: { [self] loops in
-            gateway.service.info { [self] in completion(text(of: sections, loops, gateway, ofService: $0)) }
+            gateway.service.info { [self] in completion(formatInfoText(of: sections, loops, gateway, serviceSections: $0)) }
         }
     }
 
@@ -72,9 +72,9 @@ final class ServerInfo {
             deadline?.cancel()
             waiting.take()?(gateway.shared.keyCounts.withLock { $0 })
         }
-        guard keyCountRequestsInFlight < Self.keyCountRequestsMax else { return finish() }
+        guard keyCountRequestsInFlight < Self.keyCountRequestsInFlightMax else { return finish() }
         keyCountRequestsInFlight += 1
-        gateway.service.execute(.keyCounts) { [self] reply in
+        gateway.service.execute(.keyspaceStatistics) { [self] reply in
             keyCountRequestsInFlight -= 1
             if case .outcome(let outcome) = reply, let counts = KeyCounts(outcome) { gateway.shared.keyCounts.withLock { $0 = counts } }
             finish()
@@ -82,15 +82,19 @@ final class ServerInfo {
         if waiting != nil { deadline = gateway.eventLoop.assumeIsolated().scheduleTask(in: Self.keyCountTimeout, finish) }
     }
 
-    private func text(of sections: Set<String>, _ loops: [LoopStatistics], _ gateway: Gateway, ofService: Sections) -> String {
+    private func formatInfoText(
+        of sections: Set<String>, _ loops: [EventLoopStatistics], _ gateway: Gateway, serviceSections ofService: Sections
+    ) -> String {
         let isWhole = !sections.isDisjoint(with: ["all", "everything"])
         let isUsual = isWhole || sections.isEmpty || sections.contains("default")
         func isWanted(_ section: String, isUsual: Bool) -> Bool { isUsual || sections.contains(section.lowercased()) }
-        let totals = loops.reduce(into: CommandTotals()) { $0.add($1.totals) }
-        let errors: Sections = [("Stats", [("total_error_replies", String(totals.errorCount))]), ("Errorstats", totals.errorFields)]
-        var all = (gatewaySections(loops, gateway) + errors + ofService).filter { isWanted($0.section, isUsual: isUsual) }
-        if isWanted("Commandstats", isUsual: isWhole) { all.append(("Commandstats", totals.commandStatsFields)) }
-        if isWanted("Latencystats", isUsual: isWhole) { all.append(("Latencystats", totals.percentileFields)) }
+        let totals = loops.reduce(into: PerCommandStatistics()) { $0.add($1.commandStatistics) }
+        let errors: Sections = [
+            ("Stats", [("total_error_replies", String(totals.errorCount))]), ("Errorstats", totals.errorStatsInfoFields),
+        ]
+        var all = (standardRedisSections(loops, gateway) + errors + ofService).filter { isWanted($0.section, isUsual: isUsual) }
+        if isWanted("Commandstats", isUsual: isWhole) { all.append(("Commandstats", totals.commandStatsInfoFields)) }
+        if isWanted("Latencystats", isUsual: isWhole) { all.append(("Latencystats", totals.latencyStatsInfoFields)) }
         var text = ""
         var written = Set<String>()
         for (section, _) in all where written.insert(section).inserted {
@@ -102,43 +106,44 @@ final class ServerInfo {
         return text
     }
 
-    private func gatewaySections(_ loops: [LoopStatistics], _ gateway: Gateway) -> Sections {
+    private func standardRedisSections(_ loops: [EventLoopStatistics], _ gateway: Gateway) -> Sections {
         let seconds = String(gateway.wallClockMicroseconds() / 1_000_000)
         return [
             ("Server", serverFields(loops, gateway)),
             ("Clients", clientFields(loops, gateway)),
-            ("Memory", [("number_of_cached_scripts", String(gateway.scripts.cache.count))] + FixedInfo.memoryFields),
+            ("Memory", [("number_of_cached_scripts", String(gateway.scripts.cache.count))] + ConstantInfoFields.memoryFields),
             // Report the current time as that of the last save, because every acknowledged write is already durable.
-            ("Persistence", FixedInfo.persistenceFields + [("rdb_last_save_time", seconds)]),
+            ("Persistence", ConstantInfoFields.persistenceFields + [("rdb_last_save_time", seconds)]),
             ("Cluster", [("cluster_enabled", gateway.settings.clusterMode == .emulated ? "1" : "0")]),
             ("Keyspace", keyspaceFields(gateway.shared)),
-            ("Stats", statisticsFields(loops, gateway) + pubSubAndTrackingFields(gateway) + FixedInfo.statisticsFields),
+            ("Stats", statisticsFields(loops, gateway) + pubSubAndTrackingFields(gateway) + ConstantInfoFields.statisticsFields),
         ]
     }
 
-    private func serverFields(_ loops: [LoopStatistics], _ gateway: Gateway) -> Fields {
+    private func serverFields(_ loops: [EventLoopStatistics], _ gateway: Gateway) -> Fields {
         let uptime: Int64 = (gateway.eventLoop.now - startedAt).nanoseconds / 1_000_000_000
         return [
-            ("redis_version", Gateway.redisVersion), ("decree_version", version), ("redis_mode", gateway.settings.clusterMode.redisName),
-            ("tcp_port", String(gateway.address.port)), ("server_time_usec", String(gateway.wallClockMicroseconds())),
+            ("redis_version", Gateway.redisVersion), ("decree_version", decreeVersion),
+            ("redis_mode", gateway.settings.clusterMode.redisName),
+            ("tcp_port", String(gateway.clientPortAddress.port)), ("server_time_usec", String(gateway.wallClockMicroseconds())),
             ("uptime_in_seconds", String(uptime)), ("uptime_in_days", String(uptime / 86_400)), ("event_loops", String(loops.count)),
         ]
     }
 
-    private func clientFields(_ loops: [LoopStatistics], _ gateway: Gateway) -> Fields {
-        let memory: ClientMemory = gateway.shared.memory
+    private func clientFields(_ loops: [EventLoopStatistics], _ gateway: Gateway) -> Fields {
+        let memory: ClientMemoryTotals = gateway.shared.memory
         let blocked: [(keys: [[UInt8]], awaitsGroup: Bool)] = loops.flatMap(\.blockedClients)
         let numbers: [(String, Int)] = [
-            ("connected_clients", gateway.connectedClients), ("maxclients", gateway.options.clientsMax),
+            ("connected_clients", gateway.connectedClientCount), ("maxclients", gateway.options.clientsMax),
             ("blocked_clients", blocked.count),
             ("total_blocking_keys", Set(blocked.flatMap(\.keys)).count),
             ("total_blocking_keys_on_nokey", Set(blocked.filter(\.awaitsGroup).flatMap(\.keys)).count),
-            ("tracking_clients", gateway.shared.clients.withLock { $0.tracking.modes.count }),
+            ("tracking_clients", gateway.shared.clients.withLock { $0.tracking.modesByClient.count }),
             ("pubsub_clients", loops.reduce(0) { $0 + $1.subscriberCount }),
-            ("watching_clients", loops.reduce(0) { $0 + $1.watcherCount }),
-            ("unfinished_request_bytes", memory.unfinishedRequestBytes),
-            ("waiting_request_bytes", memory.requestLimit.bytes),
-            ("waiting_reply_bytes", memory.waitingReplyBytes),
+            ("watching_clients", loops.reduce(0) { $0 + $1.clientsWatchingKeysCount }),
+            ("unfinished_request_bytes", memory.incompleteRequestBytes),
+            ("waiting_request_bytes", memory.requestLimit.usedBytes),
+            ("waiting_reply_bytes", memory.unsentReplyBytes),
         ]
         return numbers.map { ($0, String($1)) }
     }
@@ -146,17 +151,19 @@ final class ServerInfo {
     /// Returns the `Keyspace` section of `INFO`. The order within a line matters, because some monitoring agents parse it by position.
     /// Agents older than Redis 7.4 skip a line with a fourth value, so `keys_with_volatile_items` is added only once some hash field has
     /// had a TTL.
-    private func keyspaceFields(_ shared: SharedGateway) -> Fields {
+    private func keyspaceFields(_ shared: SharedGatewayState) -> Fields {
         let counts: KeyCounts = shared.keyCounts.withLock { $0 }
-        if counts.entries.contains(where: { $0.hashesWithExpiringFields > 0 }) { shared.hasSeenFieldTTLs.store(true, ordering: .relaxed) }
-        let showsHashes: Bool = shared.hasSeenFieldTTLs.load(ordering: .relaxed)
+        if counts.entries.contains(where: { $0.hashesWithExpiringFields > 0 }) {
+            shared.hasSeenHashFieldTTLs.store(true, ordering: .relaxed)
+        }
+        let showsHashes: Bool = shared.hasSeenHashFieldTTLs.load(ordering: .relaxed)
         return counts.entries.enumerated().filter { $1.keys > 0 }.map { number, entry in
             let ofKeys: String = "keys=\(entry.keys),expires=\(entry.expiringKeys),avg_ttl=\(entry.averageTTL)"
             return ("db\(number)", showsHashes ? "\(ofKeys),keys_with_volatile_items=\(entry.hashesWithExpiringFields)" : ofKeys)
         }
     }
 
-    private func statisticsFields(_ loops: [LoopStatistics], _ gateway: Gateway) -> Fields {
+    private func statisticsFields(_ loops: [EventLoopStatistics], _ gateway: Gateway) -> Fields {
         let counters: GatewayCounters = loops.reduce(into: GatewayCounters()) { $0.add($1.counters) }
         let uptime: TimeAmount = gateway.eventLoop.now - startedAt
         let traffic: TrafficRate = gateway.shared.trafficRate.withLock { rate in
@@ -164,15 +171,15 @@ final class ServerInfo {
             return rate
         }
         let totals: [(String, UInt64)] = [
-            ("total_connections_received", counters.connections), ("total_commands_processed", counters.commands),
+            ("total_connections_received", counters.connectionsReceived), ("total_commands_processed", counters.commandsProcessed),
             ("keyspace_hits", counters.keyspaceHits), ("keyspace_misses", counters.keyspaceMisses),
             ("total_net_input_bytes", counters.inputBytes), ("total_net_output_bytes", counters.outputBytes),
-            ("rejected_connections", counters.rejectedConnections), ("stalled_connections", counters.stalledConnections),
+            ("rejected_connections", counters.connectionsOverClientLimit), ("stalled_connections", counters.disconnectsForUnreadReplies),
             ("protocol_errors", counters.protocolErrors), ("refused_plain_connections", counters.refusedPlaintextConnections),
-            ("acl_access_denied_auth", counters.refusedAuthentications), ("acl_access_denied_cmd", counters.refusedCommands),
-            ("acl_access_denied_key", counters.refusedKeys), ("acl_access_denied_channel", counters.refusedChannels),
+            ("acl_access_denied_auth", counters.failedAuthentications), ("acl_access_denied_cmd", counters.aclCommandDenials),
+            ("acl_access_denied_key", counters.aclKeyDenials), ("acl_access_denied_channel", counters.aclChannelDenials),
             ("cut_subscribers", counters.droppedSlowSubscribers),
-            ("client_output_buffer_limit_disconnections", counters.droppedSlowSubscribers + counters.stalledConnections),
+            ("client_output_buffer_limit_disconnections", counters.droppedSlowSubscribers + counters.disconnectsForUnreadReplies),
         ]
         let rates: Fields = [
             ("instantaneous_ops_per_sec", String(loops.reduce(0) { $0 + $1.commandsPerSecond })),
@@ -185,12 +192,13 @@ final class ServerInfo {
     /// Returns the `Stats` fields about Pub/Sub and client-side caching.
     private func pubSubAndTrackingFields(_ gateway: Gateway) -> Fields {
         let subscriptions: [(String, Int)] = [
-            ("pubsub_channels", gateway.subscriptionCount(of: .channel)), ("pubsub_patterns", gateway.subscriptionCount(of: .pattern)),
-            ("pubsubshard_channels", gateway.subscriptionCount(of: .shardChannel)),
+            ("pubsub_channels", gateway.locallySubscribedTopicCount(of: .channel)),
+            ("pubsub_patterns", gateway.locallySubscribedTopicCount(of: .pattern)),
+            ("pubsubshard_channels", gateway.locallySubscribedTopicCount(of: .shardChannel)),
         ]
         let tracking: [(String, Int)] = gateway.shared.clients.withLock {
             [
-                ("tracking_total_keys", $0.tracking.keyCount), ("tracking_total_items", $0.tracking.itemCount),
+                ("tracking_total_keys", $0.tracking.keyCount), ("tracking_total_items", $0.tracking.clientKeyPairCount),
                 ("tracking_total_prefixes", $0.tracking.prefixCount),
             ]
         }

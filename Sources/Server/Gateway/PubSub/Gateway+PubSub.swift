@@ -17,11 +17,11 @@ extension Gateway {
 
     /// Subscribes or unsubscribes the client, and returns one confirmation for each channel or pattern.
     func changeSubscriptions(_ change: SubscriptionChange, _ kind: SubscriptionKind, of client: ClientState) -> [Reply] {
-        defer { subscriptionsChanged() }
+        defer { scheduleSubscriberCountBroadcast() }
         switch change {
         case .subscribe(let names):
             withClientDirectory { clients in
-                if !client.isSubscriber { clients.subscriptions.subscriberSince[client.id] = eventLoop.now }
+                if !client.isSubscriber { clients.subscriptions.subscribedAtByClientID[client.id] = eventLoop.now }
                 // Do not register a client of the dedicated Sentinel port as a subscriber. It gets only Sentinel events such as
                 // `+switch-master`, which are pushed to it separately, and no published messages.
                 for name in names where client.listenerKind != .sentinel { clients.subscriptions.subscribe(client.id, to: name, kind) }
@@ -46,15 +46,17 @@ extension Gateway {
         for (kind, names) in client.subscriptions {
             shared.clients.withLock { for name in names { $0.subscriptions.unsubscribe(client.id, from: name, kind) } }
         }
-        shared.clients.withLock { $0.subscriptions.subscriberSince[client.id] = nil }
+        shared.clients.withLock { $0.subscriptions.subscribedAtByClientID[client.id] = nil }
         client.subscriptions = [:]
-        subscriptionsChanged()
+        scheduleSubscriberCountBroadcast()
     }
 
-    private func subscriptionsChanged() { on(PubSubExchange.loopIndex) { $0.pubSub?.scheduleFlush() } }
+    private func scheduleSubscriberCountBroadcast() { on(PubSubExchange.owningEventLoopIndex) { $0.pubSub?.scheduleSendToPeers() } }
 
     /// Returns how many channels or patterns of this kind have subscribers on this node.
-    func subscriptionCount(of kind: SubscriptionKind) -> Int { shared.clients.withLock { $0.subscriptions.localTopicCount(of: kind) } }
+    func locallySubscribedTopicCount(of kind: SubscriptionKind) -> Int {
+        shared.clients.withLock { $0.subscriptions.locallySubscribedTopicCount(of: kind) }
+    }
 
     private func subscriptionConfirmation(_ word: String, _ name: [UInt8]?, _ kind: SubscriptionKind, _ client: ClientState) -> Reply {
         .push([.text(word), name.map { .bulk($0) } ?? .null, .integer(Int64(client.subscriptionCount(with: kind)))])
@@ -66,7 +68,7 @@ extension Gateway {
         // shard's leader runs an older release that does not forbid those channels.
         guard !publication.isSentinelEvent else { return 0 }
         if NodeNotice(publication) == nil {
-            on(PubSubExchange.loopIndex, byteCount: publication.channel.count + publication.payload.count) { gateway in
+            on(PubSubExchange.owningEventLoopIndex, byteCount: publication.channel.count + publication.payload.count) { gateway in
                 if let exchange = gateway.pubSub { exchange.publish(publication) } else { gateway.broadcast(.published(publication)) }
             }
         }
@@ -75,9 +77,9 @@ extension Gateway {
 
     package func handleBroadcast(_ message: Broadcast) {
         switch message {
-        case .published(let publication) where NodeNotice(publication) == .sentinelHosts:
-            sentinelClients.handlePeerMessage(publication.payload)
-        case .published(let publication) where NodeNotice(publication) == .users: service.administer(.node(.users(nil))) { _ in }
+        case .published(let publication) where NodeNotice(publication) == .sentinelStateUpdate:
+            sentinelEmulation.handlePeerMessage(publication.payload)
+        case .published(let publication) where NodeNotice(publication) == .users: service.administer(.nodeWide(.changeUsers(nil))) { _ in }
         // Drop a message on a Sentinel channel such as `+switch-master`, since it would fake a failover. Nodes never broadcast real ones,
         // so a client must have published it at a node whose older release allows that.
         case .published(let publication) where publication.isSentinelEvent: break

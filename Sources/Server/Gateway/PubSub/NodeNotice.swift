@@ -5,7 +5,7 @@ package import DecreeShardState
 /// so that a node of an earlier release ignores it.
 package enum NodeNotice: String {
     /// Shares Sentinel state, such as the primary of each client host. The payload is a `SentinelMessage`.
-    case sentinelHosts = "sentinel-hosts"
+    case sentinelStateUpdate = "sentinel-hosts"
     /// Tells the other nodes to reload the ACL users, because a command such as `ACL SETUSER` has changed them.
     case users
 

@@ -4,24 +4,26 @@ import DecreeRows
 /// Finds the subscribed patterns that match a channel, without testing all of them. Patterns are indexed by their literal prefix or suffix,
 /// so a channel is compared only with those that begin or end as it does.
 struct PatternIndex {
-    private var byPrefix = PatternsByPrefix()
-    private var bySuffix = PatternsByPrefix()
+    private var patternsByPrefix = PatternsByPrefix()
+    private var patternsByReversedSuffix = PatternsByPrefix()
 
-    mutating func insert(_ pattern: Bytes) { withIndexForPattern(pattern) { $0.insert(pattern, $1, at: $2) } }
-    mutating func remove(_ pattern: Bytes) { withIndexForPattern(pattern) { index, _, start in index.remove(pattern, at: start) } }
+    mutating func insert(_ pattern: Bytes) { withPrefixOrSuffixIndex(pattern) { $0.insert(pattern, $1, literalPrefix: $2) } }
+    mutating func remove(_ pattern: Bytes) {
+        withPrefixOrSuffixIndex(pattern) { index, _, start in index.remove(pattern, literalPrefix: start) }
+    }
 
     /// Calls `body` with the prefix index or the suffix index, the compiled pattern, and the pattern's key in that index. The key is the
     /// pattern's literal prefix or suffix, whichever is longer, since a longer key matches fewer channels.
-    private mutating func withIndexForPattern(_ pattern: Bytes, _ body: (inout PatternsByPrefix, Glob, Bytes) -> Void) {
+    private mutating func withPrefixOrSuffixIndex(_ pattern: Bytes, _ body: (inout PatternsByPrefix, Glob, Bytes) -> Void) {
         let glob = Glob(pattern)
         let prefix: Bytes = glob.literalPrefix
         let suffix: Bytes = glob.reversedLiteralSuffix
-        if prefix.count >= suffix.count { body(&byPrefix, glob, prefix) } else { body(&bySuffix, glob, suffix) }
+        if prefix.count >= suffix.count { body(&patternsByPrefix, glob, prefix) } else { body(&patternsByReversedSuffix, glob, suffix) }
     }
 
     func patterns(matching channel: Bytes) -> [Bytes] {
-        byPrefix.patterns(matching: channel, start: channel)
-            + bySuffix.patterns(matching: channel, start: channel.suffix(PatternsByPrefix.prefixBytesMax).reversed())
+        patternsByPrefix.patterns(matching: channel, start: channel)
+            + patternsByReversedSuffix.patterns(matching: channel, start: channel.suffix(PatternsByPrefix.prefixBytesMax).reversed())
     }
 }
 
@@ -35,13 +37,13 @@ private struct PatternsByPrefix {
     /// How many distinct prefixes there are of each length, indexed by the length.
     private var prefixCountsByLength: [Int] = Array(repeating: 0, count: prefixBytesMax + 1)
 
-    mutating func insert(_ pattern: Bytes, _ glob: Glob, at literal: Bytes) {
+    mutating func insert(_ pattern: Bytes, _ glob: Glob, literalPrefix literal: Bytes) {
         let start: ArraySlice<UInt8> = literal.prefix(Self.prefixBytesMax)
         if patterns[start] == nil { prefixCountsByLength[start.count] += 1 }
         patterns[start, default: [:]][pattern] = glob
     }
 
-    mutating func remove(_ pattern: Bytes, at literal: Bytes) {
+    mutating func remove(_ pattern: Bytes, literalPrefix literal: Bytes) {
         let start: ArraySlice<UInt8> = literal.prefix(Self.prefixBytesMax)
         patterns[start]?[pattern] = nil
         guard patterns[start]?.isEmpty == true else { return }

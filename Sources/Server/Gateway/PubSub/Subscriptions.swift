@@ -23,102 +23,106 @@ enum SubscriptionKind: UInt8, Hashable, Sendable {
 /// ids of the local subscribers and the number of subscribers on other nodes, so `PUBLISH` finds both in one look-up.
 struct Subscriptions {
     /// The subscribers of each channel or pattern, by kind and name. An entry is removed when it has no subscribers left.
-    private var topics: [SubscriptionKind: [Bytes: Subscribers]] = [:]
-    private var patterns = PatternIndex()
-    private var localTopicCounts: [SubscriptionKind: Int] = [:]
+    private var subscribersByKindAndName: [SubscriptionKind: [Bytes: Subscribers]] = [:]
+    private var patternIndex = PatternIndex()
+    private var locallySubscribedTopicCounts: [SubscriptionKind: Int] = [:]
     /// The channels and patterns whose number of subscribers on this node has changed, and has yet to be sent to the other nodes. Nil until
     /// `startRecordingCountChanges` is called.
-    private var changedTopics: Set<Topic>?
+    private var topicsWithUnsentSubscriberCounts: Set<Topic>?
     /// When each client became a subscriber, by client id. A delayed message from another node is not delivered to clients that subscribed
     /// after it was published.
-    var subscriberSince: [UInt64: NIODeadline] = [:]
+    var subscribedAtByClientID: [UInt64: NIODeadline] = [:]
 
     struct Subscribers {
-        var clients: Set<UInt64> = []
-        var remoteCount: Int = 0
+        var localClientIDs: Set<UInt64> = []
+        var countOnOtherNodes: Int = 0
 
-        var count: Int { clients.count + remoteCount }
+        var count: Int { localClientIDs.count + countOnOtherNodes }
     }
 
     // MARK: Subscribers on all nodes
 
-    func topicCount(of kind: SubscriptionKind) -> Int { topics[kind]?.count ?? 0 }
+    func topicCount(of kind: SubscriptionKind) -> Int { subscribersByKindAndName[kind]?.count ?? 0 }
 
     /// Returns the channels or patterns of this kind that have subscribers on any node. A channel that is only matched by a pattern
     /// subscription does not count.
-    func names(of kind: SubscriptionKind) -> [Bytes] { Array(topics[kind, default: [:]].keys) }
+    func subscribedTopicNames(of kind: SubscriptionKind) -> [Bytes] { Array(subscribersByKindAndName[kind, default: [:]].keys) }
 
-    func subscriberCount(of name: Bytes, _ kind: SubscriptionKind) -> Int { topics[kind]?[name]?.count ?? 0 }
+    func subscriberCount(of name: Bytes, _ kind: SubscriptionKind) -> Int { subscribersByKindAndName[kind]?[name]?.count ?? 0 }
 
     /// Returns the subscribers that get a message on `channel`, in groups: its direct subscribers, with a nil `pattern`, and those of each
     /// matching pattern. A client that is in several groups gets the message several times, as in Redis.
-    func receivers(of channel: Topic) -> [(pattern: Bytes?, subscribers: Subscribers)] {
+    func matchingSubscribers(of channel: Topic) -> [(pattern: Bytes?, subscribers: Subscribers)] {
         var found: [(pattern: Bytes?, subscribers: Subscribers)] = []
-        if let subscribers = topics[channel.kind]?[channel.name] { found.append((nil, subscribers)) }
+        if let subscribers = subscribersByKindAndName[channel.kind]?[channel.name] { found.append((nil, subscribers)) }
         guard channel.kind == .channel else { return found }
-        for pattern in patterns.patterns(matching: channel.name) { found.append((pattern, topics[.pattern]?[pattern] ?? Subscribers())) }
+        for pattern in patternIndex.patterns(matching: channel.name) {
+            found.append((pattern, subscribersByKindAndName[.pattern]?[pattern] ?? Subscribers()))
+        }
         return found
     }
 
-    mutating func addRemoteSubscribers(_ count: Int, to topic: Topic) { update(topic) { $0.remoteCount += count } }
+    mutating func addRemoteSubscribers(_ count: Int, to topic: Topic) { updateSubscribers(topic) { $0.countOnOtherNodes += count } }
 
     // MARK: Subscribers on this node
 
-    func localTopicCount(of kind: SubscriptionKind) -> Int { localTopicCounts[kind] ?? 0 }
+    func locallySubscribedTopicCount(of kind: SubscriptionKind) -> Int { locallySubscribedTopicCounts[kind] ?? 0 }
 
-    var localSubscriberCounts: [TopicCount] {
-        var counts: [TopicCount] = []
-        forEachLocalTopic { counts.append(($0, $1.count)) }
+    var localSubscriberCounts: [TopicSubscriberCount] {
+        var counts: [TopicSubscriberCount] = []
+        forEachLocallySubscribedTopic { counts.append(($0, $1.count)) }
         return counts
     }
 
     /// Returns the ids of the local clients that would receive another node's message on `channel`. A nil `channel` stands for any channel.
-    func clients(of channel: Topic?) -> Set<UInt64> {
-        if let channel { return Set(receivers(of: channel).flatMap(\.subscribers.clients)) }
+    func localSubscriberIDs(of channel: Topic?) -> Set<UInt64> {
+        if let channel { return Set(matchingSubscribers(of: channel).flatMap(\.subscribers.localClientIDs)) }
         var all: Set<UInt64> = []
-        forEachLocalTopic { if !$0.isForNodeEvents { all.formUnion($1) } }
+        forEachLocallySubscribedTopic { if !$0.isForServerGeneratedEvents { all.formUnion($1) } }
         return all
     }
 
-    func wasSubscriber(_ client: UInt64, at time: NIODeadline) -> Bool { (subscriberSince[client] ?? time) <= time }
+    func wasSubscriber(_ client: UInt64, at time: NIODeadline) -> Bool { (subscribedAtByClientID[client] ?? time) <= time }
 
     mutating func subscribe(_ client: UInt64, to name: Bytes, _ kind: SubscriptionKind) {
-        update(Topic(kind: kind, name: name)) { $0.clients.insert(client) }
+        updateSubscribers(Topic(kind: kind, name: name)) { $0.localClientIDs.insert(client) }
     }
 
     mutating func unsubscribe(_ client: UInt64, from name: Bytes, _ kind: SubscriptionKind) {
-        update(Topic(kind: kind, name: name)) { $0.clients.remove(client) }
+        updateSubscribers(Topic(kind: kind, name: name)) { $0.localClientIDs.remove(client) }
     }
 
-    mutating func startRecordingChanges() { changedTopics = [] }
+    mutating func startRecordingCountChanges() { topicsWithUnsentSubscriberCounts = [] }
 
     /// Returns this node's number of subscribers for each channel or pattern where it has changed since the last call.
-    mutating func takeChangedCounts() -> [TopicCount] {
-        guard let taken = changedTopics, !taken.isEmpty else { return [] }
-        changedTopics = []
-        return taken.map { (topic: $0, count: topics[$0.kind]?[$0.name]?.clients.count ?? 0) }
+    mutating func takeChangedSubscriberCounts() -> [TopicSubscriberCount] {
+        guard let taken = topicsWithUnsentSubscriberCounts, !taken.isEmpty else { return [] }
+        topicsWithUnsentSubscriberCounts = []
+        return taken.map { (topic: $0, count: subscribersByKindAndName[$0.kind]?[$0.name]?.localClientIDs.count ?? 0) }
     }
 
-    private func forEachLocalTopic(_ body: (Topic, Set<UInt64>) -> Void) {
-        for (kind, names) in topics {
-            for (name, subscribers) in names where !subscribers.clients.isEmpty { body(Topic(kind: kind, name: name), subscribers.clients) }
+    private func forEachLocallySubscribedTopic(_ body: (Topic, Set<UInt64>) -> Void) {
+        for (kind, names) in subscribersByKindAndName {
+            for (name, subscribers) in names where !subscribers.localClientIDs.isEmpty {
+                body(Topic(kind: kind, name: name), subscribers.localClientIDs)
+            }
         }
     }
 
-    private mutating func update(_ topic: Topic, _ change: (inout Subscribers) -> Void) {
+    private mutating func updateSubscribers(_ topic: Topic, _ change: (inout Subscribers) -> Void) {
         // Remove the entry while changing it, so that its set of clients is uniquely referenced and is not copied.
-        var subscribers: Subscribers = topics[topic.kind]?.removeValue(forKey: topic.name) ?? Subscribers()
+        var subscribers: Subscribers = subscribersByKindAndName[topic.kind]?.removeValue(forKey: topic.name) ?? Subscribers()
         let wasUsed: Bool = subscribers.count > 0
-        let localBefore: Int = subscribers.clients.count
+        let localBefore: Int = subscribers.localClientIDs.count
         change(&subscribers)
         let isUsed: Bool = subscribers.count > 0
-        if isUsed { topics[topic.kind, default: [:]][topic.name] = subscribers }
+        if isUsed { subscribersByKindAndName[topic.kind, default: [:]][topic.name] = subscribers }
         if topic.kind == .pattern, isUsed != wasUsed {
-            if isUsed { patterns.insert(topic.name) } else { patterns.remove(topic.name) }
+            if isUsed { patternIndex.insert(topic.name) } else { patternIndex.remove(topic.name) }
         }
-        guard subscribers.clients.count != localBefore else { return }
-        localTopicCounts[topic.kind, default: 0] += subscribers.clients.count.signum() - localBefore.signum()
-        invariant(localTopicCount(of: topic.kind) >= 0, "each topic with local subscribers is counted")
-        changedTopics?.insert(topic)
+        guard subscribers.localClientIDs.count != localBefore else { return }
+        locallySubscribedTopicCounts[topic.kind, default: 0] += subscribers.localClientIDs.count.signum() - localBefore.signum()
+        invariant(locallySubscribedTopicCount(of: topic.kind) >= 0, "each topic with local subscribers is counted")
+        topicsWithUnsentSubscriberCounts?.insert(topic)
     }
 }

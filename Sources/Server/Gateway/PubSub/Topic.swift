@@ -7,17 +7,17 @@ struct Topic: Hashable, Sendable {
     let kind: SubscriptionKind
     let name: Bytes
 
-    private static let nodeEventPrefixes: [Bytes] = ["__keyspace@", "__keyevent@", "__redis__:"].map { Bytes($0.utf8) }
+    private static let serverEventChannelPrefixes: [Bytes] = ["__keyspace@", "__keyevent@", "__redis__:"].map { Bytes($0.utf8) }
 
     /// Whether the topic is for events that each node generates for its own clients: keyspace notifications, cache invalidations and
     /// Sentinel events.
-    var isForNodeEvents: Bool {
-        Self.nodeEventPrefixes.contains { name.starts(with: $0) } || Publication(channel: name, payload: []).isSentinelEvent
+    var isForServerGeneratedEvents: Bool {
+        Self.serverEventChannelPrefixes.contains { name.starts(with: $0) } || Publication(channel: name, payload: []).isSentinelEvent
     }
 }
 
 /// A channel or pattern with its number of subscribers, or with the amount by which that number has changed.
-typealias TopicCount = (topic: Topic, count: Int)
+typealias TopicSubscriberCount = (topic: Topic, count: Int)
 
 extension Publication {
     var topic: Topic { Topic(kind: isSharded ? .shardChannel : .channel, name: channel) }

@@ -10,7 +10,7 @@ import DecreeSharding
 struct ProcedureRequest {
     let arguments: CopiedArguments
     /// The source of the script that the request names by its hash.
-    var source: Procedure.Source?
+    var scriptSource: Procedure.Source?
     let keys: [Key]
 }
 
@@ -20,7 +20,7 @@ enum Action {
     /// request's arguments.
     indirect case query(ServiceRequest, ReplyForm, orElse: CopiedArguments? = nil)
     indirect case mutation(Mutation, ReplyForm)
-    indirect case blocked(BlockedRequest)
+    indirect case blockingCommand(BlockingRequest)
     /// `WATCH`: fetches each key's version, which is the log position of its last write, for `EXEC` to compare.
     case watch([[UInt8]])
     indirect case executeTransaction(QueuedTransaction)
@@ -30,17 +30,17 @@ enum Action {
     /// `FUNCTION LOAD` or `FUNCTION RESTORE`: compiles and stores the libraries with these sources.
     case loadLibraries([Bytes], LibraryChange.Policy, answersName: Bool)
     /// `KEYS`: collects all matching keys, page after page.
-    case keys(pattern: [UInt8], Database)
+    case listMatchingKeys(pattern: [UInt8], Database)
     indirect case administration(AdministrationRequest)
     /// `DECREE RELAY`: forwards the connection's further bytes to another node's client port.
-    indirect case relay(to: Address)
+    indirect case relayConnection(to: Address)
     case reply(Reply)
     /// A reply that other event loops have to contribute to, as for `CLIENT LIST`. If `isLast` is set, the connection closes after it.
     case gatheredReply(GatheredReply, isLast: Bool)
     /// A reply that is given only once the client's earlier writes are answered, as for `WAIT`.
-    case replyAfterWrites(Reply)
+    case replyAfterEarlierWrites(Reply)
     /// Sends the reply, then closes the connection.
-    case lastReply(Reply)
+    case replyAndClose(Reply)
     /// Closes the connection without an answer.
     case hangUp
 
@@ -51,18 +51,19 @@ enum Action {
     /// Makes the action for a parsed command. With `isLocal` (after `READONLY`), a read is answered by this datacenter's replica, and not
     /// by the leader.
     init(_ parsed: ParsedCommand, isLocal: Bool) {
-        func query(_ query: Query) -> ServiceRequest { isLocal ? .localQuery(query) : .command(.query(query)) }
+        func query(_ query: Query) -> ServiceRequest { isLocal ? .localReplicaQuery(query) : .command(.query(query)) }
         switch parsed {
         case .get(let key): self = .query(query(.get(key: key)), .value)
         case .read(let read, let form): self = .query(query(.read(read)), form)
         case .write(let write, let form): self = .mutation(.write(write), form)
         case .blocking(let inner, let blocking):
             self =
-                inner.command.map { .blocked(BlockedRequest(command: $0, form: $1, blocking: blocking)) } ?? Action(inner, isLocal: isLocal)
+                inner.command.map { .blockingCommand(BlockingRequest(nonBlockingCommand: $0, replyForm: $1, waitCondition: blocking)) }
+                ?? Action(inner, isLocal: isLocal)
         case .keyspace(.scan(let cursor, let count, let pattern, let kind), let database, let form):
             self = .query(.scan(cursor: cursor, count: count, pattern: pattern, isLocal: isLocal, kind: kind, in: database), form)
-        case .keyspace(.keys(let pattern), let database, _): self = .keys(pattern: pattern, database)
-        case .keyspace(.count, let database, let form): self = .query(.count(isLocal: isLocal, in: database), form)
+        case .keyspace(.keys(let pattern), let database, _): self = .listMatchingKeys(pattern: pattern, database)
+        case .keyspace(.count, let database, let form): self = .query(.totalKeyCount(isLocal: isLocal, in: database), form)
         case .keyspace(.randomKey, let database, let form): self = .query(.randomKey(isLocal: isLocal, in: database), form)
         case .reply(let reply): self = .reply(reply)
         }
@@ -72,14 +73,14 @@ enum Action {
 
     var mayWrite: Bool {
         switch self {
-        case .mutation, .blocked, .executeTransaction, .procedure, .publish, .loadLibraries: true
+        case .mutation, .blockingCommand, .executeTransaction, .procedure, .publish, .loadLibraries: true
         default: false
         }
     }
 
-    var concernsKeys: Bool {
+    var mayReadOrWriteData: Bool {
         switch self {
-        case .query, .watch, .keys, .replyAfterWrites: true
+        case .query, .watch, .listMatchingKeys, .replyAfterEarlierWrites: true
         default: mayWrite
         }
     }
@@ -87,14 +88,14 @@ enum Action {
     /// Whether the gateway answers the request itself, without asking a shard.
     var isAnsweredByGateway: Bool {
         switch self {
-        case .reply, .gatheredReply, .lastReply, .hangUp, .replyAfterWrites, .publish, .subscription: true
+        case .reply, .gatheredReply, .replyAndClose, .hangUp, .replyAfterEarlierWrites, .publish, .subscription: true
         default: false
         }
     }
 
     /// This action, with a blocking command replaced by its non-blocking form, as within a transaction.
-    var nonBlocking: Action {
-        guard case .blocked(let request) = self else { return self }
-        return Action(request.command, request.form)
+    var nonBlockingVariant: Action {
+        guard case .blockingCommand(let request) = self else { return self }
+        return Action(request.nonBlockingCommand, request.replyForm)
     }
 }

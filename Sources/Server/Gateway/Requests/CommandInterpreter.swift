@@ -10,44 +10,48 @@ final class CommandInterpreter {
     let client: ClientState
     /// Whether `EXEC` is running a queued request. Such a request is exempt from the restrictions on subscribers: as in Redis, a
     /// transaction that has subscribed still carries out its other requests.
-    private var isRunningQueuedRequest: Bool = false
+    private var isRunningExecRequest: Bool = false
 
     init(gateway: Gateway, client: ClientState) {
         self.gateway = gateway
         self.client = client
     }
 
-    var transactionQueue: TransactionQueue { TransactionQueue(gateway: gateway, client: client) }
+    var transactionBuilder: TransactionBuilder { TransactionBuilder(gateway: gateway, client: client) }
 
     /// Returns the action for a request, or nil if the fast path `reads` has already answered it. `parsed` is the result of parsing a long
     /// request on the worker thread, if that was done.
-    func interpret(_ arguments: Arguments, parsed: ParsedRequest? = nil, reads: ImmediateReads? = nil) -> Action? {
-        gateway.counters.commands += 1
-        gateway.commandRate.add(at: client.lastRequestAt)
+    func interpret(_ arguments: Arguments, parsed: WorkerParseResult? = nil, reads: InlineReadPath? = nil) -> Action? {
+        gateway.counters.commandsProcessed += 1
+        gateway.commandRate.countCommand(at: client.lastRequestAt)
         // Reset this first, so that an unknown command is not attributed to the command before it.
         client.lastCommand = nil
-        if client.transaction == nil { client.tracking?.beginCommand() }
+        if client.transaction == nil { client.tracking?.expireCachingChoice() }
         do {
             guard let command = try lookUpCommand(for: arguments) else {
                 client.transaction?.isAborted = true
-                return unknownCommand(arguments)
+                return actionForUnknownCommand(arguments)
             }
             client.lastCommand = command
-            if !client.isUnrestricted {
-                if client.listenerKind == .sentinel, let refusal = SentinelPort.refusal(of: command, gateway) { return refusal }
+            if !client.skipsACLChecks {
+                if client.listenerKind == .sentinel, let refusal = SentinelPort.refusalIfNotServed(of: command, gateway) { return refusal }
                 try checkACL(command, arguments)
             }
             try checkAllowedToSubscriber(command)
-            if client.transaction != nil, !command.traits.contains(.isNeverQueued) { return transactionQueue.enqueue(command, arguments) }
-            if command.traits.contains(.returnsString), reads?.answer(stringAt: arguments[1], client) == true { return nil }
-            guard let action = try perform(command, arguments, parsed, reads) else { return nil }
-            if client.readsLocally, let cluster = ClusterEmulation(gateway, client), action.mayWrite {
-                return cluster.redirection(ofWriteAfterReadonly: command, arguments) ?? action
+            if client.transaction != nil, !command.traits.contains(.bypassesMultiQueue) {
+                return transactionBuilder.enqueue(command, arguments)
             }
-            guard gateway.sendsClientsToOtherNode, let refusal = gateway.sentinelClients.refusal(of: action, from: client) else {
+            if command.traits.contains(.isGetCommand), reads?.answerGet(key: arguments[1], client) == true { return nil }
+            guard let action = try makeAction(command, arguments, parsed, reads) else { return nil }
+            if client.readsFromLocalReplica, let cluster = ClusterEmulation(gateway, client), action.mayWrite {
+                return cluster.redirectWriteOnReadonlyConnection(command, arguments) ?? action
+            }
+            guard gateway.isRedirectingClientsAway,
+                let refusal = gateway.sentinelEmulation.errorIfClientMustFailOver(of: action, from: client)
+            else {
                 return action
             }
-            return ClusterEmulation(gateway, client)?.redirection(of: command, arguments) ?? refusal
+            return ClusterEmulation(gateway, client)?.redirectToServingNode(for: command, arguments) ?? refusal
         } catch {
             return .error(error.text)
         }
@@ -60,16 +64,16 @@ final class CommandInterpreter {
         }
     }
 
-    private func perform(_ command: CommandSpecification, _ arguments: Arguments, _ known: ParsedRequest?, _ reads: ImmediateReads?)
+    private func makeAction(_ command: CommandSpecification, _ arguments: Arguments, _ known: WorkerParseResult?, _ reads: InlineReadPath?)
         throws(RequestError) -> Action?
     {
         if let data = command.dataCommand {
             let parsed: ParsedCommand =
                 if let known { try known.result.get() } else { try gateway.parse(data, arguments, in: client.database) }
             if reads?.answer(parsed, client) == true { return nil }
-            let action = Action(parsed, isLocal: client.readsLocally)
+            let action = Action(parsed, isLocal: client.readsFromLocalReplica)
             guard parsed.hasProcedureFallback else { return action }
-            if let keys = gateway.keysForProcedure(parsed, isInTransaction: false) {
+            if let keys = gateway.keysIfProcedureNeeded(parsed, isInTransaction: false) {
                 return .procedure(ProcedureRequest(arguments: CopiedArguments(arguments), keys: keys))
             }
             guard case .query(let request, let form, _) = action else { return action }
@@ -81,11 +85,11 @@ final class CommandInterpreter {
 
     /// Runs a keyless command of a transaction, such as `SELECT`, and returns its reply. If the reply needs input from other event loops,
     /// `later` gets the pending reply, and the result is a null placeholder.
-    func reply(to arguments: Arguments, later: (GatheredReply) -> Void) -> Reply {
-        isRunningQueuedRequest = true
-        defer { isRunningQueuedRequest = false }
+    func runQueuedRequest(arguments: Arguments, later: (GatheredReply) -> Void) -> Reply {
+        isRunningExecRequest = true
+        defer { isRunningExecRequest = false }
         switch interpret(arguments) {
-        case .reply(let reply)?, .lastReply(let reply)?, .replyAfterWrites(let reply)?: return reply
+        case .reply(let reply)?, .replyAndClose(let reply)?, .replyAfterEarlierWrites(let reply)?: return reply
         case .gatheredReply(let gathered, _)?:
             later(gathered)
             return .null
@@ -99,14 +103,14 @@ final class CommandInterpreter {
 
     /// Throws if the client's user may not run the command. A denial after `MULTI` also aborts the transaction.
     private func checkACL(_ command: CommandSpecification, _ arguments: Arguments) throws(RequestError) {
-        let context: ACLLog.Context = client.transaction == nil ? .topLevel : .transaction
+        let context: ACLLog.CommandContext = client.transaction == nil ? .topLevel : .transaction
         guard let refusal = gateway.checkPermissions(of: command, arguments, from: client, in: context) else { return }
         client.transaction?.isAborted = true
         throw refusal
     }
 
     private func checkAllowedToSubscriber(_ command: CommandSpecification) throws(RequestError) {
-        guard client.protocolVersion == .resp2, client.isSubscriber, !isRunningQueuedRequest,
+        guard client.protocolVersion == .resp2, client.isSubscriber, !isRunningExecRequest,
             !command.traits.contains(.isAllowedToSubscribers)
         else {
             return
@@ -116,7 +120,7 @@ final class CommandInterpreter {
         )
     }
 
-    private func unknownCommand(_ arguments: Arguments) -> Action {
+    private func actionForUnknownCommand(_ arguments: Arguments) -> Action {
         // `POST` and `Host:` begin lines of an HTTP request, which an attacker can make a browser send to this port. Hang up, since the
         // request's body may contain Redis commands.
         if arguments.isWord(0, "POST") || arguments.isWord(0, "HOST:") { return .hangUp }

@@ -13,16 +13,16 @@ final class CommandSpecification: Sendable {
         let rawValue: UInt8
 
         /// The command runs immediately even after `MULTI`, instead of being queued.
-        static let isNeverQueued = Traits(rawValue: 1)
+        static let bypassesMultiQueue = Traits(rawValue: 1)
         /// The command is allowed for a RESP2 client that has subscribed. Most commands are not, since such a client can't tell their
         /// replies from messages.
         static let isAllowedToSubscribers = Traits(rawValue: 2)
         /// The command's first argument is a Pub/Sub channel, which the client's ACL rules have to allow.
-        static let namesOneChannel = Traits(rawValue: 4)
-        static let namesChannels = Traits(rawValue: 8)
-        static let namesPatterns = Traits(rawValue: 16)
+        static let firstArgumentIsChannel = Traits(rawValue: 4)
+        static let argumentsAreChannels = Traits(rawValue: 8)
+        static let argumentsAreChannelPatterns = Traits(rawValue: 16)
         /// The command is `GET`, which has a fast path that skips the parsing of arguments.
-        static let returnsString = Traits(rawValue: 32)
+        static let isGetCommand = Traits(rawValue: 32)
     }
 
     let description: CommandDescription
@@ -34,21 +34,21 @@ final class CommandSpecification: Sendable {
     /// Returns what `EXEC` does for this command within a transaction. It is called when the command is queued, and again at `EXEC`. If it
     /// is nil or returns nil, `handler` runs after the commit instead, and the client's later requests have to wait for that. Commands that
     /// applications often pipeline in transactions define it, to avoid that wait.
-    let prepare: Handler<QueuedTransaction.Step?>?
+    let makeTransactionStep: Handler<QueuedTransaction.ExecStep?>?
     let traits: Traits
     /// How the command is carried out when a script calls it. Nil if scripts can't call it.
     let scriptRole: ScriptRole?
     let subcommands: [CommandSpecification]
     /// The command's number among all commands and subcommands, by which the statistics are indexed.
-    let ordinal: Int = CommandSpecification.nextOrdinal.add(1, ordering: .relaxed).oldValue
+    let statisticsIndex: Int = CommandSpecification.nextStatisticsIndex.add(1, ordering: .relaxed).oldValue
 
-    private static let nextOrdinal = Atomic<Int>(0)
+    private static let nextStatisticsIndex = Atomic<Int>(0)
 
     init(_ data: DataCommand) {
         (description, self.dataCommand, scriptRole) = (data.description, data, .data(data))
         handler = nil
-        prepare = nil
-        traits = data.description.name == "get" ? .returnsString : []
+        makeTransactionStep = nil
+        traits = data.description.name == "get" ? .isGetCommand : []
         subcommands = []
     }
 
@@ -56,13 +56,13 @@ final class CommandSpecification: Sendable {
         _ name: String, arity: Int, _ flags: [CommandDescription.Flag], keys: KeyPositions = .none, _ group: CommandDescription.Group,
         categories: [CommandDescription.Category]? = nil, tips: [CommandDescription.Tip] = [], since: String, complexity: String = "O(1)",
         _ summary: String, subcommands: [CommandSpecification] = [], traits: Traits = [], scriptRole: ScriptRole? = nil,
-        prepare: Handler<QueuedTransaction.Step?>? = nil, handler: Handler<Action>?
+        makeTransactionStep: Handler<QueuedTransaction.ExecStep?>? = nil, handler: Handler<Action>?
     ) {
         description = CommandDescription(
             name, arity: arity, flags, keys: keys, group, categories: categories, tips: tips, since: since, complexity: complexity, summary)
         dataCommand = nil
         self.handler = handler
-        self.prepare = prepare
+        self.makeTransactionStep = makeTransactionStep
         self.traits = traits
         self.scriptRole = scriptRole
         self.subcommands = subcommands
@@ -77,7 +77,7 @@ final class CommandSpecification: Sendable {
         self.init(name, arity: -2, [], group, categories: [], since: since, summary, subcommands: data + own, handler: nil)
     }
 
-    static func help(
+    static func helpSubcommand(
         _ name: String, _ group: CommandDescription.Group, categories: [CommandDescription.Category] = [], since: String = "5.0.0"
     ) -> CommandSpecification {
         CommandSpecification(
@@ -98,8 +98,11 @@ final class CommandSpecification: Sendable {
     func usedKeys(_ arguments: Arguments) -> RequestKeys { RequestKeys(description, dataCommand, arguments) }
 
     func usedChannels(_ arguments: Arguments) -> (indexes: Range<Int>, isPattern: Bool) {
-        if traits.contains(.namesOneChannel) { return (1..<2, false) }
-        return (traits.isDisjoint(with: [.namesChannels, .namesPatterns]) ? 0..<0 : 1..<arguments.count, traits.contains(.namesPatterns))
+        if traits.contains(.firstArgumentIsChannel) { return (1..<2, false) }
+        return (
+            traits.isDisjoint(with: [.argumentsAreChannels, .argumentsAreChannelPatterns]) ? 0..<0 : 1..<arguments.count,
+            traits.contains(.argumentsAreChannelPatterns)
+        )
     }
 
     /// The last part of a subcommand's name: `setname` of `client|setname`.
@@ -107,9 +110,9 @@ final class CommandSpecification: Sendable {
 }
 
 extension [CommandDescription.Flag] {
-    static let anytime: Self = [.noscript, .loading, .stale]
-    static let administrative: Self = [.admin] + anytime
+    static let noScriptLoadingOrStale: Self = [.noscript, .loading, .stale]
+    static let administrative: Self = [.admin] + noScriptLoadingOrStale
     static let fastWhileLoadingOrStale: Self = [.loading, .stale, .fast]
     /// The flags of a command that a client may send before it has authenticated, and while the server is busy.
-    static let handshake: Self = anytime + [.fast, .noAuth, .allowBusy]
+    static let allowedBeforeAuthentication: Self = noScriptLoadingOrStale + [.fast, .noAuth, .allowBusy]
 }

@@ -4,10 +4,10 @@ import DecreeRESP
 /// Every command that the gateway answers.
 enum CommandTable {
     static let all: [CommandSpecification] = [
-        ConnectionCommands.all, dataCommands, containers, TransactionCommands.all, PubSubCommands.all, ScriptCommands.all,
+        ConnectionCommands.all, dataCommands, containerCommands, TransactionCommands.all, PubSubCommands.all, ScriptCommands.all,
         FunctionCommands.all,
-        ACLCommands.all, ServerCommands.all, DiagnosisCommands.all, ClusterCommands.all, [SentinelCommands.container],
-        [ClientCommands.container, IntrospectionCommands.command, ConfigCommands.container, DecreeCommands.container],
+        ACLCommands.all, ServerCommands.all, LatencyAndMemoryCommands.all, ClusterCommands.all, [SentinelCommands.parentCommand],
+        [ClientCommands.parentCommand, IntrospectionCommands.parentCommand, ConfigCommands.parentCommand, DecreeCommands.parentCommand],
     ].flatMap { (commands: [CommandSpecification]) in commands }
 
     /// Each command, followed by its subcommands.
@@ -17,22 +17,22 @@ enum CommandTable {
 
     /// A hash table of the commands, with open addressing and linear probing. It is not a `Dictionary`, whose hashing would take a tenth of
     /// the time of a pipelined `GET`.
-    private static let byName: [(name: CommandName, command: CommandSpecification)?] = {
+    private static let byName: [(name: PackedCommandName, command: CommandSpecification)?] = {
         precondition(all.count <= bucketCount / 2, "a look-up soon meets an empty place")
-        var table: [(name: CommandName, command: CommandSpecification)?] = Array(repeating: nil, count: bucketCount)
+        var table: [(name: PackedCommandName, command: CommandSpecification)?] = Array(repeating: nil, count: bucketCount)
         for command in all {
-            guard let name = CommandName(command.name) else { continue }
-            var bucket: Int = name.tableHash % bucketCount
+            guard let name = PackedCommandName(command.name) else { continue }
+            var bucket: Int = name.commandTableHash % bucketCount
             while table[bucket] != nil { bucket = (bucket + 1) % bucketCount }
             table[bucket] = (name, command)
         }
         return table
     }()
 
-    static func find(_ bytes: UnsafeRawBufferPointer) -> CommandSpecification? { CommandName(bytes).flatMap(find) }
+    static func find(_ bytes: UnsafeRawBufferPointer) -> CommandSpecification? { PackedCommandName(bytes).flatMap(find) }
 
-    private static func find(_ name: CommandName) -> CommandSpecification? {
-        var bucket: Int = name.tableHash % bucketCount
+    private static func find(_ name: PackedCommandName) -> CommandSpecification? {
+        var bucket: Int = name.commandTableHash % bucketCount
         while let entry = byName[bucket] {
             if entry.name == name { return entry.command }
             bucket = (bucket + 1) % bucketCount
@@ -59,21 +59,21 @@ enum CommandTable {
         return subcommand
     }
 
-    private static func find(_ name: String) -> CommandSpecification? { CommandName(name).flatMap(find) }
+    private static func find(_ name: String) -> CommandSpecification? { PackedCommandName(name).flatMap(find) }
 
     private static let dataCommands: [CommandSpecification] = Catalog.commands.filter { !$0.description.name.contains("|") }.map {
         .init($0)
     }
 
-    private static let containers: [CommandSpecification] = [
+    private static let containerCommands: [CommandSpecification] = [
         CommandSpecification(
             container: "object", .generic, since: "2.2.3", "A container for object introspection commands.",
-            [.help("object", .generic, categories: [.keyspace], since: "6.2.0")]),
+            [.helpSubcommand("object", .generic, categories: [.keyspace], since: "6.2.0")]),
         CommandSpecification(
             container: "xgroup", .stream, since: "5.0.0", "A container for commands about groups of consumers.",
-            [.help("xgroup", .stream, categories: [.stream])]),
+            [.helpSubcommand("xgroup", .stream, categories: [.stream])]),
         CommandSpecification(
             container: "xinfo", .stream, since: "5.0.0", "A container for questions about streams.",
-            [.help("xinfo", .stream, categories: [.stream])]),
+            [.helpSubcommand("xinfo", .stream, categories: [.stream])]),
     ]
 }

@@ -12,7 +12,7 @@ final class PendingScript {
         case probablyReadOnly
         /// The script has run as a read and wrote nothing. Its reply is kept here until the scripts before it in the pipeline are answered
         /// too.
-        case answeredAsRead(ServiceReply)
+        case answeredAsReadOnly(ServiceReply)
         /// The script is sent through the log, because it may write, or has to stay in order with a script that does.
         case needsLogEntry
     }
@@ -20,40 +20,42 @@ final class PendingScript {
     var state: State = .needsLogEntry
     /// Whether this is a single script or function that has never run. It is then sent with its source, since the replica that runs it may
     /// not have that yet.
-    var isFirstRun = false
+    var hasNeverRunBefore = false
     var isAcrossShards = false
     var procedure: Procedure
-    let sequence: Int
+    let replySequence: Int
     /// For a transaction: what the gateway has to do for each queued request after the commit, such as a `SELECT`. An element is nil if the
     /// leader runs that request completely. The array is nil if that is true of all requests.
-    let gatewaySteps: [QueuedTransaction.Step?]?
+    let stepsAfterCommit: [QueuedTransaction.ExecStep?]?
 
-    init(_ procedure: Procedure, _ sequence: Int, gatewaySteps: [QueuedTransaction.Step?]? = nil) {
+    init(_ procedure: Procedure, _ sequence: Int, stepsAfterCommit: [QueuedTransaction.ExecStep?]? = nil) {
         self.procedure = procedure
-        self.sequence = sequence
-        self.gatewaySteps = gatewaySteps
+        self.replySequence = sequence
+        self.stepsAfterCommit = stepsAfterCommit
     }
 
     /// Returns one step for each request of a transaction, from which the reply to `EXEC` is built. A step is either the leader's reply and
     /// published messages, or a request that the gateway still has to run. Returns nil if the gateway has none to run, or if the leader's
     /// reply does not have one item for each request.
-    func transactionSteps(of answer: ProcedureReply) -> [QueuedTransaction.Step]? {
-        guard let gatewaySteps, let items = WrittenReplies.items(of: answer.reply), items.count == gatewaySteps.count else { return nil }
+    func transactionSteps(of answer: ProcedureReply) -> [QueuedTransaction.ExecStep]? {
+        guard let stepsAfterCommit, let items = WrittenReplies.items(of: answer.reply), items.count == stepsAfterCommit.count else {
+            return nil
+        }
         var messages: [Int: [Publication]] = [:]
         for (origin, publication) in zip(answer.origins, answer.publications) { messages[origin, default: []].append(publication) }
-        return gatewaySteps.indices.map { index in
-            guard let published = messages[index] else { return gatewaySteps[index] ?? .reply(.written(items[index])) }
+        return stepsAfterCommit.indices.map { index in
+            guard let published = messages[index] else { return stepsAfterCommit[index] ?? .reply(.written(items[index])) }
             // For a `PUBLISH`, discard the leader's reply, so that the gateway counts the receivers itself. The leader counted them before
             // a `SUBSCRIBE` in this same transaction took effect.
             let isPublish = procedure.requests[index].with { $0.isWord(0, "PUBLISH") || $0.isWord(0, "SPUBLISH") }
-            return isPublish ? .publication(published[0]) : .script(.written(items[index]), published)
+            return isPublish ? .publication(published[0]) : .scriptResult(.written(items[index]), published)
         }
     }
 }
 
 extension Procedure {
     /// The hashes of the scripts and the names of the functions that the procedure calls.
-    var scriptNames: [Bytes] {
+    var scriptHashesAndFunctionNames: [Bytes] {
         sources.map(\.hash) + requests.compactMap { $0.with { $0.isWord(0, "FCALL") || $0.isWord(0, "FCALL_RO") ? $0.copy(1) : nil } }
     }
 }

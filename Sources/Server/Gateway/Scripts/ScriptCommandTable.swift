@@ -9,12 +9,13 @@ import Synchronization
 /// Lets the script engine look up the commands that scripts call, and checks those calls against the ACLs.
 final class ScriptCommandTable: CommandPort {
     private let users: Users
-    private weak let shared: SharedGateway?
+    private weak let shared: SharedGatewayState?
     /// Records a call that the ACLs have denied. It is called on the thread that runs scripts.
     private let logDenial: @Sendable (ACLDenial, _ user: String) -> Void
 
     init(
-        users: Users = .unrestricted, shared: SharedGateway? = nil, logDenial: @escaping @Sendable (ACLDenial, String) -> Void = { _, _ in }
+        users: Users = .unrestricted, shared: SharedGatewayState? = nil,
+        logDenial: @escaping @Sendable (ACLDenial, String) -> Void = { _, _ in }
     ) {
         self.users = users
         self.shared = shared
@@ -31,7 +32,8 @@ final class ScriptCommandTable: CommandPort {
         if arguments.isWord(0, "WAIT") || arguments.isWord(0, "WAITAOF") { return ConnectionCommands.waitReplyInScript(arguments) }
         guard let shared else { return .error("ERR This Redis command is not allowed from script") }
         return arguments.isWord(0, "INFO")
-            ? .verbatim(FixedInfo.textForScripts(shared.settings.clusterMode)) : PubSubCommands.reply(to: arguments, shared)
+            ? .verbatim(ConstantInfoFields.infoTextInsideScripts(shared.settings.clusterMode))
+            : PubSubCommands.pubSubSubcommandReply(to: arguments, shared)
     }
 
     func monitorLine(of arguments: Arguments, in database: Database) -> String {
@@ -40,7 +42,9 @@ final class ScriptCommandTable: CommandPort {
 
     func receiverCount(of publication: Publication) -> Int {
         guard let shared else { return 0 }
-        return shared.clients.withLock { $0.subscriptions.receivers(of: publication.topic).reduce(0) { $0 + $1.subscribers.count } }
+        return shared.clients.withLock {
+            $0.subscriptions.matchingSubscribers(of: publication.topic).reduce(0) { $0 + $1.subscribers.count }
+        }
     }
 
     func denial(of arguments: Arguments, in database: Database, user name: String, logs: Bool) -> RequestError? {
@@ -54,7 +58,9 @@ final class ScriptCommandTable: CommandPort {
 }
 
 extension ScriptEngine {
-    package func use(_ users: Users, of shared: SharedGateway? = nil, denied: @escaping @Sendable (ACLDenial, _ user: String) -> Void) {
+    package func setACLUsers(
+        _ users: Users, of shared: SharedGatewayState? = nil, denied: @escaping @Sendable (ACLDenial, _ user: String) -> Void
+    ) {
         use(ScriptCommandTable(users: users, shared: shared, logDenial: denied))
     }
 
@@ -64,9 +70,10 @@ extension ScriptEngine {
         random: @escaping @Sendable () -> UInt64 = { .random(in: .min ... .max) }
     ) {
         var limits = limits
-        limits.raiseToFit(cluster.settings)
+        limits.raiseToFitLargestValues(cluster.settings)
         let parser = CommandParser(cluster.settings, limits, wallClockMicroseconds: wallClockMicroseconds, random: random)
         self.init(
-            cluster: cluster, parser: parser, commands: ScriptCommandTable(), keysReplyMax: limits.keysReplyMax, log: log, thread: thread)
+            cluster: cluster, parser: parser, commands: ScriptCommandTable(), keysReplyMax: limits.keysCommandResultsMax, log: log,
+            thread: thread)
     }
 }

@@ -11,8 +11,8 @@ package final class ScriptRegistry {
     /// The engine that runs scripts. Nil if this node runs none.
     let engine: ScriptEngine?
     let cache: ScriptCache
-    let history: ScriptHistory
-    private let shared: SharedGateway
+    let runHistory: ScriptHistory
+    private let shared: SharedGatewayState
     private let eventLoop: any EventLoop
     private let broadcast: (Broadcast) -> Void
     /// The other nodes to which this one is currently connected.
@@ -20,17 +20,17 @@ package final class ScriptRegistry {
     /// The hashes of the scripts that have yet to be sent to the other nodes.
     private var unsentScriptHashes: ArraySlice<[UInt8]> = []
 
-    init(engine: ScriptEngine?, shared: SharedGateway, eventLoop: any EventLoop, broadcast: @escaping (Broadcast) -> Void) {
+    init(engine: ScriptEngine?, shared: SharedGatewayState, eventLoop: any EventLoop, broadcast: @escaping (Broadcast) -> Void) {
         self.engine = engine
         self.shared = shared
         self.eventLoop = eventLoop
         self.broadcast = broadcast
         cache = engine?.cache ?? ScriptCache()
-        history = engine?.history ?? ScriptHistory()
+        runHistory = engine?.history ?? ScriptHistory()
     }
 
     /// Whether a script of one of this node's clients is in flight, or this node is running any client's script as a leader.
-    var isAnyRunning: Bool { shared.scriptsInFlight.load(ordering: .relaxed) > 0 || engine?.isBusy ?? false }
+    var isAnyRunning: Bool { shared.inFlightScriptCount.load(ordering: .relaxed) > 0 || engine?.isBusy ?? false }
 
     /// Caches a script, sends it to the other nodes if it is new, and returns its hash.
     @discardableResult func add(_ source: [UInt8]) -> [UInt8] {
@@ -53,7 +53,7 @@ package final class ScriptRegistry {
     }
 
     /// Takes the list of currently connected nodes. If one of them is new, all cached scripts are sent out again.
-    package func streamsChanged(with nodes: [NodeID]) {
+    package func connectedPeersChanged(to nodes: [NodeID]) {
         if !connectedNodes.isSuperset(of: nodes) { sendScriptsToPeers() }
         connectedNodes = Set(nodes)
     }

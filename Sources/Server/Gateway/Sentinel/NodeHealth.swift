@@ -7,106 +7,119 @@ import NIOCore
 struct NodeHealth {
     /// What one node tells its peers about its own health and theirs.
     struct Report: Hashable {
-        let node: NodeID
+        let reportingNode: NodeID
         let unreachableShardCount: Int
         /// The nodes that are fit to serve clients, among the reporting node and the peers that it reaches directly. Nodes that it knows
         /// only from other reports are left out, because reports that repeat each other would make a dead node look alive forever.
         let servingNodes: Set<NodeID>
 
-        var isServing: Bool { servingNodes.contains(node) }
+        var canReporterServeClients: Bool { servingNodes.contains(reportingNode) }
     }
 
-    private static let startTimeMax: TimeAmount = .seconds(3)
+    private static let startupDurationMax: TimeAmount = .seconds(3)
     /// A reachable peer that sends no health report within this time is assumed to run an older release, which has no such reports.
-    private static let reportTimeMax: TimeAmount = .seconds(1)
+    private static let firstPeerReportTimeout: TimeAmount = .seconds(1)
     /// How long this node keeps serving clients while a peer reaches more shards than it does. The delay avoids needless failovers, since
     /// nodes notice at different times that a shard is down or back.
-    private static let shardDeficitTimeMax: TimeAmount = .seconds(4)
+    private static let unreachableShardsGracePeriod: TimeAmount = .seconds(4)
     /// A peer that was still reachable this shortly before this node lost the majority is assumed to be alive, on the other side of a
     /// network partition.
-    private static let partitionWindow: TimeAmount = .seconds(2)
-    private static let guessRotationInterval: TimeAmount = .seconds(2)
+    private static let simultaneousPeerLossWindow: TimeAmount = .seconds(2)
+    private static let fallbackNodeRotationInterval: TimeAmount = .seconds(2)
 
     private(set) var ownReport: Report?
-    private var reports: [NodeID: Report] = [:]
+    private var peerReports: [NodeID: Report] = [:]
     /// The time since which each currently reachable peer has been reachable without interruption.
-    private var reachedSince: [NodeID: NIODeadline] = [:]
-    private var lastReachedAt: [NodeID: NIODeadline] = [:]
-    private var lastServingPeers: Set<NodeID> = []
+    private var peerReachableSince: [NodeID: NIODeadline] = [:]
+    private var peerLastReachedAt: [NodeID: NIODeadline] = [:]
+    private var previouslyServingPeers: Set<NodeID> = []
     private var peersOnOlderRelease: Set<NodeID> = []
     /// The number of consecutive reachability samples in which this node has reached no majority. Nil during startup, until it first
     /// reaches a majority and has those peers' health reports.
-    private var observationsWithoutMajority: Int?
+    private var consecutiveSamplesWithoutMajority: Int?
     private var startedAt: NIODeadline?
     private var majorityLostAt: NIODeadline?
     /// The time since which some healthy peer has reached more shards than this node does. Nil if no peer does.
-    private var fewerShardsSince: NIODeadline?
+    private var reachesFewerShardsThanPeerSince: NIODeadline?
 
     /// Whether the link between two nodes seems to be broken: this node reaches a healthy node that is missing from some peer's health
     /// report.
-    var hasCutLink: Bool { reports.values.contains { !$0.servingNodes.isSuperset(of: ownReport?.servingNodes ?? []) } }
+    var seesBrokenLinkBetweenNodes: Bool { peerReports.values.contains { !$0.servingNodes.isSuperset(of: ownReport?.servingNodes ?? []) } }
 
-    var hasPeerWithUnreachableShards: Bool { reports.values.contains { $0.unreachableShardCount > 0 } }
+    var hasPeerWithUnreachableShards: Bool { peerReports.values.contains { $0.unreachableShardCount > 0 } }
 
-    private var isWithMajority: Bool { observationsWithoutMajority ?? .max < 2 }
+    private var isConnectedToMajority: Bool { consecutiveSamplesWithoutMajority ?? .max < 2 }
 
     /// Stores a peer's health report, and returns whether it differs from that peer's previous one.
-    mutating func recordReport(_ report: Report) -> Bool { reports.updateValue(report, forKey: report.node) != report }
+    mutating func recordReport(_ report: Report) -> Bool { peerReports.updateValue(report, forKey: report.reportingNode) != report }
 
     /// Takes a new sample of what this node can reach, and returns which nodes are now fit to serve clients. A peer, or the majority,
     /// counts as lost only if it is missing from two samples in a row, because the first sample after a pause of this process finds every
     /// peer silent.
-    mutating func updateView(after seen: SentinelObservation, now: NIODeadline) -> SentinelView {
-        recordReachedPeers(reached: seen.reachedPeers, now: now)
-        let current: [Report] = seen.reachedPeers.compactMap { reports[$0] }
-        let older: [NodeID] = reachedSince.filter { reports[$0.key] == nil && now - $0.value >= Self.reportTimeMax }.map(\.key)
-        peersOnOlderRelease = peersOnOlderRelease.union(older).subtracting(reports.keys)
-        let isInformed: Bool = current.count + older.count == seen.reachedPeers.count
-        observationsWithoutMajority = seen.hasMajority && (isInformed || isWithMajority) ? 0 : observationsWithoutMajority.map { $0 + 1 }
-        majorityLostAt = isWithMajority ? nil : majorityLostAt ?? now
+    mutating func updateClusterView(after seen: ReachabilitySample, now: NIODeadline) -> SentinelClusterView {
+        recordReachablePeers(seen.reachablePeers, now: now)
+        let current: [Report] = seen.reachablePeers.compactMap { peerReports[$0] }
+        let older: [NodeID] = peerReachableSince.filter { peerReports[$0.key] == nil && now - $0.value >= Self.firstPeerReportTimeout }.map(
+            \.key)
+        peersOnOlderRelease = peersOnOlderRelease.union(older).subtracting(peerReports.keys)
+        let isInformed: Bool = current.count + older.count == seen.reachablePeers.count
+        consecutiveSamplesWithoutMajority =
+            seen.reachesMajority && (isInformed || isConnectedToMajority) ? 0 : consecutiveSamplesWithoutMajority.map { $0 + 1 }
+        majorityLostAt = isConnectedToMajority ? nil : majorityLostAt ?? now
         startedAt = startedAt ?? now
         // Count unreachable shards against this node only if a healthy peer reaches more of them. If a shard is down for all nodes, moving
         // clients would not help.
-        fewerShardsSince =
-            current.contains { $0.isServing && $0.unreachableShardCount < seen.unreachableShardCount } ? fewerShardsSince ?? now : nil
+        reachesFewerShardsThanPeerSince =
+            current.contains { $0.canReporterServeClients && $0.unreachableShardCount < seen.unreachableShardCount }
+            ? reachesFewerShardsThanPeerSince ?? now : nil
 
-        var direct = Set<NodeID>(current.filter(\.isServing).map(\.node) + (seen.hasMajority ? older : []))
-        let vouched: [NodeID] = current.flatMap(\.servingNodes).filter { $0 != seen.ownNode.id && reports[$0]?.isServing != false }
+        var direct = Set<NodeID>(current.filter(\.canReporterServeClients).map(\.reportingNode) + (seen.reachesMajority ? older : []))
+        let vouched: [NodeID] = current.flatMap(\.servingNodes).filter {
+            $0 != seen.ownNode.id && peerReports[$0]?.canReporterServeClients != false
+        }
         let peers: Set<NodeID> = direct.union(vouched)
-        if isWithMajority, !seen.isStopping, now - (fewerShardsSince ?? now) < Self.shardDeficitTimeMax { direct.insert(seen.ownNode.id) }
-        ownReport = Report(node: seen.ownNode.id, unreachableShardCount: seen.unreachableShardCount, servingNodes: direct)
-        let serving: Set<NodeID> = direct.union(peers).union(exchange(&lastServingPeers, with: peers))
-        return SentinelView(
-            clusterName: seen.cluster.name, ownNode: seen.ownNode, nodes: seen.cluster.nodes, reachedPeers: seen.reachedPeers,
+        if isConnectedToMajority, !seen.isNodeShuttingDown,
+            now - (reachesFewerShardsThanPeerSince ?? now) < Self.unreachableShardsGracePeriod
+        {
+            direct.insert(seen.ownNode.id)
+        }
+        ownReport = Report(reportingNode: seen.ownNode.id, unreachableShardCount: seen.unreachableShardCount, servingNodes: direct)
+        let serving: Set<NodeID> = direct.union(peers).union(exchange(&previouslyServingPeers, with: peers))
+        return SentinelClusterView(
+            clusterName: seen.cluster.name, ownNode: seen.ownNode, nodes: seen.cluster.nodes, reachablePeers: seen.reachablePeers,
             peersOnOlderRelease: peersOnOlderRelease,
             servingNodes: serving.intersection(seen.cluster.nodes.map(\.id)),
-            canReassignPrimaries: observationsWithoutMajority == 0 && isInformed
-                && 2 * (seen.reachedPeers.count + 1) > seen.cluster.nodes.count,
-            isStarting: observationsWithoutMajority == nil && !seen.isStopping && now - (startedAt ?? now) < Self.startTimeMax,
-            isStopping: seen.isStopping, guessedMajorityNodes: serving.isEmpty ? guessMajorityNodes(seen, now: now) : [])
+            canReassignPrimaries: consecutiveSamplesWithoutMajority == 0 && isInformed
+                && 2 * (seen.reachablePeers.count + 1) > seen.cluster.nodes.count,
+            isOwnNodeStarting: consecutiveSamplesWithoutMajority == nil && !seen.isNodeShuttingDown
+                && now - (startedAt ?? now) < Self.startupDurationMax,
+            isOwnNodeStopping: seen.isNodeShuttingDown,
+            likelyMajorityPartitionNodes: serving.isEmpty ? guessNodesInMajorityPartition(seen, now: now) : [])
     }
 
-    private mutating func recordReachedPeers(reached: Set<NodeID>, now: NIODeadline) {
-        for node in reachedSince.keys where !reached.contains(node) {
-            reachedSince[node] = nil
-            reports[node] = nil
+    private mutating func recordReachablePeers(_ reached: Set<NodeID>, now: NIODeadline) {
+        for node in peerReachableSince.keys where !reached.contains(node) {
+            peerReachableSince[node] = nil
+            peerReports[node] = nil
         }
         for node in reached {
-            lastReachedAt[node] = now
-            reachedSince[node] = reachedSince[node] ?? now
+            peerLastReachedAt[node] = now
+            peerReachableSince[node] = peerReachableSince[node] ?? now
         }
     }
 
     /// Guesses which nodes clients should try while this node reaches no majority, best guess first. A working majority can only be among
     /// the unreachable peers. If there are more of those than a majority needs, some may be dead, so the guess changes every few seconds.
-    private func guessMajorityNodes(_ seen: SentinelObservation, now: NIODeadline) -> [NodeDescription] {
+    private func guessNodesInMajorityPartition(_ seen: ReachabilitySample, now: NIODeadline) -> [NodeDescription] {
         guard let lostAt = majorityLostAt else { return [] }
         let majority: Int = seen.cluster.nodes.count / 2 + 1
-        let peers: [NodeDescription] = seen.cluster.nodes.ordered(near: seen.ownNode).filter { $0.id != seen.ownNode.id }
-        let silent: [NodeDescription] = peers.filter { !seen.reachedPeers.contains($0.id) }
-        let recent: [NodeDescription] = silent.filter { lastReachedAt[$0.id].map { lostAt - $0 <= Self.partitionWindow } ?? false }
+        let peers: [NodeDescription] = seen.cluster.nodes.sortedByDistance(from: seen.ownNode).filter { $0.id != seen.ownNode.id }
+        let silent: [NodeDescription] = peers.filter { !seen.reachablePeers.contains($0.id) }
+        let recent: [NodeDescription] = silent.filter {
+            peerLastReachedAt[$0.id].map { lostAt - $0 <= Self.simultaneousPeerLossWindow } ?? false
+        }
         let candidates: [NodeDescription] = recent.count >= majority ? recent : recent + silent.filter { !recent.contains($0) }
-        let round = Int((now - lostAt).nanoseconds / Self.guessRotationInterval.nanoseconds)
+        let round = Int((now - lostAt).nanoseconds / Self.fallbackNodeRotationInterval.nanoseconds)
         guard candidates.count > majority, round > 0 else { return candidates }
         // After the first rotation interval, return a single candidate, a different one in each interval. That also moves clients away from
         // their assigned primary, which they have tried by now and which may be dead.

@@ -8,49 +8,58 @@ import DecreeSharding
 struct SentinelEvents: Sendable {
     private typealias Event = (channel: String, text: String)
 
-    let before: SentinelView
-    let after: SentinelView
+    let viewBeforeChange: SentinelClusterView
+    let viewAfterChange: SentinelClusterView
     /// The previous primary of each client host that has just been assigned a new one.
-    let formerPrimaries: [String: NodeDescription]
+    let formerPrimariesByClientHost: [String: NodeDescription]
 
     /// Returns the event messages to push to a subscribed client. `assignment` names the current primary of the client's machine, if it has
     /// one.
     func messages(for client: ClientState, _ assignment: PrimaryAssignment?) -> [Reply] {
-        guard !before.isStarting else { return [] }
-        let topology = ClientTopology(after, assignment, for: client)
-        var events: [Event] = nodesToLeave(for: client, assignment).map {
+        guard !viewBeforeChange.isOwnNodeStarting else { return [] }
+        let topology = ClientTopology(viewAfterChange, assignment, for: client)
+        var events: [Event] = outdatedPrimaries(for: client, assignment).map {
             (
                 "+switch-master",
-                "\(after.clusterName) \(Self.hostAndPort(topology.member($0).clientAddress)) \(Self.hostAndPort(topology.primary.clientAddress))"
+                "\(viewAfterChange.clusterName) \(Self.hostAndPort(topology.member($0).clientAddress)) \(Self.hostAndPort(topology.primary.clientAddress))"
             )
         }
         // Send `+sdown` and `-sdown` only on the Sentinel port. On the client port, applications that subscribe to `*` would get them too.
-        if client.listenerKind == .sentinel { events += topology.members(except: after.ownNode).flatMap { sdownEvents(of: $0, topology) } }
+        if client.listenerKind == .sentinel {
+            events += topology.members(except: viewAfterChange.ownNode).flatMap { sdownEvents(of: $0, topology) }
+        }
         return events.flatMap { messages(of: $0, for: client) }
     }
 
     /// Returns the nodes that the client may still take for its primary, and should leave. Each is announced as the old address in a
     /// `+switch-master` event.
-    private func nodesToLeave(for client: ClientState, _ assignment: PrimaryAssignment?) -> [NodeDescription] {
+    private func outdatedPrimaries(for client: ClientState, _ assignment: PrimaryAssignment?) -> [NodeDescription] {
         // Announce nothing if this node has lost the majority and can't reach the client's primary. That primary may be working on the
         // other side of a partition. If it does fail, the nodes of the majority announce that.
-        if after.isCutOff, let node = assignment?.node, node != after.ownNode.id, !after.reachedPeers.contains(node) { return [] }
-        let former: NodeDescription = formerPrimaries[after.host(of: client)] ?? before.primary(for: assignment)
-        guard former.client == after.primary(for: assignment).client else { return [former] }
-        guard before.isServing, after.isServing else { return [] }
-        let failed: [NodeDescription] = before.nodes.filter { before.servingNodes.contains($0.id) && !after.servingNodes.contains($0.id) }
+        if viewAfterChange.isCutOffFromServingNodes, let node = assignment?.primaryNode, node != viewAfterChange.ownNode.id,
+            !viewAfterChange.reachablePeers.contains(node)
+        {
+            return []
+        }
+        let former: NodeDescription =
+            formerPrimariesByClientHost[viewAfterChange.clientHostAddress(of: client)] ?? viewBeforeChange.primary(for: assignment)
+        guard former.client == viewAfterChange.primary(for: assignment).client else { return [former] }
+        guard viewBeforeChange.canOwnNodeServeClients, viewAfterChange.canOwnNodeServeClients else { return [] }
+        let failed: [NodeDescription] = viewBeforeChange.nodes.filter {
+            viewBeforeChange.servingNodes.contains($0.id) && !viewAfterChange.servingNodes.contains($0.id)
+        }
         // Announce a node that has just failed if the client may be using it as its primary. That can be any node if the client's machine
         // was never assigned one. Otherwise it can only be a node on an older release, since those tell every client that they are the
         // primary.
-        return failed.filter { assignment == nil || before.peersOnOlderRelease.contains($0.id) }
+        return failed.filter { assignment == nil || viewBeforeChange.peersOnOlderRelease.contains($0.id) }
     }
 
     /// Returns the `+sdown` event for a node that has stopped serving clients, or `-sdown` for one that has resumed, once as a replica and
     /// once as a Sentinel. These events make the Lettuce library refresh its lists of both.
     private func sdownEvents(of member: ClientTopology.Member, _ topology: ClientTopology) -> [Event] {
-        guard member.isServing != before.servingNodes.contains(member.node.id) else { return [] }
-        let channel: String = member.isServing ? "-sdown" : "+sdown"
-        let primary: String = "@ \(after.clusterName) \(Self.hostAndPort(topology.primary.clientAddress))"
+        guard member.canServeClients != viewBeforeChange.servingNodes.contains(member.node.id) else { return [] }
+        let channel: String = member.canServeClients ? "-sdown" : "+sdown"
+        let primary: String = "@ \(viewAfterChange.clusterName) \(Self.hostAndPort(topology.primary.clientAddress))"
         return [
             (channel, "slave \(member.clientAddress) \(Self.hostAndPort(member.clientAddress)) \(primary)"),
             (channel, "sentinel \(member.id) \(Self.hostAndPort(member.sentinelAddress)) \(primary)"),

@@ -8,9 +8,9 @@ import DecreePaxos
 ///     roles,KEY                             renews a lease in `SentinelState.clientHostLeaseExpiries`
 ///     report,NODE,GAPS,SERVING,…            a node's number of unreachable shards, and the healthy nodes (`NodeHealth.Report`)
 struct SentinelMessage {
-    var hosts: [(host: String, assignment: PrimaryAssignment?)] = []
-    var renewedLeases: [String] = []
-    var report: NodeHealth.Report?
+    var clientHostPrimaries: [(host: String, assignment: PrimaryAssignment?)] = []
+    var renewedClientHostLeases: [String] = []
+    var healthReport: NodeHealth.Report?
 
     private static let fieldBytesMax: Int = 300
 
@@ -19,40 +19,41 @@ struct SentinelMessage {
     /// Parses a message from a peer. Any space-separated item that is malformed or of an unknown kind is skipped.
     init(_ bytes: [UInt8]) {
         for word in bytes.split(separator: UInt8(ascii: " ")) {
-            parseWord(word.split(separator: UInt8(ascii: ",")).map { String(decoding: $0.prefix(Self.fieldBytesMax), as: UTF8.self) })
+            parseItem(word.split(separator: UInt8(ascii: ",")).map { String(decoding: $0.prefix(Self.fieldBytesMax), as: UTF8.self) })
         }
     }
 
     var bytes: [UInt8] {
-        var words: [String] = renewedLeases.map { "roles,\($0)" }
-        for (host, assignment) in hosts {
+        var words: [String] = renewedClientHostLeases.map { "roles,\($0)" }
+        for (host, assignment) in clientHostPrimaries {
             words.append(host)
             guard let assignment else { continue }
             words.append(
-                "primary,\(host),\(assignment.node.rawValue),\(assignment.homeNode.rawValue),\(assignment.epoch),\(assignment.unixMicroseconds)"
+                "primary,\(host),\(assignment.primaryNode.rawValue),\(assignment.preferredNode.rawValue),\(assignment.epoch),\(assignment.assignedAtUnixMicroseconds)"
             )
         }
-        if let report {
+        if let healthReport {
             words.append(
-                "report,\(report.node.rawValue),\(report.unreachableShardCount)"
-                    + report.servingNodes.sorted().map { ",\($0.rawValue)" }.joined())
+                "report,\(healthReport.reportingNode.rawValue),\(healthReport.unreachableShardCount)"
+                    + healthReport.servingNodes.sorted().map { ",\($0.rawValue)" }.joined())
         }
         return Array(words.joined(separator: " ").utf8)
     }
 
-    private mutating func parseWord(_ fields: [String]) {
+    private mutating func parseItem(_ fields: [String]) {
         switch (fields.first, fields.count) {
-        case (_, 1): hosts.append((fields[0], nil))
-        case ("roles", 2): renewedLeases.append(fields[1])
+        case (_, 1): clientHostPrimaries.append((fields[0], nil))
+        case ("roles", 2): renewedClientHostLeases.append(fields[1])
         case ("primary", 6):
             guard let node = Self.parseNodeID(fields[2]), let home = Self.parseNodeID(fields[3]), let epoch = UInt32(fields[4]),
                 let time = UInt64(fields[5])
             else { return }
-            hosts.append((fields[1], PrimaryAssignment(node: node, homeNode: home, epoch: epoch, unixMicroseconds: time)))
+            clientHostPrimaries.append(
+                (fields[1], PrimaryAssignment(primaryNode: node, preferredNode: home, epoch: epoch, assignedAtUnixMicroseconds: time)))
         case ("report", 3...):
             guard let node = Self.parseNodeID(fields[1]), let gapCount = Int(fields[2]) else { return }
-            report = NodeHealth.Report(
-                node: node, unreachableShardCount: gapCount, servingNodes: Set(fields[3...].compactMap(Self.parseNodeID)))
+            healthReport = NodeHealth.Report(
+                reportingNode: node, unreachableShardCount: gapCount, servingNodes: Set(fields[3...].compactMap(Self.parseNodeID)))
         default: break
         }
     }

@@ -11,14 +11,15 @@ enum SentinelPort {
     ]
 
     /// Returns nil if the command may run on the Sentinel port. Otherwise returns what to do instead: send an error, or disconnect.
-    static func refusal(of command: CommandSpecification, _ gateway: Gateway) -> Action? {
+    static func refusalIfNotServed(of command: CommandSpecification, _ gateway: Gateway) -> Action? {
         let name: Substring = command.name.prefix { $0 != "|" }
         guard allowedCommands.contains(name) else {
-            return .error("ERR unknown command '\(name)' at a Sentinel: send it to the client port, \(gateway.address.port)")
+            return .error("ERR unknown command '\(name)' at a Sentinel: send it to the client port, \(gateway.clientPortAddress.port)")
         }
         // Close the connection if this node has lost the majority, since it could only guess the primary. An error or an empty reply would
         // not do, because some libraries would then not try their next Sentinel.
-        return gateway.options.sentinel?.isCutOff == true && name != "auth" && command.name != "sentinel|ckquorum" ? .hangUp : nil
+        return gateway.options.sentinel?.isCutOffFromServingNodes == true && name != "auth" && command.name != "sentinel|ckquorum"
+            ? .hangUp : nil
     }
 
     static func roleReply(_ gateway: Gateway) -> Reply {
@@ -26,11 +27,11 @@ enum SentinelPort {
     }
 
     static func infoText(_ sections: Set<String>, _ client: ClientState, _ gateway: Gateway) -> String {
-        guard let topology = gateway.sentinelClients.knownTopology(for: client) else { return "" }
+        guard let topology = gateway.sentinelEmulation.currentTopology(for: client) else { return "" }
         let count: Int = topology.replicas.count
         let server: [String] = [
-            "redis_version:\(Gateway.redisVersion)", "redis_mode:sentinel", "run_id:\(topology.ownMember.id)",
-            "tcp_port:\(topology.ownMember.sentinelAddress.port)",
+            "redis_version:\(Gateway.redisVersion)", "redis_mode:sentinel", "run_id:\(topology.memberForThisNode.id)",
+            "tcp_port:\(topology.memberForThisNode.sentinelAddress.port)",
         ]
         let sentinel: [String] = [
             "sentinel_masters:1", "sentinel_tilt:0",

@@ -5,16 +5,16 @@ import DecreeShardState
 import NIOCore
 
 /// A message to clients that is not the reply to a request.
-enum Push {
+enum ClientPush {
     /// A message for a set of clients, by their ids. Each event loop that gets it delivers it to those clients that are connected to that
     /// loop.
     case message(Reply, to: Set<UInt64>)
     /// Tells a tracking client to drop these keys from its cache, or all keys if they are nil.
     case invalidation([[UInt8]]?, to: UInt64, isRedirected: Bool)
     /// Tells a tracking client that the client to which it redirects its invalidations has disconnected.
-    case brokenRedirect(UInt64, to: UInt64)
+    case trackingRedirectBroken(UInt64, to: UInt64)
     /// Disconnects a subscriber, because a message for it from another node was lost.
-    case messageLost(to: UInt64)
+    case disconnectAfterLostMessage(to: UInt64)
 }
 
 /// All clients of a node: each one's event loop, its subscriptions and tracked keys, and the pushes that wait to be sent to it. One lock
@@ -22,36 +22,36 @@ enum Push {
 /// has counted.
 struct ClientDirectory {
     var subscriptions = Subscriptions()
-    var tracking = Tracking()
+    var tracking = ClientTracking()
     /// The ids of the clients that have sent `MONITOR`.
-    var monitors: Set<UInt64> = []
-    private var loopByClient: [UInt64: Int] = [:]
-    private var lastID: UInt64 = 0
+    var monitorClientIDs: Set<UInt64> = []
+    private var eventLoopByClient: [UInt64: Int] = [:]
+    private var lastClientID: UInt64 = 0
     /// The pushes that wait for each event loop, with the size of those that were added since that loop was last notified.
-    private var pushQueues: [(pushes: [Push], newBytes: Int)]
+    private var pushQueuesByLoop: [(pushes: [ClientPush], newBytes: Int)]
 
-    init(loopCount: Int) { pushQueues = Array(repeating: ([], 0), count: loopCount) }
+    init(loopCount: Int) { pushQueuesByLoop = Array(repeating: ([], 0), count: loopCount) }
 
-    func contains(_ client: UInt64) -> Bool { loopByClient[client] != nil }
+    func contains(_ client: UInt64) -> Bool { eventLoopByClient[client] != nil }
 
     /// Registers a client on this event loop, and returns its new id. Returns nil if the node already has `clientsMax` clients.
-    mutating func add(on loop: Int, countMax: Int) -> UInt64? {
-        guard loopByClient.count < countMax else { return nil }
-        lastID += 1
-        loopByClient[lastID] = loop
-        return lastID
+    mutating func addClient(on loop: Int, clientsMax countMax: Int) -> UInt64? {
+        guard eventLoopByClient.count < countMax else { return nil }
+        lastClientID += 1
+        eventLoopByClient[lastClientID] = loop
+        return lastClientID
     }
 
-    mutating func remove(_ client: UInt64) { loopByClient[client] = nil }
+    mutating func remove(_ client: UInt64) { eventLoopByClient[client] = nil }
 
     /// Queues a message for this node's subscribers, and returns the number of its subscribers on all nodes. For a message that arrives
     /// late from another node, `time` is when it was published. Clients that subscribed after that are skipped, since they may already have
     /// received it through another node.
     mutating func publish(_ publication: Publication, at time: NIODeadline? = nil) -> Int {
         var count = 0
-        for (pattern, subscribers) in subscriptions.receivers(of: publication.topic) {
+        for (pattern, subscribers) in subscriptions.matchingSubscribers(of: publication.topic) {
             count += subscribers.count
-            var clients: Set<UInt64> = subscribers.clients
+            var clients: Set<UInt64> = subscribers.localClientIDs
             if let time { clients = clients.filter { subscriptions.wasSubscriber($0, at: time) } }
             guard !clients.isEmpty else { continue }
             let words: [Bytes] =
@@ -67,18 +67,21 @@ struct ClientDirectory {
 
     /// Disconnects the subscribers that should have received a message which was lost between nodes. Each element of `losses` has the
     /// message's channel (nil if it could be any channel) and the time at which it was published.
-    mutating func report(losses: [(Topic?, NIODeadline)]) {
+    mutating func disconnectSubscribers(afterLostMessages losses: [(Topic?, NIODeadline)]) {
         var clients: Set<UInt64> = []
         for (channel, time) in losses {
-            clients.formUnion(subscriptions.clients(of: channel).filter { subscriptions.wasSubscriber($0, at: time) })
+            clients.formUnion(subscriptions.localSubscriberIDs(of: channel).filter { subscriptions.wasSubscriber($0, at: time) })
         }
-        for client in clients.sorted() { if let loop = loopByClient[client] { enqueue(.messageLost(to: client), byteCount: 0, on: loop) } }
+        for client in clients.sorted() {
+            if let loop = eventLoopByClient[client] { enqueue(.disconnectAfterLostMessage(to: client), byteCount: 0, on: loop) }
+        }
     }
 
     mutating func send(_ message: Reply, to clients: Set<UInt64>) {
         // If there are at least as many receivers as event loops, simply queue the message for every loop. Nearly every loop has a receiver
         // then, and checking each one would hold the lock for too long.
-        for loop in 0..<pushQueues.count where clients.count >= pushQueues.count || clients.contains(where: { loopByClient[$0] == loop }) {
+        for loop in 0..<pushQueuesByLoop.count
+        where clients.count >= pushQueuesByLoop.count || clients.contains(where: { eventLoopByClient[$0] == loop }) {
             enqueue(.message(message, to: clients), byteCount: message.byteCount, on: loop)
         }
     }
@@ -93,33 +96,35 @@ struct ClientDirectory {
         for key in tracking.keysToEvict(over: keysMax) { invalidate([key]) }
     }
 
-    mutating func invalidateAll() {
-        tracking.forgetKeys()
-        for client in tracking.modes.keys.sorted() { invalidate(nil, for: client) }
+    mutating func invalidateAllClientCaches() {
+        tracking.stopTrackingAllKeys()
+        for client in tracking.modesByClient.keys.sorted() { invalidate(nil, for: client) }
     }
 
     /// Queues an invalidation of these keys for a client, or for the client to which it redirects. Nil keys mean all keys.
     mutating func invalidate(_ keys: [[UInt8]]?, for client: UInt64) {
-        guard let mode = tracking.modes[client], let own = loopByClient[client] else { return }
-        let target = mode.redirect ?? client
-        guard let loop = loopByClient[target] else { return enqueue(.brokenRedirect(target, to: client), byteCount: 0, on: own) }
+        guard let mode = tracking.modesByClient[client], let own = eventLoopByClient[client] else { return }
+        let target = mode.redirectClientID ?? client
+        guard let loop = eventLoopByClient[target] else {
+            return enqueue(.trackingRedirectBroken(target, to: client), byteCount: 0, on: own)
+        }
         let byteCount = keys?.reduce(0) { $0 + $1.count } ?? 0
-        enqueue(.invalidation(keys, to: target, isRedirected: mode.redirect != nil), byteCount: byteCount, on: loop)
+        enqueue(.invalidation(keys, to: target, isRedirected: mode.redirectClientID != nil), byteCount: byteCount, on: loop)
     }
 
     /// Moves the pushes that are queued for the calling event loop into `pushes`. Calls `tell` for each other loop that has new pushes
     /// queued, so that it fetches them too.
-    mutating func takePushes(of own: Int, into pushes: inout [Push], tell: (_ loop: Int, _ byteCount: Int) -> Void) {
+    mutating func takePushes(forLoop own: Int, into pushes: inout [ClientPush], tell: (_ loop: Int, _ byteCount: Int) -> Void) {
         invariant(pushes.isEmpty, "the array that becomes the loop's queue is empty")
-        swap(&pushQueues[own].pushes, &pushes)
-        for loop in 0..<pushQueues.count where pushQueues[loop].newBytes > 0 {
-            if loop != own { tell(loop, pushQueues[loop].newBytes) }
-            pushQueues[loop].newBytes = 0
+        swap(&pushQueuesByLoop[own].pushes, &pushes)
+        for loop in 0..<pushQueuesByLoop.count where pushQueuesByLoop[loop].newBytes > 0 {
+            if loop != own { tell(loop, pushQueuesByLoop[loop].newBytes) }
+            pushQueuesByLoop[loop].newBytes = 0
         }
     }
 
-    private mutating func enqueue(_ push: Push, byteCount: Int, on loop: Int) {
-        pushQueues[loop].pushes.append(push)
-        pushQueues[loop].newBytes += MemoryLayout<Push>.stride + byteCount
+    private mutating func enqueue(_ push: ClientPush, byteCount: Int, on loop: Int) {
+        pushQueuesByLoop[loop].pushes.append(push)
+        pushQueuesByLoop[loop].newBytes += MemoryLayout<ClientPush>.stride + byteCount
     }
 }

@@ -11,25 +11,27 @@ extension Gateway {
     /// Runs `change` on the node's `ClientDirectory` under its lock. Then delivers all pushes that are queued for this event loop's
     /// clients, and tells the other loops to deliver theirs.
     func withClientDirectory<Value: Sendable>(_ change: (inout ClientDirectory) -> Value) -> Value {
-        var pushes: [Push] = []
-        swap(&pushes, &sparePushes)
+        var pushes: [ClientPush] = []
+        swap(&pushes, &reusablePushArray)
         let value = shared.clients.withLock { clients in
             let value = change(&clients)
-            clients.takePushes(of: loop.index, into: &pushes) { other, byteCount in on(other, byteCount: byteCount) { $0.sendPushes() } }
+            clients.takePushes(forLoop: loop.index, into: &pushes) { other, byteCount in
+                on(other, byteCount: byteCount) { $0.deliverQueuedPushes() }
+            }
             return value
         }
         for push in pushes { send(push) }
         pushes.removeAll(keepingCapacity: true)
-        sparePushes = pushes
+        reusablePushArray = pushes
         return value
     }
 
-    func sendPushes() { withClientDirectory { _ in } }
+    func deliverQueuedPushes() { withClientDirectory { _ in } }
 
-    private func send(_ push: Push) {
+    private func send(_ push: ClientPush) {
         switch push {
         case .message(let message, let clients): send(message, to: clients)
-        case .messageLost(let id):
+        case .disconnectAfterLostMessage(let id):
             guard let handler = handlers[id], handler.client?.isSubscriber == true else { return }
             counters.subscribersWithLostMessages += 1
             handler.dropSubscriber(
@@ -39,11 +41,11 @@ extension Gateway {
             if client.protocolVersion == .resp3 {
                 let send: () -> Void = { handler.push(.invalidation(of: keys)) }
                 if !isRedirected, handler.waitingRequests.blockedCommand?.deferInvalidation(of: keys, send: send) == true { return }
-                if isRedirected || handler.replies.ring.oldestTrackedCommand?.deferInvalidation(of: keys) != true { send() }
+                if isRedirected || handler.replies.owedReplies.oldestTrackedCommand?.deferInvalidation(of: keys) != true { send() }
             } else if isRedirected, client.subscriptions[.channel]?.contains(Self.invalidationChannel) ?? false {
-                handler.push(.push([.text("message"), .bulk(Self.invalidationChannel), .names(of: keys)]))
+                handler.push(.push([.text("message"), .bulk(Self.invalidationChannel), .keyNames(of: keys)]))
             }
-        case .brokenRedirect(let target, let id):
+        case .trackingRedirectBroken(let target, let id):
             guard let handler = handlers[id], handler.client?.protocolVersion == .resp3 else { return }
             handler.push(.push([.text("tracking-redir-broken"), .integer(Int64(target))]))
         }
@@ -62,7 +64,7 @@ extension Gateway {
 
 extension Reply {
     /// The RESP3 push that invalidates these keys in a client's cache. Nil keys mean all keys.
-    static func invalidation(of keys: [Key]?) -> Reply { .push([.text("invalidate"), names(of: keys)]) }
+    static func invalidation(of keys: [Key]?) -> Reply { .push([.text("invalidate"), keyNames(of: keys)]) }
 
-    fileprivate static func names(of keys: [Key]?) -> Reply { keys.map { .array($0.map { .bulk(Database.name(of: $0)) }) } ?? .null }
+    fileprivate static func keyNames(of keys: [Key]?) -> Reply { keys.map { .array($0.map { .bulk(Database.name(of: $0)) }) } ?? .null }
 }

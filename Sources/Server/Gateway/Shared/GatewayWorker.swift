@@ -9,11 +9,11 @@ package final class GatewayWorker: Sendable {
     package typealias Executor = @Sendable (any EventLoop, @escaping @Sendable () -> Void) -> Void
 
     private let execute: Executor
-    private let jobCount = Atomic<Int>(0)
+    private let pendingJobCount = Atomic<Int>(0)
 
     /// The most jobs that can be pending. They are limited because each holds a long request or reply in memory. Beyond this, the event
     /// loops parse and encode themselves, which acts as backpressure on the clients.
-    private static let jobsMax: Int = 16
+    private static let pendingJobsMax: Int = 16
 
     package init(execute: @escaping Executor) { self.execute = execute }
 
@@ -23,7 +23,7 @@ package final class GatewayWorker: Sendable {
         self.init { queue.async(execute: $1) }
     }
 
-    var hasCapacity: Bool { jobCount.load(ordering: .relaxed) < Self.jobsMax }
+    var hasCapacity: Bool { pendingJobCount.load(ordering: .relaxed) < Self.pendingJobsMax }
 
     /// Runs `work` on the worker, and then calls `completion` on the caller's event loop, unless that loop has ended.
     func run<Value: Sendable>(for eventLoop: any EventLoop, _ work: @escaping @Sendable () -> Value, completion: @escaping (Value) -> Void)
@@ -32,11 +32,11 @@ package final class GatewayWorker: Sendable {
         // Keep the completion in a box that the event loop empties, so that the objects it captures are never deallocated on the worker's
         // thread.
         let waiting = NIOLoopBoundBox<((Value) -> Void)?>(completion, eventLoop: eventLoop)
-        jobCount.add(1, ordering: .relaxed)
+        pendingJobCount.add(1, ordering: .relaxed)
         execute(eventLoop) { [self] in
             let value: Value = work()
             eventLoop.execute { waiting.value.take()?(value) }
-            jobCount.subtract(1, ordering: .relaxed)
+            pendingJobCount.subtract(1, ordering: .relaxed)
         }
     }
 }

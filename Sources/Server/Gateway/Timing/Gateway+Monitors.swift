@@ -9,21 +9,21 @@ extension Gateway {
     func startMonitoring(_ client: ClientState) {
         // Ignore a client that has left: `MONITOR` inside a transaction may get here after its connection has closed.
         guard handlers[client.id] != nil else { return }
-        shared.clients.withLock { _ = $0.monitors.insert(client.id) }
+        shared.clients.withLock { _ = $0.monitorClientIDs.insert(client.id) }
         sharedStateChanged()
     }
 
     func stopMonitoring(_ client: ClientState) {
-        if hasMonitors, shared.clients.withLock({ $0.monitors.remove(client.id) }) != nil { sharedStateChanged() }
+        if hasMonitors, shared.clients.withLock({ $0.monitorClientIDs.remove(client.id) }) != nil { sharedStateChanged() }
     }
 
     func sendToMonitors(_ arguments: Arguments, of client: ClientState) {
         sendToMonitors(Self.monitorLine(of: arguments, in: client.database, from: client.remoteAddress))
     }
 
-    var procedureNotes: Procedure.Notes { hasMonitors ? [.run, .calls] : .run }
+    var requestedScriptReplyDetails: Procedure.Notes { hasMonitors ? [.run, .calls] : .run }
 
-    func sendToMonitors(callsOf answer: ProcedureReply) {
+    func sendScriptCommandsToMonitors(from answer: ProcedureReply) {
         guard hasMonitors else { return }
         for line in answer.calls.split(separator: UInt8(ascii: "\n")) { sendToMonitors(String(decoding: line, as: UTF8.self)) }
     }
@@ -31,12 +31,12 @@ extension Gateway {
     private func sendToMonitors(_ line: String) {
         let microseconds = wallClockMicroseconds()
         let fraction = String(1_000_000 + microseconds % 1_000_000).dropFirst()
-        withClientDirectory { $0.send(.simple("\(microseconds / 1_000_000).\(fraction) \(line)"), to: $0.monitors) }
+        withClientDirectory { $0.send(.simple("\(microseconds / 1_000_000).\(fraction) \(line)"), to: $0.monitorClientIDs) }
     }
 
     static func monitorLine(of arguments: Arguments, in database: Database, from source: String) -> String {
         // Long arguments are shortened as in the slow log.
-        let words = SlowLog.withoutSecrets(RequestCopies().copy(arguments).arguments).map(quoted)
+        let words = SlowLog.withoutSecrets(SlowLogRequestBuffer().copy(arguments).arguments).map(quoted)
         return "[\(database.number) \(source)] \(words.joined(separator: " "))"
     }
 

@@ -6,7 +6,7 @@ struct SlowLog {
     struct Entry {
         let id: Int64
         /// When the command was logged, in seconds since 1970.
-        let unixSeconds: Int64
+        let loggedAtUnixSeconds: Int64
         let durationMicroseconds: Int64
         let arguments: [[UInt8]]
         let clientAddress: String
@@ -14,39 +14,40 @@ struct SlowLog {
 
         var reply: Reply {
             .array([
-                .integer(id), .integer(unixSeconds), .integer(durationMicroseconds), .array(arguments.map(Reply.bulk)),
+                .integer(id), .integer(loggedAtUnixSeconds), .integer(durationMicroseconds), .array(arguments.map(Reply.bulk)),
                 .text(clientAddress), .text(clientName),
             ])
         }
     }
 
     /// The highest value that `slowlog-max-len` may be set to. It bounds the log's memory, since one entry can take about 4 KiB.
-    static let lengthMax = 10_000
+    static let configurableEntriesMax = 10_000
 
     struct Settings {
         /// `slowlog-log-slower-than`, or nil if the slow log is off. The default is above Redis's 10 ms, because Redis counts only its own
         /// work, while here a write also waits for other datacenters.
-        var thresholdMicroseconds: Int64? = 100_000
+        var slowerThanMicroseconds: Int64? = 100_000
         var entriesMax = 128
         /// The setting `latency-monitor-threshold`. At 0, no latency samples are recorded.
-        var latencyThresholdMilliseconds: Int = 0
+        var latencyMonitorMilliseconds: Int = 0
 
-        func isSlow(nanoseconds: Int64) -> Bool { thresholdMicroseconds.map { nanoseconds / 1000 >= $0 } ?? false }
+        func isSlow(nanoseconds: Int64) -> Bool { slowerThanMicroseconds.map { nanoseconds / 1000 >= $0 } ?? false }
     }
 
     /// The logged commands, newest first.
     private(set) var entries: Deque<Entry> = []
     private var nextID: Int64 = 0
 
-    mutating func shorten(to length: Int) { entries.removeLast(max(0, entries.count - length)) }
+    mutating func trim(toEntryCount length: Int) { entries.removeLast(max(0, entries.count - length)) }
 
     mutating func add(seconds: Int64, nanoseconds: Int64, _ arguments: [[UInt8]], _ client: ClientState, length: Int) {
         defer { nextID += 1 }
         guard length > 0 else { return }
-        shorten(to: length - 1)
+        trim(toEntryCount: length - 1)
         entries.prepend(
             Entry(
-                id: nextID, unixSeconds: seconds, durationMicroseconds: nanoseconds / 1000, arguments: Self.withoutSecrets(arguments),
+                id: nextID, loggedAtUnixSeconds: seconds, durationMicroseconds: nanoseconds / 1000,
+                arguments: Self.withoutSecrets(arguments),
                 clientAddress: client.remoteAddress, clientName: client.name))
     }
 

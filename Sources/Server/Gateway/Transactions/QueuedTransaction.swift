@@ -7,72 +7,72 @@ import DecreeShardState
 /// The requests that a client has queued since `MULTI`.
 struct QueuedTransaction {
     /// What `EXEC` does for one queued request.
-    enum Step {
+    enum ExecStep {
         case command(Command, ReplyForm)
         /// A message to publish once the transaction has committed.
         case publication(Publication)
         /// Any other command that uses no keys, such as `SELECT`. The gateway runs it after the commit, since it may use or change the
         /// connection's state.
-        case connectionCommand(CopiedArguments)
+        case keylessCommand(CopiedArguments)
         case reply(Reply)
         /// The reply of a script that the leader has run, and the messages that the script published, which the gateway still has to
         /// deliver.
-        case script(Reply, [Publication])
+        case scriptResult(Reply, [Publication])
 
-        var usesConnection: Bool { if case .connectionCommand = self { true } else { false } }
+        var isKeylessCommand: Bool { if case .keylessCommand = self { true } else { false } }
         /// Whether the gateway carries the request out only after the shard has answered.
-        var runsAfterCommit: Bool { if case .publication = self { true } else { usesConnection } }
+        var runsAfterCommit: Bool { if case .publication = self { true } else { isKeylessCommand } }
     }
 
     struct Request {
         /// The arguments to run. An `EVAL` has been rewritten to `EVALSHA` here.
         let arguments: CopiedArguments
         /// The arguments as the client sent them, for the ACL checks.
-        let sentArguments: CopiedArguments
+        let originalArguments: CopiedArguments
         /// The database that is selected when the request runs.
         let database: Database
         /// The error in the request's arguments, if any. As in Redis, `EXEC` gives it as this request's reply, and carries out the other
         /// requests.
-        let error: RequestError?
+        let argumentError: RequestError?
     }
 
     private(set) var requests: [Request] = []
     /// The database that the next queued request applies to. A queued `SELECT` changes it immediately, but changes the connection's
     /// database only after the commit.
-    var database: Database
+    var databaseForNextRequest: Database
     /// The sources of the scripts in queued `SCRIPT LOAD` commands, by their hashes.
-    private(set) var loadedScripts: [Bytes: Bytes] = [:]
+    private(set) var loadedScriptsByHash: [Bytes: Bytes] = [:]
     var hasSubscribeCommand: Bool = false
     /// Whether the transaction selects another database, or has another command that shards support only from feature level 4 on. If the
     /// leader runs the transaction like a script, it has to wait until the shard has that level.
     var needsFeatureLevel4: Bool = false
     /// The scripts that the queued requests call, without duplicates.
     private(set) var scriptSources: [Procedure.Source] = []
-    private var sourceHashes: Set<Bytes> = []
+    private var scriptSourceHashes: Set<Bytes> = []
     /// Whether the transaction contains a script, or a command that has to run like one. The shard's leader then runs the whole transaction
     /// first, and puts only its effects into the log.
-    private(set) var hasScripts = false
-    private(set) var byteCount = 0
+    private(set) var mustRunAsProcedure = false
+    private(set) var requestByteCount = 0
     /// The approximate size of the queued commands after parsing. It can be much larger than the requests, as with `RESTORE`.
-    var commandByteCount: Int = 0
+    var parsedCommandByteCount: Int = 0
     var hasWrites: Bool = false
-    var concernsAllKeys: Bool = false
+    var hasKeyspaceWideCommand: Bool = false
 
     private(set) var keys: [Key] = []
     /// Whether a command was refused while it was being queued. `EXEC` then carries nothing out.
     var isAborted = false
 
-    init(in database: Database) { self.database = database }
+    init(in database: Database) { self.databaseForNextRequest = database }
 
-    mutating func load(script source: Bytes) { if !isAborted { loadedScripts[SHA1.hexadecimal(source)] = source } }
+    mutating func recordScriptLoad(source: Bytes) { if !isAborted { loadedScriptsByHash[SHA1.hexadecimal(source)] = source } }
 
     mutating func append(_ request: ProcedureRequest, sentAs sent: CopiedArguments) {
         append(request.arguments, sentAs: sent, keys: request.keys, isScript: true)
-        guard let source = request.source, !isAborted, sourceHashes.insert(source.hash).inserted else { return }
+        guard let source = request.scriptSource, !isAborted, scriptSourceHashes.insert(source.hash).inserted else { return }
         scriptSources.append(source)
         // Add the script's size only if the request can't have contained the source, as with `EVALSHA`. For `EVAL`, the request's size
         // includes it already.
-        if let text = source.text, text.count > sent.byteCount { byteCount += text.count }
+        if let text = source.text, text.count > sent.byteCount { requestByteCount += text.count }
     }
 
     mutating func append(
@@ -81,18 +81,19 @@ struct QueuedTransaction {
         // An aborted transaction stores no more requests. The size limit works by aborting it, so its memory could otherwise grow without
         // bound.
         if !isAborted {
-            requests.append(Request(arguments: request, sentArguments: sent ?? request, database: database, error: error))
+            requests.append(
+                Request(arguments: request, originalArguments: sent ?? request, database: databaseForNextRequest, argumentError: error))
             self.keys += keys
         }
-        byteCount += (sent ?? request).byteCount + 16
-        if isScript { hasScripts = true }
+        requestByteCount += (sent ?? request).byteCount + 16
+        if isScript { mustRunAsProcedure = true }
     }
 }
 
 /// How the reply to one command of a transaction is built.
-enum TransactionReply: Sendable {
+enum QueuedCommandReply: Sendable {
     /// The reply is the next of the results that the shard has returned for the transaction, formatted with this `ReplyForm`.
-    case outcome(ReplyForm)
+    case nextShardOutcome(ReplyForm)
     /// The gateway has made the reply itself.
     case gatewayReply(Reply)
 }

@@ -15,113 +15,121 @@ struct TransactionExecutor {
 
     func watch(_ keys: [[UInt8]], _ dispatcher: ActionDispatcher) -> ActionDispatcher.DispatchResult {
         // Later commands wait for `WATCH`. Otherwise a later read could return a value that is older than the version that `WATCH` records.
-        dispatcher.begin(.alone, as: .read, .ok) { sequence in
+        dispatcher.beginCommand(.barrier, as: .read, .ok) { sequence in
             let client: ClientState = dispatcher.client
             let number: Int = client.watchGeneration
             gateway.service.execute(.command(.query(.modifiedSlots(keys: keys)))) { [handler] reply in
                 guard case .outcome(.integers(let slots)) = reply, slots.count == keys.count else {
-                    return handler.completed(sequence, .service(reply), isQuery: true)
+                    return handler.commandCompleted(sequence, .fromCommandService(reply), isQuery: true)
                 }
-                client.watch(zip(keys, slots).map { WatchedKey(key: $0, modifiedSlot: UInt64(clamping: $1 ?? 0)) }, number: number)
-                handler.completed(sequence, .service(.outcome(.done)), isQuery: true)
+                client.addWatchedKeys(
+                    zip(keys, slots).map { WatchedKey(key: $0, modifiedSlot: UInt64(clamping: $1 ?? 0)) }, generation: number)
+                handler.commandCompleted(sequence, .fromCommandService(.outcome(.done)), isQuery: true)
             }
         }
     }
 
     /// Starts `EXEC`. A transaction that only reads is ordered with the writes around it like any other read.
     func execute(_ queued: QueuedTransaction, _ dispatcher: ActionDispatcher) -> ActionDispatcher.DispatchResult {
-        guard let interpreter = handler.interpreter else { return .lastRequest }
+        guard let interpreter = handler.interpreter else { return .closeAfterReplies }
         let client: ClientState = dispatcher.client
-        let steps: [QueuedTransaction.Step] = queued.hasScripts ? [] : queued.requests.map(interpreter.transactionQueue.step)
+        let steps: [QueuedTransaction.ExecStep] =
+            queued.mustRunAsProcedure ? [] : queued.requests.map(interpreter.transactionBuilder.execStep)
         let commands: [Command] = steps.compactMap { if case .command(let command, _) = $0 { command } else { nil } }
         let concernsAllShards: Bool = gateway.service.shardCount > 1 && commands.contains(where: \.concernsAllKeys)
         // The leader runs the transaction as a procedure if it contains scripts. The same goes for a read of the whole keyspace with
         // several shards, since only a procedure can list the keys of all shards.
-        if queued.hasScripts || (concernsAllShards && commands.contains { $0.write == nil && $0.concernsAllKeys }) {
+        if queued.mustRunAsProcedure || (concernsAllShards && commands.contains { $0.write == nil && $0.concernsAllKeys }) {
             return runAsProcedure(queued, dispatcher)
         }
         let writes: Bool = commands.contains { $0.write != nil }
         let isPlain: Bool = !steps.contains(where: \.runsAfterCommit)
-        let watched: [WatchedKey] = client.watchedVersions
+        let watched: [WatchedKey] = client.watchedKeyVersions
         var keys: [Key] { queued.keys + watched.map(\.key) }
         let isLogged: Bool = writes || (isPlain && handler.sender.sendsReadThroughLog(of: keys))
         // A transaction that subscribes waits for all earlier commands. Otherwise a RESP2 client could mistake a published message for the
         // reply to one of them.
         let mustWait: Bool =
-            concernsAllShards || queued.hasSubscribeCommand || (!isPlain && (!writes || handler.pipelineOrder.holdsPublications))
-        var kind: PipelineOrder.Kind = mustWait ? .alone : isLogged ? dispatcher.orderKind(ofWrite: .several(keys), commands) : .query
+            concernsAllShards || queued.hasSubscribeCommand || (!isPlain && (!writes || handler.pipelineOrder.hasHeldBackPublish))
+        var kind: PipelineOrder.OrderingClass =
+            mustWait ? .barrier : isLogged ? dispatcher.pipelineOrdering(ofWrite: .several(keys), commands) : .query
         // Cross-shard transactions can complete out of order. So one that still has to publish, or to run a command such as `SELECT`, after
         // its commit must not overlap with other commands.
-        if kind == .crossShard, !isPlain { kind = .alone }
-        return dispatcher.begin(kind, as: kind != .alone && !writes ? .read : .write, .transaction) { sequence in
+        if kind == .crossShardWrite, !isPlain { kind = .barrier }
+        return dispatcher.beginCommand(kind, as: kind != .barrier && !writes ? .read : .write, .transaction) { sequence in
             if queued.hasSubscribeCommand { handler.replies.holdPushes(until: sequence) }
             client.unwatch()
             // Hold back later requests until this transaction's keyless commands, such as `SELECT`, have run after the commit. A later
             // `MULTI` or `SELECT` takes effect immediately, and would overtake them.
-            if steps.contains(where: \.usesConnection) { handler.replies.holdRequests(until: sequence) }
+            if steps.contains(where: \.isKeylessCommand) { handler.replies.holdRequests(until: sequence) }
             let transaction = Transaction(conditions: watched, commands: commands)
             if client.tracking != nil {
-                let read: [Key] = interpreter.transactionQueue.readKeys(of: queued)
-                handler.replies.ring.track(TrackedCommand(reading: read, writing: .transaction(transaction), client, gateway), of: sequence)
+                let read: [Key] = interpreter.transactionBuilder.keysRead(of: queued)
+                handler.replies.owedReplies.attachTrackingState(
+                    TrackingClientCommand(reading: read, writing: .transaction(transaction), client, gateway), of: sequence)
             }
             guard !commands.isEmpty || !watched.isEmpty else {
-                return completed(sequence, .outcome(.transaction([])), of: steps, isQuery: true)
+                return transactionCompleted(sequence, .outcome(.transaction([])), of: steps, isQuery: true)
             }
-            if isLogged, !writes { handler.pipelineOrder.spendReadCredit() }
+            if isLogged, !writes { handler.pipelineOrder.spendCreditForReadThroughLog() }
             let command: Command = isLogged ? .mutation(.transaction(transaction)) : .query(.transaction(transaction))
             handler.sender.execute(.command(command), sequence) {
-                completed(sequence, writes ? $0 : $0.adjustedForLoggedRead, of: steps, isQuery: !writes)
+                transactionCompleted(sequence, writes ? $0 : $0.withIndeterminateAsUnavailable, of: steps, isQuery: !writes)
             }
         }
     }
 
     private func runAsProcedure(_ queued: QueuedTransaction, _ dispatcher: ActionDispatcher) -> ActionDispatcher.DispatchResult {
         let client: ClientState = dispatcher.client
-        let requests: [(words: CopiedArguments, own: QueuedTransaction.Step?)] = queued.requests.map(TransactionQueue.splitForProcedure)
-        let own: [QueuedTransaction.Step?] = requests.map(\.own)
-        let keys: [Key] = queued.keys + client.watchedVersions.map(\.key)
-        let isLocal: Bool = gateway.service.placement(of: queued.keys) == .oneShard
+        let requests: [(words: CopiedArguments, own: QueuedTransaction.ExecStep?)] = queued.requests.map(
+            TransactionBuilder.splitIntoLeaderAndGatewayParts)
+        let own: [QueuedTransaction.ExecStep?] = requests.map(\.own)
+        let keys: [Key] = queued.keys + client.watchedKeyVersions.map(\.key)
+        let isLocal: Bool = gateway.service.shardPlacement(of: queued.keys) == .oneShard
         var procedure = Procedure(
-            watched: client.watchedVersions, requests: requests.map(\.words),
+            watched: client.watchedKeyVersions, requests: requests.map(\.words),
             sources: queued.scriptSources, database: client.database, isTransaction: true,
             replyVersion: UInt8(client.protocolVersion.rawValue),
-            keys: isLocal ? queued.keys.prefix(1) + client.watchedVersions.map(\.key) : keys, user: client.restrictedUserName)
+            keys: isLocal ? queued.keys.prefix(1) + client.watchedKeyVersions.map(\.key) : keys, user: client.userNameForACLChecks)
         procedure.needsFourthLevel = queued.needsFeatureLevel4
-        let mustWait: Bool = queued.hasSubscribeCommand || gateway.service.shardCount > 1 && queued.concernsAllKeys
-        return dispatcher.begin(
-            mustWait ? .alone : dispatcher.orderKind(of: procedure), as: queued.hasScripts ? .script : .write, .transaction
+        let mustWait: Bool = queued.hasSubscribeCommand || gateway.service.shardCount > 1 && queued.hasKeyspaceWideCommand
+        return dispatcher.beginCommand(
+            mustWait ? .barrier : dispatcher.pipelineOrdering(of: procedure), as: queued.mustRunAsProcedure ? .script : .write, .transaction
         ) { sequence in
             if queued.hasSubscribeCommand { handler.replies.holdPushes(until: sequence) }
             client.unwatch()
             let hasGatewaySteps: Bool = own.contains { $0 != nil }
             if hasGatewaySteps { handler.replies.holdRequests(until: sequence) }
-            dispatcher.run(PendingScript(procedure, sequence, gatewaySteps: hasGatewaySteps ? own : nil))
+            dispatcher.run(PendingScript(procedure, sequence, stepsAfterCommit: hasGatewaySteps ? own : nil))
         }
     }
 
-    func completed(_ sequence: Int, _ reply: ServiceReply, of steps: [QueuedTransaction.Step], isQuery: Bool) {
+    func transactionCompleted(_ sequence: Int, _ reply: ServiceReply, of steps: [QueuedTransaction.ExecStep], isQuery: Bool) {
         guard case .outcome(.transaction(let outcomes?)) = reply, let interpreter = handler.interpreter else {
-            return handler.completed(sequence, reply, isQuery: isQuery)
+            return handler.commandCompleted(sequence, reply, isQuery: isQuery)
         }
         let wasHolding: Bool = handler.replies.holdPushes()
         defer { if !wasHolding { handler.replies.releasePushes() } }
         var missing: [(index: Int, reply: GatheredReply)] = []
         // The requests without keys run now, after the commit.
-        let replies: [TransactionReply] = steps.indices.map { index -> TransactionReply in
+        let replies: [QueuedCommandReply] = steps.indices.map { index -> QueuedCommandReply in
             switch steps[index] {
-            case .command(_, let form): return .outcome(form)
+            case .command(_, let form): return .nextShardOutcome(form)
             case .reply(let reply): return .gatewayReply(reply)
             case .publication(let publication): return .gatewayReply(.integer(Int64(gateway.publish(publication))))
-            case .script(let reply, let publications):
+            case .scriptResult(let reply, let publications):
                 for publication in publications { _ = gateway.publish(publication) }
                 return .gatewayReply(reply)
-            case .connectionCommand(let request):
-                return .gatewayReply(request.with { arguments in interpreter.reply(to: arguments) { missing.append((index, $0)) } })
+            case .keylessCommand(let request):
+                return .gatewayReply(
+                    request.with { arguments in interpreter.runQueuedRequest(arguments: arguments) { missing.append((index, $0)) } })
             }
         }
-        func finish(_ replies: [TransactionReply]) { handler.completed(sequence, .transaction(outcomes, replies), isQuery: isQuery) }
+        func finish(_ replies: [QueuedCommandReply]) {
+            handler.commandCompleted(sequence, .transaction(outcomes, replies), isQuery: isQuery)
+        }
         guard !missing.isEmpty else { return finish(replies) }
-        var all: [TransactionReply] = replies
+        var all: [QueuedCommandReply] = replies
         var missingCount: Int = missing.count
         for (index, gathered) in missing {
             gathered.completion = { reply in

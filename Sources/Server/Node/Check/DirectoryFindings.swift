@@ -52,7 +52,7 @@ struct DirectoryFindings {
         do throws(StorageError) {
             try NodeStorage.checkFits(directory, cluster)
             // The lock is released at once, so that it does not keep a node from starting.
-            _ = try NodeLock(reading: directory)
+            _ = try NodeDirectoryLock(reading: directory)
             return nil
         } catch {
             guard error.kind == .inUse else { throw ExitFailure(error) }
@@ -70,7 +70,7 @@ struct DirectoryFindings {
         let isOld = !lost.isEmpty || cluster.shards.contains { ReplicaPaths.isReplica("\(directory)/\($0.name)") }
         guard isOld else { return [.intact("\(directory) is new: the node begins without data")] }
         var findings: [CheckFinding] = []
-        var stored: [ShardID: StoredKeys?] = [:]
+        var stored: [ShardID: StoredKeyLookup?] = [:]
         for shard in NodeStorage.ordinals(directory, cluster, node).map({ cluster.shards[$0] }) {
             let path = "\(directory)/\(shard.name)"
             stored.updateValue(nil, forKey: shard.id)
@@ -86,7 +86,11 @@ struct DirectoryFindings {
                 let replica = try StoredReplica(directory: path)
                 try replica.owner.checkMatches(ReplicaOwner(cluster, node, shard), path: path)
                 findings.append(finding(replica))
-                if replica.identity.incarnation.isWitness { stored[shard.id] = nil } else { stored[shard.id] = try StoredKeys(replica) }
+                if replica.identity.incarnation.isWitness {
+                    stored[shard.id] = nil
+                } else {
+                    stored[shard.id] = try StoredKeyLookup(replica)
+                }
             } catch {
                 guard error.kind == .damaged, folders.setsAside(damaged: shard, of: cluster) else { throw ExitFailure(error) }
                 findings.append(.note("\(path) is damaged, and the node goes on without it: decree verify says more"))
@@ -101,11 +105,11 @@ struct DirectoryFindings {
 
     private static func finding(_ replica: StoredReplica) -> CheckFinding {
         let text = "\(replica.directory) belongs to \(replica.owner.nodeName), started \(counted(replica.identity.boot.count, "time"))"
-        return replica.stage == .notMember ? .note("\(text), and does not vote: run decree replace") : .intact(text)
+        return replica.membershipStage == .notMember ? .note("\(text), and does not vote: run decree replace") : .intact(text)
     }
 
     private static func freeSpace(in existingPath: String, reserve: Int) -> CheckFinding? {
-        guard let free = StorageEnvironment.operatingSystem().fileSystem.freeBytes(in: existingPath) else { return nil }
+        guard let free = StorageEnvironment.onRealFileSystem().fileSystem.freeBytes(in: existingPath) else { return nil }
         let text = "\(free >> 20) MiB are free on the disk"
         return free < UInt64(reserve) ? .note("\(text), less than disk-reserve (\(reserve >> 20) MiB): writes are refused") : .intact(text)
     }

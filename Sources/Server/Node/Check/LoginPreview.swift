@@ -21,6 +21,6 @@ package struct LoginPreview {
         let changes = try NodeUsers.copy(in: directory) ?? UserChanges()
         isOpen = !cluster.needsClientCertificates && !changes.applied(to: users).needsLogin
         isDefaultOverridden = changes.changedUserNames.contains("default")
-        usesPasswordVariable = sources.contains(.variable(Secret.passwordVariable))
+        usesPasswordVariable = sources.contains(.environmentVariable(Secret.passwordVariable))
     }
 }

@@ -70,7 +70,7 @@ package struct StartCheck {
             try protections.checkEncryption(cluster.encryption, users: effective)
         }
         let encryption = files.encryption == nil ? "connections are not encrypted" : "connections are encrypted"
-        return users.isUnconfigured
+        return users.hasNoConfiguredUsers
             ? .note("\(encryption), and \(AccessFiles.openText(node))") : .intact("\(encryption), and clients need a user")
     }
 

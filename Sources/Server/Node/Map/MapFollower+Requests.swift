@@ -13,13 +13,14 @@ extension MapFollower {
     func reply(to request: NodeRequest) async -> AdministrationReply {
         do throws(ExitFailure) {
             switch request {
-            case .map(let arguments): return try await reply(toMap: arguments.first?.uppercased(), Array(arguments.dropFirst()))
-            case .findMiddleKey(let shard): return .bytes(try middle(of: shard))
-            case .users(let request): return await users.reply(to: request)
-            case .recordBackup(let age):
+            case .clusterMapCommand(let arguments):
+                return try await reply(toMap: arguments.first?.uppercased(), Array(arguments.dropFirst()))
+            case .findMiddleKey(let shard): return .encodedResult(try middle(of: shard))
+            case .changeUsers(let request): return await users.reply(to: request)
+            case .recordBackupCoverage(let age):
                 try await table.noteBackup(millisecondsAgo: UInt64(age))
                 return .done
-            case .recover:
+            case .restartAsSingleNodeCluster:
                 guard control != nil else {
                     throw .configuration("this node runs inside another program: stop that, and use decree restore")
                 }
@@ -30,11 +31,11 @@ extension MapFollower {
                 try await checkRestart()
                 end(.recover)
                 return .done
-            case .reportRecovery:
+            case .readRecoveryReport:
                 guard let recovery = control?.recovery else {
                     throw .configuration("it has started again, and only its log says whether it has recovered")
                 }
-                return .bytes(Array(try recovery.get().joined(separator: "\n").utf8))
+                return .encodedResult(Array(try recovery.get().joined(separator: "\n").utf8))
             case .adoptClusterFile(let text):
                 guard control != nil else {
                     throw .configuration("this node runs inside another program, whose files it leaves alone: use decree apply")
@@ -52,8 +53,8 @@ extension MapFollower {
 
     private func reply(toMap verb: String?, _ arguments: [String]) async throws(ExitFailure) -> AdministrationReply {
         switch (verb, arguments.count) {
-        case (nil, 0): return .bytes(Array(JSONText.of(try await current()).utf8))
-        case ("CHECK", 1): return .bytes(Array(try await effect(of: try ParsedFile(text: arguments[0])).rawValue.utf8))
+        case (nil, 0): return .encodedResult(Array(JSONText.of(try await current()).utf8))
+        case ("CHECK", 1): return .encodedResult(Array(try await effect(of: try ParsedFile(text: arguments[0])).rawValue.utf8))
         case ("SET", 2): try await set(try ClusterMap(json: arguments[1]), atEpoch: arguments[0])
         case ("TAKE", 1): try await follow(try ClusterMap(json: arguments[0]))
         case ("TAKE", 2): return try await take(try ClusterMap(json: arguments[0]), try ParsedFile(text: arguments[1]))
@@ -110,7 +111,7 @@ extension MapFollower {
                 try file.store(at: next.path)
                 next.file = file
             } catch {
-                reply = .progress(
+                reply = .progressText(
                     "keeps its former cluster file, and starts from its copy of the map: \(error); copy the new file there, since a new disk needs it"
                 )
             }
@@ -127,7 +128,7 @@ extension MapFollower {
             throw .configuration("this node has no replica of such a shard: see decree status for those that have")
         }
         let sample: [(key: [UInt8], byteCount: Double)]
-        do throws(StorageError) { sample = try TableSample.keys(inReplica: path) } catch { throw ExitFailure(error) }
+        do throws(StorageError) { sample = try TableSample.sampleKeys(inReplica: path) } catch { throw ExitFailure(error) }
         let keys = sample.map { (key: Database.name(of: $0.key), byteCount: $0.byteCount) }.filter { shard.keys.contains($0.key) }
         guard let middle = cluster.settings.families.middle(of: keys) else {
             throw .configuration("\(name) has no middle: its table's file has fewer than two keys or families of keys")

@@ -13,7 +13,7 @@ struct MapTable: Sendable {
     private let runtime: NodeRuntimeHandle
 
     /// `ClusterRows` does not list it, so a change of the users is none of the map.
-    private static let usersKey: String = StoredUsers.key
+    private static let usersKey: String = StoredACLUsers.clusterMapKey
 
     init(_ runtime: NodeRuntimeHandle) { self.runtime = runtime }
 

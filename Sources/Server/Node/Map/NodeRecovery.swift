@@ -58,8 +58,8 @@ package struct NodeRecovery {
     static func finish(in directory: String) throws(ExitFailure) -> String? {
         let ready: String = "\(directory)/\(decided)"
         guard ReplicaPaths.hasUnfinishedRecovery(directory) else { return nil }
-        let lock: NodeLock
-        do { lock = try NodeLock(directory: directory) } catch { throw ExitFailure(error) }
+        let lock: NodeDirectoryLock
+        do { lock = try NodeDirectoryLock(directory: directory) } catch { throw ExitFailure(error) }
         defer { lock.release() }
         let names: [String]
         do { names = try FileLookup.names(in: "\(ready)/new") } catch { throw ExitFailure(error) }
@@ -78,11 +78,11 @@ package struct NodeRecovery {
     }
 
     private static func make(_ path: String) throws(ExitFailure) {
-        do { try StorageEnvironment.operatingSystem().fileSystem.makeDirectory(path) } catch { throw ExitFailure(error) }
+        do { try StorageEnvironment.onRealFileSystem().fileSystem.makeDirectory(path) } catch { throw ExitFailure(error) }
     }
 
     private static func sync(_ directory: String) throws(ExitFailure) {
-        do { try StorageEnvironment.operatingSystem().fileSystem.syncDirectory(directory) } catch { throw ExitFailure(error) }
+        do { try StorageEnvironment.onRealFileSystem().fileSystem.syncDirectory(directory) } catch { throw ExitFailure(error) }
     }
 
     private static func move(_ path: String, to other: String) throws(ExitFailure) {

@@ -66,8 +66,8 @@ actor NodeUsers {
         let folder = "\(directory)/\(ReplicaPaths.mapFolder)"
         guard ReplicaPaths.isReplica(folder) else { return UserChanges() }
         let replica = try StoredReplica(directory: folder)
-        var texts = try StoredUsers.json(inMap: replica.tablePath).map { [$0] } ?? []
-        try replica.log.forEachPage(after: try replica.table().appliedUpTo) { texts += StoredUsers.proposedJSONTexts(in: $0) }
+        var texts = try StoredACLUsers.json(inClusterMapTable: replica.tablePath).map { [$0] } ?? []
+        try replica.log.forEachEntryBatch(after: try replica.table().appliedUpTo) { texts += StoredACLUsers.usersJSONProposals(in: $0) }
         return texts.compactMap(decoded).reduce(UserChanges()) { $1.version > $0.version ? $1 : $0 }
     }
 
@@ -156,13 +156,13 @@ actor NodeUsers {
             }
             let isUpgrading: Bool = await runtime.hasNode(below: .v4)
             if let stored { await follow(stored) }
-            if request == .reload, let refusal = passwordGuard.refusal(ofLoading: files, over: changes.applied(to: files)) {
+            if request == .reloadFromFiles, let refusal = passwordGuard.refusal(ofLoading: files, over: changes.applied(to: files)) {
                 return .refused(refusal)
             }
             var next: UserChanges = changes
             let reply: Reply
             do { reply = try next.apply(request, files: files) } catch { return .refused(error.text) }
-            if isUpgrading, case .set(let name, _) = request, let rule = next.ruleNeedingFeatureLevel4(for: name) {
+            if isUpgrading, case .set(let name, _) = request, let rule = next.ruleUnknownToOlderNodes(for: name) {
                 return .refused("ERR the rule \(rule.prefix(128)) needs decree \(FeatureLevel.v4.release): upgrade all nodes first")
             }
             let text: String = JSONText.of(next)
@@ -172,7 +172,7 @@ actor NodeUsers {
             case .success(true):
                 await follow(text)
                 await runtime.tellPeers(.users)
-                if case .integer(let count) = reply { return .count(Int(count)) }
+                if case .integer(let count) = reply { return .integerResult(Int(count)) }
                 return .done
             }
         }

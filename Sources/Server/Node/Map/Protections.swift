@@ -22,7 +22,7 @@ struct Protections: Sendable {
     /// Throws if the node would lose a protection although its files do not say so. `users` are `files` with the changes of `ACL SETUSER`.
     /// - Parameter hasHadUsers: what a running node remembers. Its record may have failed.
     func checkUsers(files: Users, users: Users, hasHadUsers: Bool = false) throws(ExitFailure) {
-        guard files.isUnconfigured, !users.needsLogin, hasHadUsers || has(.users) else { return }
+        guard files.hasNoConfiguredUsers, !users.needsLogin, hasHadUsers || has(.users) else { return }
         throw refusal(
             .users, "lost their users, so everybody could read and write",
             "To let everybody in, write 'user default on nopass ~* &* +@all'")

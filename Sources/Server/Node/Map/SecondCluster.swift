@@ -39,7 +39,7 @@ struct SecondCluster {
 
     /// Only the ledgers of first members say whether their groups were restored. A node that has joined later has founded nothing.
     private static func hasFirstMember(in directory: String) -> Bool {
-        ((try? ReplicaPaths.all(in: directory)) ?? []).contains { (try? StoredReplica(directory: $0))?.isFirstMember == true }
+        ((try? ReplicaPaths.all(in: directory)) ?? []).contains { (try? StoredReplica(directory: $0))?.isVotingBootstrapMember == true }
     }
 
     /// A removed node counts too.

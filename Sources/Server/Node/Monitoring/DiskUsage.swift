@@ -24,7 +24,7 @@ final class DiskUsage: Sendable {
     private let directory: String
     private let log: Logger
     private let shardNames: Mutex<[String]>
-    private let fileSystem = StorageEnvironment.operatingSystem().fileSystem
+    private let fileSystem = StorageEnvironment.onRealFileSystem().fileSystem
     private let queue = DispatchQueue(label: "decree.disk-usage")
     private let state = Mutex(State())
 
@@ -61,7 +61,7 @@ final class DiskUsage: Sendable {
         let shardNames = shardNames.withLock { $0 }
         let replicas = Dictionary(uniqueKeysWithValues: shardNames.map { ($0, ReplicaSizes(of: "\(directory)/\($0)", fileSystem)) })
         var sizes = Sizes(replicas: replicas, freeBytes: fileSystem.freeBytes(in: directory), readers: self.sizes.readers)
-        for shard in sizes.readers.look(at: replicas.mapValues(\.oversizedWALs), holders: fileSystem.lockHolders) {
+        for shard in sizes.readers.look(at: replicas.mapValues(\.oversizedWALBytesByPath), holders: fileSystem.lockHolders) {
             NodeLog.of(shard, log).warning("\(sizes.readers.byShard[shard] ?? ""): end that query before the disk is full")
         }
         state.withLock { $0 = State(sizes: sizes, nextScan: .now() + .milliseconds(20 * shardNames.count)) }

@@ -111,7 +111,7 @@ final class Monitor {
     private func sample() {
         parts.disk.refresh()
         report().assumeIsolated().whenSuccess { [self] report in
-            history.add(report.gateway.times)
+            history.add(report.gateway.latencyMetrics)
             for peer in report.status.peers {
                 downSince[peer.node] = peer.path == "down" ? downSince[peer.node] ?? Self.timeText() : nil
             }

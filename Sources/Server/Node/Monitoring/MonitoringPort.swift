@@ -42,7 +42,7 @@ struct MonitoringPort {
             encrypt = { trusted in encryption.handler(forBrowser: { if peers.contains(anyOf: $0) { trusted() } }) }
         }
         return HTTPAccess(encrypt: encrypt) { path, login in
-            level == .tls || ["/health", "/ready", "/in-service"].contains(path) || parts.facts.users.allowsStatus(to: login)
+            level == .tls || ["/health", "/ready", "/in-service"].contains(path) || parts.facts.users.allowsStatusCommand(to: login)
         }
     }
 

@@ -59,11 +59,13 @@ struct NodeMetrics {
     }
 
     private mutating func writeCommands() {
-        let times = report.gateway.times
+        let times = report.gateway.latencyMetrics
         let shards = [(String?.none, Int?.none)] + status.shards.enumerated().map { ($1.name, $0) }
-        let all = (status.shards.count > CommandTimes.shardsMax ? Array(shards.prefix(1)) : shards).flatMap { name, ordinal in
+        let all = (status.shards.count > CommandLatencyMetrics.shardsWithOwnHistogramsMax ? Array(shards.prefix(1)) : shards).flatMap {
+            name, ordinal in
             // A histogram has to be there before its first command, or Prometheus does not see it rise. Few clients run scripts.
-            CommandKind.allCases.filter { [.read, .write].contains($0) || times.histogram($0, shard: ordinal).count > 0 }.map { kind in
+            CommandLatencyClass.allCases.filter { [.read, .write].contains($0) || times.histogram($0, shard: ordinal).count > 0 }.map {
+                kind in
                 MetricsText.Sample(times.histogram(kind, shard: ordinal), ("kind", "\(kind)"), ("shard", name ?? ""))
             }
         }
@@ -73,20 +75,21 @@ struct NodeMetrics {
             all)
         metrics.counter(
             "decree_commands_failed_total", "Commands without an outcome, by the reason that the client was told.",
-            FailureReason.allCases.map { .init(Double(times.failureCounts[$0.rawValue]), ("reason", "\($0)")) })
-        let transactions: TransactionCounts = report.gateway.transactions
+            FailureReason.allCases.map { .init(Double(times.failureCountsByReason[$0.rawValue]), ("reason", "\($0)")) })
+        let transactions: TransactionCounts = report.gateway.transactionCounts
         metrics.counter(
             "decree_cross_shard_transactions_total", "Transactions across shards that this node has coordinated, by their end.",
-            [("committed", transactions.committed), ("read", transactions.readOnly), ("failed", transactions.failed)].map {
+            [("committed", transactions.committed), ("read", transactions.succeededReadOnly), ("failed", transactions.failed)].map {
                 .init(Double($1), ("result", $0))
             })
         metrics.counter(
             "decree_cross_shard_conflicts_total", "Their attempts that another command has caused to fail.", Double(transactions.conflicts))
         metrics.counter(
-            "decree_cross_shard_waits_total", "Their attempts that have waited for locks first.", Double(transactions.lockWaits))
+            "decree_cross_shard_waits_total", "Their attempts that have waited for locks first.",
+            Double(transactions.attemptsThatLockedFirst))
         metrics.counter(
             "decree_requests_total", "Requests of clients that could be read, also those that were refused.",
-            Double(report.gateway.counters.commands))
+            Double(report.gateway.counters.commandsProcessed))
     }
 
     private mutating func writeClients() {
@@ -94,12 +97,13 @@ struct NodeMetrics {
         let counters = report.gateway.counters
         metrics.gauge("decree_clients", "Connected clients.", Double(gateway.clientCount))
         metrics.gauge("decree_clients_max", "How many clients may be connected.", Double(gateway.clientsMax))
-        metrics.counter("decree_client_connections_total", "Connections of clients, also refused ones.", Double(counters.connections))
+        metrics.counter(
+            "decree_client_connections_total", "Connections of clients, also refused ones.", Double(counters.connectionsReceived))
         metrics.counter(
             "decree_client_connections_closed_total", "Connections that the node refused or closed, by reason.",
             [
-                .init(Double(counters.rejectedConnections), ("reason", "too_many")),
-                .init(Double(counters.stalledConnections), ("reason", "replies_not_taken")),
+                .init(Double(counters.connectionsOverClientLimit), ("reason", "too_many")),
+                .init(Double(counters.disconnectsForUnreadReplies), ("reason", "replies_not_taken")),
                 .init(Double(counters.droppedSlowSubscribers), ("reason", "messages_not_taken")),
                 .init(Double(counters.subscribersWithLostMessages), ("reason", "messages_lost")),
                 .init(Double(counters.protocolErrors), ("reason", "protocol_error")),
@@ -108,19 +112,19 @@ struct NodeMetrics {
         metrics.counter(
             "decree_access_denied_total", "Logins and requests that were refused, by what was wrong or lacking.",
             [
-                .init(Double(counters.refusedAuthentications), ("reason", "login")),
-                .init(Double(counters.refusedCommands), ("reason", "command")),
-                .init(Double(counters.refusedKeys), ("reason", "key")),
-                .init(Double(counters.refusedChannels), ("reason", "channel")),
+                .init(Double(counters.failedAuthentications), ("reason", "login")),
+                .init(Double(counters.aclCommandDenials), ("reason", "command")),
+                .init(Double(counters.aclKeyDenials), ("reason", "key")),
+                .init(Double(counters.aclChannelDenials), ("reason", "channel")),
             ])
         metrics.counter("decree_client_received_bytes_total", "Bytes from clients.", Double(counters.inputBytes))
         metrics.counter("decree_client_sent_bytes_total", "Bytes to clients.", Double(counters.outputBytes))
         metrics.gauge(
             "decree_client_held_bytes", "What is held in memory for all clients; small amounts are not counted.",
             [
-                .init(Double(gateway.unfinishedRequestBytes), ("what", "unfinished_requests")),
-                .init(Double(gateway.waitingRequestBytes), ("what", "waiting_requests")),
-                .init(Double(gateway.waitingReplyBytes), ("what", "waiting_replies")),
+                .init(Double(gateway.partlyReceivedRequestBytes), ("what", "unfinished_requests")),
+                .init(Double(gateway.queuedRequestBytes), ("what", "waiting_requests")),
+                .init(Double(gateway.unsentReplyBytes), ("what", "waiting_replies")),
             ])
     }
 
@@ -188,7 +192,7 @@ struct NodeMetrics {
             })
         metrics.gauge(
             "decree_shard_log_memory_bytes", "Entries of the log in memory.",
-            zip(status.shards, report.loads).map { .init(Double($1.group.logBytes), ("shard", $0.name)) })
+            zip(status.shards, report.loads).map { .init(Double($1.paxosGroupLoad.logBytes), ("shard", $0.name)) })
     }
 
     private mutating func writeFiles() {
@@ -268,13 +272,15 @@ extension ReplicaSizes {
     }
 }
 
-extension ShardLoad {
+extension ShardQueueLengths {
     /// By name. The numbers are elements, not bytes.
     fileprivate var queues: [(String, Int)] {
         [
-            ("proposals", proposals), ("reads", reads), ("ledger_reads", ledgerReads), ("client_writes", writes),
-            ("client_queries", queries), ("local_reads", localReads), ("snapshot_pieces", snapshots), ("unapplied_slots", group.unapplied),
-            ("open_slots", group.open),
+            ("proposals", queuedProposals), ("reads", readsWaitingAtReplica), ("ledger_reads", ledgerReadsForPeers),
+            ("client_writes", unansweredClientWrites),
+            ("client_queries", unansweredClientReads), ("local_reads", readsFromLocalTable), ("snapshot_pieces", snapshotRequests),
+            ("unapplied_slots", paxosGroupLoad.unapplied),
+            ("open_slots", paxosGroupLoad.open),
         ]
     }
 }

@@ -19,7 +19,7 @@ final class StatusSource: NodeDescriber {
         /// Nil without a replica.
         let report: ShardReport?
         let remoteLeader: NodeID?
-        let load: ShardLoad
+        let load: ShardQueueLengths
         let isReopening: Bool
     }
 
@@ -103,10 +103,10 @@ final class StatusSource: NodeDescriber {
 
     /// What `/metrics` and the page need besides the status.
     func report(of gateway: Gateway, completion: @escaping (NodeReport) -> Void) {
-        gather { document, loads in gateway.report { completion(NodeReport(status: document, loads: loads, gateway: $0)) } }
+        gather { document, loads in gateway.collectStatistics { completion(NodeReport(status: document, loads: loads, gateway: $0)) } }
     }
 
-    private func gather(completion: @escaping (StatusDocument, [ShardLoad]) -> Void) {
+    private func gather(completion: @escaping (StatusDocument, [ShardQueueLengths]) -> Void) {
         shards.gather {
             LoopState($0)
         } completion: { [self] loops in
@@ -117,7 +117,7 @@ final class StatusSource: NodeDescriber {
             for index in document.shards.indices {
                 document.shards[index].awaitsKeysFrom = first.unservedSources[document.shards[index].name]
             }
-            completion(document, cluster.shards.map { states[$0.id]?.load ?? ShardLoad.none })
+            completion(document, cluster.shards.map { states[$0.id]?.load ?? ShardQueueLengths.empty })
         }
     }
 
@@ -130,7 +130,7 @@ final class StatusSource: NodeDescriber {
         }
         for (index, shard) in cluster.shards.enumerated() where document.shards[index].hasReplica {
             guard let files = parts.storage.replica(ofShard: shards.groups.ordinal(shard.id)) else { continue }
-            document.shards[index].stall = files.ledger.stall?.blockerDescription ?? files.table.stall?.blockerDescription
+            document.shards[index].stall = files.ledger.currentWriteStall?.blockerDescription ?? files.table.writerStall?.blockerDescription
             document.shards[index].longReader = parts.disk.sizes.readers.byShard[shard.name]
             guard document.shards[index].hasKeys else { continue }
             document.shards[index].keyCount = files.table.keyCount
@@ -146,7 +146,7 @@ final class StatusSource: NodeDescriber {
         document.processID = getpid()
         document.clockMilliseconds = WallClock.microseconds() / 1000
         document.uptimeSeconds = Int64((WallClock.microseconds() &- startedAt) / 1_000_000)
-        document.clients = shards.gateway?.connectedClients ?? 0
+        document.clients = shards.gateway?.connectedClientCount ?? 0
         return document
     }
 }
@@ -155,6 +155,6 @@ final class StatusSource: NodeDescriber {
 struct NodeReport: Sendable {
     let status: StatusDocument
     /// In the order of `status.shards`.
-    let loads: [ShardLoad]
-    let gateway: GatewayReport
+    let loads: [ShardQueueLengths]
+    let gateway: GatewayStatistics
 }

@@ -9,10 +9,10 @@ struct TrafficHistory {
     /// What is shown for a single shard covers this many steps: one minute.
     private static let recentSteps = 12
 
-    private var samples: [CommandTimes] = []
+    private var samples: [CommandLatencyMetrics] = []
 
     /// Adds one step's sample, and drops the oldest if the history is full.
-    mutating func add(_ times: CommandTimes) {
+    mutating func add(_ times: CommandLatencyMetrics) {
         if samples.count == Self.samplesMax { samples.removeFirst() }
         samples.append(times)
     }
@@ -21,18 +21,20 @@ struct TrafficHistory {
         guard let last = samples.last, let start = samples.suffix(Self.recentSteps + 1).first else { return NodeTraffic() }
         let seconds = Double(min(samples.count - 1, Self.recentSteps) * Self.stepSeconds)
         let steps = zip(samples, samples.dropFirst()).map { earlier, later in
-            NodeTraffic.Rate(later.keyCommandHistogram.since(earlier.keyCommandHistogram), seconds: Double(Self.stepSeconds))
+            NodeTraffic.Rate(
+                later.readWriteAndScriptHistogram.since(earlier.readWriteAndScriptHistogram), seconds: Double(Self.stepSeconds))
         }
         var shards: [String: NodeTraffic.Rate] = [:]
-        if shardNames.count <= CommandTimes.shardsMax {
+        if shardNames.count <= CommandLatencyMetrics.shardsWithOwnHistogramsMax {
             for (ordinal, name) in shardNames.enumerated() {
                 shards[name] = NodeTraffic.Rate(
-                    last.keyCommandHistogram(shard: ordinal).since(start.keyCommandHistogram(shard: ordinal)), seconds: seconds)
+                    last.readWriteAndScriptHistogram(shard: ordinal).since(start.readWriteAndScriptHistogram(shard: ordinal)),
+                    seconds: seconds)
             }
         }
         return NodeTraffic(
             stepSeconds: Self.stepSeconds, steps: steps,
-            recent: NodeTraffic.Rate(last.keyCommandHistogram.since(start.keyCommandHistogram), seconds: seconds),
+            recent: NodeTraffic.Rate(last.readWriteAndScriptHistogram.since(start.readWriteAndScriptHistogram), seconds: seconds),
             shards: shards)
     }
 }

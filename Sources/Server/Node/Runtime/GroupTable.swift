@@ -39,8 +39,8 @@ package final class GroupTable {
     /// Storage may already have completions for the server. The server gets them with its first piece of work.
     func set(_ server: ShardServer?, at ordinal: Int) {
         servers[ordinal] = server
-        if let nodesWithStreams { server?.streamsChanged(with: nodesWithStreams) }
-        if knowsMap { server?.mapIsKnown() }
+        if let nodesWithStreams { server?.connectedPeersChanged(with: nodesWithStreams) }
+        if knowsMap { server?.clusterMapBecameKnown() }
     }
 
     /// Calls `toServer` if the group's replica has to get the envelope.

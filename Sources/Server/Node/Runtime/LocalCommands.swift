@@ -38,9 +38,9 @@ final class LocalCommands {
             waiting[number]?.cancel = { completion(.failed(.cancelled(mayHaveWritten: writes))) }
             router.execute(.command(command), completion: completion)
         case .words(let words):
-            let embedded = EmbeddedRequest(words, gateway, completion: completion)
+            let embedded = InProcessRequest(words, gateway, completion: completion)
             waiting[number]?.cancel = embedded.cancel
-        case .map(let command, let isLocal): router.mapGroupExecutor?.execute(command, isLocal: isLocal, completion: completion)
+        case .map(let command, let isLocal): router.clusterMapGroupExecutor?.execute(command, isLocal: isLocal, completion: completion)
         }
     }
 

@@ -35,21 +35,21 @@ final class LoopReplicas {
         self.parts = parts
         self.shards = shards
         network = shards.transport ?? TransportOnOtherLoop(from: shards)
-        elections = ElectionLimiter(candidatesMax: max(Self.candidatesMax / parts.groups.loopCount, 4))
+        elections = ElectionLimiter(concurrentCandidatesMax: max(Self.candidatesMax / parts.groups.loopCount, 4))
         eventLoop = shards.loop.eventLoop
         alarm = LoopAlarm(eventLoop: eventLoop)
         round = LoopRound(eventLoop: eventLoop)
         identifyingShard = parts.groups.cluster.history.identifyingShard
         let now: Instant = BootClock.now
-        elections.recordStartup(within: now - parts.storage.lockedAt, at: now)
+        elections.recordNodeStartup(took: now - parts.storage.lockedAt, at: now)
         shards.heartbeats = shards.transport.map(makeHeartbeats)
     }
 
     func makeHost() -> ShardHost {
         var limits = ShardLimits()
-        limits.logTailSlots = parts.groups.cluster.settings.logSlots
+        limits.logSlotsKeptForCatchUp = parts.groups.cluster.settings.logSlots
         var group = DecreePaxos.Settings()
-        let share = parts.storage.writeBudget.fixedShareBytes
+        let share = parts.storage.writeBudget.conservativeBytesPerReplica
         group.retainedBytesMax = min(group.retainedBytesMax, share)
         group.laggingBytesMax = 4 * share
         let host = ShardHost(
@@ -91,10 +91,11 @@ extension LoopReplicas: HostPort {
         let timing = LoopTiming(round: round, alarm: alarm)
         timings[ordinal] = timing
         let server = ShardServer(
-            settings: settings, recovered: replica.state, appliedUpTo: replica.appliedUpTo, rolledUpTo: replica.rolledUpTo,
+            settings: settings, recovered: replica.ledgerState, appliedUpTo: replica.slotAfterBackgroundReplay,
+            rolledUpTo: replica.appliedUpToAtOpen,
             aloneSince: closedAt[ordinal] ?? parts.storage.lockedAt, ledger: replica.ledger, table: replica.table,
             snapshots: replica.snapshots,
-            procedures: parts.scripts.port(for: settings.possibleKeys, on: eventLoop), network: network, timing: timing,
+            procedures: parts.scripts.port(for: settings.possiblyServedKeyRanges, on: eventLoop), network: network, timing: timing,
             client: client, elections: elections, leases: parts.leases, ordinal: ordinal)
         shards.sharedReads[ordinal] = SharedReads(lease: server.readLease, table: replica.table)
         let log: Logger = NodeLog.of(settings.shard.name, parts.log)
@@ -109,8 +110,8 @@ extension LoopReplicas: HostPort {
         }
         if isIdentifying { shards.identifyCluster(by: server.genesisChecksum) }
         server.onProblem = { [unowned shards] in log.error("\(NoticeText.of($0, shards.groups.cluster))") }
-        timing.endIteration = { [unowned shards] in shards.perform(ordinal) { $0.endIteration() } }
-        timing.woke = { [unowned shards] in shards.perform(ordinal) { $0.woke() } }
+        timing.endIteration = { [unowned shards] in shards.perform(ordinal) { $0.endEventLoopIteration() } }
+        timing.woke = { [unowned shards] in shards.perform(ordinal) { $0.wakeTimerFired() } }
         return server
     }
 
@@ -118,8 +119,8 @@ extension LoopReplicas: HostPort {
         let timing = LoopTiming(round: round, alarm: alarm)
         accessTimings.append(timing)
         let shard = ShardAccess(settings: settings, network: network, timing: timing)
-        timing.endIteration = { [unowned shard] in shard.endIteration() }
-        timing.woke = { [unowned shard] in shard.woke() }
+        timing.endIteration = { [unowned shard] in shard.endEventLoopIteration() }
+        timing.woke = { [unowned shard] in shard.handleTimerFired() }
         return shard
     }
 

@@ -7,7 +7,7 @@ protocol MachineClocks: Clocks {}
 
 extension MachineClocks {
     var now: Instant { BootClock.now }
-    var stamp: Stamp { Stamp(rawValue: WallClock.microseconds() / 1000) }
+    var wallClockStamp: Stamp { Stamp(rawValue: WallClock.microseconds() / 1000) }
 }
 
 /// The clock, random numbers and scheduling for one shard server, on its event loop.
@@ -30,7 +30,7 @@ final class LoopTiming: TimingPort, MachineClocks {
 
     func random() -> UInt64 { generator.next() }
 
-    func requestIteration() {
+    func scheduleEndOfIteration() {
         guard !isIterationRequested else { return }
         isIterationRequested = true
         round.add(self)
@@ -42,7 +42,7 @@ final class LoopTiming: TimingPort, MachineClocks {
     }
 
     /// The files of a stopped shard are closing, and take no further write.
-    func afterIterations(_ work: @escaping () -> Void) { round.afterwards { [self] in if !isStopped { work() } } }
+    func runAfterAllShardsEndIteration(_ work: @escaping () -> Void) { round.afterwards { [self] in if !isStopped { work() } } }
 
     func wake(at instant: Instant) { alarm.set(alarmNumber, to: instant) }
 

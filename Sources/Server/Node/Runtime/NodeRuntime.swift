@@ -28,7 +28,9 @@ final class NodeRuntime {
     /// As of the start.
     private let node: NodeDescription
 
-    init(_ parts: NodeParts, loop: Loop, group: any EventLoopGroup, shards allShards: PerLoop<NodeShards>, gateway shared: SharedGateway) {
+    init(
+        _ parts: NodeParts, loop: Loop, group: any EventLoopGroup, shards allShards: PerLoop<NodeShards>, gateway shared: SharedGatewayState
+    ) {
         let cluster = parts.groups.cluster
         let node = parts.node
         let log = parts.log
@@ -54,13 +56,13 @@ final class NodeRuntime {
         router.enableCoordinator(with: parts.scripts.crossShardPort(on: eventLoop))
         host.attach(router)
         let gateway = Gateway(
-            loop: loop, shared: shared, service: router, address: node.listening(for: node.client), version: Version.text,
+            loop: loop, shared: shared, service: router, clientPortAddress: node.listening(for: node.client), version: Version.text,
             wallClockMicroseconds: WallClock.microseconds, scriptEngine: parts.scripts, broadcast: { shards.broadcast($0) })
-        gateway.clusterFile = parts.fileText
+        gateway.clusterFileText = parts.fileText
         gateway.pubSub = transport.map { transport in
             PubSubExchange(
-                gateway, node: node.id, processID: UInt64.random(in: 1 ... .max),
-                runsOlderRelease: { [weak transport] in transport?.needsPlainPublications($0) ?? false },
+                gateway, ownNodeID: node.id, ownProcessID: UInt64.random(in: 1 ... .max),
+                peerRunsOlderRelease: { [weak transport] in transport?.needsPlainPublications($0) ?? false },
                 send: { [weak transport] in transport?.send($0, to: $1) })
         }
         gateway.pubSub?.setPeers(nodes: cluster.nodes.map(\.id))
@@ -84,8 +86,8 @@ final class NodeRuntime {
                 onStreamsChanged: { shards.streamsChanged(with: $0) },
                 onConnected: {
                     shards.gateway?.scripts.sendScriptsToPeers()
-                    shards.gateway?.pubSub?.peerConnected()
-                    shards.gateway?.sentinelClients.scheduleFullStateBroadcast()
+                    shards.gateway?.pubSub?.handlePeerReconnect()
+                    shards.gateway?.sentinelEmulation.scheduleFullStateBroadcast()
                 }, onClosed: { shards.streamClosed(to: $0) },
                 onRemoved: { [requests = parts.requests] in requests.removed(by: $0, epoch: $1) },
                 onUnknownCaller: { [requests = parts.requests] in requests.called(by: $0) },
@@ -95,7 +97,7 @@ final class NodeRuntime {
     /// Fails if a port can't be opened.
     func start() -> EventLoopFuture<Void> {
         let this = NIOLoopBound(self, eventLoop: loop.eventLoop)
-        mailbox.open { [eventLoop = loop.eventLoop] in
+        mailbox.startNotifying { [eventLoop = loop.eventLoop] in
             eventLoop.execute { this.value.shards.deliver() }
         }
         roleStatus?.changed()
@@ -109,7 +111,7 @@ final class NodeRuntime {
 
     /// The map's level covers its replicas, also those that are down. The transport knows the other nodes, if it has met them.
     func hasNode(below level: FeatureLevel) -> Bool {
-        let mapLevel: UInt16 = shards.router?.mapGroupExecutor?.featureLevel ?? 0
+        let mapLevel: UInt16 = shards.router?.clusterMapGroupExecutor?.featureLevel ?? 0
         return (1..<level.rawValue).contains(mapLevel) || shards.transport?.hasPeer(below: level) == true
     }
 
@@ -117,10 +119,10 @@ final class NodeRuntime {
     func checkReadiness(doubts: [String: String], completion: @escaping (Readiness.Gaps?) -> Void) {
         guard let router = shards.router else { return completion(nil) }
         let doubts = doubts.merging(
-            router.awaitedSources.mapValues { "no shard serves the keys that it gets from \($0): see decree status" }
+            router.sourceByShardAwaitingKeys.mapValues { "no shard serves the keys that it gets from \($0): see decree status" }
         ) { own, _ in own }
-        router.probe(shards: Set(doubts.keys), within: Readiness.readTimeout) { [gateway] names in
-            completion(Readiness.Gaps(shards: names.map { ($0, doubts[$0] ?? "") }, awaitsUsers: gateway.awaitsUsers))
+        router.findUnreadableShards(shards: Set(doubts.keys), within: Readiness.readTimeout) { [gateway] names in
+            completion(Readiness.Gaps(shards: names.map { ($0, doubts[$0] ?? "") }, awaitsUsers: gateway.isWaitingForUsersToLoad))
         }
     }
 
@@ -139,7 +141,7 @@ final class NodeRuntime {
         gateway.pubSub?.setPeers(nodes: groups.cluster.nodes.map(\.id))
         host.prepare(groups)
         // From now on the status names the new nodes, and they may fetch the file.
-        gateway.clusterFile = fileText
+        gateway.clusterFileText = fileText
     }
 
     /// For the first loop. Moves those ports whose addresses differ.
@@ -168,7 +170,7 @@ final class NodeRuntime {
     func stop() -> EventLoopFuture<Void> {
         sentinel?.stop()
         gateway.pubSub?.setPeers(nodes: [])
-        mailbox.close()
+        mailbox.stopNotifying()
         replicas.stop()
         localCommands.stop()
         return ports?.peers.stop() ?? loop.eventLoop.makeSucceededVoidFuture()

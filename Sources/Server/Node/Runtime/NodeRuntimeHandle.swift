@@ -45,7 +45,7 @@ final class NodeRuntimeHandle: Sendable {
         let loops = LoopSet(Array(group.makeIterator()))
         var limits = GatewayLimits()
         limits.clientsMax = clientsMax
-        let gateway = SharedGateway(loops: loops, settings: parts.groups.cluster.settings, limits: limits, worker: GatewayWorker())
+        let gateway = SharedGatewayState(loops: loops, settings: parts.groups.cluster.settings, limits: limits, worker: GatewayWorker())
         let shards = PerLoop<NodeShards>(loops)
         let made = loops.eventLoops.enumerated().map { index, eventLoop in
             eventLoop.submit {
@@ -56,7 +56,7 @@ final class NodeRuntimeHandle: Sendable {
         let runtimes = try await EventLoopFuture.whenAllSucceed(made, on: loops.eventLoops[LoopPlacement.first]).get()
         let handle = NodeRuntimeHandle(group: group, loops: loops, runtimes: runtimes, parts: parts)
         try await handle.use(users)?.get()
-        if awaitsUsers { try await handle.first.eventLoop.submit { handle.first.value.gateway.awaitUsers() }.get() }
+        if awaitsUsers { try await handle.first.eventLoop.submit { handle.first.value.gateway.holdCommandsUntilUsersLoad() }.get() }
         // Already the first hello has to name the epoch: a peer may end itself on seeing none (`SecondCluster`).
         if let map {
             await handle.show(StatusDocument.Map(epoch: map.epoch, change: map.change, difference: nil), removed: map.rows.removedNodes)
@@ -151,7 +151,7 @@ final class NodeRuntimeHandle: Sendable {
     func mapIsKnown() async { await onEveryLoop { $0.host.mapIsKnown() } }
 
     /// Replaces the reply to `DECREE CONFIG`.
-    func show(fileText: String) async { await onEveryLoop { $0.gateway.clusterFile = fileText } }
+    func show(fileText: String) async { await onEveryLoop { $0.gateway.clusterFileText = fileText } }
 
     /// The first loop comes first: it passes messages on to the groups of the others.
     private func onEveryLoop(_ work: @escaping @Sendable (NodeRuntime) -> Void) async {

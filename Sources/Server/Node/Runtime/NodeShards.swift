@@ -42,23 +42,25 @@ final class NodeShards: LoopMember {
     /// Those with a replica here.
     var servers: [ShardServer] { table.servers.compactMap(\.self) }
 
-    func load(_ ordinal: Int) -> ShardLoad { table.accesses[ordinal]?.load ?? .none }
+    func load(_ ordinal: Int) -> ShardQueueLengths { table.accesses[ordinal]?.load ?? .empty }
 
     func server(_ ordinal: Int) -> ShardServer? { table.servers[ordinal] }
     func access(_ ordinal: Int) -> ShardAccess? { table.accesses[ordinal] }
 
     /// The storage of a removed replica is closed.
-    func isClosed(_ ordinal: Int) { mailbox.discard(ordinal) }
+    func isClosed(_ ordinal: Int) { mailbox.discardCompletions(ordinal) }
 
     func deliver() {
-        for (ordinal, event) in mailbox.take(for: { table.servers[$0] != nil }) { table.servers[ordinal]?.completed(event) }
+        for (ordinal, event) in mailbox.takeCompletions(ofShardsWhere: { table.servers[$0] != nil }) {
+            table.servers[ordinal]?.handleStorageEvent(event)
+        }
     }
 
     func perform(_ ordinal: Int, _ work: (ShardServer) -> Void) {
         deliver()
         guard let server = table.servers[ordinal] else { return }
         work(server)
-        if mailbox.setAwaited(server.awaitedCompletions, of: ordinal) { deliver() }
+        if mailbox.setAwaitedCompletions(server.awaitedCompletions, ofShard: ordinal) { deliver() }
     }
 
     /// A message for a shard that the cluster file does not have is dropped.
@@ -77,17 +79,21 @@ final class NodeShards: LoopMember {
     }
 
     func streamsChanged(with nodes: [NodeID]) {
-        gateway?.scripts.streamsChanged(with: nodes)
-        gateway?.pubSub?.streamsChanged(with: nodes)
+        gateway?.scripts.connectedPeersChanged(to: nodes)
+        gateway?.pubSub?.directConnectionsChanged(to: nodes)
         onEveryLoop { shards in
             shards.table.nodesWithStreams = nodes
-            for ordinal in shards.owners.indices where shards.owns(ordinal) { shards.perform(ordinal) { $0.streamsChanged(with: nodes) } }
+            for ordinal in shards.owners.indices where shards.owns(ordinal) {
+                shards.perform(ordinal) { $0.connectedPeersChanged(with: nodes) }
+            }
         }
     }
 
     func streamClosed(to node: NodeID) {
         onEveryLoop { shards in
-            for ordinal in shards.owners.indices where shards.owns(ordinal) { shards.perform(ordinal) { $0.streamClosed(to: node) } }
+            for ordinal in shards.owners.indices where shards.owns(ordinal) {
+                shards.perform(ordinal) { $0.peerConnectionClosed(to: node) }
+            }
         }
     }
 
@@ -117,7 +123,7 @@ final class NodeShards: LoopMember {
             var leftCount = shards.servers.count
             if leftCount == 0 { done(()) }
             for server in shards.servers {
-                server.handOver {
+                server.handOverLeadership {
                     leftCount -= 1
                     if leftCount == 0 { done(()) }
                 }

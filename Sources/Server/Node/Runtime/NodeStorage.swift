@@ -19,7 +19,7 @@ final class NodeStorage: Sendable {
         let files: OpenReplica
         let queues: StorageThreads.Queues
 
-        var hasBeenMember: Bool { files.state.membership.stage == .bootstrapped || files.state.chosenUpTo > .none }
+        var hasBeenMember: Bool { files.ledgerState.membership.stage == .bootstrapped || files.ledgerState.chosenUpTo > .none }
 
         /// Writes the applied entries to disk and closes the files. Blocks until they are closed.
         func close() {
@@ -37,9 +37,9 @@ final class NodeStorage: Sendable {
         /// One for each event loop.
         let mailboxes: [StorageMailbox]
         let cacheBudget: CacheBudget
-        let writeBudget = WriteBudget(memoryLimit: MemoryLimit.ofProcess.byteCount)
-        let batchPace = BatchPace()
-        let expiredTotals = ExpiredTotals()
+        let writeBudget = WriteMemoryBudget(memoryLimit: MemoryLimit.ofProcess.byteCount)
+        let batchPace = BatchWritePacer()
+        let expiredTotals = KeyExpiryStatistics()
         let snapshotRegistry = SnapshotRegistry()
         let checks = TableChecks()
         let log: Logger
@@ -74,7 +74,7 @@ final class NodeStorage: Sendable {
 
         func open(
             _ ordinal: Int, of groups: NodeGroups, _ queues: StorageThreads.Queues, isWitness: Bool? = nil,
-            supervisor: StorageEnvironment.CheckSupervisor?
+            supervisor: StorageEnvironment.IntegrityCheckHandler?
         ) throws(StorageError) -> Replica {
             let cluster = groups.cluster
             let shard = groups.all[ordinal]
@@ -82,25 +82,25 @@ final class NodeStorage: Sendable {
             let nodeNames = Dictionary(uniqueKeysWithValues: cluster.nodes.map { ($0.id, $0.name) })
             var limits = StorageLimits()
             limits.logBytesMax = cluster.settings.logBytesMax
-            limits.snapshotsMax = cluster.settings.snapshotsMax
-            limits.setReserve(UInt64(cluster.settings.diskReserveBytes))
-            limits.fit(cacheBudget)
+            limits.snapshotsKeptMax = cluster.settings.snapshotsMax
+            limits.setDiskReserve(UInt64(cluster.settings.diskReserveBytes))
+            limits.shrinkToFit(cacheBudget)
             let replicaCount = assignedCount(in: cluster)
-            limits.fit(replicaCount: replicaCount)
-            writeBudget.divide(among: replicaCount)
-            limits.fit(writeBudget)
+            limits.tune(forReplicaCount: replicaCount)
+            writeBudget.divide(amongReplicas: replicaCount)
+            limits.shrinkToFit(writeBudget)
             var replica = try ReplicaDirectory(
                 nodeDirectory: directory, owner: ReplicaOwner(cluster, node, shard), folder: shard.folder,
-                makesWitness: isWitness ?? shard.witnesses.contains(node.id))
+                isNewReplicaWitness: isWitness ?? shard.witnesses.contains(node.id))
             replica.replacesLostReplica = folders.held.contains(shard.name)
             // The map has the hashes of ACL SETUSER. If this fails, `open` says why.
             if shard.isMap { mkdir("\(directory)/\(shard.folder)", 0o700) }
-            var environment = StorageEnvironment.operatingSystem(limits: limits, cacheBudget: cacheBudget)
-            environment.batchPace = batchPace
-            environment.writeBudget = writeBudget
-            environment.expiredTotals = expiredTotals
+            var environment = StorageEnvironment.onRealFileSystem(limits: limits, cacheBudget: cacheBudget)
+            environment.batchWritePacer = batchPace
+            environment.writeMemoryBudget = writeBudget
+            environment.keyExpiryStatistics = expiredTotals
             environment.snapshotRegistry = snapshotRegistry
-            environment.checkSupervisor = supervisor
+            environment.onIntegrityCheckProgress = supervisor
             let files = try replica.open(
                 ledgerExecutor: queues.ledger, tableExecutor: queues.table, writerExecutor: queues.writer,
                 snapshotExecutor: queues.snapshots, readerExecutor: queues.reader, handlers: handlers(ordinal, shard, mailbox),
@@ -113,10 +113,10 @@ final class NodeStorage: Sendable {
         private func handlers(_ ordinal: Int, _ shard: ShardDescription, _ mailbox: StorageMailbox) -> StorageHandlers {
             let shardLog = NodeLog.of(shard.name, log)
             return StorageHandlers(
-                onCompletion: { mailbox.post($0, from: ordinal) },
+                onCompletion: { mailbox.post($0, fromShard: ordinal) },
                 onFailure: { exit(after: $0, of: shard) },
                 onStall: { shardLog.warning("\($0)") },
-                onNotice: { shardLog.warning("\($0)") })
+                onOperatorNotice: { shardLog.warning("\($0)") })
         }
 
         /// The process exits without a retry, a reply or cleanup. The next start recovers from the files.
@@ -130,7 +130,7 @@ final class NodeStorage: Sendable {
 
     private let directory: String
     private let opener: Opener
-    private let lock: NodeLock
+    private let lock: NodeDirectoryLock
     /// When this process got the lock. Any earlier process that held the lock had ended by then.
     let lockedAt: Instant
     private let threads: StorageThreads
@@ -140,8 +140,8 @@ final class NodeStorage: Sendable {
     private let changes = DispatchQueue(label: "decree.replicas")
 
     var checks: TableChecks { opener.checks }
-    var expiredTotals: ExpiredTotals { opener.expiredTotals }
-    var writeBudget: WriteBudget { opener.writeBudget }
+    var expiredTotals: KeyExpiryStatistics { opener.expiredTotals }
+    var writeBudget: WriteMemoryBudget { opener.writeBudget }
 
     init(directory: String, groups: NodeGroups, node: NodeDescription, mailboxes: [StorageMailbox], log: Logger) throws(ExitFailure) {
         self.directory = directory
@@ -150,11 +150,11 @@ final class NodeStorage: Sendable {
         let cacheBudget = CacheBudget(byteCount: groups.cluster.settings.cacheBytes ?? memory.defaultCacheBytes)
 
         do throws(StorageError) {
-            lock = try NodeLock(directory: directory)
+            lock = try NodeDirectoryLock(directory: directory)
             lockedAt = BootClock.now
             ReplicaFolders(in: directory).finishDeletions()
             try Self.checkFits(directory, groups.cluster)
-            try StorageEnvironment.operatingSystem().fileSystem.makeDirectory("\(directory)/\(ClusterDescription.mapName)")
+            try StorageEnvironment.onRealFileSystem().fileSystem.makeDirectory("\(directory)/\(ClusterDescription.mapName)")
             threads = try StorageThreads()
             opener = Opener(
                 directory: directory, node: node, mailboxes: mailboxes, cacheBudget: cacheBudget, log: log)
@@ -188,11 +188,11 @@ final class NodeStorage: Sendable {
             try openEach(ordinals.filter { ReplicaPaths.isReplica("\(directory)/\(groups.all[$0].folder)") })
             let postponed = opener.checks.ordinals
             do throws(StorageError) {
-                var stored: [ShardID: StoredKeys?] = [:]
-                for ordinal in ordinals where replicas[ordinal]?.files.state.identity.incarnation.isWitness != true {
+                var stored: [ShardID: StoredKeyLookup?] = [:]
+                for ordinal in ordinals where replicas[ordinal]?.files.ledgerState.identity.incarnation.isWitness != true {
                     let path = "\(directory)/\(groups.all[ordinal].folder)"
-                    var keys = replicas[ordinal].map { StoredKeys(replica: path, transfers: $0.files.transfers) }
-                    if postponed.contains(ordinal) { keys = try StoredKeys(StoredReplica(directory: path)) }
+                    var keys = replicas[ordinal].map { StoredKeyLookup(replica: path, keyTransfers: $0.files.keyTransfers) }
+                    if postponed.contains(ordinal) { keys = try StoredKeyLookup(StoredReplica(directory: path)) }
                     stored.updateValue(keys, forKey: groups.all[ordinal].id)
                 }
                 for warning in try RangeCheck(groups.cluster, shards: stored).run() { log.warning("\(warning)") }
@@ -247,11 +247,11 @@ final class NodeStorage: Sendable {
     func replica(ofShard ordinal: Int) -> OpenReplica? { replicas.withLock { $0[ordinal]?.files } }
 
     /// What each ledger held when it was opened. Nil while a replica is closed.
-    var openedLedgers: [LedgerState]? { checks.ordinals.isEmpty ? replicas.withLock { $0.values.map(\.files.state) } : nil }
+    var openedLedgers: [LedgerState]? { checks.ordinals.isEmpty ? replicas.withLock { $0.values.map(\.files.ledgerState) } : nil }
 
     /// How long the commits of each shard's ledger took, by the shard's name.
     var commitTimes: [String: DurationHistogram] {
-        Dictionary(uniqueKeysWithValues: replicas.withLock { $0 }.values.map { ($0.shard.name, $0.files.ledger.commitTimes) })
+        Dictionary(uniqueKeysWithValues: replicas.withLock { $0 }.values.map { ($0.shard.name, $0.files.ledger.commitDurations) })
     }
 
     // MARK: While the node runs
@@ -266,7 +266,7 @@ final class NodeStorage: Sendable {
         }
     }
 
-    private func open(_ ordinal: Int, of groups: NodeGroups, isWitness: Bool, supervisor: StorageEnvironment.CheckSupervisor?)
+    private func open(_ ordinal: Int, of groups: NodeGroups, isWitness: Bool, supervisor: StorageEnvironment.IntegrityCheckHandler?)
         throws(StorageError) -> Replica
     {
         let queues = threads.makeQueues()
@@ -337,7 +337,7 @@ final class NodeStorage: Sendable {
             // Replicas that the map has moved away need their shares until they are removed too.
             let remaining: [Replica] = replicas.withLock { Array($0.values) }
             let openCount: Int = remaining.count { !$0.shard.isMap }
-            writeBudget.divide(among: max(openCount, opener.assignedCount(in: groups.cluster)))
+            writeBudget.divide(amongReplicas: max(openCount, opener.assignedCount(in: groups.cluster)))
             let result = Result { () throws(StorageError) in
                 guard keepsFiles else { return try opener.folders.delete(replica.shard) }
                 let path = try opener.folders.setAside(replica.shard)
@@ -366,15 +366,15 @@ final class NodeStorage: Sendable {
     }
 
     private static func describe(_ replica: OpenReplica, of cluster: ClusterDescription, to log: Logger) {
-        let identity = replica.state.identity
+        let identity = replica.ledgerState.identity
         log.notice(
             """
             incarnation \(identity.incarnation), start \(identity.boot.count), \
-            chosen up to \(replica.state.chosenUpTo), applied up to \(replica.rolledUpTo)
+            chosen up to \(replica.ledgerState.chosenUpTo), applied up to \(replica.appliedUpToAtOpen)
             """)
-        if let reporter = replica.state.membership.reporter {
+        if let reporter = replica.ledgerState.membership.reporter {
             log.warning("this replica does not vote: \(NoticeText.olderCopy(rememberedBy: reporter, cluster))")
-        } else if replica.state.membership.stage == .notMember {
+        } else if replica.ledgerState.membership.stage == .notMember {
             log.warning("this replica is not a member of its group and does not vote: see decree replace and decree apply")
         }
     }
@@ -393,7 +393,7 @@ final class NodeStorage: Sendable {
     /// Refuses a directory that holds an unfinished restore, a second cluster, or a replica of a shard that the cluster file does not list. Otherwise a shard
     /// that was renamed in the cluster file would silently start empty, and a removed shard would be forgotten.
     static func checkFits(_ directory: String, _ cluster: ClusterDescription) throws(StorageError) {
-        try RestoreMark.checkIsAbsent(in: directory)
+        try UnfinishedRestoreMarker.checkIsAbsent(in: directory)
         try SecondCluster.checkIsUnmarked(directory)
         let held = HeldReplicas(in: directory)
         try held.checkIsReadable()

@@ -35,11 +35,11 @@ final class ShardOnOtherLoop: CommandExecutor, MachineClocks {
     private unowned let shards: NodeShards
     /// As of the latest reply, since only the owner's loop may ask the shard.
     private(set) var featureLevel: UInt16 = 0
-    private(set) var hasTable: Bool = false
+    private(set) var hasLocalTable: Bool = false
     private var reads: SharedReads?
 
     // The loop that owns the shard reports these.
-    var waits: [Wait] { [] }
+    var waitingCommands: [WaitingCommand] { [] }
 
     init(_ ordinal: Int, from shards: NodeShards) {
         self.ordinal = ordinal
@@ -55,11 +55,12 @@ final class ShardOnOtherLoop: CommandExecutor, MachineClocks {
             let there = members[owner]
             let executor = there.table.executors[ordinal]
             executor.execute(command, isLocal: isLocal, connection: connection) {
-                [loop = there.loop, level = executor.featureLevel, hasTable = executor.hasTable, reads = there.sharedReads[ordinal]] reply
+                [loop = there.loop, level = executor.featureLevel, hasTable = executor.hasLocalTable, reads = there.sharedReads[ordinal]]
+                reply
                 in
                 loop.post(to: origin) {
                     caller.value.shard.featureLevel = level
-                    caller.value.shard.hasTable = hasTable
+                    caller.value.shard.hasLocalTable = hasTable
                     caller.value.shard.reads = reads
                     caller.value.completion(reply)
                 }
@@ -67,7 +68,7 @@ final class ShardOnOtherLoop: CommandExecutor, MachineClocks {
         }
     }
 
-    func leasedTable() -> LeasedTable? { reads.flatMap { $0.lease.check(for: $0.table, self) } }
+    func tableForLeaseReads() -> LeasedTable? { reads.flatMap { $0.lease.leasedTableIfValid(wrapping: $0.table, self) } }
 
     /// A closure that is a generic argument by itself would be wrapped in another one.
     private struct Caller {
@@ -76,9 +77,9 @@ final class ShardOnOtherLoop: CommandExecutor, MachineClocks {
     }
 
     /// The gateway of the owner's loop asks for that.
-    func reportChanges(_ isWanted: Bool) {}
+    func setKeyChangeReporting(_ isWanted: Bool) {}
 
-    func administer(_ task: ShardTask, completion: @escaping (AdministrationReply) -> Void) {
+    func administer(_ task: ShardOperatorTask, completion: @escaping (AdministrationReply) -> Void) {
         shards.ask(owner, { [ordinal] in $0.table.executors[ordinal].administer(task, completion: $1) }, completion: completion)
     }
 }

@@ -8,7 +8,7 @@ import Foundation
 /// Deletes the directories of replicas that their groups do without, and sets aside those that can't be used. The node holds its lock.
 struct ReplicaFolders: Sendable {
     let directory: String
-    private let files: any StorageFileSystem = StorageEnvironment.operatingSystem().fileSystem
+    private let files: any StorageFileSystem = StorageEnvironment.onRealFileSystem().fileSystem
 
     /// Marks a directory that is being deleted. It can't clash with a shard's name, which never has a dot.
     private static let removedSuffix = ".removed"
@@ -62,7 +62,7 @@ struct ReplicaFolders: Sendable {
     /// Returns where the closed replica is now.
     func setAside(_ shard: ShardDescription) throws(StorageError) -> String {
         // The successor of a replica that has never had an entry may still take part in the bootstrap.
-        if !shard.isMap, try ReplicaSalvage(directory: path(of: shard)).lastSlot > .none { try held.add([shard.name]) }
+        if !shard.isMap, try ReplicaSalvage(replicaDirectory: path(of: shard)).lastRecoverableSlot > .none { try held.add([shard.name]) }
         let root = "\(directory)/\(ReplicaPaths.setAsidePrefix)\(WallClock.microseconds() / 1000)"
         let moved = "\(root)/\(shard.folder)"
         let parents = [moved, path(of: shard)].map { ($0 as NSString).deletingLastPathComponent }

@@ -25,7 +25,8 @@ final class SentinelWatch {
 
     func start() {
         update(isStopping: false)
-        timer = shards.loop.eventLoop.assumeIsolated().scheduleTask(in: SentinelObservation.interval) { [weak self] in self?.start() }
+        timer = shards.loop.eventLoop.assumeIsolated().scheduleTask(in: ReachabilitySample.samplingInterval) { [weak self] in self?.start()
+        }
     }
 
     /// Clients learn of another node before their connections end.
@@ -38,19 +39,20 @@ final class SentinelWatch {
     private func update(isStopping: Bool) {
         let cluster: ClusterDescription = shards.groups.cluster
         guard let own = cluster.node(node), let gateway = shards.gateway else { return }
-        let heard: Set<NodeID> = shards.transport?.peers(heardWithin: SentinelObservation.silenceMax) ?? []
+        let heard: Set<NodeID> = shards.transport?.peers(heardWithin: ReachabilitySample.peerSilenceTimeout) ?? []
         // The connection to a killed process closes long before its silence counts.
         let reached: Set<NodeID> = heard.intersection(shards.transport?.status().filter(\.isConnected).map(\.node) ?? [])
-        let isReady: Bool = !gateway.awaitsUsers && hasMajority(heard.union([node]), of: cluster)
-        if !gateway.awaitsUsers, !isStopping {
+        let isReady: Bool = !gateway.isWaitingForUsersToLoad && hasMajority(heard.union([node]), of: cluster)
+        if !gateway.isWaitingForUsersToLoad, !isStopping {
             gaps.checkIfDue(
-                reaching: isReady && !reached.isEmpty ? heard : nil, hasPeerWithGaps: gateway.sentinelClients.hasPeerWithUnreachableShards)
+                reaching: isReady && !reached.isEmpty ? heard : nil, hasPeerWithGaps: gateway.sentinelEmulation.hasPeerWithUnreachableShards
+            )
         }
-        gateway.sentinelClients.observe(
-            SentinelObservation(
-                cluster: cluster, ownNode: own, reachedPeers: reached, hasMajority: isReady, unreachableShardCount: gaps.count,
-                isStopping: isStopping))
-        guard exchange(&serves, with: gateway.sentinelClients.isServing), !serves, !isStopping else { return }
+        gateway.sentinelEmulation.handleReachabilitySample(
+            ReachabilitySample(
+                cluster: cluster, ownNode: own, reachablePeers: reached, reachesMajority: isReady, unreachableShardCount: gaps.count,
+                isNodeShuttingDown: isStopping))
+        guard exchange(&serves, with: gateway.sentinelEmulation.canThisNodeServeClients), !serves, !isStopping else { return }
         log.warning("reaches \(isReady ? "fewer shards than its peers" : "no majority"): as a Sentinel it names another node")
     }
 

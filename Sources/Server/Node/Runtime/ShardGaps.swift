@@ -32,14 +32,14 @@ final class ShardGaps {
 
     /// The shards that this node leads, and whose keys no shard serves, each with the shard that it expects them from. One failed probe may
     /// have met a hand-over that has ended since.
-    var unservedSources: [String: String] { shards.router?.awaitedSources.filter { failedProbes[$0.key] ?? 0 > 1 } ?? [:] }
+    var unservedSources: [String: String] { shards.router?.sourceByShardAwaitingKeys.filter { failedProbes[$0.key] ?? 0 > 1 } ?? [:] }
 
     /// - Parameter peers: nil if the node reaches too few of them to compare itself. It then only looks for keys that move.
     func checkIfDue(reaching peers: Set<NodeID>?, hasPeerWithGaps: Bool) {
         guard shards.loop.eventLoop.now >= nextCheck else { return }
         nextCheck = .distantFuture
         let reached = peers?.union([node])
-        let awaited = Set((shards.router?.awaitedSources ?? [:]).keys)
+        let awaited = Set((shards.router?.sourceByShardAwaitingKeys ?? [:]).keys)
         shards.gather { own in
             let moving = own.owners.indices.filter { own.owns($0) && awaited.contains(own.groups.all[$0].name) }
             return LoopState(
@@ -51,7 +51,7 @@ final class ShardGaps {
             let lasting = hasPeerWithGaps ? current : doubted.intersection(current)
             doubted = current
             guard !lasting.isEmpty, let router = shards.router else { return found([], led: []) }
-            router.probe(shards: lasting, within: Readiness.readTimeout) { self.found($0, led: Set(loops.flatMap(\.led))) }
+            router.findUnreadableShards(shards: lasting, within: Readiness.readTimeout) { self.found($0, led: Set(loops.flatMap(\.led))) }
         }
     }
 
@@ -68,11 +68,12 @@ final class ShardGaps {
                 // Only its replicas see that a shard has no leader. Without a read, this node would seem better than they, and get all clients.
                 return !hasPeerWithGaps && reached.isSuperset(of: shards.groups.cluster.nodes(of: shard)) ? nil : shard.name
             }
-            guard let leader = report.leader, reached.contains(leader), report.ledgerStall == nil, report.snapshotFetchProgress == nil
+            guard let leader = report.leader, reached.contains(leader), report.ledgerStallDuration == nil,
+                report.snapshotFetchProgress == nil
             else {
                 return shard.name
             }
-            return report.tableStall == nil ? nil : shard.name
+            return report.tableStallDuration == nil ? nil : shard.name
         }
     }
 }

@@ -55,8 +55,8 @@ package final class ShardHost {
 
     /// The router has been made with `executors`.
     package func attach(_ router: Router) {
-        router.host = self
-        router.mapGroupExecutor = executor(ClusterDescription.mapID)
+        router.nodeAdministrator = self
+        router.clusterMapGroupExecutor = executor(ClusterDescription.mapID)
         table.router = router
     }
 
@@ -73,15 +73,15 @@ package final class ShardHost {
 
     /// The last phase, once all loops have finished the first.
     package func route() {
-        table.router?.switchMap(cluster, shards: executors)
-        table.gateway?.readMode = cluster.settings.reads.rawValue
+        table.router?.switchClusterMap(cluster, shards: executors)
+        table.gateway?.readConsistencyName = cluster.settings.reads.rawValue
         table.gateway?.shardsChanged()
     }
 
     /// The node has read the map from its group, and runs with it. Before that it may have only an outdated cluster file.
     package func mapIsKnown() {
         guard !exchange(&table.knowsMap, with: true) else { return }
-        for ordinal in table.executors.indices where table.owns(ordinal) { port.withServer(ordinal) { $0.mapIsKnown() } }
+        for ordinal in table.executors.indices where table.owns(ordinal) { port.withServer(ordinal) { $0.clusterMapBecameKnown() } }
     }
 
     private func makeNewGroups() {
@@ -94,7 +94,7 @@ package final class ShardHost {
     private func makeGroup(_ ordinal: Int) -> any CommandExecutor {
         if let otherLoops, !table.owns(ordinal) { return otherLoops.makeProxy(ordinal) }
         let access: ShardAccess = port.makeAccess(settings: settings(ordinal))
-        if !groups.all[ordinal].isMap { access.onChanges = { [weak table] in table?.gateway?.keysChanged($0) } }
+        if !groups.all[ordinal].isMap { access.onKeysChanged = { [weak table] in table?.gateway?.keysChanged($0) } }
         table.accesses[ordinal] = access
         startServer(ordinal)
         if table.reopening.contains(ordinal), begin(ordinal, { _ in }) { openAgain(ordinal) }
@@ -108,24 +108,25 @@ package final class ShardHost {
         own.reads = cluster.reads(of: shard)
         own.replacement = cluster.settings.replacement
         return ShardServer.Settings(
-            shard: shard, node: node, nodes: cluster.nodes.map(\.id), cluster: own, group: groupSettings, limits: limits,
-            receivers: cluster.history.receivers(of: shard), mergeTarget: cluster.history.target(of: shard),
+            shard: shard, localNode: node, clusterNodes: cluster.nodes.map(\.id), cluster: own, paxosSettings: groupSettings,
+            limits: limits,
+            shardsReceivingKeys: cluster.history.receivers(of: shard), mergeTarget: cluster.history.target(of: shard),
             initialKeyRange: shard.isMap ? nil : cluster.history.firstRange(of: shard),
-            history: cluster.history)
+            splitAndMergeHistory: cluster.history)
     }
 
     /// Does nothing unless the replica's files are open.
     private func startServer(_ ordinal: Int) {
-        table.accesses[ordinal]?.attach { port.makeServer(ordinal, settings: settings(ordinal), client: $0) }
-        guard let server = table.accesses[ordinal]?.server else { return }
-        server.shard = { [weak table] in table?.router?.directExecutor($0) }
-        server.onWrongRole = { [weak self] isWitness in
+        table.accesses[ordinal]?.attachReplica { port.makeServer(ordinal, settings: settings(ordinal), client: $0) }
+        guard let server = table.accesses[ordinal]?.localReplicaServer else { return }
+        server.executorOfOtherShard = { [weak table] in table?.router?.nonRedirectingExecutor($0) }
+        server.onWitnessRoleMismatch = { [weak self] isWitness in
             // The server is still handling a message.
             self?.port.after(.zero) { [weak self] in
                 if self?.table.servers[ordinal] != nil { self?.addReplica(ordinal, isWitness: isWitness) { _ in } }
             }
         }
-        server.onReplaced = { [weak self, weak server] in
+        server.onReplicaReplaced = { [weak self, weak server] in
             self?.port.after(.zero) { [weak self, weak server] in
                 if let server, self?.table.servers[ordinal] === server { self?.setAside(ordinal) }
             }
@@ -139,7 +140,7 @@ package final class ShardHost {
     }
 
     private func stopServer(_ ordinal: Int) {
-        table.accesses[ordinal]?.detach(isReturning: table.reopening.contains(ordinal))
+        table.accesses[ordinal]?.detachReplica(willReopen: table.reopening.contains(ordinal))
         table.set(nil, at: ordinal)
     }
 
@@ -177,16 +178,16 @@ package final class ShardHost {
     }
 }
 
-extension ShardHost: NodeHost {
+extension ShardHost: NodeAdministrator {
     package func addReplica(ofShard ordinal: Int, isWitness: Bool, completion: @escaping (AdministrationReply) -> Void) {
-        if let id = table.router?.group(ordinal).id { addReplica(groups.ordinal(id), isWitness: isWitness, completion: completion) }
+        if let id = table.router?.paxosGroup(ordinal).id { addReplica(groups.ordinal(id), isWitness: isWitness, completion: completion) }
     }
 
     package func removeReplica(ofShard ordinal: Int, completion: @escaping (AdministrationReply) -> Void) {
-        if let id = table.router?.group(ordinal).id { removeReplica(groups.ordinal(id), completion: completion) }
+        if let id = table.router?.paxosGroup(ordinal).id { removeReplica(groups.ordinal(id), completion: completion) }
     }
 
-    package func removeReplica(ofRemoved shard: ShardDescription, completion: @escaping (AdministrationReply) -> Void) {
+    package func removeReplica(ofRemovedShard shard: ShardDescription, completion: @escaping (AdministrationReply) -> Void) {
         if let ordinal = groups.ordinals[shard.id] { return removeReplica(ordinal, completion: completion) }
         // This process has started without the shard.
         port.removeFolder(of: shard) { result in
@@ -205,7 +206,7 @@ extension ShardHost: NodeHost {
                 of: ordinal, { $0.addReplica(ordinal, isWitness: isWitness, completion: $1) }, completion: completion)
         }
         if let report = table.servers[ordinal]?.report {
-            guard isWitness == !report.incarnation.isWitness, report.role == .notMember, report.lastSlot == .none else {
+            guard isWitness == !report.incarnation.isWitness, report.role == .notMember, report.lastSlotInLog == .none else {
                 return completion(.done)
             }
             return remove(ordinal) { [unowned self] reply in
@@ -232,7 +233,7 @@ extension ShardHost: NodeHost {
             return otherLoops.askOwner(of: ordinal, { $0.removeReplica(ordinal, completion: $1) }, completion: completion)
         }
         guard let server = table.servers[ordinal] else { return completion(table.reopening.contains(ordinal) ? Self.busy : .done) }
-        guard server.report.isDispensable || groups.isRemoved(ordinal) else {
+        guard server.report.isRemovedFromGroup || groups.isRemoved(ordinal) else {
             return completion(.refused("ERR the group needs this replica, or has not said yet that it does not: see decree apply"))
         }
         remove(ordinal, completion: completion)

@@ -34,7 +34,7 @@ struct StorageThreads {
     init() throws(StorageError) {
         let timer = try SerialThread(name: "timer")
         func pool(_ name: String, _ threadsMax: Int) throws(StorageError) -> ThreadPool {
-            try ThreadPool(name: name, threadsMax: threadsMax, timer: timer)
+            try ThreadPool(name: name, threadsMax: threadsMax, timerThread: timer)
         }
         ledgers = try pool("ledger", Self.ledgerThreadsMax)
         tables = try pool("table", Self.threadsMax)

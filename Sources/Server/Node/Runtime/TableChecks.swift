@@ -9,7 +9,7 @@ final class TableChecks: Sendable {
     private struct Check {
         /// The table that the replica had when it was closed.
         let path: String?
-        var progress: CheckProgress?
+        var progress: IntegrityCheckProgress?
         var loggedAt: ContinuousClock.Instant?
     }
 
@@ -29,7 +29,7 @@ final class TableChecks: Sendable {
     var isStopping: Bool { stopping.load(ordering: .relaxed) }
 
     /// Nil unless the check has begun.
-    func progress(of ordinal: Int) -> CheckProgress? { checks.withLock { $0[ordinal]?.progress } }
+    func progress(of ordinal: Int) -> IntegrityCheckProgress? { checks.withLock { $0[ordinal]?.progress } }
 
     func add(_ ordinal: Int, table path: String?) { checks.withLock { $0[ordinal] = Check(path: path) } }
 
@@ -37,15 +37,15 @@ final class TableChecks: Sendable {
     func remove(_ ordinal: Int) -> String? { checks.withLock { $0.removeValue(forKey: ordinal)?.path } }
 
     /// Refuses a long check, and keeps its replica for a later opening.
-    func supervisorAtStart(of ordinal: Int) -> StorageEnvironment.CheckSupervisor {
+    func supervisorAtStart(of ordinal: Int) -> StorageEnvironment.IntegrityCheckHandler {
         { [self] progress in
             if progress.tableBytes <= Self.bytesAtStartMax { return true }
-            add(ordinal, table: progress.path)
+            add(ordinal, table: progress.tablePath)
             return false
         }
     }
 
-    func supervisor(of ordinal: Int, log: Logger) -> StorageEnvironment.CheckSupervisor {
+    func supervisor(of ordinal: Int, log: Logger) -> StorageEnvironment.IntegrityCheckHandler {
         { [self] progress in
             let now = ContinuousClock.now
             let isLogged = checks.withLock { checks in
@@ -54,7 +54,7 @@ final class TableChecks: Sendable {
                 checks[ordinal]?.loggedAt = now
                 return true
             }
-            if isLogged { log.notice("checks \(progress.path) before it serves: \(progress)") }
+            if isLogged { log.notice("checks \(progress.tablePath) before it serves: \(progress)") }
             return !isStopping
         }
     }

@@ -27,17 +27,17 @@ struct UsersText {
 
     /// With the passwords of this process's variables and this machine's files.
     func users() throws(ConfigurationProblem) -> Users {
-        do throws(UsersProblem) { return try Users(text: text) { try password(from: $0) } } catch { throw problem(error) }
+        do throws(UsersFileError) { return try Users(text: text) { try password(from: $0) } } catch { throw problem(error) }
     }
 
     func passwordSources() throws(ConfigurationProblem) -> [PasswordSource] {
-        do throws(UsersProblem) { return try Users.passwordSources(in: text) } catch { throw problem(error) }
+        do throws(UsersFileError) { return try Users.passwordSources(in: text) } catch { throw problem(error) }
     }
 
     var passwordPaths: [String] {
         ((try? passwordSources()) ?? []).compactMap { source -> String? in
             switch source {
-            case .variable(let name): Secret.path(for: name)
+            case .environmentVariable(let name): Secret.path(for: name)
             case .file(let name): AccessFiles.path(name, besides: path)
             }
         }
@@ -61,7 +61,7 @@ struct UsersText {
     private func password(from source: PasswordSource) throws(ExitFailure) -> String {
         switch source {
         case .file(let name): return try Secret.inFile(AccessFiles.path(name, besides: path), writtenAs: name)
-        case .variable(let name):
+        case .environmentVariable(let name):
             if let password = try Secret.inEnvironment(name) { return password }
             // The operator may have written the password in the place of its variable.
             guard name.first?.isNumber == false, !name.contains(where: \.isLowercase) else {
@@ -71,7 +71,7 @@ struct UsersText {
         }
     }
 
-    private func problem(_ problem: UsersProblem) -> ConfigurationProblem {
-        ConfigurationProblem(file: path, line: firstLine + problem.line - 1, text: problem.text)
+    private func problem(_ problem: UsersFileError) -> ConfigurationProblem {
+        ConfigurationProblem(file: path, line: firstLine + problem.lineNumber - 1, text: problem.message)
     }
 }

@@ -7,25 +7,25 @@ extension Router {
     /// Sets each shard's clock, against which its keys expire, back to the wall-clock time if it has run ahead. It begins only if all
     /// shards answer and none is moving keys. If only some were set back, a key that a merge or a `RENAME` moves to a shard that is still
     /// ahead would expire early.
-    func resetClocks(completion: @escaping (AdministrationReply) -> Void) {
+    func resetShardClocks(completion: @escaping (AdministrationReply) -> Void) {
         let shards: [ShardDescription] = cluster.shards
-        gather(shards.count) { index, done in
-            guard let shard = directExecutor(shards[index].id) else { return done(.shardNotAnswering) }
+        gatherReplies(shards.count) { index, done in
+            guard let shard = nonRedirectingExecutor(shards[index].id) else { return done(.shardNotAnswering) }
             shard.execute(.query(.transfers), isLocal: false, completion: done)
         } then: { [self] replies in
             for (shard, reply) in zip(shards, replies) {
                 let place: String = "(in \(shard.name); no shard was set back)"
                 if case .failed(let failure) = reply { return completion(.refused("\(failure.errorText) \(place)")) }
-                if reply.transfers?.isMovingKeys == true {
+                if reply.decodedKeyTransfers?.isMovingKeys == true {
                     return completion(.refused("\(CommandFailure.resetBlocked.errorText) \(place)"))
                 }
             }
-            resetEachClock(completion: completion)
+            sendClockResetToAllShards(completion: completion)
         }
     }
 
     /// Sends the clock reset to all shards at the same time, so that their clocks disagree only briefly. Repeating a reset is harmless.
-    private func resetEachClock(completion: @escaping (AdministrationReply) -> Void) {
+    private func sendClockResetToAllShards(completion: @escaping (AdministrationReply) -> Void) {
         let names: [String] = cluster.shards.map(\.name)
         var errors: [String?] = names.map { _ in nil }
         var openCount: Int = names.count
@@ -40,7 +40,7 @@ extension Router {
                 openCount -= 1
                 guard openCount == 0 else { return }
                 let failed: [Int] = names.indices.filter { errors[$0] != nil }
-                guard let first = failed.first, let error = errors[first] else { return completion(.count(resetCount)) }
+                guard let first = failed.first, let error = errors[first] else { return completion(.integerResult(resetCount)) }
                 let counts: String = "\(failed.count) of \(names.count) shards failed, \(resetCount) were set back"
                 completion(.refused("\(error) (in \(names[first]); \(counts); it is safe to repeat the command)"))
             }

@@ -7,28 +7,28 @@ import DecreeShardState
 enum BatchKind {
     case reads
     /// Writes whose replies are short, and which each shard can apply without reading another shard's keys, such as `MSET` and `DEL`.
-    case writes
+    case independentWrites
     /// Commands that each pop one element.
-    case pops
+    case singleElementPops
 
     /// Returns the command's kind, or nil if it has to run alone. A command with `WATCH` conditions runs alone, and so does a write whose
     /// reply may be long. So does a write that depends on another shard's data: it may change any amount of data, and a batch would emit a
     /// keyspace event only for each key's last change. The pop of one element has neither problem, so it can be batched.
-    static func of(_ command: Command, _ layout: ShardLayout) -> BatchKind? {
+    static func classify(_ command: Command, _ layout: ShardLayout) -> BatchKind? {
         guard let whole = command.asTransaction, whole.conditions.isEmpty else { return nil }
         switch command {
-        case .query(let query): return query.asLoggedTransaction == nil ? nil : .reads
+        case .query(let query): return query.asTransactionForLog == nil ? nil : .reads
         case .mutation(let mutation):
-            if (command.operation as? any PopOperation)?.mayAnswerManyElements == false { return .pops }
+            if (command.operation as? any PopOperation)?.mayAnswerManyElements == false { return .singleElementPops }
             let isShort: Bool = whole.commands.allSatisfy { $0.operation?.hasShortAnswer ?? false }
-            return isShort && !mutation.isFlush && SplitTransaction(whole, layout) != nil ? .writes : nil
+            return isShort && !mutation.isFlush && SplitTransaction(whole, layout) != nil ? .independentWrites : nil
         }
     }
 }
 
 /// Combines commands into one transaction, and splits its reply. The array holds one command, or several of the same `BatchKind`.
 extension [Command] {
-    var batched: Command {
+    var asOneTransaction: Command {
         invariant(!isEmpty, "a batch has at least one command")
         guard count > 1 else { return self[0] }
         let whole = Transaction(conditions: [], commands: flatMap { $0.asTransaction?.commands ?? [] })
@@ -36,7 +36,7 @@ extension [Command] {
     }
 
     /// Splits the reply to the combined transaction (`asOneTransaction`) into one reply for each command.
-    func replies(from reply: ServiceReply) -> [ServiceReply] {
+    func repliesPerCommand(from reply: ServiceReply) -> [ServiceReply] {
         guard count > 1, case .outcome(.transaction(let all?)) = reply else { return map { _ in reply } }
         var rest: ArraySlice<Outcome> = all[...]
         return map { command in

@@ -14,26 +14,28 @@ final class CommitSender {
 
     /// How long the ids of finished transactions are collected before the shards are told to drop their records of them. One log entry then
     /// covers many transactions.
-    private static let forgetDelay: TimeSpan = .milliseconds(50)
+    private static let forgetRequestDelay: TimeSpan = .milliseconds(50)
 
-    private let links: ShardLinks
+    private let shardLinks: CoordinatorShardLinks
     private let clock: RouterClock
     private var pendingCommitByKey: [Key: PendingCommit] = [:]
-    private var transactionsToForget: [String: [TransactionID]] = [:]
+    private var finishedTransactionsByShard: [String: [TransactionID]] = [:]
 
-    init(_ links: ShardLinks, clock: RouterClock) {
-        self.links = links
+    init(_ links: CoordinatorShardLinks, clock: RouterClock) {
+        self.shardLinks = links
         self.clock = clock
     }
 
     /// Sends the commit to every participating shard. `lockedKeys` has the keys that the transaction has locked, by shard name. `then` is
     /// called once for each shard, with its name and reply.
-    func commit(_ id: TransactionID, _ slots: [PreparedSlot], keys: [String: [Key]], then: @escaping (String, ServiceReply) -> Void) {
-        gather(slots.count) { index, done in
+    func sendCommit(
+        _ id: TransactionID, _ slots: [PreparedSlot], lockedKeys keys: [String: [Key]], then: @escaping (String, ServiceReply) -> Void
+    ) {
+        gatherReplies(slots.count) { index, done in
             let shard: String = slots[index].shard
             let own = PendingCommit()
             for key in keys[shard] ?? [] { pendingCommitByKey[key] = own }
-            links.write(.commit(id, slots), to: shard) { [self] reply in
+            shardLinks.sendTwoPhaseCommand(.commit(id, slots), to: shard) { [self] reply in
                 for key in keys[shard] ?? [] where pendingCommitByKey[key] === own { pendingCommitByKey[key] = nil }
                 then(shard, reply)
                 done(reply)
@@ -42,7 +44,7 @@ final class CommitSender {
         } then: { [self] replies in
             // Let the participants drop their records of the transaction only if all have applied the commit. Otherwise one that has missed
             // the commit would ask the others, and be told that they never prepared the transaction.
-            if replies.allSatisfy({ if case .outcome = $0 { true } else { false } }) { scheduleForget(id, in: slots.map(\.shard)) }
+            if replies.allSatisfy({ if case .outcome = $0 { true } else { false } }) { scheduleForgetRequest(id, in: slots.map(\.shard)) }
         }
     }
 
@@ -52,21 +54,21 @@ final class CommitSender {
         guard !pendingCommitByKey.isEmpty else { return then() }
         var seen: Set<ObjectIdentifier> = []
         let commits: [PendingCommit] = keys.compactMap { pendingCommitByKey[$0] }.filter { seen.insert(ObjectIdentifier($0)).inserted }
-        gather(commits.count) { index, done in
+        gatherReplies(commits.count) { index, done in
             commits[index].waiters.append { done(.outcome(.done)) }
         } then: { _ in
             then()
         }
     }
 
-    private func scheduleForget(_ id: TransactionID, in shards: [String]) {
-        let isFirst: Bool = transactionsToForget.isEmpty
-        for shard in shards { transactionsToForget[shard, default: []].append(id) }
+    private func scheduleForgetRequest(_ id: TransactionID, in shards: [String]) {
+        let isFirst: Bool = finishedTransactionsByShard.isEmpty
+        for shard in shards { finishedTransactionsByShard[shard, default: []].append(id) }
         guard isFirst else { return }
-        clock.runAfter(Self.forgetDelay) { [weak self] in
+        clock.runAfter(Self.forgetRequestDelay) { [weak self] in
             guard let self else { return }
-            for (shard, ids) in exchange(&transactionsToForget, with: [:]).sorted(by: { $0.key < $1.key }) {
-                links.write(.forget(ids), to: shard) { _ in }
+            for (shard, ids) in exchange(&finishedTransactionsByShard, with: [:]).sorted(by: { $0.key < $1.key }) {
+                shardLinks.sendTwoPhaseCommand(.forget(ids), to: shard) { _ in }
             }
         }
     }

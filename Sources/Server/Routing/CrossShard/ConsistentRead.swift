@@ -7,17 +7,19 @@ import DecreeShardState
 /// Reads several shards as of one instant, without writing to any log. It reads all shards, and then checks that none of the keys has
 /// changed meanwhile.
 struct ConsistentRead {
-    typealias Answers = [String: PartAnswer]
+    typealias AnswersByShard = [String: PartAnswer]
 
-    let links: ShardLinks
-    let failed: (Setback) -> Void
+    let shardLinks: CoordinatorShardLinks
+    let onSetback: (AttemptSetback) -> Void
 
     /// Reads the shards, and then checks that their keys have not changed. If one shard is at least twice as slow as the rest, it is read
     /// after the others' reads and before their checks. It then needs no check itself, which saves the slowest round trip.
-    func read(_ reads: [String: PartRead], then: @escaping (Answers) -> Void) {
-        let byDistance: [String] = reads.keys.sorted { (links.lastReadDuration(of: $0), $0) < (links.lastReadDuration(of: $1), $1) }
-        let next: TimeSpan = byDistance.dropLast().last.map(links.lastReadDuration) ?? .zero
-        let last: String? = byDistance.last.flatMap { next * 2 <= links.lastReadDuration(of: $0) ? $0 : nil }
+    func readAndValidate(_ reads: [String: PartRead], then: @escaping (AnswersByShard) -> Void) {
+        let byDistance: [String] = reads.keys.sorted {
+            (shardLinks.lastReadDuration(of: $0), $0) < (shardLinks.lastReadDuration(of: $1), $1)
+        }
+        let next: TimeSpan = byDistance.dropLast().last.map(shardLinks.lastReadDuration) ?? .zero
+        let last: String? = byDistance.last.flatMap { next * 2 <= shardLinks.lastReadDuration(of: $0) ? $0 : nil }
         let near: [String: PartRead] = reads.filter { $0.key != last }
         sendReads(near) { first in
             sendReads(reads.filter { $0.key == last }) { second in
@@ -27,7 +29,7 @@ struct ConsistentRead {
                     checks[shard]?.transaction = Transaction(conditions: near[shard]?.transaction.conditions ?? [], commands: [])
                 }
                 sendReads(checks) { third in
-                    guard first.allSatisfy({ third[$0.key]?.stamps == $0.value.stamps }) else { return failed(.conflict) }
+                    guard first.allSatisfy({ third[$0.key]?.stamps == $0.value.stamps }) else { return onSetback(.conflict) }
                     then(first.merging(second) { $1 })
                 }
             }
@@ -36,15 +38,17 @@ struct ConsistentRead {
 
     /// Sends the reads in parallel, and passes the answers to `then`. A key for which its shard gives no version stamp can't be checked for
     /// changes, so it counts as a conflict.
-    func sendReads(_ reads: [String: PartRead], then: @escaping (Answers) -> Void) {
+    func sendReads(_ reads: [String: PartRead], then: @escaping (AnswersByShard) -> Void) {
         let sorted: [(key: String, value: PartRead)] = reads.sorted { $0.key < $1.key }
-        gather(sorted.count) { index, done in
-            links.read(sorted[index].value, at: sorted[index].key, completion: done)
+        gatherReplies(sorted.count) { index, done in
+            shardLinks.read(sorted[index].value, at: sorted[index].key, completion: done)
         } then: { replies in
-            var answers: Answers = [:]
+            var answers: AnswersByShard = [:]
             for ((shard, read), reply) in zip(sorted, replies) {
-                guard case .outcome(let outcome) = reply, let answer = PartAnswer(outcome, to: read) else { return failed(Setback(reply)) }
-                guard !answer.stamps.contains(nil) else { return failed(.conflict) }
+                guard case .outcome(let outcome) = reply, let answer = PartAnswer(outcome, to: read) else {
+                    return onSetback(AttemptSetback(reply))
+                }
+                guard !answer.stamps.contains(nil) else { return onSetback(.conflict) }
                 answers[shard] = answer
             }
             then(answers)

@@ -9,28 +9,28 @@ import DecreeSharding
 package struct TransactionCounts: Hashable, Sendable {
     package var committed: UInt64 = 0
     /// Transactions that have succeeded without writing anything.
-    package var readOnly: UInt64 = 0
+    package var succeededReadOnly: UInt64 = 0
     package var failed: UInt64 = 0
     /// Attempts that have failed because another command had changed or locked a key.
     package var conflicts: UInt64 = 0
     /// Attempts that have locked their keys up front, instead of running optimistically.
-    package var lockWaits: UInt64 = 0
+    package var attemptsThatLockedFirst: UInt64 = 0
 
     package init() {}
 
     package mutating func add(_ other: TransactionCounts) {
         committed += other.committed
-        readOnly += other.readOnly
+        succeededReadOnly += other.succeededReadOnly
         failed += other.failed
         conflicts += other.conflicts
-        lockWaits += other.lockWaits
+        attemptsThatLockedFirst += other.attemptsThatLockedFirst
     }
 }
 
 /// An operation in progress at a coordinator, such as a command across shards. It gets timer ticks, and `DECREE WAITS` lists it.
-protocol CoordinatedTask: AnyObject {
+protocol CoordinatorTask: AnyObject {
     var startedAt: Instant { get }
-    var wait: Wait { get }
+    var waitDescription: WaitingCommand { get }
     /// Called every 250 ms, starting once the task is 250 ms old, so that it can renew its locks and check its timeouts.
     func tick()
 }
@@ -45,47 +45,47 @@ final class Coordinator {
     /// releases the locks, or decides the prepared transaction without the coordinator.
     private static let tickInterval: TimeSpan = .milliseconds(250)
 
-    let port: any CrossShardPort
+    let commandRunner: any CrossShardPort
     let clock: RouterClock
-    let links: ShardLinks
+    let shardLinks: CoordinatorShardLinks
     let commitSender: CommitSender
-    var counts = TransactionCounts()
+    var transactionCounts = TransactionCounts()
     private unowned let router: Router
-    private let identity: UInt64
+    private let coordinatorID: UInt64
     private var lastTransactionNumber: UInt64 = 0
-    private let keyQueues = KeyQueues()
-    private lazy var libraryChanges = LibraryChanges(self)
+    private let writeQueues = PerKeyWriteQueues()
+    private lazy var libraryChangeQueue = LibraryChangeQueue(self)
     /// The tasks in progress, by number. The numbers ascend, so that the tasks can be ticked in the order in which they began.
-    private var tasks: [UInt64: any CoordinatedTask] = [:]
+    private var tasks: [UInt64: any CoordinatorTask] = [:]
     private var lastTaskNumber: UInt64 = 0
     private var isTickScheduled: Bool = false
 
-    init(_ router: Router, port: any CrossShardPort, clock: RouterClock, identity: UInt64) {
+    init(_ router: Router, commandRunner: any CrossShardPort, clock: RouterClock, coordinatorID: UInt64) {
         self.router = router
-        self.port = port
+        self.commandRunner = commandRunner
         self.clock = clock
-        self.identity = identity
-        links = ShardLinks(clock: clock) { [weak router] in router?.directExecutor(ShardID(name: $0)) }
-        commitSender = CommitSender(links, clock: clock)
-        keyQueues.startBatch = { [unowned self] in start($0) }
+        self.coordinatorID = coordinatorID
+        shardLinks = CoordinatorShardLinks(clock: clock) { [weak router] in router?.nonRedirectingExecutor(ShardID(name: $0)) }
+        commitSender = CommitSender(shardLinks, clock: clock)
+        writeQueues.startBatch = { [unowned self] in start($0) }
     }
 
     var requestTimeout: TimeSpan { router.cluster.settings.requestTimeout }
-    var handOverWaitMax: TimeSpan { router.handOverWaitMax }
+    var keyHandOverTimeout: TimeSpan { router.keyHandOverTimeout }
     /// The longest time that a write waits behind earlier writes of its keys. It also limits a script, including its reads of shards.
-    var timeMax: TimeSpan { requestTimeout * 4 }
+    var queueAndScriptTimeout: TimeSpan { requestTimeout * 4 }
 
-    var waits: [Wait] { tasks.values.map(\.wait) + keyQueues.waits(at: clock.now()) }
+    var waitingCommands: [WaitingCommand] { tasks.values.map(\.waitDescription) + writeQueues.waitingCommands(at: clock.now()) }
 
-    func layout() -> ShardLayout { router.layout() }
+    func currentShardLayout() -> ShardLayout { router.currentShardLayout() }
 
-    func nextID() -> TransactionID {
+    func nextTransactionID() -> TransactionID {
         lastTransactionNumber &+= 1
-        return TransactionID(number: lastTransactionNumber, coordinator: identity)
+        return TransactionID(number: lastTransactionNumber, coordinator: coordinatorID)
     }
 
     /// Makes all later transaction numbers higher than `floor`. A shard has reported that it refuses to prepare numbers up to that one.
-    func skipTransactionNumbers(floor: UInt64) { lastTransactionNumber = max(lastTransactionNumber, floor) }
+    func skipTransactionNumbers(through floor: UInt64) { lastTransactionNumber = max(lastTransactionNumber, floor) }
 
     /// Executes the command atomically across its shards. If a shard's feature level is too low for two-phase commit, nothing happens, and
     /// the reply is `ServiceReply.crossShardUnsupported`.
@@ -93,8 +93,8 @@ final class Coordinator {
         guard case .mutation(let mutation) = command else {
             return CrossShardCommand(command, of: connection, self, completion: completion).begin()
         }
-        let write = KeyQueues.Write(mutation, of: connection, layout(), arrivedAt: clock.now(), completion: completion)
-        if isReadOnlyScript(command) { startReader(write) } else { enqueue(write) }
+        let write = PerKeyWriteQueues.Write(mutation, of: connection, currentShardLayout(), arrivedAt: clock.now(), completion: completion)
+        if isReadOnlyScript(command) { startReadOnlyScript(write) } else { enqueue(write) }
     }
 
     /// Queues a change of the function libraries (`FUNCTION LOAD` and the like). `apply` is called once this node holds the cluster-wide
@@ -103,58 +103,61 @@ final class Coordinator {
         _ change: LibraryChange, of connection: ConnectionID, by apply: @escaping (@escaping Completion) -> Void,
         completion: @escaping Completion
     ) {
-        libraryChanges.add(
-            LibraryChanges.Request(change: change, connection: connection, arrivedAt: clock.now(), apply: apply, completion: completion))
+        libraryChangeQueue.add(
+            LibraryChangeQueue.Request(
+                change: change, connection: connection, arrivedAt: clock.now(), applyInAllShards: apply, completion: completion))
     }
 
-    private func enqueue(_ write: KeyQueues.Write) {
-        guard write.shards.contains(where: links.isSilent) else { return keyQueues.add(write) }
+    private func enqueue(_ write: PerKeyWriteQueues.Write) {
+        guard write.shardNames.contains(where: shardLinks.isSilent) else { return writeQueues.add(write) }
         // One of the write's shards does not answer. Wait for that shard before joining the per-key queues, where the write would hold up
         // other writes of the same keys.
-        ShardProbe(write, self) { [self] failure in
-            guard let failure else { return keyQueues.add(write) }
-            if failure != .belowTransactionLevel { counts.failed += 1 }
+        UnresponsiveShardWait(write, self) { [self] failure in
+            guard let failure else { return writeQueues.add(write) }
+            if failure != .crossShardUnsupported { transactionCounts.failed += 1 }
             write.completion(failure)
         }.begin()
     }
 
-    private func start(_ batch: KeyQueues.Batch) {
-        let command = CrossShardCommand(batch.commands.batched, of: batch.connection, self) { [self] in
-            keyQueues.finish(batch, with: $0)
+    private func start(_ batch: PerKeyWriteQueues.Batch) {
+        let command = CrossShardCommand(batch.commands.asOneTransaction, of: batch.connection, self) { [self] in
+            writeQueues.finish(batch, with: $0)
         }
-        command.onSilence = { [self] in keyQueues.release(batch) }
+        command.onUnresponsiveShard = { [self] in writeQueues.releaseKeysEarly(batch) }
         command.begin()
     }
 
     // MARK: Scripts that only read
 
-    func isReadOnlyScript(_ command: Command) -> Bool { command.scriptName.map { port.history[$0].isReader } ?? false }
+    func isReadOnlyScript(_ command: Command) -> Bool {
+        command.scriptName.map { commandRunner.runHistory[$0].isPresumedReadOnly } ?? false
+    }
 
     func recordScriptRun(_ command: Command, hasWritten: Bool) {
         guard let name = command.scriptName else { return }
-        port.history.update(name) { $0.addRun(isRead: !hasWritten) }
+        commandRunner.runHistory.update(name) { $0.recordRun(isRead: !hasWritten) }
     }
 
     /// If this script is now known to be read-only, takes all its calls out of the write queues and starts them. Read-only calls need not
     /// wait for each other.
-    func startQueuedReaders(like command: Command) {
+    func startQueuedReadOnlyCalls(ofScript command: Command) {
         guard isReadOnlyScript(command), let name = command.scriptName else { return }
-        for write in keyQueues.remove(where: { Command.mutation($0.mutation).scriptName == name }) { startReader(write) }
+        for write in writeQueues.removeWrites(where: { Command.mutation($0.mutation).scriptName == name }) { startReadOnlyScript(write) }
     }
 
     /// Starts a call of a script that is expected to be read-only, bypassing the per-key write queues. Treating such calls as writes would
     /// make each request locks through the log, and so delay plain commands. If the script does write, the call is queued after all.
-    private func startReader(_ write: KeyQueues.Write) {
+    private func startReadOnlyScript(_ write: PerKeyWriteQueues.Write) {
         let command = CrossShardCommand(
             .mutation(write.mutation), of: write.connection, self, completion: write.completion)
-        command.onWriting = { [self] in enqueue(write) }
+        command.onScriptFoundToWrite = { [self] in enqueue(write) }
         command.begin()
     }
 
     // MARK: Timer ticks for tasks in progress
 
     /// Registers a task for timer ticks, and returns the number with which to unregister it.
-    func registerTask(_ task: any CoordinatedTask) -> UInt64 {
+    func registerTask(_ task: any CoordinatorTask) -> UInt64 {
         lastTaskNumber += 1
         tasks[lastTaskNumber] = task
         scheduleTick()
@@ -173,8 +176,8 @@ final class Coordinator {
         for number in tasks.keys.sorted() {
             if let task = tasks[number], now - task.startedAt >= Self.tickInterval { task.tick() }
         }
-        for write in keyQueues.remove(where: { now - $0.arrivedAt >= timeMax }) {
-            counts.failed += 1
+        for write in writeQueues.removeWrites(where: { now - $0.arrivedAt >= queueAndScriptTimeout }) {
+            transactionCounts.failed += 1
             write.completion(.failed(.busy("earlier commands have used its keys for too long: nothing happened")))
         }
         isTickScheduled = false
@@ -187,7 +190,7 @@ extension Command {
 }
 
 extension ServiceReply {
-    static let belowTransactionLevel: ServiceReply = .failed(.featureLevelNotReached(.v3))
+    static let crossShardUnsupported: ServiceReply = .failed(.featureLevelNotReached(.v3))
     static let shardNotAnswering: ServiceReply = .failed(.unavailable("a shard of these keys does not answer: nothing happened"))
 
     static func scriptError(_ text: String) -> ServiceReply { .outcome(.value(Procedure.reply(error: text))) }

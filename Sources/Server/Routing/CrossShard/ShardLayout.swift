@@ -18,9 +18,10 @@ final class ShardLayout {
         self.routes = routes
     }
 
-    private func servingShard(at index: Int) -> String {
+    private func servingShard(ofRouteAt index: Int) -> String {
         if let known = servingShardByRoute[index] { return known }
-        let name: String = routes[index].arrivingShard?.servingShardName ?? cluster.history[routes[index].shardPath[0]]?.name ?? ""
+        let name: String =
+            routes[index].movingKeysExecutor?.servingShardName ?? cluster.history[routes[index].successiveShards[0]]?.name ?? ""
         servingShardByRoute[index] = name
         return name
     }
@@ -39,23 +40,23 @@ final class ShardLayout {
     }
 
     /// The lowest key that any shard owns. A command without keys is sent to this key's shard.
-    var firstKey: Key { routes[0].keys.lower }
+    var lowestOwnedKey: Key { routes[0].keys.lower }
 
     /// Returns the name of the shard that serves the key, or nil if no shard owns it.
     func servingShard(of key: Key) -> String? { routeIndex(of: key).map(servingShard) }
 
     /// The key ranges that each shard serves, by the shard's name.
     var rangesByShard: [String: [KeyBounds]] {
-        Dictionary(routes.indices.map { (servingShard(at: $0), [KeyBounds(routes[$0].keys)]) }, uniquingKeysWith: +)
+        Dictionary(routes.indices.map { (servingShard(ofRouteAt: $0), [KeyBounds(routes[$0].keys)]) }, uniquingKeysWith: +)
     }
 
     /// For those of `keys` that are moving between shards, finds out which shard serves them now. With nil, it does so for all moving keys.
     /// `completion` gets nil on success, and otherwise the failure.
-    func locate(_ keys: Set<Key>?, completion: @escaping (ServiceReply?) -> Void) {
+    func locateMovingKeys(_ keys: Set<Key>?, completion: @escaping (ServiceReply?) -> Void) {
         let indices: [Int] = keys.map { Set($0.compactMap(routeIndex)).sorted() } ?? Array(routes.indices)
-        let moving: [ArrivingShard] = indices.compactMap { routes[$0].arrivingShard }.filter { !$0.hasArrived }
-        gather(moving.count) { index, done in
-            moving[index].locate(completion: done)
+        let moving: [MovingKeysExecutor] = indices.compactMap { routes[$0].movingKeysExecutor }.filter { !$0.haveKeysArrived }
+        gatherReplies(moving.count) { index, done in
+            moving[index].locateKeys(completion: done)
         } then: { replies in
             completion(replies.first { if case .failed = $0 { true } else { false } })
         }

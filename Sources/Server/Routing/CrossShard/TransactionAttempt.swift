@@ -5,7 +5,7 @@ import DecreeReplica
 import DecreeShardState
 
 /// Why an attempt at a command across shards did not succeed. In every case but `finalReply`, nothing has happened, and it can be retried.
-enum Setback {
+enum AttemptSetback {
     /// Another command has changed or locked a key.
     case conflict
     /// A shard has refused temporarily: the keys have moved, it grants no locks at the moment, or the transaction's number is too low. The
@@ -14,13 +14,13 @@ enum Setback {
     /// These shards do not answer. The command gives up its thread, its locks and its position in the write queues, and waits for them.
     case silentShards([String])
     /// The command ends with this reply.
-    case final(ServiceReply)
+    case finalReply(ServiceReply)
 
     init(_ reply: ServiceReply) {
         switch reply {
         case .outcome(.failed(.conflict)): self = .conflict
         case .keysElsewhere, .failed(.busy): self = .retryLater(reply)
-        default: self = .final(reply)
+        default: self = .finalReply(reply)
         }
     }
 }
@@ -31,11 +31,11 @@ final class TransactionAttempt {
     typealias ShardTransaction = (transaction: Transaction, ranges: [KeyBounds])
 
     let id: TransactionID
-    let layout: ShardLayout
+    let shardLayout: ShardLayout
     private let coordinator: Coordinator
     /// The shards that were asked for locks. Unlike a prepare, a lock can be released at any time, since it is no promise to commit.
     private var lockedShards: [String] = []
-    private(set) var hasPrepared: Bool = false
+    private(set) var hasSentPrepares: Bool = false
     /// The shards that were sent a prepare, while the transaction's outcome is open. Empty once the votes have decided it, or once a vote
     /// has been lost.
     private var undecidedParticipants: [String] = []
@@ -45,58 +45,59 @@ final class TransactionAttempt {
 
     init(_ coordinator: Coordinator) {
         self.coordinator = coordinator
-        id = coordinator.nextID()
-        layout = coordinator.layout()
+        id = coordinator.nextTransactionID()
+        shardLayout = coordinator.currentShardLayout()
     }
 
-    private var links: ShardLinks { coordinator.links }
+    private var shardLinks: CoordinatorShardLinks { coordinator.shardLinks }
 
     var hasLocks: Bool { !lockedShards.isEmpty }
 
     /// The shards that may hold this attempt's locks or undecided prepares.
-    var shards: [String] { hasPrepared ? undecidedParticipants : lockedShards }
+    var shardsWithLocksOrPrepares: [String] { hasSentPrepares ? undecidedParticipants : lockedShards }
 
     /// Tells the shards' leaders that this attempt is still alive. Otherwise they would release its locks, or decide the prepared
     /// transaction without the coordinator.
-    func renew() { for shard in shards { links.renew(id, at: shard) } }
+    func renewLocksAndPrepares() { for shard in shardsWithLocksOrPrepares { shardLinks.renewLocksOrPrepare(id, at: shard) } }
 
     /// Takes the locks shard by shard, in the order of the shards' names, so that transactions can't deadlock. A leader below feature level
     /// 4 can't renew locks. So it is asked for a longer lifetime, which covers locking the remaining shards and running the command.
-    func lock(_ locks: [String: ReadWriteSet], runTime: TimeSpan, completion: @escaping (Setback?) -> Void) {
+    func acquireLocks(_ locks: [String: ReadWriteSet], expectedRunTime runTime: TimeSpan, completion: @escaping (AttemptSetback?) -> Void) {
         guard let shard = locks.keys.min(), let readWriteSet = locks[shard] else { return completion(nil) }
-        invariant(!hasPrepared && lockedShards.last ?? "" < shard, "locks come before the prepares, in the order of the shards")
+        invariant(!hasSentPrepares && lockedShards.last ?? "" < shard, "locks come before the prepares, in the order of the shards")
         lockedShards.append(shard)
-        let unrenewed: TimeSpan = links.supportsRenewals(shard) ? .zero : runTime * 2 + Self.lockTimeToLive / 2 * Int64(locks.count - 1)
-        links.write(
+        let unrenewed: TimeSpan =
+            shardLinks.supportsLockRenewals(shard) ? .zero : runTime * 2 + Self.lockTimeToLive / 2 * Int64(locks.count - 1)
+        shardLinks.sendTwoPhaseCommand(
             .lock(id, readWriteSet, milliseconds: UInt32(clamping: Int64((Self.lockTimeToLive + unrenewed).milliseconds))), to: shard
         ) {
             [self] reply in
-            guard reply == .outcome(.done) else { return completion(setback(reply.adjustedForLoggedRead)) }
-            lock(locks.filter { $0.key != shard }, runTime: runTime, completion: completion)
+            guard reply == .outcome(.done) else { return completion(setbackAfterRefusal(reply.withIndeterminateAsUnavailable)) }
+            acquireLocks(locks.filter { $0.key != shard }, expectedRunTime: runTime, completion: completion)
         }
     }
 
-    func release() {
-        invariant(!hasPrepared, "after a prepare only the votes decide")
+    func releaseLocks() {
+        invariant(!hasSentPrepares, "after a prepare only the votes decide")
         abort(in: exchange(&lockedShards, with: []))
     }
 
-    private func abort(in shards: [String]) { for shard in shards { links.write(.abort(id), to: shard) { _ in } } }
+    private func abort(in shards: [String]) { for shard in shards { shardLinks.sendTwoPhaseCommand(.abort(id), to: shard) { _ in } } }
 
-    private func setback(_ reply: ServiceReply) -> Setback {
-        guard case .outcome(let outcome) = reply, case .outdated(let floor) = Vote(outcome) else { return Setback(reply) }
-        coordinator.skipTransactionNumbers(floor: floor)
+    private func setbackAfterRefusal(_ reply: ServiceReply) -> AttemptSetback {
+        guard case .outcome(let outcome) = reply, case .outdated(let floor) = Vote(outcome) else { return AttemptSetback(reply) }
+        coordinator.skipTransactionNumbers(through: floor)
         return .retryLater(.outcome(.failed(.conflict)))
     }
 
     /// Sends all prepares at the same time, and commits if every shard votes yes. `committed` gets each shard's outcomes. With `mayWait`,
     /// the last shard in name order waits for locked keys instead of voting no. Only that shard can wait without risking a deadlock.
-    func commit(
+    func prepareAndCommit(
         _ parts: [String: ShardTransaction], mayWait: Bool, committed: @escaping ([String: [Outcome]]) -> Void,
-        failed: @escaping (Setback) -> Void
+        failed: @escaping (AttemptSetback) -> Void
     ) {
-        invariant(!hasPrepared, "an identity is prepared once")
-        hasPrepared = true
+        invariant(!hasSentPrepares, "an identity is prepared once")
+        hasSentPrepares = true
         let participants: [String] = parts.keys.sorted()
         undecidedParticipants = participants
         let waiting: String? = mayWait && lockedShards.allSatisfy { $0 < participants.last ?? "" } ? participants.last : nil
@@ -108,7 +109,7 @@ final class TransactionAttempt {
         for case (let shard, let part?) in participants.map({ ($0, parts[$0]) }) {
             let prepare = PrepareRequest(
                 id: id, participants: participants, mayWait: shard == waiting, ranges: part.ranges, transaction: part.transaction)
-            links.write(.prepare(prepare), to: shard) { [self] reply in
+            shardLinks.sendTwoPhaseCommand(.prepare(prepare), to: shard) { [self] reply in
                 let vote: Vote? = Self.vote(in: reply)
                 let wasDecided: Bool = votes.decision != nil
                 if let vote { votes.add(vote, of: shard) } else { doubt = reply }
@@ -121,8 +122,8 @@ final class TransactionAttempt {
                 case .commit(_, let slots)?: sendCommits(parts, slots, outcomes, committed: committed, failed: failed)
                 case _?:
                     abort(in: (wasDecided ? answered.suffix(1) : answered[...]).filter { !$0.isEmpty })
-                    if !wasDecided { failed(setback(reply)) }
-                case nil: if answered.count == participants.count, let doubt { failed(.final(doubt)) }
+                    if !wasDecided { failed(setbackAfterRefusal(reply)) }
+                case nil: if answered.count == participants.count, let doubt { failed(.finalReply(doubt)) }
                 }
             }
         }
@@ -132,7 +133,7 @@ final class TransactionAttempt {
     private static func vote(in reply: ServiceReply) -> Vote? {
         switch reply {
         case .outcome(let outcome): Vote(outcome)
-        case .failed(let failure): failure.isDefinite ? .conflict : nil
+        case .failed(let failure): failure.isDefinitelyNotApplied ? .conflict : nil
         }
     }
 
@@ -141,17 +142,18 @@ final class TransactionAttempt {
     private func sendCommits(
         _ parts: [String: ShardTransaction], _ slots: [PreparedSlot], _ known: [String: [Outcome]],
         committed: @escaping ([String: [Outcome]]) -> Void,
-        failed: @escaping (Setback) -> Void
+        failed: @escaping (AttemptSetback) -> Void
     ) {
         invariant(slots.map(\.shard) == parts.keys.sorted(), "a commit has the vote of every participant")
         var outcomes: [String: [Outcome]] = known
         var isLost: Bool = false
-        coordinator.commitSender.commit(id, slots, keys: parts.mapValues { Command.query(.transaction($0.transaction)).keys.all }) {
+        coordinator.commitSender.sendCommit(id, slots, lockedKeys: parts.mapValues { Command.query(.transaction($0.transaction)).keys.all })
+        {
             shard, reply in
             guard known[shard] == nil, !isLost else { return }
             guard case .outcome(.transaction(let own?)) = reply else {
                 isLost = true
-                return failed(.final(.failed(.indeterminate("the command has happened, and the reply of shard \(shard) is lost"))))
+                return failed(.finalReply(.failed(.indeterminate("the command has happened, and the reply of shard \(shard) is lost"))))
             }
             outcomes[shard] = own
             if outcomes.count == parts.count { committed(outcomes) }

@@ -12,99 +12,107 @@ import DecreeSharding
 final class ClusterWideChange {
     private let mutation: Mutation
     private let cluster: ClusterDescription
-    private let executor: (ShardID) -> any CommandExecutor
+    private let executorForShard: (ShardID) -> any CommandExecutor
     private let clock: RouterClock
     private let deadline: Instant
     private let completion: (ServiceReply) -> Void
     private var replies: [ServiceReply] = []
-    private var unfinishedCount: Int = 0
+    private var unfinishedShardCount: Int = 0
     /// The shards into which others are being merged, by index in `cluster.shards`. They get the change after all other shards. Each value
     /// says whether the shard may already have received the change with its keys.
-    private var postponedMergeTargets: [Int: Bool] = [:]
+    private var mergeTargetsToChangeLast: [Int: Bool] = [:]
 
     /// `timeMax` limits how long the change is retried while keys are being handed over between shards.
     init(
         _ mutation: Mutation, cluster: ClusterDescription, timeMax: TimeSpan, clock: RouterClock,
-        executor: @escaping (ShardID) -> any CommandExecutor, completion: @escaping (ServiceReply) -> Void
+        executorForShard: @escaping (ShardID) -> any CommandExecutor, completion: @escaping (ServiceReply) -> Void
     ) {
         self.mutation = mutation
         self.cluster = cluster
-        self.executor = executor
+        self.executorForShard = executorForShard
         self.clock = clock
         self.completion = completion
         deadline = clock.now() + timeMax
     }
 
     func begin() {
-        unfinishedCount += 1
-        begin(in: cluster.shards.filter { $0.source.flatMap { cluster.history[$0] }?.isRemoved ?? true }, mayBeApplied: false)
-        finishShard(nil)
+        unfinishedShardCount += 1
+        applyOrPostpone(
+            in: cluster.shards.filter { $0.source.flatMap { cluster.history[$0] }?.isRemoved ?? true }, mayAlreadyBeApplied: false)
+        recordShardFinished(nil)
     }
 
     /// Applies the change in these shards. A shard into which others are being merged is postponed until the end. `mayAlreadyBeApplied`
     /// says that these shards were split off one that has applied the change, so their copied data may include it.
-    private func begin(in shards: [ShardDescription], mayBeApplied: Bool) {
+    private func applyOrPostpone(in shards: [ShardDescription], mayAlreadyBeApplied mayBeApplied: Bool) {
         for shard in shards {
             if cluster.history.isTarget(shard), let ordinal = cluster.shards.firstIndex(of: shard) {
-                postponedMergeTargets[ordinal] = mayBeApplied
+                mergeTargetsToChangeLast[ordinal] = mayBeApplied
             } else {
-                unfinishedCount += 1
-                apply(in: shard, mayBeApplied: mayBeApplied)
+                unfinishedShardCount += 1
+                apply(in: shard, mayAlreadyBeApplied: mayBeApplied)
             }
         }
     }
 
-    private func apply(in shard: ShardDescription, mayBeApplied: Bool) {
-        executor(shard.id).execute(.mutation(mayBeApplied ? mutation.idempotentForm : mutation), isLocal: false) { [self] reply in
+    private func apply(in shard: ShardDescription, mayAlreadyBeApplied mayBeApplied: Bool) {
+        executorForShard(shard.id).execute(.mutation(mayBeApplied ? mutation.idempotentForm : mutation), isLocal: false) { [self] reply in
             switch reply {
-            case .keysElsewhere: retry(or: .keysMoving(to: shard.name)) { [self] in apply(in: shard, mayBeApplied: mayBeApplied) }
-            case .outcome(.failed(.noLibrary)) where mayBeApplied: forwardToReceivers(of: shard, after: .outcome(.done))
+            case .keysElsewhere:
+                retryUntilDeadline(orFailWith: .keyMoveTimedOut(to: shard.name)) { [self] in
+                    apply(in: shard, mayAlreadyBeApplied: mayBeApplied)
+                }
+            case .outcome(.failed(.noLibrary)) where mayBeApplied: forwardToSplitOffShards(of: shard, after: .outcome(.done))
             // Forward the change to the shards that were split off this one, even if this one has refused it. The client may be retrying a
             // change that reached only this shard the first time.
-            case .outcome: forwardToReceivers(of: shard, after: reply)
-            case .failed: finishShard(reply)
+            case .outcome: forwardToSplitOffShards(of: shard, after: reply)
+            case .failed: recordShardFinished(reply)
             }
         }
     }
 
-    private func forwardToReceivers(of shard: ShardDescription, after own: ServiceReply) {
+    private func forwardToSplitOffShards(of shard: ShardDescription, after own: ServiceReply) {
         let isDone = own == .outcome(.done)
-        executor(shard.id).execute(.query(.transfers), isLocal: false) { [self] reply in
-            guard let transfers = reply.transfers else { return finishShard(isDone ? .failed(.partlyApplied) : own) }
-            if transfers.handedOverPart(of: shard) != nil { return finishShard(.failed(.outdatedMap(shard, hasWritten: isDone))) }
+        executorForShard(shard.id).execute(.query(.transfers), isLocal: false) { [self] reply in
+            guard let transfers = reply.decodedKeyTransfers else { return recordShardFinished(isDone ? .failed(.partlyApplied) : own) }
+            if transfers.rangeAlreadyHandedOver(of: shard) != nil {
+                return recordShardFinished(.failed(.outdatedClusterMap(shard, hasWritten: isDone)))
+            }
             let receivers = cluster.shards.filter { $0.source == shard.id }
             if isDone, receivers.contains(where: { transfers[.split(to: $0.id.rawValue)]?.stage == .handingOver }) {
-                return retry(or: .partlyApplied) { [self] in forwardToReceivers(of: shard, after: own) }
+                return retryUntilDeadline(orFailWith: .partlyApplied) { [self] in forwardToSplitOffShards(of: shard, after: own) }
             }
             for receiver in receivers {
                 if transfers[.split(to: receiver.id.rawValue)]?.stage ?? .copying >= .handedOver {
-                    begin(in: [receiver], mayBeApplied: isDone)
+                    applyOrPostpone(in: [receiver], mayAlreadyBeApplied: isDone)
                 } else if isDone, case .changeLibraries = mutation {
-                    offerLibraryChange(to: receiver)
+                    sendLibraryChangeBestEffort(to: receiver)
                 }
             }
-            finishShard(own)
+            recordShardFinished(own)
         }
     }
 
     /// Sends a change of the function libraries to a new shard that is still waiting for its keys, and ignores a failure. The split itself
     /// might not bring the change: release 0.2.0 copies the libraries only when a split starts, and a split can be cancelled.
-    private func offerLibraryChange(to receiver: ShardDescription) {
-        unfinishedCount += 1
-        executor(receiver.id).execute(.mutation(mutation.idempotentForm), isLocal: false) { [self] _ in finishShard(.outcome(.done)) }
+    private func sendLibraryChangeBestEffort(to receiver: ShardDescription) {
+        unfinishedShardCount += 1
+        executorForShard(receiver.id).execute(.mutation(mutation.idempotentForm), isLocal: false) { [self] _ in
+            recordShardFinished(.outcome(.done))
+        }
     }
 
-    private func retry(or failure: ServiceFailure, _ body: @escaping () -> Void) {
-        if clock.now() < deadline { clock.runAfter(RouterClock.retryDelay, body) } else { finishShard(.failed(failure)) }
+    private func retryUntilDeadline(orFailWith failure: ServiceFailure, _ body: @escaping () -> Void) {
+        if clock.now() < deadline { clock.runAfter(RouterClock.keyHandOverRetryDelay, body) } else { recordShardFinished(.failed(failure)) }
     }
 
-    private func finishShard(_ reply: ServiceReply?) {
+    private func recordShardFinished(_ reply: ServiceReply?) {
         if let reply { replies.append(reply) }
-        unfinishedCount -= 1
-        guard unfinishedCount == 0 else { return }
-        if let ordinal = postponedMergeTargets.keys.min(), let mayBeApplied = postponedMergeTargets.removeValue(forKey: ordinal) {
-            unfinishedCount += 1
-            return apply(in: cluster.shards[ordinal], mayBeApplied: mayBeApplied)
+        unfinishedShardCount -= 1
+        guard unfinishedShardCount == 0 else { return }
+        if let ordinal = mergeTargetsToChangeLast.keys.min(), let mayBeApplied = mergeTargetsToChangeLast.removeValue(forKey: ordinal) {
+            unfinishedShardCount += 1
+            return apply(in: cluster.shards[ordinal], mayAlreadyBeApplied: mayBeApplied)
         }
         guard let failure = replies.first(where: { $0 != .outcome(.done) }) else { return completion(.outcome(.done)) }
         let isExact = !failure.isDefiniteFailure || replies.allSatisfy(\.isDefiniteFailure)
@@ -127,14 +135,14 @@ extension Mutation {
 extension KeyTransfers {
     /// Whether the shard is sure to keep these keys: it serves them, no split or merge is moving them away, and it is not in the middle of
     /// handing over other keys.
-    func leavesInPlace(_ keys: [[UInt8]]) -> Bool {
+    func keepsKeysInShard(_ keys: [[UInt8]]) -> Bool {
         keys.allSatisfy(serves)
             && all.allSatisfy { $0.receiver == nil || $0.stage != .handingOver && !keys.contains(where: $0.keys.contains) }
     }
 }
 
 extension ServiceFailure {
-    static func outdatedMap(_ shard: ShardDescription, hasWritten: Bool) -> ServiceFailure {
+    static func outdatedClusterMap(_ shard: ShardDescription, hasWritten: Bool) -> ServiceFailure {
         let cause = "keys of shard \(shard.name) have moved to a shard that this node does not know yet"
         return hasWritten
             ? .indeterminate("\(cause), so the command has reached only the others: try again")

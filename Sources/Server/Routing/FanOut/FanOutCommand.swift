@@ -7,16 +7,16 @@ import DecreeShardState
 /// A command for keys of several shards, split into one command for each shard. It also merges their replies into one. Each part is atomic
 /// within its shard, but the whole command is not.
 struct FanOutCommand {
-    struct Part {
-        let ordinal: Int
+    struct ShardPart {
+        let shardOrdinal: Int
         let command: Command
         /// The indexes that this part's keys have in the original command's list of keys.
-        let positions: [Int]
+        let originalKeyIndexes: [Int]
     }
 
-    private enum ReplyForm { case values, versions, sum }
+    private enum ReplyForm { case valuePerKey, versionPerKey, sumOfCounts }
 
-    let parts: [Part]
+    let shardParts: [ShardPart]
     private let replyForm: ReplyForm
     let isMutation: Bool
     private let keyCount: Int
@@ -31,52 +31,53 @@ struct FanOutCommand {
             return (part as? any WriteOperation).map { .mutation(.write($0)) } ?? (part as? any ReadOperation).map { .query(.read($0)) }
                 ?? command
         }
-        replyForm = operation.map { type(of: $0).answersEachKey ? .values : .sum } ?? .versions
+        replyForm = operation.map { type(of: $0).answersEachKey ? .valuePerKey : .sumOfCounts } ?? .versionPerKey
         isMutation = operation is any WriteOperation
         keyCount = keys.count
         let positionsByOrdinal = Dictionary(grouping: ordinals.indices) { ordinals[$0] }
-        parts = positionsByOrdinal.sorted { $0.key < $1.key }.map { ordinal, positions in
-            Part(ordinal: ordinal, command: make(positions.map { keys[$0] }), positions: positions)
+        shardParts = positionsByOrdinal.sorted { $0.key < $1.key }.map { ordinal, positions in
+            ShardPart(shardOrdinal: ordinal, command: make(positions.map { keys[$0] }), originalKeyIndexes: positions)
         }
     }
 
     /// Sends each part to its shard, and merges the replies. Each part's `shardOrdinal` is an index into `shards`.
     func execute(at shards: [any CommandExecutor], isLocal: Bool, completion: @escaping (ServiceReply) -> Void) {
-        gather(parts.count) { index, done in
-            shards[parts[index].ordinal].execute(parts[index].command, isLocal: isLocal, completion: done)
+        gatherReplies(shardParts.count) { index, done in
+            shards[shardParts[index].shardOrdinal].execute(shardParts[index].command, isLocal: isLocal, completion: done)
         } then: {
-            completion(merged($0))
+            completion(mergeReplies($0))
         }
     }
 
     /// Merges the shards' replies into the reply to the whole command. `replies` is in the order of `shardParts`.
-    func merged(_ replies: [ServiceReply]) -> ServiceReply {
+    func mergeReplies(_ replies: [ServiceReply]) -> ServiceReply {
         switch replyForm {
-        case .values: mergedItems(replies, as: Outcome.values) { if case .values(let values) = $0 { values } else { nil } }
-        case .versions: mergedItems(replies, as: Outcome.integers) { if case .integers(let versions) = $0 { versions } else { nil } }
-        case .sum: mergedSum(replies)
+        case .valuePerKey: mergePerKeyReplies(replies, as: Outcome.values) { if case .values(let values) = $0 { values } else { nil } }
+        case .versionPerKey:
+            mergePerKeyReplies(replies, as: Outcome.integers) { if case .integers(let versions) = $0 { versions } else { nil } }
+        case .sumOfCounts: sumReplies(replies)
         }
     }
 
-    private func mergedItems<Item>(_ replies: [ServiceReply], as outcome: ([Item?]) -> Outcome, _ items: (Outcome) -> [Item?]?)
+    private func mergePerKeyReplies<Item>(_ replies: [ServiceReply], as outcome: ([Item?]) -> Outcome, _ items: (Outcome) -> [Item?]?)
         -> ServiceReply
     {
-        invariant(replies.count == parts.count, "every part has one reply")
+        invariant(replies.count == shardParts.count, "every part has one reply")
         var whole = [Item?](repeating: nil, count: keyCount)
-        for (part, reply) in zip(parts, replies) {
-            guard case .outcome(let own) = reply, let values = items(own), values.count == part.positions.count else {
-                return failure(reply, among: replies)
+        for (part, reply) in zip(shardParts, replies) {
+            guard case .outcome(let own) = reply, let values = items(own), values.count == part.originalKeyIndexes.count else {
+                return overallFailure(reply, among: replies)
             }
-            for (position, value) in zip(part.positions, values) { whole[position] = value }
+            for (position, value) in zip(part.originalKeyIndexes, values) { whole[position] = value }
         }
         return .outcome(outcome(whole))
     }
 
-    private func mergedSum(_ replies: [ServiceReply]) -> ServiceReply {
-        invariant(replies.count == parts.count, "every part has one reply")
+    private func sumReplies(_ replies: [ServiceReply]) -> ServiceReply {
+        invariant(replies.count == shardParts.count, "every part has one reply")
         var sum: Int64 = 0
         for reply in replies {
-            guard case .outcome(.integer(let number)) = reply else { return failure(reply, among: replies) }
+            guard case .outcome(.integer(let number)) = reply else { return overallFailure(reply, among: replies) }
             sum &+= number
         }
         return .outcome(.integer(sum))
@@ -84,7 +85,7 @@ struct FanOutCommand {
 
     /// Returns the error of the whole command, given one part's failed or malformed `reply`. A write is reported as indeterminate if any of
     /// its parts may have been applied.
-    private func failure(_ reply: ServiceReply, among replies: [ServiceReply]) -> ServiceReply {
+    private func overallFailure(_ reply: ServiceReply, among replies: [ServiceReply]) -> ServiceReply {
         if isMutation, replies.contains(where: { !$0.isDefiniteFailure }) { return .failed(.partlyApplied) }
         return reply.isDefiniteFailure ? reply : .failed(.unavailable("a shard's answer does not fit the command"))
     }
@@ -97,7 +98,7 @@ extension ServiceFailure {
 extension ServiceReply {
     var isDefiniteFailure: Bool {
         switch self {
-        case .failed(let failure): failure.isDefinite
+        case .failed(let failure): failure.isDefinitelyNotApplied
         case .outcome(.failed): true
         case .outcome: false
         }

@@ -1,7 +1,7 @@
 import DecreeReplica
 
 /// Sends `count` requests, and passes their replies on in order once the last one has come.
-func gather(_ count: Int, send: (Int, @escaping (ServiceReply) -> Void) -> Void, then: @escaping ([ServiceReply]) -> Void) {
+func gatherReplies(_ count: Int, send: (Int, @escaping (ServiceReply) -> Void) -> Void, then: @escaping ([ServiceReply]) -> Void) {
     guard count > 0 else { return then([]) }
     var replies = [ServiceReply?](repeating: nil, count: count)
     var missing = count

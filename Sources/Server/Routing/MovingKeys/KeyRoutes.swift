@@ -15,70 +15,72 @@ final class KeyRoutes {
     struct Route {
         let keys: KeyRange
         /// The shards through which splits and merges move these keys, in order. The last one is their owner in the cluster map.
-        let shardPath: [ShardID]
+        let successiveShards: [ShardID]
         /// The executor that finds out which shard serves the keys while they move. Nil if `successiveShards` has only one shard, so that
         /// commands can go straight to it.
-        let arrivingShard: ArrivingShard?
-        fileprivate var lane: Int = 0
+        let movingKeysExecutor: MovingKeysExecutor?
+        fileprivate var executorIndex: Int = 0
     }
 
     /// A range of keys that moved in from a shard which has since been removed from the cluster. That shard is recorded here, since the
     /// range's route now names only the present owner.
-    struct InheritedRange: Hashable {
+    struct RangeFromRemovedShard: Hashable {
         let firstKey: Key
-        let source: ShardID
-        let owner: ShardID
+        let removedSourceShard: ShardID
+        let owningShard: ShardID
     }
 
     /// The key ranges from removed shards that no test read has confirmed as readable yet. They need one, since their owner may have lost
     /// all its replicas after the keys arrived.
-    var unconfirmedInheritedRanges: [InheritedRange] = []
+    var unprobedRangesFromRemovedShards: [RangeFromRemovedShard] = []
     /// The routes of all key ranges, sorted by key.
     private(set) var routes: [Route] = []
-    private(set) var laneExecutors: [any CommandExecutor] = []
+    private(set) var keyRangeExecutors: [any CommandExecutor] = []
     /// For each shard, in the order of the cluster map: its routes if merges have given it several, and otherwise an empty slice. The last
     /// of them uses the shard's own index in `keyRangeExecutors`.
-    private var mergedRoutes: [ArraySlice<Route>] = []
+    private var mergeRoutesByShard: [ArraySlice<Route>] = []
     /// Whether merges have given any shard several routes. If not, commands can skip the look-up in `mergeRoutesByShard`.
-    private var hasMergedRoutes: Bool = false
+    private var anyShardHasSeveralRoutes: Bool = false
     /// Each shard's own executor. It always sends to that shard, even while a split or a merge has its keys served by another one.
-    private(set) var shards: [ShardID: any CommandExecutor] = [:]
+    private(set) var executorByShardID: [ShardID: any CommandExecutor] = [:]
     private let clock: RouterClock
 
     init(clock: RouterClock) { self.clock = clock }
 
     /// Rebuilds the routes for a new cluster map. Commands in flight keep their order. A command waits at most `keyHandOverTimeout` while
     /// its keys are being handed over between shards.
-    func switchMap(_ cluster: ClusterDescription, executors: [any CommandExecutor], timeMax: TimeSpan) {
-        for (shard, executor) in zip(cluster.shards, executors) where shards[shard.id] == nil { shards[shard.id] = executor }
-        for shard in cluster.removedShards { shards[shard.id] = RemovedShard() }
+    func switchClusterMap(_ cluster: ClusterDescription, executors: [any CommandExecutor], keyHandOverTimeout timeMax: TimeSpan) {
+        for (shard, executor) in zip(cluster.shards, executors) where executorByShardID[shard.id] == nil {
+            executorByShardID[shard.id] = executor
+        }
+        for shard in cluster.removedShards { executorByShardID[shard.id] = RemovedShard() }
         var earlier: ArraySlice<Route> = routes[...]
         routes = cluster.history.routes.map { stretch in
             earlier = earlier.drop { $0.keys.ends(before: stretch.keys.lower) }
             return makeRoute(stretch, after: earlier.prefix { $0.keys.overlaps(stretch.keys) }, cluster, timeMax)
         }
-        unconfirmedInheritedRanges = cluster.removedShards.isEmpty ? [] : Self.inheritedRanges(in: cluster.history)
-        laneExecutors = cluster.shards.map { shardExecutor($0.id) }
-        mergedRoutes = laneExecutors.map { _ in [] }
-        let byOwner: [ShardID?: [Int]] = Dictionary(grouping: routes.indices) { routes[$0].shardPath.last }
+        unprobedRangesFromRemovedShards = cluster.removedShards.isEmpty ? [] : Self.rangesFromRemovedShards(in: cluster.history)
+        keyRangeExecutors = cluster.shards.map { shardExecutor($0.id) }
+        mergeRoutesByShard = keyRangeExecutors.map { _ in [] }
+        let byOwner: [ShardID?: [Int]] = Dictionary(grouping: routes.indices) { routes[$0].successiveShards.last }
         for (ordinal, shard) in cluster.shards.enumerated() {
             guard let own = byOwner[shard.id], let last = own.last else { continue }
-            routes[last].lane = ordinal
-            if let arriving = routes[last].arrivingShard { laneExecutors[ordinal] = arriving }
+            routes[last].executorIndex = ordinal
+            if let arriving = routes[last].movingKeysExecutor { keyRangeExecutors[ordinal] = arriving }
             for index in own.dropLast() {
-                routes[index].lane = laneExecutors.count
-                laneExecutors.append(routes[index].arrivingShard ?? shardExecutor(shard.id))
+                routes[index].executorIndex = keyRangeExecutors.count
+                keyRangeExecutors.append(routes[index].movingKeysExecutor ?? shardExecutor(shard.id))
             }
-            if own.count > 1 { mergedRoutes[ordinal] = routes[own[0]...last] }
+            if own.count > 1 { mergeRoutesByShard[ordinal] = routes[own[0]...last] }
         }
-        hasMergedRoutes = laneExecutors.count > cluster.shards.count
+        anyShardHasSeveralRoutes = keyRangeExecutors.count > cluster.shards.count
     }
 
-    private static func inheritedRanges(in history: ShardHistory) -> [InheritedRange] {
+    private static func rangesFromRemovedShards(in history: ShardHistory) -> [RangeFromRemovedShard] {
         history.stretches.compactMap { stretch in
             guard let owner = stretch.holders.last, let source = stretch.holders.dropLast().last, history[source]?.isRemoved == true
             else { return nil }
-            return InheritedRange(firstKey: stretch.keys.lower, source: source, owner: owner)
+            return RangeFromRemovedShard(firstKey: stretch.keys.lower, removedSourceShard: source, owningShard: owner)
         }
     }
 
@@ -87,46 +89,49 @@ final class KeyRoutes {
     )
         -> Route
     {
-        if earlier.count == 1, let same = earlier.first, same.shardPath == stretch.holders, same.keys.lower == stretch.keys.lower {
-            return Route(keys: stretch.keys, shardPath: same.shardPath, arrivingShard: same.arrivingShard)
+        if earlier.count == 1, let same = earlier.first, same.successiveShards == stretch.holders, same.keys.lower == stretch.keys.lower {
+            return Route(keys: stretch.keys, successiveShards: same.successiveShards, movingKeysExecutor: same.movingKeysExecutor)
         }
-        let busy: [ArrivingShard] = earlier.compactMap(\.arrivingShard).filter { !$0.isIdle }
+        let busy: [MovingKeysExecutor] = earlier.compactMap(\.movingKeysExecutor).filter { !$0.isIdle }
         guard stretch.holders.count > 1 || !busy.isEmpty else {
-            return Route(keys: stretch.keys, shardPath: stretch.holders, arrivingShard: nil)
+            return Route(keys: stretch.keys, successiveShards: stretch.holders, movingKeysExecutor: nil)
         }
         let lineage: [ShardID] = stretch.holders.reversed()
-        let arriving = ArrivingShard(
-            firstKey: stretch.keys.lower, shardNames: lineage.map { cluster.history[$0]?.name ?? "" },
+        let arriving = MovingKeysExecutor(
+            firstKey: stretch.keys.lower, shardNamesFromDestination: lineage.map { cluster.history[$0]?.name ?? "" },
             holders: lineage.map { id in { [unowned self] in shardExecutor(id) } }, earlier: busy, timeMax: timeMax, clock: clock)
-        return Route(keys: stretch.keys, shardPath: stretch.holders, arrivingShard: arriving)
+        return Route(keys: stretch.keys, successiveShards: stretch.holders, movingKeysExecutor: arriving)
     }
 
     func shardExecutor(_ id: ShardID) -> any CommandExecutor {
-        guard let executor = shards[id] else { fatalError("invariant violated: a router keeps its shards") }
+        guard let executor = executorByShardID[id] else { fatalError("invariant violated: a router keeps its shards") }
         return executor
     }
 
     /// Returns the index in `keyRangeExecutors` of the executor for this key. `ownerOrdinal` is the index of the key's shard in the cluster
     /// map.
-    func laneIndex(of key: Key, ordinal: Int, isLocal: Bool = false) -> Int {
-        guard hasMergedRoutes, let last = mergedRoutes[ordinal].last,
-            let route = mergedRoutes[ordinal].first(where: { $0.keys.contains(key) })
+    func executorIndex(of key: Key, ownerOrdinal ordinal: Int, isLocal: Bool = false) -> Int {
+        guard anyShardHasSeveralRoutes, let last = mergeRoutesByShard[ordinal].last,
+            let route = mergeRoutesByShard[ordinal].first(where: { $0.keys.contains(key) })
         else {
             return ordinal
         }
         let haveJoined: Bool =
-            route.arrivingShard?.isDirect(isLocal: isLocal) != false && last.arrivingShard?.isDirect(isLocal: isLocal) != false
-        return haveJoined ? ordinal : route.lane
+            route.movingKeysExecutor?.canBypassRoute(forLocalRead: isLocal) != false
+            && last.movingKeysExecutor?.canBypassRoute(forLocalRead: isLocal) != false
+        return haveJoined ? ordinal : route.executorIndex
     }
 
     /// Groups the indexes of all shards into stages, so that keys which are still moving go only from an earlier stage to a later one. It
     /// also starts to locate the moving keys, so that the next call knows which moves have finished.
-    func stagesInMoveOrder(of cluster: ClusterDescription, isLocal: Bool) -> [[Int]] {
+    func shardOrdinalsSourcesFirst(of cluster: ClusterDescription, isLocal: Bool) -> [[Int]] {
         var sources: [ShardID: [ShardID]] = [:]
         for route in routes {
-            guard let arriving = route.arrivingShard, !arriving.isDirect(isLocal: isLocal) else { continue }
-            for (source, receiver) in zip(route.shardPath, route.shardPath.dropFirst()) { sources[receiver, default: []].append(source) }
-            if arriving.isIdle, !isLocal { arriving.locate { _ in } }
+            guard let arriving = route.movingKeysExecutor, !arriving.canBypassRoute(forLocalRead: isLocal) else { continue }
+            for (source, receiver) in zip(route.successiveShards, route.successiveShards.dropFirst()) {
+                sources[receiver, default: []].append(source)
+            }
+            if arriving.isIdle, !isLocal { arriving.locateKeys { _ in } }
         }
         var stages: [[Int]] = []
         var indices: [ShardID: Int] = [:]
@@ -140,10 +145,12 @@ final class KeyRoutes {
 
     /// Waits until this node's own replicas serve all keys that are being merged into the shard at index `ordinal`. `completion` gets nil
     /// on success, and otherwise the failure.
-    func locateMergedKeys(of ordinal: Int, completion: @escaping (ServiceReply?) -> Void) {
-        let moving: [ArrivingShard] = mergedRoutes[ordinal].dropLast().compactMap(\.arrivingShard).filter { !$0.isDirect(isLocal: true) }
-        gather(moving.count) { index, done in
-            moving[index].locate(isLocal: true, completion: done)
+    func awaitMergingKeysLocally(ofShard ordinal: Int, completion: @escaping (ServiceReply?) -> Void) {
+        let moving: [MovingKeysExecutor] = mergeRoutesByShard[ordinal].dropLast().compactMap(\.movingKeysExecutor).filter {
+            !$0.canBypassRoute(forLocalRead: true)
+        }
+        gatherReplies(moving.count) { index, done in
+            moving[index].locateKeys(forLocalRead: true, completion: done)
         } then: { replies in
             completion(replies.first { if case .failed = $0 { true } else { false } })
         }
@@ -154,8 +161,8 @@ final class KeyRoutes {
 /// this acknowledges late commits and aborts, and refuses everything else.
 private final class RemovedShard: CommandExecutor {
     var featureLevel: UInt16 { 0 }
-    var hasTable: Bool { false }
-    var waits: [Wait] { [] }
+    var hasLocalTable: Bool { false }
+    var waitingCommands: [WaitingCommand] { [] }
 
     func execute(_ command: Command, isLocal: Bool, connection: ConnectionID, completion: @escaping (ServiceReply) -> Void) {
         switch command {
@@ -165,8 +172,8 @@ private final class RemovedShard: CommandExecutor {
         }
     }
 
-    func reportChanges(_ isWanted: Bool) {}
-    func administer(_ task: ShardTask, completion: @escaping (AdministrationReply) -> Void) {
+    func setKeyChangeReporting(_ isWanted: Bool) {}
+    func administer(_ task: ShardOperatorTask, completion: @escaping (AdministrationReply) -> Void) {
         completion(.error("the shard has been removed"))
     }
 }

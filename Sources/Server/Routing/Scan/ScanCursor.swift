@@ -13,42 +13,43 @@
 /// a position after the last row of one of the first 32 shards. It continues with the next shard, which is never past the correct one. So
 /// it returns some keys again, but skips none.
 package struct ScanCursor: Hashable, Sendable {
-    package let ordinal: Int
+    package let shardOrdinal: Int
     package let afterRowID: UInt64
 
-    private static let ordinalMax = 0x7FFF
+    private static let shardOrdinalMax = 0x7FFF
     package static let rowIDMax: UInt64 = 1 << 48 - 1
     /// How many shards use the plain encoding, with the shard's index in bits 48 and up. For a higher index, that cursor would reach 2^53,
     /// and lose precision in clients that keep it as a double.
-    private static let plainFormShardCount = 32
-    private static let farFormFlag: UInt64 = 1 << 47
-    private static let farFormOrdinalMax = 0x3FF
-    private static let farFormRowIDMax: UInt64 = 1 << 42 - 1
-    private static let farFormLowRowBitsMask: UInt64 = 1 << 37 - 1
+    private static let plainEncodingShardCount = 32
+    private static let highShardEncodingFlag: UInt64 = 1 << 47
+    private static let highShardEncodingOrdinalMax = 0x3FF
+    private static let highShardEncodingRowIDMax: UInt64 = 1 << 42 - 1
+    private static let highShardEncodingLowRowIDMask: UInt64 = 1 << 37 - 1
 
     /// Returns nil if the shard's index or the row id is too large to encode in a cursor.
-    package init?(ordinal: Int, afterRowID: UInt64) {
-        guard 0...Self.ordinalMax ~= ordinal, afterRowID <= Self.rowIDMax else { return nil }
-        self.ordinal = ordinal
+    package init?(shardOrdinal: Int, afterRowID: UInt64) {
+        guard 0...Self.shardOrdinalMax ~= shardOrdinal, afterRowID <= Self.rowIDMax else { return nil }
+        self.shardOrdinal = shardOrdinal
         self.afterRowID = afterRowID
     }
 
     package init(rawValue: UInt64) {
         let high = Int(rawValue >> 48)
-        if high < Self.plainFormShardCount, rawValue & Self.farFormFlag != 0 {
-            ordinal = Int(rawValue >> 37) & Self.farFormOrdinalMax
-            afterRowID = UInt64(Self.plainFormShardCount - 1 - high) << 37 | rawValue & Self.farFormLowRowBitsMask
+        if high < Self.plainEncodingShardCount, rawValue & Self.highShardEncodingFlag != 0 {
+            shardOrdinal = Int(rawValue >> 37) & Self.highShardEncodingOrdinalMax
+            afterRowID = UInt64(Self.plainEncodingShardCount - 1 - high) << 37 | rawValue & Self.highShardEncodingLowRowIDMask
         } else {
-            ordinal = high
+            shardOrdinal = high
             afterRowID = rawValue & Self.rowIDMax
         }
     }
 
     package var rawValue: UInt64 {
-        guard Self.plainFormShardCount...Self.farFormOrdinalMax ~= ordinal, afterRowID <= Self.farFormRowIDMax else {
-            return UInt64(ordinal) << 48 | afterRowID
+        guard Self.plainEncodingShardCount...Self.highShardEncodingOrdinalMax ~= shardOrdinal, afterRowID <= Self.highShardEncodingRowIDMax
+        else {
+            return UInt64(shardOrdinal) << 48 | afterRowID
         }
-        let high = UInt64(Self.plainFormShardCount - 1) - afterRowID >> 37
-        return high << 48 | Self.farFormFlag | UInt64(ordinal) << 37 | afterRowID & Self.farFormLowRowBitsMask
+        let high = UInt64(Self.plainEncodingShardCount - 1) - afterRowID >> 37
+        return high << 48 | Self.highShardEncodingFlag | UInt64(shardOrdinal) << 37 | afterRowID & Self.highShardEncodingLowRowIDMask
     }
 }

@@ -9,12 +9,12 @@ struct DeferredWrites {
     typealias Completion = (ServiceReply) -> Void
 
     private struct Write {
-        let pending: PendingWrite
-        let since: Instant
+        let pendingWrite: PendingWrite
+        let deferredAt: Instant
         /// When the write fails as indeterminate, unless the leader has confirmed by then that it is still waiting.
-        var confirmedUntil: Instant
+        var presumedLostAt: Instant
         /// When the shard is next asked to cancel the write, because it has waited too long.
-        var overdueAt: Instant
+        var nextCancelRequestAt: Instant
     }
 
     private var writes: [CommandID: Write] = [:]
@@ -23,14 +23,14 @@ struct DeferredWrites {
     /// The lowest id that was answered since the last `checkTimeouts`, and when the latest answer came. An answer extends the timeouts of
     /// the later writes of its session. Those can be long reads in the log, which a replica answers one by one, and which the leader can't
     /// confirm as still waiting.
-    private var lastAnswer: (id: CommandID, at: Instant)?
+    private var progressSinceLastCheck: (id: CommandID, at: Instant)?
     /// When the leader is next asked for the outcomes of these writes.
-    private(set) var deadline: Instant = .distantFuture
+    private(set) var nextOutcomePollAt: Instant = .distantFuture
 
     init(timeout: TimeSpan) { self.timeout = timeout }
 
     var count: Int { writes.count }
-    subscript(id: CommandID) -> PendingWrite? { writes[id]?.pending }
+    subscript(id: CommandID) -> PendingWrite? { writes[id]?.pendingWrite }
 
     /// Returns the sequence number of the connection's last deferred write, or 0 if there is none. The connection's next write has to wait
     /// only for that one, which in turn waits for any earlier write that a transaction blocks.
@@ -39,23 +39,25 @@ struct DeferredWrites {
         return last.sequence
     }
 
-    private var pollInterval: TimeSpan { min(timeout / 4, .milliseconds(1000)) }
+    private var outcomePollInterval: TimeSpan { min(timeout / 4, .milliseconds(1000)) }
 
-    func waits(at now: Instant) -> [Wait] {
+    func waitingCommands(at now: Instant) -> [WaitingCommand] {
         writes.values.map { write in
-            let connection: ConnectionID? = write.pending.connection.isClient ? write.pending.connection : nil
-            return Wait(.log, for: .locks, age: now - write.since, key: write.pending.mutation.keys.all.first, connection: connection)
+            let connection: ConnectionID? = write.pendingWrite.connection.isRealClientConnection ? write.pendingWrite.connection : nil
+            return WaitingCommand(
+                .log, for: .lockedKeys, timeWaited: now - write.deferredAt, firstKey: write.pendingWrite.mutation.keys.all.first,
+                connection: connection)
         }
     }
 
     mutating func add(_ write: PendingWrite, as id: CommandID, at now: Instant) {
-        writes[id] = Write(pending: write, since: now, confirmedUntil: now + timeout, overdueAt: now + timeout)
+        writes[id] = Write(pendingWrite: write, deferredAt: now, presumedLostAt: now + timeout, nextCancelRequestAt: now + timeout)
         if id.sequence > lastSequence(of: write.connection, in: id.session) { lastWriteByConnection[write.connection] = id }
-        deadline = min(deadline, now + pollInterval)
+        nextOutcomePollAt = min(nextOutcomePollAt, now + outcomePollInterval)
     }
 
     private mutating func remove(_ id: CommandID) -> PendingWrite? {
-        guard let write = writes.removeValue(forKey: id)?.pending else { return nil }
+        guard let write = writes.removeValue(forKey: id)?.pendingWrite else { return nil }
         if lastWriteByConnection[write.connection] == id { lastWriteByConnection[write.connection] = nil }
         return write
     }
@@ -64,12 +66,12 @@ struct DeferredWrites {
     /// call.
     mutating func recordOutcome(_ outcome: Outcome, of id: CommandID, at now: Instant) -> Completion? {
         switch outcome {
-        case .failed(.deferred): writes[id]?.confirmedUntil = now + timeout
+        case .failed(.deferred): writes[id]?.presumedLostAt = now + timeout
         // These failures answer a resent copy of the command, so ignore them. The deferred original is still waiting in the log.
         case .failed(.noSession), .failed(.alreadyAnswered), .failed(.outOfOrder), .failed(.sessionFull), .failed(.locked): break
         default:
             guard let write = remove(id) else { break }
-            lastAnswer = (min(id, lastAnswer?.id ?? id), now)
+            progressSinceLastCheck = (min(id, progressSinceLastCheck?.id ?? id), now)
             return write.completion
         }
         return nil
@@ -77,17 +79,17 @@ struct DeferredWrites {
 
     /// Removes the writes that the leader has not confirmed as still waiting for a whole `timeout`. Returns the remaining writes (`open`),
     /// those that have waited so long that they should be cancelled (`overdue`), and the completions of the removed ones (`lost`).
-    mutating func review(at now: Instant) -> (open: [CommandID], overdue: [CommandID], lost: [Completion]) {
+    mutating func checkTimeouts(at now: Instant) -> (open: [CommandID], overdue: [CommandID], lost: [Completion]) {
         let ids: [CommandID] = writes.keys.sorted()
-        if let (answered, time) = lastAnswer.take() {
+        if let (answered, time) = progressSinceLastCheck.take() {
             for (id, write) in writes where id.session == answered.session && id > answered {
-                writes[id]?.confirmedUntil = max(write.confirmedUntil, time + timeout)
+                writes[id]?.presumedLostAt = max(write.presumedLostAt, time + timeout)
             }
         }
-        let lost: [Completion] = ids.filter { writes[$0]?.confirmedUntil ?? now <= now }.compactMap { remove($0)?.completion }
-        let overdue: [CommandID] = ids.filter { writes[$0]?.overdueAt ?? .distantFuture <= now }
-        for id in overdue { writes[id]?.overdueAt = now + timeout }
-        deadline = writes.isEmpty ? .distantFuture : now + pollInterval
+        let lost: [Completion] = ids.filter { writes[$0]?.presumedLostAt ?? now <= now }.compactMap { remove($0)?.completion }
+        let overdue: [CommandID] = ids.filter { writes[$0]?.nextCancelRequestAt ?? .distantFuture <= now }
+        for id in overdue { writes[id]?.nextCancelRequestAt = now + timeout }
+        nextOutcomePollAt = writes.isEmpty ? .distantFuture : now + outcomePollInterval
         return (ids.filter { writes[$0] != nil }, overdue, lost)
     }
 }
@@ -95,22 +97,22 @@ struct DeferredWrites {
 extension Query {
     /// This query as a read-only transaction, which can be put into the log to wait there until its locked keys are released. Nil if the
     /// query has to be retried instead: a read that does not name its keys would block all writes, and `WATCH` must reach the leader.
-    var asLoggedTransaction: Transaction? {
+    var asTransactionForLog: Transaction? {
         switch self {
         case .get: Transaction(conditions: [], commands: [.query(self)])
         case .read(let read) where !read.hasKeyPatterns: Transaction(conditions: [], commands: [.query(self)])
         case .transaction(let transaction):
-            transaction.commands.allSatisfy { if case .query(let part) = $0 { part.asLoggedTransaction != nil } else { false } }
+            transaction.commands.allSatisfy { if case .query(let part) = $0 { part.asTransactionForLog != nil } else { false } }
                 ? transaction : nil
         default: nil
         }
     }
 
     /// Converts the reply to the transaction that stood in for this query in the log (`asTransactionForLog`) into the query's own reply.
-    func reply(ofLogged reply: ServiceReply) -> ServiceReply {
-        if case .transaction = self { return reply.adjustedForLoggedRead }
+    func reply(fromTransactionReply reply: ServiceReply) -> ServiceReply {
+        if case .transaction = self { return reply.withIndeterminateAsUnavailable }
         return if case .outcome(.transaction(let outcomes?)) = reply, let first = outcomes.first { .outcome(first) } else {
-            reply.adjustedForLoggedRead
+            reply.withIndeterminateAsUnavailable
         }
     }
 }

@@ -6,71 +6,75 @@ import DecreeShardState
 struct LeaderSearch {
     /// For this long after a node has answered as the leader, retries keep going to that node. A refusal does not prove that it has stopped
     /// leading: once a leader refuses one write, it also refuses all writes that were sent after it.
-    private static let leaderTrustTime: TimeSpan = .milliseconds(100)
+    private static let confirmedLeaderStickTime: TimeSpan = .milliseconds(100)
 
-    private enum KnowledgeSource {
+    private enum LeaderInfoSource {
         /// This node's replica is a member of the group, and reports who leads.
-        case replica
+        case localReplica
         /// This node's replica is missing or no member, so the client tries the other nodes in turn. `lastConfirmedLeader` is the last node
         /// that answered as the leader, and until when retries keep going to it.
-        case peers(answered: (node: NodeID, until: Instant)?)
+        case askingPeers(lastConfirmedLeader: (node: NodeID, until: Instant)?)
     }
 
-    private let node: NodeID
+    private let localNode: NodeID
     /// The other nodes, in the order in which they are tried. Those that should have a replica of the shard come first.
     var peers: [NodeID]
     /// The node that is believed to lead, and to which commands are sent. Nil while no leader is known.
-    private(set) var leader: NodeID?
+    private(set) var presumedLeader: NodeID?
     /// The leader that this node's own replica last named.
-    private var leaderOfReplica: NodeID?
-    private var source: KnowledgeSource = .replica
+    private var leaderNamedByLocalReplica: NodeID?
+    private var leaderInfoSource: LeaderInfoSource = .localReplica
 
-    init(node: NodeID, peers: [NodeID]) {
-        self.node = node
+    init(localNode: NodeID, peers: [NodeID]) {
+        self.localNode = localNode
         self.peers = peers
     }
 
-    private var asksPeers: Bool { if case .peers = source { true } else { false } }
+    private var isAskingPeers: Bool { if case .askingPeers = leaderInfoSource { true } else { false } }
 
     /// Records the leader that this node's replica reports. Returns true if the client has to resend its commands, as after a change of
     /// leader. If the replica is no member of the group and knows no leader, the search starts with the first peer.
-    mutating func recordReplicaReport(_ named: NodeID?, isNotMember: Bool) -> Bool {
-        let isSourceNew = isNotMember != asksPeers
-        if isSourceNew { source = isNotMember ? .peers(answered: nil) : .replica }
-        guard isSourceNew || named != leaderOfReplica || isNotMember && leader == nil else { return false }
-        leaderOfReplica = named
+    mutating func recordLeaderFromLocalReplica(_ named: NodeID?, isNotMember: Bool) -> Bool {
+        let isSourceNew = isNotMember != isAskingPeers
+        if isSourceNew { leaderInfoSource = isNotMember ? .askingPeers(lastConfirmedLeader: nil) : .localReplica }
+        guard isSourceNew || named != leaderNamedByLocalReplica || isNotMember && presumedLeader == nil else { return false }
+        leaderNamedByLocalReplica = named
         // If the local replica has just joined or left the group, resend even if the leader is the same. A replica that has gone may have
         // had unanswered reads of this client.
-        return switchLeader(named ?? (isNotMember ? peers.first : nil)) || isSourceNew
+        return setPresumedLeader(named ?? (isNotMember ? peers.first : nil)) || isSourceNew
     }
 
     /// Makes `next` the node to which commands are sent. Returns true if that was another node before.
-    mutating func switchLeader(_ next: NodeID?) -> Bool { exchange(&leader, with: next) != next }
+    mutating func setPresumedLeader(_ next: NodeID?) -> Bool { exchange(&presumedLeader, with: next) != next }
 
-    mutating func received(_ message: ServiceMessage, from sender: NodeID, at now: @autoclosure () -> Instant) {
-        if asksPeers, sender != node, message.comesFromLeader { source = .peers(answered: (sender, now() + Self.leaderTrustTime)) }
+    mutating func noteIfSenderLeads(_ message: ServiceMessage, from sender: NodeID, at now: @autoclosure () -> Instant) {
+        if isAskingPeers, sender != localNode, message.comesFromLeader {
+            leaderInfoSource = .askingPeers(lastConfirmedLeader: (sender, now() + Self.confirmedLeaderStickTime))
+        }
     }
 
     /// Whether this is a late `notLeader` refusal from a node that was tried earlier. The caller ignores such a refusal. Otherwise it would
     /// move on before the node now being tried has answered, and might skip the leader.
-    func isOutdated(_ refusal: Refusal, of sender: NodeID) -> Bool { asksPeers && sender != leader && refusal == .notLeader(nil) }
+    func isStaleRefusal(_ refusal: Refusal, of sender: NodeID) -> Bool {
+        isAskingPeers && sender != presumedLeader && refusal == .notLeader(nil)
+    }
 
     /// Returns the node that a `notLeader` refusal names as the leader. Returns nil if the refusal names no node or this node, or if this
     /// node's replica is a member of the group, and so knows the leader itself.
-    func redirection(to hint: UInt16?) -> NodeID? {
-        guard asksPeers, let hint = hint.map(NodeID.init(rawValue:)), hint != node else { return nil }
+    func leaderToFollow(fromHint hint: UInt16?) -> NodeID? {
+        guard isAskingPeers, let hint = hint.map(NodeID.init(rawValue:)), hint != localNode else { return nil }
         return hint
     }
 
     mutating func chooseLeaderForRetry(at now: Instant) {
-        guard case .peers(let answered) = source else { return }
-        leader = answered.flatMap { now < $0.until ? $0.node : nil } ?? nextPeer
+        guard case .askingPeers(let answered) = leaderInfoSource else { return }
+        presumedLeader = answered.flatMap { now < $0.until ? $0.node : nil } ?? nextPeer
     }
 
-    mutating func skipSilentLeader() { if asksPeers { leader = nextPeer } }
+    mutating func skipSilentLeader() { if isAskingPeers { presumedLeader = nextPeer } }
 
     private var nextPeer: NodeID? {
-        guard let leader, let index = peers.firstIndex(of: leader) else { return peers.first }
+        guard let presumedLeader, let index = peers.firstIndex(of: presumedLeader) else { return peers.first }
         return peers[(index + 1) % peers.count]
     }
 }

@@ -7,37 +7,37 @@ import DequeModule
 /// The unanswered queries of one `ShardClient`. This type alone keeps each connection's queries in order (docs/internals/pipelines.md). It
 /// accepts an answer only for a connection's oldest unanswered query. If that query has to be sent again, so are all later ones.
 final class PendingQueries {
-    var hasReadLease = false
+    var localReplicaHasReadLease = false
     /// Whether answers are accepted out of order, which is so below feature level 4. Leaders before release 0.4.0 answer short reads ahead
     /// of an earlier long one, and resending the short reads after each long one would take too long.
     var acceptsAnswersInAnyOrder = true
     /// The node to which queries are sent if the local replica can't answer them. Nil while no leader is known, or during the delay before
     /// a retry.
     var leader: NodeID?
-    private(set) var forwardedReadCount = 0
-    private let node: NodeID
-    private var queries: PendingRing<PendingQuery>
-    private var pipelines: [ConnectionID: PendingQuery.Pipeline] = [:]
-    private var pausedCount = 0
+    private(set) var readsForwardedToLeaderCount = 0
+    private let localNode: NodeID
+    private var queries: PendingRequestRing<PendingQuery>
+    private var pipelines: [ConnectionID: PendingQuery.ConnectionPipeline] = [:]
+    private var pausedQueryCount = 0
     /// The pipelines that are paused because their first query found its keys locked, each with the time of its retry. Only queries that
     /// can't be queued in the log to wait for the locks are retried like this.
-    private var pipelinesAwaitingRetry: Deque<(pipeline: PendingQuery.Pipeline, until: Instant)> = []
+    private var pipelinesAwaitingRetry: Deque<(pipeline: PendingQuery.ConnectionPipeline, until: Instant)> = []
     private let requestTimeout: TimeSpan
-    private let failures: ShardFailures
+    private let clientErrors: ShardClientErrors
     private let timing: any TimingPort
     private let sendMessage: (ServiceMessage, NodeID) -> Void
 
     init(
-        node: NodeID, requestTimeout: TimeSpan, _ failures: ShardFailures, _ timing: any TimingPort,
+        localNode: NodeID, requestTimeout: TimeSpan, _ failures: ShardClientErrors, _ timing: any TimingPort,
         send: @escaping (ServiceMessage, NodeID) -> Void
     ) {
-        self.node = node
+        self.localNode = localNode
         self.requestTimeout = requestTimeout
-        self.failures = failures
+        self.clientErrors = failures
         self.timing = timing
         sendMessage = send
         // Start at a random query number, so that a late answer to a query from before this node's restart matches no new query.
-        queries = PendingRing(base: timing.random() >> (65 - PendingQuery.tokenNumberBits) + 1)
+        queries = PendingRequestRing(lowestUnansweredNumber: timing.random() >> (65 - PendingQuery.queryNumberBitsInToken) + 1)
     }
 
     /// Breaks the reference cycles between the pipelines and their queries.
@@ -49,39 +49,41 @@ final class PendingQueries {
         }
     }
 
-    var count: Int { queries.unansweredCount + pausedCount }
+    var count: Int { queries.unansweredCount + pausedQueryCount }
 
     /// The next moment at which `tick` has something to do.
-    var deadline: Instant { min(queries[queries.base]?.deadline ?? .distantFuture, pipelinesAwaitingRetry.first?.until ?? .distantFuture) }
+    var nextTickAt: Instant {
+        min(queries[queries.lowestUnansweredNumber]?.deadline ?? .distantFuture, pipelinesAwaitingRetry.first?.until ?? .distantFuture)
+    }
 
     /// When the oldest query was last sent. Nil if there is none, or if it has yet to be sent.
-    var oldestSentAt: Instant? { queries[queries.base]?.lastSend?.sentAt }
+    var oldestQuerySentAt: Instant? { queries[queries.lowestUnansweredNumber]?.lastSend?.sentAt }
 
-    subscript(token: UInt64) -> PendingQuery? { queries[token & (1 << PendingQuery.tokenNumberBits - 1)] }
+    subscript(token: UInt64) -> PendingQuery? { queries[token & (1 << PendingQuery.queryNumberBitsInToken - 1)] }
 
     // MARK: Sending queries
 
     func add(_ query: Query, of connection: ConnectionID, completion: @escaping ShardClient.Completion) {
         let open = pipelines[connection]
-        let pipeline = open ?? PendingQuery.Pipeline(connection: connection)
-        if open == nil, connection.isClient { pipelines[connection] = pipeline }
+        let pipeline = open ?? PendingQuery.ConnectionPipeline(connection: connection)
+        if open == nil, connection.isRealClientConnection { pipelines[connection] = pipeline }
         add(PendingQuery(query, in: pipeline, at: timing.now, completion: completion))
     }
 
     private func add(_ pending: PendingQuery) {
         let pipeline = pending.pipeline
-        guard pipeline.lockWaitCount == 0 else {
-            pausedCount += 1
+        guard pipeline.unfinishedLockWaitCount == 0 else {
+            pausedQueryCount += 1
             return pipeline.pausedQueries.append(pending)
         }
-        pending.number = queries.append(pending)
+        pending.queryNumber = queries.append(pending)
         pending.deadline = timing.now + requestTimeout
-        pending.round = pipeline.round
+        pending.answerCounterInToken = pipeline.acceptedAnswerCounter
         pending.lastSend = nil
-        pending.usesReadLease = hasReadLease && !pending.query.needsLeader
+        pending.usesReadLease = localReplicaHasReadLease && !pending.query.needsLeader
         if !pending.usesReadLease {
             if pipeline.queries.last?.usesReadLease == true { resendToLeader(pipeline) }
-            if pipeline.connection.isClient, leader != node { forwardedReadCount += 1 }
+            if pipeline.connection.isRealClientConnection, leader != localNode { readsForwardedToLeaderCount += 1 }
         }
         pipeline.queries.append(pending)
         sendReadyQueries(pipeline)
@@ -90,24 +92,28 @@ final class PendingQueries {
     /// Sends the pipeline's unsent queries, up to the first one that goes to another replica than the queries in flight. So a query for the
     /// local replica waits until the leader has answered the earlier ones. Sending it to the leader as well would keep a busy connection
     /// from ever returning to local reads.
-    private func sendReadyQueries(_ pipeline: PendingQuery.Pipeline) {
-        invariant(pipeline.sentCount <= pipeline.queries.count, "only a pipeline's unanswered queries count as in flight")
-        while pipeline.sentCount < pipeline.queries.count {
-            let next = pipeline.queries[pipeline.sentCount]
-            guard next.usesReadLease == pipeline.queries[0].usesReadLease, let replica = next.usesReadLease ? node : leader else { return }
-            let token = next.token(for: replica)
+    private func sendReadyQueries(_ pipeline: PendingQuery.ConnectionPipeline) {
+        invariant(pipeline.queriesInFlight <= pipeline.queries.count, "only a pipeline's unanswered queries count as in flight")
+        while pipeline.queriesInFlight < pipeline.queries.count {
+            let next = pipeline.queries[pipeline.queriesInFlight]
+            guard next.usesReadLease == pipeline.queries[0].usesReadLease, let replica = next.usesReadLease ? localNode : leader else {
+                return
+            }
+            let token = next.requestToken(for: replica)
             next.lastSend = (replica, token, timing.now)
-            pipeline.sentCount += 1
+            pipeline.queriesInFlight += 1
             sendMessage(.query(token: token, next.query, connection: pipeline.connection.rawValue), replica)
         }
     }
 
-    func resendToLeader(_ pipeline: PendingQuery.Pipeline) {
+    func resendToLeader(_ pipeline: PendingQuery.ConnectionPipeline) {
         for pending in pipeline.queries {
-            if exchange(&pending.usesReadLease, with: false), pipeline.connection.isClient { forwardedReadCount += 1 }
+            if exchange(&pending.usesReadLease, with: false), pipeline.connection.isRealClientConnection {
+                readsForwardedToLeaderCount += 1
+            }
             pending.lastSend = nil
         }
-        pipeline.sentCount = 0
+        pipeline.queriesInFlight = 0
         sendReadyQueries(pipeline)
     }
 
@@ -119,29 +125,29 @@ final class PendingQueries {
 
     /// Sends the pipeline's next queries, and drops the pipeline once it is empty. If the answer to its first query was discarded as out of
     /// order, all its queries are sent again. Otherwise the later ones could return older data than the first one's new answer.
-    private func advance(_ pipeline: PendingQuery.Pipeline) {
-        if pipeline.sentCount > 0, pipeline.queries[0].lastSend == nil {
-            pipeline.round &+= 1
-            for pending in pipeline.queries { pending.round = pipeline.round }
-            pipeline.sentCount = 0
+    private func sendNextOrDropPipeline(_ pipeline: PendingQuery.ConnectionPipeline) {
+        if pipeline.queriesInFlight > 0, pipeline.queries[0].lastSend == nil {
+            pipeline.acceptedAnswerCounter &+= 1
+            for pending in pipeline.queries { pending.answerCounterInToken = pipeline.acceptedAnswerCounter }
+            pipeline.queriesInFlight = 0
         }
         sendReadyQueries(pipeline)
-        if pipeline.queries.isEmpty, pipeline.lockWaitCount == 0 { pipelines[pipeline.connection] = nil }
+        if pipeline.queries.isEmpty, pipeline.unfinishedLockWaitCount == 0 { pipelines[pipeline.connection] = nil }
     }
 
     // MARK: Answers and timeouts of queries
 
     /// Returns the query that the answer with this request token belongs to. The caller then has to finish or pause that query. Returns nil
     /// if the query is unknown, or if the answer is out of order and is discarded.
-    func acceptAnswer(answerTo token: UInt64, from replica: NodeID) -> PendingQuery? {
+    func acceptAnswer(forToken token: UInt64, from replica: NodeID) -> PendingQuery? {
         guard let pending = self[token] else { return nil }
-        guard acceptsAnswersInAnyOrder || pending.isInOrder(token, from: replica) else {
-            if pending.isLastSend(token, to: replica) { pending.lastSend = nil }
-            advance(pending.pipeline)
+        guard acceptsAnswersInAnyOrder || pending.isAnswerInOrder(token, from: replica) else {
+            if pending.matchesLastSend(token, to: replica) { pending.lastSend = nil }
+            sendNextOrDropPipeline(pending.pipeline)
             return nil
         }
         pending.pipeline.lastAnsweringReplica = replica
-        pending.pipeline.round &+= 1
+        pending.pipeline.acceptedAnswerCounter &+= 1
         return pending
     }
 
@@ -149,18 +155,18 @@ final class PendingQueries {
     func finish(_ pending: PendingQuery, with reply: ServiceReply) {
         let pipeline = pending.pipeline
         guard let index = pipeline.queries.firstIndex(where: { $0 === pending }) else { violated("a query is answered once") }
-        _ = queries.remove(pipeline.queries.remove(at: index).number)
-        if index < pipeline.sentCount { pipeline.sentCount -= 1 }
-        advance(pipeline)
+        _ = queries.remove(pipeline.queries.remove(at: index).queryNumber)
+        if index < pipeline.queriesInFlight { pipeline.queriesInFlight -= 1 }
+        sendNextOrDropPipeline(pipeline)
         pending.completion(reply)
     }
 
     func tick(at now: Instant) {
-        while let pending = queries[queries.base], pending.deadline <= now {
+        while let pending = queries[queries.lowestUnansweredNumber], pending.deadline <= now {
             let waited = "\(Int(requestTimeout.milliseconds)) ms"
-            finish(pending, with: .failed(.unavailable("no leader of shard \(failures.shardName) answered within \(waited)")))
+            finish(pending, with: .failed(.unavailable("no leader of shard \(clientErrors.shardName) answered within \(waited)")))
         }
-        while let first = pipelinesAwaitingRetry.first, first.until <= now { resume(pipelinesAwaitingRetry.removeFirst().pipeline) }
+        while let first = pipelinesAwaitingRetry.first, first.until <= now { finishLockWait(pipelinesAwaitingRetry.removeFirst().pipeline) }
     }
 
     // MARK: Queries that find their keys locked
@@ -168,32 +174,32 @@ final class PendingQueries {
     /// Handles a query that has found its keys locked, by passing it to `log` as a transaction that waits in the shard's log for the locks.
     /// The queries after it follow, up to the first one that can't take that form. The rest of the pipeline pauses until those are
     /// answered. If `first` itself can't take that form, the pipeline pauses for `retryDelay` and tries again.
-    func pause(at first: PendingQuery, retryDelay: TimeSpan, log: (Transaction, @escaping ShardClient.Completion) -> Void) {
-        guard first.query.asLoggedTransaction != nil || timing.now < first.arrivedAt + requestTimeout else {
-            return finish(first, with: .failed(.busy("long commands keep keys of shard \(failures.shardName) locked; try again")))
+    func pauseForLockedKeys(at first: PendingQuery, retryDelay: TimeSpan, log: (Transaction, @escaping ShardClient.Completion) -> Void) {
+        guard first.query.asTransactionForLog != nil || timing.now < first.arrivedAt + requestTimeout else {
+            return finish(first, with: .failed(.busy("long commands keep keys of shard \(clientErrors.shardName) locked; try again")))
         }
         let pipeline = first.pipeline
         var rest = exchange(&pipeline.queries, with: [])
-        for pending in rest { _ = queries.remove(pending.number) }
+        for pending in rest { _ = queries.remove(pending.queryNumber) }
         var logged: [(PendingQuery, Transaction)] = []
-        while let transaction = rest.first?.query.asLoggedTransaction { logged.append((rest.removeFirst(), transaction)) }
+        while let transaction = rest.first?.query.asTransactionForLog { logged.append((rest.removeFirst(), transaction)) }
         if logged.isEmpty { pipelinesAwaitingRetry.append((pipeline, timing.now + retryDelay)) }
-        pipeline.sentCount = 0
-        pipeline.lockWaitCount = max(logged.count, 1)
+        pipeline.queriesInFlight = 0
+        pipeline.unfinishedLockWaitCount = max(logged.count, 1)
         rest.forEach(add)
         for (pending, transaction) in logged {
             log(transaction) { [weak self] reply in
-                self?.resume(pipeline)
-                pending.completion(pending.query.reply(ofLogged: reply))
+                self?.finishLockWait(pipeline)
+                pending.completion(pending.query.reply(fromTransactionReply: reply))
             }
         }
     }
 
-    private func resume(_ pipeline: PendingQuery.Pipeline) {
-        pipeline.lockWaitCount -= 1
-        guard pipeline.lockWaitCount == 0 else { return }
-        pausedCount -= pipeline.pausedQueries.count
+    private func finishLockWait(_ pipeline: PendingQuery.ConnectionPipeline) {
+        pipeline.unfinishedLockWaitCount -= 1
+        guard pipeline.unfinishedLockWaitCount == 0 else { return }
+        pausedQueryCount -= pipeline.pausedQueries.count
         exchange(&pipeline.pausedQueries, with: []).forEach(add)
-        advance(pipeline)
+        sendNextOrDropPipeline(pipeline)
     }
 }

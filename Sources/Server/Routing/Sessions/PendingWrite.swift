@@ -9,21 +9,21 @@ final class PendingWrite {
     let connection: ConnectionID
     let deadline: Instant
     /// How many times this write was sent to a leader without being refused. If that is above 0, the write may have been applied.
-    var openAttempts: Int = 0
-    var sentCount: Int = 0
+    var unrefusedSendCount: Int = 0
+    var totalSendCount: Int = 0
     /// The size of the encoded command when it was last sent.
-    var byteCount: Int = 0
-    var sentAt: Instant = .zero
+    var encodedByteCount: Int = 0
+    var lastSentAt: Instant = .zero
     /// The sequence number of the same connection's earlier write, which has to be applied before this one, or 0 if there is none. Nil if
     /// the write instead waits for the previous write of the whole session, as it does below feature level 4.
-    var predecessor: UInt64?
+    var predecessorSequence: UInt64?
     /// Whether the leader has reported that the write is in its queue. It is reset whenever all unanswered writes are sent again.
-    var isWaitingAtLeader: Bool = false
+    var isQueuedAtLeader: Bool = false
     /// Whether the shard has refused this write because its session had expired.
-    var hasLostSession: Bool = false
+    var hasFoundSessionExpired: Bool = false
     let completion: ShardClient.Completion?
 
-    init(mutation: Mutation, connection: ConnectionID = .node, deadline: Instant, completion: ShardClient.Completion?) {
+    init(mutation: Mutation, connection: ConnectionID = .nodeInternal, deadline: Instant, completion: ShardClient.Completion?) {
         self.mutation = mutation
         self.connection = connection
         self.deadline = deadline
@@ -32,7 +32,7 @@ final class PendingWrite {
 
     /// Whether this write is a script or transaction that failed because another command changed a row that it had read. It had no effect
     /// then, and can be retried.
-    func wasOvertaken(_ outcome: Outcome) -> Bool {
+    func isProcedureReadConflict(_ outcome: Outcome) -> Bool {
         if case .procedure = mutation { outcome == .transaction(nil) } else { false }
     }
 
@@ -40,7 +40,7 @@ final class PendingWrite {
     /// attempts carry their source too.
     func mutationForNextAttempt(at level: FeatureLevel) -> Mutation {
         guard case .procedure(var procedure) = mutation else { return mutation }
-        if sentCount == 0 { procedure.dropTexts() }
+        if totalSendCount == 0 { procedure.dropTexts() }
         if level < .v6 { procedure.notes = [] }
         return .procedure(procedure)
     }

@@ -12,10 +12,10 @@ import DecreeSharding
 /// applied are not applied again: the shard answers them from the outcomes that it stores for the session.
 final class ShardClient {
     /// The delay before a retry after a refusal.
-    private static let retryDelay = TimeSpan.milliseconds(10)
+    private static let retryDelayAfterRefusal = TimeSpan.milliseconds(10)
     /// While the leader keeps reporting the oldest write as queued, that write's timeout is extended, by at most this many request
     /// timeouts. The leader itself gives up on locked keys sooner, with an error that says that nothing happened.
-    private static let waitTimeoutsMax: Int64 = 12
+    private static let requestTimeoutsAtLeaderMax: Int64 = 12
 
     private enum Session {
         /// No session exists. The next write opens one.
@@ -38,15 +38,15 @@ final class ShardClient {
     }
 
     /// How long the client waits for an answer before it sends again.
-    private let resendDelay: TimeSpan
+    private let resendTimeout: TimeSpan
 
-    private let node: NodeID
+    private let localNode: NodeID
     private var leaderSearch: LeaderSearch
     /// A feature level that the shard is known to have reached.
-    var featureLevel: FeatureLevel = .v1 { didSet { queries.acceptsAnswersInAnyOrder = featureLevel < .v4 } }
+    var featureLevel: FeatureLevel = .v1 { didSet { pendingQueries.acceptsAnswersInAnyOrder = featureLevel < .v4 } }
     /// Called with the writes that have waited in the shard's log for longer than the request timeout, so that they can be cancelled.
-    var onOverdue: ([CommandID]) -> Void = { _ in }
-    private let failures: ShardFailures
+    var onDeferredWritesOverdue: ([CommandID]) -> Void = { _ in }
+    private let clientErrors: ShardClientErrors
     private let requestTimeout: TimeSpan
     private let limits: ShardLimits
     private let timing: any TimingPort
@@ -55,27 +55,27 @@ final class ShardClient {
 
     private var session: Session = .none
     /// Whether an idle session is renewed by keep-alive commands. If not, it expires, and the next write opens another one.
-    var isKeptAlive: Bool = true
-    private var writes = PendingRing<PendingWrite>()
+    var keepsIdleSessionAlive: Bool = true
+    private var pendingWrites = PendingRequestRing<PendingWrite>()
     /// A batch of writes that share one log entry is a single element of `pendingWrites`. This counts each batch's writes beyond the first,
     /// so that `unansweredWriteCount` includes them.
-    private var extraSharedWriteCount = 0
-    private var run = SessionRun(from: 1)
+    private var extraWritesInBatchesCount = 0
+    private var sendPass = WriteSendPass(from: 1)
     /// The most writes that may be in flight, not counting those that the leader has reported as queued. A leader that refuses one write
     /// also refuses all later ones, which then have to be sent again. So a refusal halves this window, and each answer widens it by one.
     private var sendWindow = UInt64.max
     private var lastSentAt = Instant.zero
     /// When an answer last removed the write at the front of `pendingWrites`. No write times out until a full request timeout after this,
     /// so that writes do not fail in a backlog that is making progress.
-    private var oldestAnsweredAt = Instant.zero
+    private var oldestWriteAnsweredAt = Instant.zero
     /// When the leader last reported that the oldest write is still in its queue. No write times out until a full request timeout after
     /// this.
-    private var waitConfirmedAt = Instant.zero
+    private var oldestWriteSeenQueuedAt = Instant.zero
     private var deferredWrites: DeferredWrites
-    let queries: PendingQueries
+    let pendingQueries: PendingQueries
     private var retryAt: Instant?
     /// Whether the leader has refused a write for lack of disk space since the last retry.
-    private var wasDiskFull: Bool = false
+    private var leaderReportedDiskFull: Bool = false
 
     typealias Completion = (ServiceReply) -> Void
 
@@ -83,17 +83,17 @@ final class ShardClient {
     /// `ShardLimits.blockingCommandPollTimeout`.
     init(_ settings: ShardServer.Settings, _ timing: any TimingPort, isLongPolling: Bool, send: @escaping (ServiceMessage, NodeID) -> Void)
     {
-        let pollTime = isLongPolling ? ShardLimits.longPollTime : .zero
-        resendDelay = pollTime + .milliseconds(1000)
+        let pollTime = isLongPolling ? ShardLimits.blockingCommandPollTimeout : .zero
+        resendTimeout = pollTime + .milliseconds(1000)
         requestTimeout = pollTime + settings.cluster.requestTimeout
         deferredWrites = DeferredWrites(timeout: requestTimeout)
-        node = settings.node
-        leaderSearch = LeaderSearch(node: settings.node, peers: settings.peers)
-        failures = ShardFailures(shardName: settings.shard.name)
+        localNode = settings.localNode
+        leaderSearch = LeaderSearch(localNode: settings.localNode, peers: settings.peers)
+        clientErrors = ShardClientErrors(shardName: settings.shard.name)
         limits = settings.limits
         self.timing = timing
         self.send = send
-        queries = PendingQueries(node: settings.node, requestTimeout: requestTimeout, failures, timing, send: send)
+        pendingQueries = PendingQueries(localNode: settings.localNode, requestTimeout: requestTimeout, clientErrors, timing, send: send)
     }
 
     var peers: [NodeID] {
@@ -101,101 +101,107 @@ final class ShardClient {
         set { leaderSearch.peers = newValue }
     }
 
-    private var leader: NodeID? { leaderSearch.leader }
-    var waits: [Wait] { deferredWrites.waits(at: timing.now) }
-    var writeCount: Int { writes.unansweredCount + deferredWrites.count + extraSharedWriteCount }
-    var remainingWriteCapacity: Int { limits.writesMax - writeCount }
-    var queryCount: Int { queries.count }
+    private var leader: NodeID? { leaderSearch.presumedLeader }
+    var waitingCommands: [WaitingCommand] { deferredWrites.waitingCommands(at: timing.now) }
+    var unansweredWriteCount: Int { pendingWrites.unansweredCount + deferredWrites.count + extraWritesInBatchesCount }
+    var remainingWriteCapacity: Int { limits.unansweredClientWritesMax - unansweredWriteCount }
+    var unansweredQueryCount: Int { pendingQueries.count }
     private var keepAliveInterval: TimeSpan { limits.sessionTimeToLive / 3 }
-    private var keepAliveAt: Instant { isKeptAlive && session.isOpen && writes.isEmpty ? lastSentAt + keepAliveInterval : .distantFuture }
+    private var nextKeepAliveAt: Instant {
+        keepsIdleSessionAlive && session.isOpen && pendingWrites.isEmpty ? lastSentAt + keepAliveInterval : .distantFuture
+    }
 
     // MARK: Submitting commands
 
     func write(_ mutation: Mutation, of connection: ConnectionID, completion: @escaping Completion) {
-        if let refusal = limits.refusal(of: .mutation(mutation)) { return completion(.failed(refusal)) }
-        guard remainingWriteCapacity > 0 else { return completion(.failed(failures.queueFull)) }
+        if let refusal = limits.tooLargeError(of: .mutation(mutation)) { return completion(.failed(refusal)) }
+        guard remainingWriteCapacity > 0 else { return completion(.failed(clientErrors.queueFull)) }
         openSessionIfNeeded()
-        _ = writes.append(
+        _ = pendingWrites.append(
             PendingWrite(mutation: mutation, connection: connection, deadline: timing.now + requestTimeout, completion: completion))
         sendPendingWrites()
     }
 
     func write(_ shared: SharedWrites, of connection: ConnectionID, completion: @escaping Completion) {
         let extraCount = shared.writes.count - 1
-        extraSharedWriteCount += extraCount
+        extraWritesInBatchesCount += extraCount
         write(.shared(shared), of: connection) { [unowned self] reply in
-            extraSharedWriteCount -= extraCount
+            extraWritesInBatchesCount -= extraCount
             completion(reply)
         }
     }
 
-    func query(_ query: Query, of connection: ConnectionID = .node, completion: @escaping Completion) {
-        if leader != node, let refusal = limits.refusal(of: .query(query)) { return completion(.failed(refusal)) }
-        guard queryCount < limits.queriesMax else { return completion(.failed(failures.queueFull)) }
-        queries.add(query, of: connection, completion: completion)
+    func query(_ query: Query, of connection: ConnectionID = .nodeInternal, completion: @escaping Completion) {
+        if leader != localNode, let refusal = limits.tooLargeError(of: .query(query)) { return completion(.failed(refusal)) }
+        guard unansweredQueryCount < limits.unansweredClientReadsMax else { return completion(.failed(clientErrors.queueFull)) }
+        pendingQueries.add(query, of: connection, completion: completion)
     }
 
     private func openSessionIfNeeded() {
         guard case .none = session else { return }
-        invariant(writes.isEmpty, "the command that opens a session is its first write")
-        session = .opening(SessionID(node: node.rawValue, random: timing.random()))
-        run = SessionRun(from: writes.base)
+        invariant(pendingWrites.isEmpty, "the command that opens a session is its first write")
+        session = .opening(SessionID(node: localNode.rawValue, random: timing.random()))
+        sendPass = WriteSendPass(from: pendingWrites.lowestUnansweredNumber)
         let open = Mutation.openSession(timeToLive: UInt64(limits.sessionTimeToLive.milliseconds))
-        _ = writes.append(PendingWrite(mutation: open, deadline: .distantFuture, completion: nil))
+        _ = pendingWrites.append(PendingWrite(mutation: open, deadline: .distantFuture, completion: nil))
     }
 
     // MARK: Sending and resending to the leader
 
     func updateLeader(_ leader: NodeID?, isNotMember: Bool) {
-        if leaderSearch.recordReplicaReport(leader, isNotMember: isNotMember) { leaderChanged() }
+        if leaderSearch.recordLeaderFromLocalReplica(leader, isNotMember: isNotMember) { leaderChanged() }
     }
 
     private func leaderChanged() {
         sendWindow = .max
-        wasDiskFull = false
+        leaderReportedDiskFull = false
         resendAll()
     }
 
-    private func resendAll(exceptBelow taken: UInt64 = 0) {
+    private func resendAll(exceptBelowSequence taken: UInt64 = 0) {
         retryAt = nil
-        run = SessionRun(from: writes.base, acceptedBelow: taken)
-        for number in writes.unansweredNumbers { writes[number]?.isWaitingAtLeader = false }
+        sendPass = WriteSendPass(from: pendingWrites.lowestUnansweredNumber, leaderAcceptedBelowSequence: taken)
+        for number in pendingWrites.unansweredNumbers { pendingWrites[number]?.isQueuedAtLeader = false }
         sendPendingWrites()
-        queries.leader = leader
-        queries.resendAll()
+        pendingQueries.leader = leader
+        pendingQueries.resendAll()
         // An expired session is replaced only by the retry timer, which this function has just cleared. The session sends nothing, so no
         // refusal would set the timer again.
         if case .expired = session { retryLater() }
     }
 
     private func sendPendingWrites() {
-        run.skipInactive(in: writes)
-        guard run.nextSequence < writes.nextNumber, let leader, let id = session.id, retryAt == nil else { return }
+        sendPass.advanceSendWindowStart(in: pendingWrites)
+        guard sendPass.nextSequenceToSend < pendingWrites.nextNumber, let leader, let id = session.id, retryAt == nil else { return }
         let now: Instant = timing.now
         // The shard stores the outcomes of all writes from the oldest unanswered one on, but at most `Sessions.outcomesMax` for a session.
         // So send no write that is further ahead than that.
-        let end: UInt64 = min(writes.nextNumber, writes.base + UInt64(Sessions.outcomesMax))
-        while run.nextSequence < end, run.nextSequence < run.firstActive || run.nextSequence - run.firstActive < sendWindow {
-            let number: UInt64 = run.nextSequence
-            guard let write = writes[number] else {
-                run.nextSequence += 1
+        let end: UInt64 = min(pendingWrites.nextNumber, pendingWrites.lowestUnansweredNumber + UInt64(Sessions.outcomesMax))
+        while sendPass.nextSequenceToSend < end,
+            sendPass.nextSequenceToSend < sendPass.sendWindowStartSequence
+                || sendPass.nextSequenceToSend - sendPass.sendWindowStartSequence < sendWindow
+        {
+            let number: UInt64 = sendPass.nextSequenceToSend
+            guard let write = pendingWrites[number] else {
+                sendPass.nextSequenceToSend += 1
                 continue
             }
             guard session.isOpen || write.opensSession else { return }
-            let isOrdered = featureLevel >= .v7 && write.connection.isClient
+            let isOrdered = featureLevel >= .v7 && write.connection.isRealClientConnection
             let lastDeferred = isOrdered ? deferredWrites.lastSequence(of: write.connection, in: id) : 0
-            let previous = run.recordSend(write, in: writes, lastDeferred: lastDeferred, at: featureLevel)
-            if number < run.acceptedBelow, write.openAttempts > 0 { continue }
+            let previous = sendPass.recordSend(write, in: pendingWrites, lastDeferred: lastDeferred, at: featureLevel)
+            if number < sendPass.leaderAcceptedBelowSequence, write.unrefusedSendCount > 0 { continue }
             let mutation = write.mutationForNextAttempt(at: featureLevel)
             lastSentAt = now
-            write.openAttempts += 1
-            write.sentCount += 1
-            write.sentAt = now
+            write.unrefusedSendCount += 1
+            write.totalSendCount += 1
+            write.lastSentAt = now
             let command = SessionCommand(
-                session: id, sequence: number, answeredBelow: writes.base, previous: previous.command, isOrdered: isOrdered,
+                session: id, sequence: number, answeredBelow: pendingWrites.lowestUnansweredNumber, previous: previous.command,
+                isOrdered: isOrdered,
                 mutation: mutation)
             let bytes = command.bytes
-            write.byteCount = bytes.count
+            write.encodedByteCount = bytes.count
             send(.propose(session: id, sequence: number, previous: previous.message, command: bytes), leader)
         }
     }
@@ -203,32 +209,38 @@ final class ShardClient {
     // MARK: Handling answers and refusals
 
     func received(_ message: ServiceMessage, from sender: NodeID) {
-        leaderSearch.received(message, from: sender, at: timing.now)
+        leaderSearch.noteIfSenderLeads(message, from: sender, at: timing.now)
         switch message {
         case .outcome(let session, let sequence, let outcome):
-            if sender == node, leader != node, isLockRequest(CommandID(session: session, sequence: sequence)) { return }
-            if deferredWrites.count > 0 { finishDeferred(CommandID(session: session, sequence: sequence), outcome) }
+            if sender == localNode, leader != localNode, isLockRequest(CommandID(session: session, sequence: sequence)) { return }
+            if deferredWrites.count > 0 { recordDeferredWriteOutcome(CommandID(session: session, sequence: sequence), outcome) }
             if session == self.session.id { handleOutcome(sequence, outcome) }
             sendPendingWrites()
         case .waiting(let session, let sequence):
-            guard session == self.session.id, sender == leader, sequence < run.nextSequence, let write = writes[sequence] else { return }
-            write.isWaitingAtLeader = true
-            write.sentAt = timing.now
-            if sequence == oldestWriteWithDeadline, write.connection.isClient || write.procedure != nil {
-                waitConfirmedAt = min(write.sentAt, max(write.deadline, oldestAnsweredAt) + requestTimeout * Self.waitTimeoutsMax)
+            guard session == self.session.id, sender == leader, sequence < sendPass.nextSequenceToSend, let write = pendingWrites[sequence]
+            else { return }
+            write.isQueuedAtLeader = true
+            write.lastSentAt = timing.now
+            if sequence == oldestSequenceWithDeadline, write.connection.isRealClientConnection || write.procedure != nil {
+                oldestWriteSeenQueuedAt = min(
+                    write.lastSentAt, max(write.deadline, oldestWriteAnsweredAt) + requestTimeout * Self.requestTimeoutsAtLeaderMax)
             }
             sendPendingWrites()
         case .refused(let session, let sequence, let refusal):
             if session == self.session.id { handleRefusal(sequence, refusal, by: sender) }
         case .answer(let token, let outcome):
-            guard let pending = queries.acceptAnswer(answerTo: token, from: sender) else { return }
-            guard case .failed(.locked) = outcome else { return queries.finish(pending, with: .outcome(outcome)) }
-            queries.pause(at: pending, retryDelay: Self.retryDelay) { write(.transaction($0), of: .loggedQueries, completion: $1) }
+            guard let pending = pendingQueries.acceptAnswer(forToken: token, from: sender) else { return }
+            guard case .failed(.locked) = outcome else { return pendingQueries.finish(pending, with: .outcome(outcome)) }
+            pendingQueries.pauseForLockedKeys(at: pending, retryDelay: Self.retryDelayAfterRefusal) {
+                write(.transaction($0), of: .queriesSentThroughLog, completion: $1)
+            }
         case .queryRefused(let token, let refusal):
-            if let pending = queries[token], pending.isLastSend(token, to: sender) { handleRefusal(pending, refusal, by: sender) }
+            if let pending = pendingQueries[token], pending.matchesLastSend(token, to: sender) {
+                handleRefusal(pending, refusal, by: sender)
+            }
         case .answerTooLarge(let token, let byteCount):
             let text: String = "the answer of \(byteCount) bytes is more than one node sends another: ask for less at once"
-            if let pending = queries[token] { queries.finish(pending, with: .failed(.tooLarge(text))) }
+            if let pending = pendingQueries[token] { pendingQueries.finish(pending, with: .failed(.tooLarge(text))) }
         case .propose, .query, .snapshotWanted, .snapshotChunk, .snapshotUnavailable, .tableHash, .rowsHashWanted, .rowsHash, .noReplica,
             .leads, .level, .changesWanted, .changes:
             break
@@ -238,11 +250,11 @@ final class ShardClient {
     /// Whether the command requests a transaction's locks. Only the leader's answer to such a request counts. This node's replica can grant
     /// the locks before the leader does, and the leader would then treat the prepare that follows as one without locks.
     private func isLockRequest(_ id: CommandID) -> Bool {
-        (deferredWrites[id] ?? (id.session == session.id ? writes[id.sequence] : nil))?.isLockRequest == true
+        (deferredWrites[id] ?? (id.session == session.id ? pendingWrites[id.sequence] : nil))?.isLockRequest == true
     }
 
     private func handleOutcome(_ sequence: UInt64, _ outcome: Outcome) {
-        guard let write = writes[sequence] else { return }
+        guard let write = pendingWrites[sequence] else { return }
         switch outcome {
         case .failed(.noSession): handleLostSession(at: sequence)
         case .failed where write.opensSession:
@@ -252,76 +264,79 @@ final class ShardClient {
             // Send everything again. That also makes space in a session whose store of outcomes is full, since each command tells the shard
             // which outcomes it can drop. `unrefusedSendCount` is not decremented: both the leader and this node's replica can report this
             // failure, which would count it twice.
-            run.acceptedBelow = 0
+            sendPass.leaderAcceptedBelowSequence = 0
             retryLater()
         case .failed(.deferred):
-            remove(answered: sequence)
+            removeWrite(answered: sequence)
             if let id = session.id { deferredWrites.add(write, as: CommandID(session: id, sequence: sequence), at: timing.now) }
         case .failed(.alreadyAnswered):
-            writes.remove(sequence)?.completion?(.failed(failures.indeterminate))
+            pendingWrites.remove(sequence)?.completion?(.failed(clientErrors.indeterminate))
         case .value(Procedure.diskFullReply) where write.procedure != nil:
-            remove(answered: sequence)
-            write.completion?(.failed(failures.diskFull))
-        case _ where write.wasOvertaken(outcome):
-            _ = writes.remove(sequence)
-            guard timing.now < write.deadline else { return write.completion?(.failed(failures.repeatedScriptConflict)) ?? () }
-            write.openAttempts = 0
-            write.isWaitingAtLeader = false
-            _ = writes.append(write)
+            removeWrite(answered: sequence)
+            write.completion?(.failed(clientErrors.diskFull))
+        case _ where write.isProcedureReadConflict(outcome):
+            _ = pendingWrites.remove(sequence)
+            guard timing.now < write.deadline else { return write.completion?(.failed(clientErrors.repeatedScriptConflict)) ?? () }
+            write.unrefusedSendCount = 0
+            write.isQueuedAtLeader = false
+            _ = pendingWrites.append(write)
         case .done, .set, .value, .values, .integer, .integers, .page, .type, .transaction, .items, .failed:
-            remove(answered: sequence)
+            removeWrite(answered: sequence)
             if write.opensSession, let id = session.id {
                 session = .open(id)
-                run = SessionRun(from: writes.base)
+                sendPass = WriteSendPass(from: pendingWrites.lowestUnansweredNumber)
             }
             write.completion?(.outcome(outcome))
         }
     }
 
-    private func finishDeferred(_ id: CommandID, _ outcome: Outcome) {
+    private func recordDeferredWriteOutcome(_ id: CommandID, _ outcome: Outcome) {
         deferredWrites.recordOutcome(outcome, of: id, at: timing.now)?(.outcome(outcome))
     }
 
     /// Asks the leader for the outcomes of the writes that wait in its log, since the messages with those outcomes can get lost. Also fails
     /// the writes that the leader no longer reports as waiting, and asks to cancel those that have waited too long.
-    private func pollDeferredOutcomes() {
-        let (open, overdue, lost) = deferredWrites.review(at: timing.now)
-        for completion in lost { completion(.failed(failures.indeterminate)) }
-        if !overdue.isEmpty { onOverdue(overdue) }
+    private func pollDeferredWriteOutcomes() {
+        let (open, overdue, lost) = deferredWrites.checkTimeouts(at: timing.now)
+        for completion in lost { completion(.failed(clientErrors.indeterminate)) }
+        if !overdue.isEmpty { onDeferredWritesOverdue(overdue) }
         guard !open.isEmpty else { return }
         query(.deferredOutcomes(open)) { [weak self] reply in
             guard case .outcome(.values(let outcomes)) = reply else { return }
             for case (let id, let bytes?) in zip(open, outcomes) {
-                if let outcome = try? Outcome(bytes: bytes) { self?.finishDeferred(id, outcome) }
+                if let outcome = try? Outcome(bytes: bytes) { self?.recordDeferredWriteOutcome(id, outcome) }
             }
         }
     }
 
-    private func shrinkWindow() {
+    private func shrinkSendWindow() {
         guard retryAt == nil else { return }
-        run.skipInactive(in: writes)
-        sendWindow = max(1, min(sendWindow, max(run.nextSequence, run.firstActive) - run.firstActive) / 2)
+        sendPass.advanceSendWindowStart(in: pendingWrites)
+        sendWindow = max(
+            1, min(sendWindow, max(sendPass.nextSequenceToSend, sendPass.sendWindowStartSequence) - sendPass.sendWindowStartSequence) / 2)
     }
 
-    private func remove(answered sequence: UInt64) {
-        let isOldest = sequence == writes.base
-        let isOfClient = writes.remove(sequence)?.deadline != .distantFuture
-        if isOldest, isOfClient, !writes.isEmpty { oldestAnsweredAt = timing.now }
+    private func removeWrite(answered sequence: UInt64) {
+        let isOldest = sequence == pendingWrites.lowestUnansweredNumber
+        let isOfClient = pendingWrites.remove(sequence)?.deadline != .distantFuture
+        if isOldest, isOfClient, !pendingWrites.isEmpty { oldestWriteAnsweredAt = timing.now }
         guard sendWindow < .max else { return }
-        sendWindow = sendWindow < UInt64(limits.writesMax) ? sendWindow + 1 : .max
+        sendWindow = sendWindow < UInt64(limits.unansweredClientWritesMax) ? sendWindow + 1 : .max
     }
 
     private func handleRefusal(_ sequence: UInt64, _ refusal: Refusal, by sender: NodeID) {
-        guard let write = writes[sequence] else { return }
-        write.openAttempts = max(0, write.openAttempts - 1)
-        guard !leaderSearch.isOutdated(refusal, of: sender) else { return }
-        shrinkWindow()
-        if retryAt == nil || sequence < run.acceptedBelow { run.acceptedBelow = refusal == .busy && sender == leader ? sequence : 0 }
+        guard let write = pendingWrites[sequence] else { return }
+        write.unrefusedSendCount = max(0, write.unrefusedSendCount - 1)
+        guard !leaderSearch.isStaleRefusal(refusal, of: sender) else { return }
+        shrinkSendWindow()
+        if retryAt == nil || sequence < sendPass.leaderAcceptedBelowSequence {
+            sendPass.leaderAcceptedBelowSequence = refusal == .busy && sender == leader ? sequence : 0
+        }
         switch refusal {
         case .busy, .diskFull:
-            if refusal == .diskFull { wasDiskFull = true }
-            if write.completion != nil, write.openAttempts == 0 {
-                writes.remove(sequence)?.completion?(.failed(refusal == .busy ? failures.leaderBusy : failures.diskFull))
+            if refusal == .diskFull { leaderReportedDiskFull = true }
+            if write.completion != nil, write.unrefusedSendCount == 0 {
+                pendingWrites.remove(sequence)?.completion?(.failed(refusal == .busy ? clientErrors.leaderBusy : clientErrors.diskFull))
             }
             // The leader also refuses all writes that were sent after this one, since it accepts writes only in order. So resend them.
             retryLater()
@@ -330,11 +345,11 @@ final class ShardClient {
     }
 
     private func handleRefusal(_ pending: PendingQuery, _ refusal: Refusal, by sender: NodeID) {
-        guard !pending.usesReadLease else { return queries.resendToLeader(pending.pipeline) }
-        guard !leaderSearch.isOutdated(refusal, of: sender) else { return }
+        guard !pending.usesReadLease else { return pendingQueries.resendToLeader(pending.pipeline) }
+        guard !leaderSearch.isStaleRefusal(refusal, of: sender) else { return }
         switch refusal {
-        case .busy: queries.finish(pending, with: .failed(failures.leaderBusy))
-        case .diskFull: queries.finish(pending, with: .failed(failures.diskFull))
+        case .busy: pendingQueries.finish(pending, with: .failed(clientErrors.leaderBusy))
+        case .diskFull: pendingQueries.finish(pending, with: .failed(clientErrors.diskFull))
         case .notLeader(let hint): followLeaderHint(hint)
         }
     }
@@ -343,21 +358,23 @@ final class ShardClient {
     /// applied before the expiry. But if this was the write's only unrefused send, it was not applied, and neither were the writes that
     /// have to follow it. Those are safe to retry in a new session.
     private func handleLostSession(at sequence: UInt64) {
-        guard let refused = writes[sequence], let id = session.id else { return }
-        let mayBePassed: Bool = refused.predecessor != nil
-        refused.hasLostSession = true
-        if refused.openAttempts <= 1 {
-            for number in mayBePassed ? [sequence] : writes.unansweredNumbers where number >= sequence { writes[number]?.openAttempts = 0 }
+        guard let refused = pendingWrites[sequence], let id = session.id else { return }
+        let mayBePassed: Bool = refused.predecessorSequence != nil
+        refused.hasFoundSessionExpired = true
+        if refused.unrefusedSendCount <= 1 {
+            for number in mayBePassed ? [sequence] : pendingWrites.unansweredNumbers where number >= sequence {
+                pendingWrites[number]?.unrefusedSendCount = 0
+            }
         }
         guard mayBePassed else { return replaceSession() }
-        if session.isOpen { session = .expired(id, until: timing.now + resendDelay) }
+        if session.isOpen { session = .expired(id, until: timing.now + resendTimeout) }
         retryLater()
     }
 
     private func replaceSessionIfExpired() {
         guard case .expired(_, let until) = session else { return }
-        let awaitsAnswers: Bool = writes.unansweredNumbers.contains {
-            writes[$0].map { $0.openAttempts > 0 && !$0.hasLostSession } ?? false
+        let awaitsAnswers: Bool = pendingWrites.unansweredNumbers.contains {
+            pendingWrites[$0].map { $0.unrefusedSendCount > 0 && !$0.hasFoundSessionExpired } ?? false
         }
         if awaitsAnswers, timing.now < until { retryLater() } else { replaceSession() }
     }
@@ -366,19 +383,19 @@ final class ShardClient {
     private func replaceSession() {
         var failed: [Completion] = []
         var retries: [PendingWrite] = []
-        for number in writes.unansweredNumbers {
-            guard let write = writes.remove(number), let completion = write.completion else { continue }
-            write.hasLostSession = false
-            if write.openAttempts > 0 { failed.append(completion) } else { retries.append(write) }
+        for number in pendingWrites.unansweredNumbers {
+            guard let write = pendingWrites.remove(number), let completion = write.completion else { continue }
+            write.hasFoundSessionExpired = false
+            if write.unrefusedSendCount > 0 { failed.append(completion) } else { retries.append(write) }
         }
         session = .none
-        writes = PendingRing()
+        pendingWrites = PendingRequestRing()
         if !retries.isEmpty {
             openSessionIfNeeded()
-            for write in retries { _ = writes.append(write) }
+            for write in retries { _ = pendingWrites.append(write) }
         }
         resendAll()
-        for completion in failed { completion(.failed(failures.indeterminate)) }
+        for completion in failed { completion(.failed(clientErrors.indeterminate)) }
     }
 
     // MARK: Leader changes, retries and deadlines
@@ -388,51 +405,56 @@ final class ShardClient {
     /// A node that does not lead refuses every command that it was sent. Only the first of those refusals changes the presumed leader and
     /// resends the commands. If each did, the commands would bounce between nodes forever, and be appended to the log each time.
     private func followLeaderHint(_ hint: UInt16?) {
-        guard let named = leaderSearch.redirection(to: hint) else { return retryLater() }
-        if leaderSearch.switchLeader(named) { leaderChanged() }
+        guard let named = leaderSearch.leaderToFollow(fromHint: hint) else { return retryLater() }
+        if leaderSearch.setPresumedLeader(named) { leaderChanged() }
     }
 
     private func retryLater() {
         guard retryAt == nil else { return }
-        retryAt = timing.now + Self.retryDelay
-        queries.leader = nil
-        timing.requestIteration()
+        retryAt = timing.now + Self.retryDelayAfterRefusal
+        pendingQueries.leader = nil
+        timing.scheduleEndOfIteration()
     }
 
     /// The next moment at which `tick` has something to do.
-    var deadline: Instant {
-        var deadline = min(min(retryAt ?? .distantFuture, nextWriteTimeoutAt), min(deferredWrites.deadline, queries.deadline))
+    var nextTickAt: Instant {
+        var deadline = min(
+            min(retryAt ?? .distantFuture, nextWriteTimeoutAt), min(deferredWrites.nextOutcomePollAt, pendingQueries.nextTickAt))
         // Leave `answerOverdueAt` out while a retry is scheduled. `tick` ignores it then, so it would stay in the past and wake the event
         // loop endlessly.
-        if retryAt == nil { deadline = min(deadline, overdueAt) }
-        return min(deadline, keepAliveAt)
+        if retryAt == nil { deadline = min(deadline, answerOverdueAt) }
+        return min(deadline, nextKeepAliveAt)
     }
 
     /// When the oldest write or query in flight has gone unanswered for so long that everything is sent again.
-    private var overdueAt: Instant {
+    private var answerOverdueAt: Instant {
         guard leader != nil else { return .distantFuture }
-        let query: Instant? = queries.oldestSentAt.map { $0 + resendDelay }
-        return min(min(overdueAt(writes.base), overdueAt(run.firstActive)), query ?? .distantFuture)
+        let query: Instant? = pendingQueries.oldestQuerySentAt.map { $0 + resendTimeout }
+        return min(
+            min(answerOverdueAt(pendingWrites.lowestUnansweredNumber), answerOverdueAt(sendPass.sendWindowStartSequence)),
+            query ?? .distantFuture)
     }
 
     /// Returns when the write with this sequence number has gone unanswered for long enough to be resent. A large write gets more time,
     /// since sending a second copy would only slow the first one down.
-    private func overdueAt(_ number: UInt64) -> Instant {
-        guard let write = writes[number], write.openAttempts > 0, number < run.nextSequence else { return .distantFuture }
-        return write.sentAt + resendDelay * Int64(1 + write.byteCount / Settings.longEntryBytes)
+    private func answerOverdueAt(_ number: UInt64) -> Instant {
+        guard let write = pendingWrites[number], write.unrefusedSendCount > 0, number < sendPass.nextSequenceToSend else {
+            return .distantFuture
+        }
+        return write.lastSentAt + resendTimeout * Int64(1 + write.encodedByteCount / Settings.longEntryBytes)
     }
 
     /// When the next write times out. Only the oldest write with a deadline has to be checked, since deadlines ascend with the sequence
     /// numbers. The commands that open and renew the session have no deadline.
     private var nextWriteTimeoutAt: Instant {
-        guard let number = oldestWriteWithDeadline, let write = writes[number] else { return .distantFuture }
-        return max(write.deadline, max(oldestAnsweredAt, waitConfirmedAt) + requestTimeout)
+        guard let number = oldestSequenceWithDeadline, let write = pendingWrites[number] else { return .distantFuture }
+        return max(write.deadline, max(oldestWriteAnsweredAt, oldestWriteSeenQueuedAt) + requestTimeout)
     }
 
-    private var oldestWriteWithDeadline: UInt64? {
-        var number = writes.base
-        while number < writes.nextNumber {
-            if let write = writes[number], write.deadline != .distantFuture { return number }
+    private var oldestSequenceWithDeadline: UInt64? {
+        var number = pendingWrites.lowestUnansweredNumber
+        while number < pendingWrites.nextNumber {
+            if let write = pendingWrites[number], write.deadline != .distantFuture { return number }
             number += 1
         }
         return nil
@@ -441,44 +463,45 @@ final class ShardClient {
     func tick() {
         let now = timing.now
         failTimedOutCommands(now)
-        if now >= deferredWrites.deadline { pollDeferredOutcomes() }
+        if now >= deferredWrites.nextOutcomePollAt { pollDeferredWriteOutcomes() }
         if let retryAt, now >= retryAt {
-            if exchange(&wasDiskFull, with: false) { refuseWritesThatNeedSpace() }
+            if exchange(&leaderReportedDiskFull, with: false) { failWritesThatNeedDiskSpace() }
             let before = leader
             leaderSearch.chooseLeaderForRetry(at: now)
-            resendAll(exceptBelow: leader == before ? run.acceptedBelow : 0)
+            resendAll(exceptBelowSequence: leader == before ? sendPass.leaderAcceptedBelowSequence : 0)
             replaceSessionIfExpired()
-        } else if retryAt == nil, now >= overdueAt {
-            shrinkWindow()
+        } else if retryAt == nil, now >= answerOverdueAt {
+            shrinkSendWindow()
             leaderSearch.skipSilentLeader()
             resendAll()
         }
-        if now >= keepAliveAt {
-            _ = writes.append(PendingWrite(mutation: .keepSession, deadline: .distantFuture, completion: nil))
+        if now >= nextKeepAliveAt {
+            _ = pendingWrites.append(PendingWrite(mutation: .keepSession, deadline: .distantFuture, completion: nil))
         }
         sendPendingWrites()
     }
 
     /// After the leader has reported a full disk, fails all writes that need disk space and are not in flight. The leader would refuse them
     /// one by one, each at the cost of a retry. Scripts and transactions that the leader runs are spared, since they may need no space.
-    private func refuseWritesThatNeedSpace() {
-        for number in writes.unansweredNumbers {
-            guard let write = writes[number], write.openAttempts == 0, write.procedure == nil, write.mutation.needsDiskSpace else {
+    private func failWritesThatNeedDiskSpace() {
+        for number in pendingWrites.unansweredNumbers {
+            guard let write = pendingWrites[number], write.unrefusedSendCount == 0, write.procedure == nil, write.mutation.needsDiskSpace
+            else {
                 continue
             }
-            writes.remove(number)?.completion?(.failed(failures.diskFull))
+            pendingWrites.remove(number)?.completion?(.failed(clientErrors.diskFull))
         }
     }
 
     private func failTimedOutCommands(_ now: Instant) {
         let waited = "\(Int(requestTimeout.milliseconds)) ms"
-        while nextWriteTimeoutAt <= now, let number = oldestWriteWithDeadline, let write = writes.remove(number) {
+        while nextWriteTimeoutAt <= now, let number = oldestSequenceWithDeadline, let write = pendingWrites.remove(number) {
             let failure: ServiceFailure =
-                write.openAttempts > 0
-                ? failures.indeterminate
-                : .unavailable("no leader of shard \(failures.shardName) could be reached within \(waited): nothing happened")
+                write.unrefusedSendCount > 0
+                ? clientErrors.indeterminate
+                : .unavailable("no leader of shard \(clientErrors.shardName) could be reached within \(waited): nothing happened")
             write.completion?(.failed(failure))
         }
-        queries.tick(at: now)
+        pendingQueries.tick(at: now)
     }
 }

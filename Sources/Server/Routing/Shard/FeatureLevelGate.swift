@@ -13,19 +13,19 @@ final class FeatureLevelGate {
         /// This node's replica reports the level. A leader raises the level shortly after its election, so commands that need more are held
         /// until `holdCommandsUntil` before they are refused. `isGroupStarting` is true while a new group has not reached the level that
         /// all its founding members support. Under a leader of an older release, that lasts until all members have answered it.
-        case replica(settledAt: Instant, isBeginning: Bool)
+        case localReplica(holdCommandsUntil: Instant, isGroupStarting: Bool)
         /// This node has no replica, and has to ask the leader for the level. A leader below level 4 does not say which level it has.
-        case leader(isAsked: Bool)
+        case remoteLeader(isQueryInFlight: Bool)
     }
 
-    private static let levelRaiseTimeMax = TimeSpan.milliseconds(1000)
+    private static let levelRaiseWaitAfterElection = TimeSpan.milliseconds(1000)
 
     private unowned let clients: ShardClients
     private let timing: any TimingPort
     private let settings: ShardServer.Settings
-    private var source = LevelSource.replica(settledAt: .distantFuture, isBeginning: false)
+    private var levelSource = LevelSource.localReplica(holdCommandsUntil: .distantFuture, isGroupStarting: false)
     private var heldCommands: [(command: Command, connection: ConnectionID, completion: ShardClient.Completion, until: Instant)] = []
-    private var heldConnections: Set<ConnectionID> = []
+    private var connectionsWithHeldCommands: Set<ConnectionID> = []
 
     init(_ clients: ShardClients, _ settings: ShardServer.Settings, _ timing: any TimingPort) {
         self.clients = clients
@@ -33,29 +33,33 @@ final class FeatureLevelGate {
         self.timing = timing
     }
 
-    var heldCount: Int { heldCommands.count }
+    var heldCommandCount: Int { heldCommands.count }
 
     /// The next moment at which `tick` has something to do.
-    var deadline: Instant { heldCommands.first.map { min($0.until, settledAt) } ?? .distantFuture }
+    var nextTickAt: Instant { heldCommands.first.map { min($0.until, levelRaiseDeadline) } ?? .distantFuture }
 
-    private var settledAt: Instant { if case .replica(let moment, _) = source { moment } else { .distantFuture } }
+    private var levelRaiseDeadline: Instant { if case .localReplica(let moment, _) = levelSource { moment } else { .distantFuture } }
 
     func execute(_ command: Command, of connection: ConnectionID, completion: @escaping ShardClient.Completion) {
-        if allows(command), !heldConnections.contains(connection) {
-            return clients.dispatch(command, of: connection, completion: completion)
+        if allows(command), !connectionsWithHeldCommands.contains(connection) {
+            return clients.dispatchWithoutLevelCheck(command, of: connection, completion: completion)
         }
-        guard heldCount < settings.limits.writesMax else { return completion(.failed(.busy("too many commands are waiting; try again"))) }
+        guard heldCommandCount < settings.limits.unansweredClientWritesMax else {
+            return completion(.failed(.busy("too many commands are waiting; try again")))
+        }
         heldCommands.append((command, connection, completion, timing.now + settings.cluster.requestTimeout))
-        heldConnections.insert(connection)
-        if heldCount == 1 { tick() }
+        connectionsWithHeldCommands.insert(connection)
+        if heldCommandCount == 1 { tick() }
     }
 
     /// Records the new status of this node's replica, which is nil if there is none. Then releases the held commands that need not wait any
     /// longer.
     func updateGroupStatus(_ status: GroupStatus?) {
-        let isFirstLeader = settledAt == .distantFuture && status?.leader != nil
-        let moment = isFirstLeader ? timing.now + Self.levelRaiseTimeMax : settledAt
-        source = status.map { .replica(settledAt: moment, isBeginning: $0.level < $0.firstLevel) } ?? .leader(isAsked: false)
+        let isFirstLeader = levelRaiseDeadline == .distantFuture && status?.leader != nil
+        let moment = isFirstLeader ? timing.now + Self.levelRaiseWaitAfterElection : levelRaiseDeadline
+        levelSource =
+            status.map { .localReplica(holdCommandsUntil: moment, isGroupStarting: $0.level < $0.firstLevel) }
+            ?? .remoteLeader(isQueryInFlight: false)
         tick()
     }
 
@@ -64,23 +68,23 @@ final class FeatureLevelGate {
         while let first = heldCommands.first, timing.now >= first.until {
             heldCommands.removeFirst().completion(.failed(.unavailable("no leader was reached in time: nothing happened")))
         }
-        if timing.now >= settledAt || heldCommands.allSatisfy({ allows($0.command) }) { return releaseHeldCommands(failure: nil) }
-        guard case .leader(isAsked: false) = source else { return }
-        source = .leader(isAsked: true)
-        clients.dispatch(.query(.featureLevel), of: .node) { [weak self] in self?.leaderAnswered($0) }
+        if timing.now >= levelRaiseDeadline || heldCommands.allSatisfy({ allows($0.command) }) { return releaseHeldCommands(failure: nil) }
+        guard case .remoteLeader(isQueryInFlight: false) = levelSource else { return }
+        levelSource = .remoteLeader(isQueryInFlight: true)
+        clients.dispatchWithoutLevelCheck(.query(.featureLevel), of: .nodeInternal) { [weak self] in self?.handleLeaderLevelReply($0) }
     }
 
-    private func leaderAnswered(_ reply: ServiceReply) {
-        guard case .leader = source else { return }
-        source = .leader(isAsked: false)
-        if case .outcome(.integer(let level)) = reply { clients.raiseLevel(to: FeatureLevel(rawValue: UInt16(clamping: level))) }
+    private func handleLeaderLevelReply(_ reply: ServiceReply) {
+        guard case .remoteLeader = levelSource else { return }
+        levelSource = .remoteLeader(isQueryInFlight: false)
+        if case .outcome(.integer(let level)) = reply { clients.raiseFeatureLevel(to: FeatureLevel(rawValue: UInt16(clamping: level))) }
         if case .failed(let failure) = reply { releaseHeldCommands(failure: failure) } else { releaseHeldCommands(failure: nil) }
     }
 
     private func allows(_ command: Command) -> Bool {
-        switch source {
-        case .replica: clients.featureLevel.allows(command)
-        case .leader: clients.featureLevel >= .v4 || !command.awaitsFourthLevel
+        switch levelSource {
+        case .localReplica: clients.featureLevel.allows(command)
+        case .remoteLeader: clients.featureLevel >= .v4 || !command.awaitsFourthLevel
         }
     }
 
@@ -89,15 +93,17 @@ final class FeatureLevelGate {
     private func releaseHeldCommands(failure: ServiceFailure?) {
         let all = exchange(&heldCommands, with: [])
         let refused = all.filter { !allows($0.command) }
-        heldConnections = []
-        for held in all where allows(held.command) { clients.dispatch(held.command, of: held.connection, completion: held.completion) }
+        connectionsWithHeldCommands = []
+        for held in all where allows(held.command) {
+            clients.dispatchWithoutLevelCheck(held.command, of: held.connection, completion: held.completion)
+        }
         for held in refused { held.completion(.failed(failure ?? refusal(of: held.command))) }
     }
 
     /// Returns the error for a command that the feature level does not allow. While a new group is starting, that is `shardIsStarting`. The
     /// router would take `featureLevelNotReached` to mean that the cluster has older nodes, and give up atomicity across shards.
     private func refusal(of command: Command) -> ServiceFailure {
-        if case .replica(_, isBeginning: true) = source {
+        if case .localReplica(_, isGroupStarting: true) = levelSource {
             .shardIsStarting
         } else {
             .featureLevelNotReached(FeatureLevel(neededFor: command))

@@ -10,79 +10,79 @@ import DecreeSharding
 /// sessions with the shard, which outlive any replica. So commands keep their order and get their answers while a replica is added, closed
 /// or removed. Without a replica, it finds the leader by asking other nodes. Confined to one thread, like a `ShardServer`.
 package final class ShardAccess {
-    package var settings: ShardServer.Settings { didSet { clients.updateSettings(settings) } }
+    package var settings: ShardServer.Settings { didSet { shardClients.updateSettings(settings) } }
     private let network: any NetworkPort
     private let timing: any TimingPort
     /// The server of this node's replica of the shard. Nil if there is no replica.
-    package private(set) var server: ShardServer?
-    private let messagePath: MessagePath
-    private var reportsChanges = false
+    package private(set) var localReplicaServer: ShardServer?
+    private let serverSendHook: ServerSendHook
+    private var reportsKeyChanges = false
     /// Whether reads that would use the local replica go to the leader instead. That holds from the closing of a replica until the next one
     /// has caught up.
-    private var forwardsLocalReads = false
+    private var sendsLocalReadsToLeader = false
     /// While a replica is closed in order to be reopened, the last slot that it had applied. Otherwise nil. The reopened replica skips the
     /// keyspace events up to this slot, since they have been reported already.
-    private var appliedSlotAtClose: Slot?
-    private let clients: ShardClients
+    private var appliedSlotAtReplicaClose: Slot?
+    private let shardClients: ShardClients
     private var timer = WakeTimer()
     /// The node that was last known to lead. Nil until this node learns of a leader.
     package private(set) var leader: NodeID?
     /// Called with the keys that have changed, while change reports are turned on. The argument is nil if any key may have changed.
-    package var onChanges: (KeyChanges?) -> Void = { _ in }
+    package var onKeysChanged: (KeyChanges?) -> Void = { _ in }
 
     package init(settings: ShardServer.Settings, network: any NetworkPort, timing: any TimingPort) {
         self.settings = settings
         self.network = network
         self.timing = timing
-        let (shard, node, path) = (settings.shard.id, settings.node, MessagePath())
-        self.messagePath = path
-        clients = ShardClients(settings, timing) { message, receiver in
+        let (shard, node, path) = (settings.shard.id, settings.localNode, ServerSendHook())
+        self.serverSendHook = path
+        shardClients = ShardClients(settings, timing) { message, receiver in
             if let send = path.sendThroughServer { return send(message, receiver) }
             if receiver != node { network.send(message, to: receiver, shard: shard) }
         }
-        clients.followReplicaStatus(nil)
-        clients.onChanges = { [unowned self] in onChanges($0) }
+        shardClients.learnLeaderFromStatus(nil)
+        shardClients.onKeysChanged = { [unowned self] in onKeysChanged($0) }
     }
 
     // MARK: Attaching and detaching this node's replica
 
     /// Attaches this node's replica, whose server `make` creates. `make` returns nil if the node has no replica. While attached, the server
     /// delivers messages and timer ticks to `shardClients`.
-    package func attach(_ make: (ClientPort.Factory) -> ShardServer?) {
-        invariant(server == nil, "a node has one replica of a shard")
-        server = make { _, _, send in
-            messagePath.sendThroughServer = send
-            return clients
+    package func attachReplica(_ make: (ClientPort.Factory) -> ShardServer?) {
+        invariant(localReplicaServer == nil, "a node has one replica of a shard")
+        localReplicaServer = make { _, _, send in
+            serverSendHook.sendThroughServer = send
+            return shardClients
         }
-        guard let server else { return }
+        guard let localReplicaServer else { return }
         leader = nil
-        server.onChanges = { [unowned self] in onChanges($0) }
-        if let slot = appliedSlotAtClose.take() { server.suppressKeyspaceEvents(through: slot) }
-        restartChangeReports()
+        localReplicaServer.onKeysChanged = { [unowned self] in onKeysChanged($0) }
+        if let slot = appliedSlotAtReplicaClose.take() { localReplicaServer.suppressKeyspaceEvents(through: slot) }
+        restartKeyChangeReports()
     }
 
     /// Closes this node's replica immediately. Unanswered commands are sent to the leader again. `willReopen` says that the replica is
     /// closed only temporarily.
-    package func detach(isReturning: Bool) {
-        guard let server = server.take() else { return }
-        appliedSlotAtClose = isReturning ? server.report.appliedUpTo : nil
-        messagePath.sendThroughServer = nil
-        clients.followReplicaStatus(nil)
+    package func detachReplica(willReopen isReturning: Bool) {
+        guard let server = localReplicaServer.take() else { return }
+        appliedSlotAtReplicaClose = isReturning ? server.report.appliedUpTo : nil
+        serverSendHook.sendThroughServer = nil
+        shardClients.learnLeaderFromStatus(nil)
         // If the replica will be reopened, it will report the keyspace events of the entries that it has missed. So drop the events that
         // other nodes report meanwhile, or subscribers would get them twice.
-        clients.onChanges = { [unowned self] in onChanges(isReturning ? $0?.withoutEvents : $0) }
+        shardClients.onKeysChanged = { [unowned self] in onKeysChanged(isReturning ? $0?.withoutKeyspaceEvents : $0) }
         server.close()
-        forwardsLocalReads = true
-        restartChangeReports()
-        timing.requestIteration()
+        sendsLocalReadsToLeader = true
+        restartKeyChangeReports()
+        timing.scheduleEndOfIteration()
     }
 
     /// Restarts the reports of changed keys after this node's replica was attached or detached. Changes during the switch are lost, so it
     /// also reports that any key may have changed.
-    private func restartChangeReports() {
-        guard reportsChanges else { return }
-        reportChanges(true)
-        onChanges(nil)
+    private func restartKeyChangeReports() {
+        guard reportsKeyChanges else { return }
+        setKeyChangeReporting(true)
+        onKeysChanged(nil)
     }
 
     // MARK: Handling messages and timers while this node has no replica
@@ -103,73 +103,75 @@ package final class ShardAccess {
         case .snapshotWanted: network.send(.snapshotUnavailable, to: node, shard: shard)
         case .leads:
             leader = node
-            clients.updateLeader(node, isNotMember: true)
+            shardClients.updateLeader(node, isNotMember: true)
         case .outcome, .answer, .answerTooLarge:
             leader = node
-            clients.received(message, from: node)
-        case .refused, .waiting, .level, .queryRefused, .changes: clients.received(message, from: node)
+            shardClients.received(message, from: node)
+        case .refused, .waiting, .level, .queryRefused, .changes: shardClients.received(message, from: node)
         case .snapshotChunk, .snapshotUnavailable, .tableHash, .rowsHashWanted, .rowsHash, .noReplica, .changesWanted: break
         }
-        timing.requestIteration()
+        timing.scheduleEndOfIteration()
     }
 
-    package func woke() {
-        timer.fired()
-        if server == nil { clients.tick() }
-        endIteration()
+    package func handleTimerFired() {
+        timer.recordFired()
+        if localReplicaServer == nil { shardClients.tick() }
+        endEventLoopIteration()
     }
 
-    package func endIteration() {
-        guard server == nil else { return }
-        clients.flush()
-        timer.arm(at: clients.deadline, timing)
+    package func endEventLoopIteration() {
+        guard localReplicaServer == nil else { return }
+        shardClients.flushBatchedWrites()
+        timer.arm(at: shardClients.nextTickAt, timing)
     }
 
-    package var load: ShardLoad { server?.load ?? ShardLoad(of: clients) }
+    package var load: ShardQueueLengths { localReplicaServer?.queueLengths ?? ShardQueueLengths(of: shardClients) }
 }
 
 /// Holds the send function of this node's replica server, or nil while there is no replica. Outgoing messages go through that server, since
 /// they may be addressed to the local replica itself.
-private final class MessagePath {
+private final class ServerSendHook {
     var sendThroughServer: ((ServiceMessage, NodeID) -> Void)?
 }
 
 extension ShardAccess: CommandExecutor {
     /// The shard's feature level, or 0 if it is unknown. Without a replica, a level below 4 counts as unknown, since leaders report their
     /// level to other nodes only from level 4 on.
-    package var featureLevel: UInt16 { server?.featureLevel ?? (clients.featureLevel >= .v4 ? clients.featureLevel.rawValue : 0) }
-    package var hasTable: Bool { server?.hasTable ?? false }
-    package var waits: [Wait] { server?.waits ?? clients.waits }
+    package var featureLevel: UInt16 {
+        localReplicaServer?.featureLevel ?? (shardClients.featureLevel >= .v4 ? shardClients.featureLevel.rawValue : 0)
+    }
+    package var hasLocalTable: Bool { localReplicaServer?.hasLocalTable ?? false }
+    package var waitingCommands: [WaitingCommand] { localReplicaServer?.waitingCommands ?? shardClients.waitingCommands }
 
     /// Executes the command. If this node has no replica, even a read with `isLocal` goes to the leader. That is safe, since the leader's
     /// answer is never older than a local one would be.
     package func execute(_ command: Command, isLocal: Bool, connection: ConnectionID, completion: @escaping (ServiceReply) -> Void) {
-        guard let server else {
-            clients.execute(command, of: connection, completion: completion)
-            return timing.requestIteration()
+        guard let localReplicaServer else {
+            shardClients.execute(command, of: connection, completion: completion)
+            return timing.scheduleEndOfIteration()
         }
-        if isLocal, forwardsLocalReads, server.checkFreshness() { forwardsLocalReads = false }
-        guard isLocal, !forwardsLocalReads else {
-            return server.execute(command, isLocal: false, connection: connection, completion: completion)
+        if isLocal, sendsLocalReadsToLeader, localReplicaServer.checkTableIsFreshEnough() { sendsLocalReadsToLeader = false }
+        guard isLocal, !sendsLocalReadsToLeader else {
+            return localReplicaServer.execute(command, isLocal: false, connection: connection, completion: completion)
         }
-        server.execute(command, isLocal: true, connection: connection) { [weak self] reply in
+        localReplicaServer.execute(command, isLocal: true, connection: connection) { [weak self] reply in
             guard case .failed(.replicaRemoved) = reply, let self else { return completion(reply) }
             execute(command, isLocal: false, connection: connection, completion: completion)
         }
     }
 
-    package func leasedTable() -> LeasedTable? { server?.leasedTable() }
-    package func answerInline(_ procedure: Procedure) -> Outcome? { server?.answerInline(procedure) }
+    package func tableForLeaseReads() -> LeasedTable? { localReplicaServer?.tableForLeaseReads() }
+    package func answerInline(_ procedure: Procedure) -> Outcome? { localReplicaServer?.answerInline(procedure) }
 
-    package func reportChanges(_ isWanted: Bool) {
-        reportsChanges = isWanted
-        if let server { return server.reportChanges(isWanted) }
-        clients.watchChanges(isWanted)
-        timing.requestIteration()
+    package func setKeyChangeReporting(_ isWanted: Bool) {
+        reportsKeyChanges = isWanted
+        if let localReplicaServer { return localReplicaServer.setKeyChangeReporting(isWanted) }
+        shardClients.setKeyChangeSubscription(isWanted)
+        timing.scheduleEndOfIteration()
     }
 
-    package func administer(_ task: ShardTask, completion: @escaping (AdministrationReply) -> Void) {
-        if let server { return server.administer(task, completion: completion) }
+    package func administer(_ task: ShardOperatorTask, completion: @escaping (AdministrationReply) -> Void) {
+        if let localReplicaServer { return localReplicaServer.administer(task, completion: completion) }
         completion(.unavailable("this node has no replica of \(settings.shard.name): see decree status for those that have"))
     }
 }

@@ -19,30 +19,30 @@ package final class ShardClients: ClientPort {
     private var lockClient: ShardClient?
     /// The client for commands that unblock other commands, and so must never queue behind them: commits, aborts, cancellations and the
     /// steps of a shard split. Nil until first used.
-    private var controlClient: ShardClient?
+    private var commitAndCancelClient: ShardClient?
     /// The client for the long polls of blocking commands such as `BLPOP`. It opens no session, since only writes need one. Nil until first
     /// used.
     private var longPollClient: ShardClient?
     /// The clients other than `mainClient` that have been created so far.
-    private var extraClients: [ShardClient] = []
+    private var secondaryClients: [ShardClient] = []
     private let send: (ServiceMessage, NodeID) -> Void
     private let timing: any TimingPort
     package private(set) var featureLevel: FeatureLevel = .v1
     private var settings: ShardServer.Settings
     private lazy var featureLevelGate = FeatureLevelGate(self, settings, timing)
-    private var subscription: ChangeSubscription
-    package var onChanges: (KeyChanges?) -> Void = { _ in }
+    private var keyChangeSubscription: KeyChangeSubscription
+    package var onKeysChanged: (KeyChanges?) -> Void = { _ in }
     private var leader: NodeID?
-    private var isNotMember = false
+    private var isNodeOutsideGroup = false
 
     package init(_ settings: ShardServer.Settings, _ timing: any TimingPort, send: @escaping (ServiceMessage, NodeID) -> Void) {
         self.send = send
         self.timing = timing
-        subscription = ChangeSubscription(stalenessMax: settings.cluster.stalenessMax)
+        keyChangeSubscription = KeyChangeSubscription(stalenessMax: settings.cluster.stalenessMax)
         self.settings = settings
         mainClient = ShardClient(settings, timing, isLongPolling: false, send: send)
         writeGatherer = WriteGatherer(for: mainClient, settings.limits)
-        mainClient.onOverdue = { [unowned self] in cancel($0) }
+        mainClient.onDeferredWritesOverdue = { [unowned self] in cancelDeferredWrites($0) }
         updateSettings(settings)
     }
 
@@ -50,23 +50,23 @@ package final class ShardClients: ClientPort {
 
     package func updateSettings(_ next: ShardServer.Settings) {
         settings = next
-        writeGatherer.leavingRanges = next.receivers.map(\.keys)
-        for client in [mainClient] + extraClients { client.peers = next.peers }
+        writeGatherer.rangesMovingToOtherShards = next.shardsReceivingKeys.map(\.keys)
+        for client in [mainClient] + secondaryClients { client.peers = next.peers }
     }
 
     package func execute(_ command: Command, of connection: ConnectionID, completion: @escaping (ServiceReply) -> Void) {
         featureLevelGate.execute(command, of: connection, completion: completion)
     }
 
-    func dispatch(_ command: Command, of connection: ConnectionID, completion: @escaping (ServiceReply) -> Void) {
-        if case .mutation(.write(let write)) = command, featureLevel >= .v6, connection.isClient, SharedWrites.admits(write) {
+    func dispatchWithoutLevelCheck(_ command: Command, of connection: ConnectionID, completion: @escaping (ServiceReply) -> Void) {
+        if case .mutation(.write(let write)) = command, featureLevel >= .v6, connection.isRealClientConnection, SharedWrites.admits(write) {
             return writeGatherer.add(write, of: connection, completion: completion)
         }
-        flush()
+        flushBatchedWrites()
         switch command {
         case .mutation(let mutation): client(for: mutation).write(mutation, of: connection, completion: completion)
         case .query(.read(let read)) where read is AwaitElements || read is StopAwaiting:
-            client(&longPollClient, isLongPolling: true).query(.read(read), completion: completion)
+            existingOrNewClient(&longPollClient, isLongPolling: true).query(.read(read), completion: completion)
         case .query(.keyCounts) where featureLevel < .v4:
             // A leader of an older release would close the connection on a `keyCounts` query. So send `databaseSizes` first. A newer leader
             // reports its feature level along with that answer, and only then is it sent `keyCounts`.
@@ -79,91 +79,93 @@ package final class ShardClients: ClientPort {
         }
     }
 
-    package func flush() { writeGatherer.flush() }
+    package func flushBatchedWrites() { writeGatherer.flush() }
 
     private func client(for mutation: Mutation) -> ShardClient {
         switch mutation {
-        case .procedure(let procedure) where procedure.position != .amongCommands: return client(&procedureClient)
-        case .twoPhase(let step) where step.takesLocks: return client(&lockClient)
+        case .procedure(let procedure) where procedure.position != .amongCommands: return existingOrNewClient(&procedureClient)
+        case .twoPhase(let step) where step.takesLocks: return existingOrNewClient(&lockClient)
         case .twoPhase, .cancel, .transfer:
-            let control: ShardClient = client(&controlClient)
+            let control: ShardClient = existingOrNewClient(&commitAndCancelClient)
             // After a step of a split or a merge, this client may never be used again. So let its session expire, instead of renewing it.
-            if case .transfer = mutation { control.isKeptAlive = false } else { control.isKeptAlive = true }
+            if case .transfer = mutation { control.keepsIdleSessionAlive = false } else { control.keepsIdleSessionAlive = true }
             return control
         default: return mainClient
         }
     }
 
-    private func cancel(_ ids: [CommandID]) {
-        if featureLevel >= .v4 { execute(.mutation(.cancel(ids)), of: .node) { _ in } }
+    private func cancelDeferredWrites(_ ids: [CommandID]) {
+        if featureLevel >= .v4 { execute(.mutation(.cancel(ids)), of: .nodeInternal) { _ in } }
     }
 
-    private func client(_ stored: inout ShardClient?, isLongPolling: Bool = false) -> ShardClient {
+    private func existingOrNewClient(_ stored: inout ShardClient?, isLongPolling: Bool = false) -> ShardClient {
         if let client = stored { return client }
         let client = ShardClient(settings, timing, isLongPolling: isLongPolling, send: send)
         client.featureLevel = featureLevel
-        client.onOverdue = { [unowned self] in cancel($0) }
-        client.updateLeader(leader, isNotMember: isNotMember)
+        client.onDeferredWritesOverdue = { [unowned self] in cancelDeferredWrites($0) }
+        client.updateLeader(leader, isNotMember: isNodeOutsideGroup)
         stored = client
-        extraClients.append(client)
+        secondaryClients.append(client)
         return client
     }
 
     /// Passes a message from another node on to every `ShardClient`. Each ignores answers to commands that it did not send.
     package func received(_ message: ServiceMessage, from node: NodeID) {
-        if case .changes(let number, let changes) = message { return receivedChanges(number, changes, from: node) }
-        if case .level(let level) = message { return raiseLevel(to: FeatureLevel(rawValue: level)) }
+        if case .changes(let number, let changes) = message { return handleKeyChangeMessage(number, changes, from: node) }
+        if case .level(let level) = message { return raiseFeatureLevel(to: FeatureLevel(rawValue: level)) }
         mainClient.received(message, from: node)
-        for client in extraClients { client.received(message, from: node) }
+        for client in secondaryClients { client.received(message, from: node) }
     }
 
-    package func raiseLevel(to level: FeatureLevel) {
+    package func raiseFeatureLevel(to level: FeatureLevel) {
         guard level > featureLevel else { return }
         featureLevel = level
-        for client in [mainClient] + extraClients { client.featureLevel = level }
+        for client in [mainClient] + secondaryClients { client.featureLevel = level }
     }
 
-    package func followReplicaStatus(_ status: GroupStatus?) {
-        mainClient.queries.hasReadLease = status?.readsUnder != nil && status?.leads == nil
+    package func learnLeaderFromStatus(_ status: GroupStatus?) {
+        mainClient.pendingQueries.localReplicaHasReadLease = status?.readsUnder != nil && status?.leads == nil
         updateLeader(status?.leader, isNotMember: status?.isMember != true)
         featureLevelGate.updateGroupStatus(status)
     }
 
     package func updateLeader(_ leader: NodeID?, isNotMember: Bool) {
         self.leader = leader
-        self.isNotMember = isNotMember
+        self.isNodeOutsideGroup = isNotMember
         mainClient.updateLeader(leader, isNotMember: isNotMember)
-        for client in extraClients { client.updateLeader(leader, isNotMember: isNotMember) }
+        for client in secondaryClients { client.updateLeader(leader, isNotMember: isNotMember) }
     }
 
-    package func watchChanges(_ isWanted: Bool) { subscription.setWanted(isWanted && !peers.isEmpty, at: timing.now) }
+    package func setKeyChangeSubscription(_ isWanted: Bool) { keyChangeSubscription.setEnabled(isWanted && !peers.isEmpty, at: timing.now) }
 
-    private func receivedChanges(_ number: UInt64, _ changes: KeyChanges?, from node: NodeID) {
-        switch subscription.received(number, changes, from: node, at: timing.now) {
+    private func handleKeyChangeMessage(_ number: UInt64, _ changes: KeyChanges?, from node: NodeID) {
+        switch keyChangeSubscription.handlePublisherMessage(number, changes, from: node, at: timing.now) {
         case .none: break
-        case .changes(let changes): onChanges(changes)
-        case .anyKeyMayHaveChanged: onChanges(nil)
+        case .changes(let changes): onKeysChanged(changes)
+        case .anyKeyMayHaveChanged: onKeysChanged(nil)
         }
     }
 
     package func tick() {
-        if let (node, hasLost) = subscription.nodeToAsk(among: peers, at: timing.now) {
+        if let (node, hasLost) = keyChangeSubscription.takeDueRenewal(among: peers, at: timing.now) {
             send(.changesWanted, node)
-            if hasLost { onChanges(nil) }
+            if hasLost { onKeysChanged(nil) }
         }
-        if subscription.expireCaches(at: timing.now) { onChanges(nil) }
+        if keyChangeSubscription.checkClientCacheExpiry(at: timing.now) { onKeysChanged(nil) }
         featureLevelGate.tick()
         mainClient.tick()
-        for client in extraClients { client.tick() }
+        for client in secondaryClients { client.tick() }
     }
 
-    package var deadline: Instant {
-        extraClients.reduce(min(min(mainClient.deadline, featureLevelGate.deadline), subscription.deadline)) { min($0, $1.deadline) }
+    package var nextTickAt: Instant {
+        secondaryClients.reduce(min(min(mainClient.nextTickAt, featureLevelGate.nextTickAt), keyChangeSubscription.nextTickAt)) {
+            min($0, $1.nextTickAt)
+        }
     }
 
-    package var forwardedReadCount: Int { mainClient.queries.forwardedReadCount }
-    package var waits: [Wait] { ([mainClient] + extraClients).flatMap(\.waits) }
-    package var writeCount: Int { extraClients.reduce(mainClient.writeCount) { max($0, $1.writeCount) } }
-    package var awaitingLevelCount: Int { featureLevelGate.heldCount }
-    package var queryCount: Int { max(mainClient.queryCount, longPollClient?.queryCount ?? 0) }
+    package var forwardedReadCount: Int { mainClient.pendingQueries.readsForwardedToLeaderCount }
+    package var waitingCommands: [WaitingCommand] { ([mainClient] + secondaryClients).flatMap(\.waitingCommands) }
+    package var unansweredWriteCount: Int { secondaryClients.reduce(mainClient.unansweredWriteCount) { max($0, $1.unansweredWriteCount) } }
+    package var commandsAwaitingFeatureLevel: Int { featureLevelGate.heldCommandCount }
+    package var unansweredQueryCount: Int { max(mainClient.unansweredQueryCount, longPollClient?.unansweredQueryCount ?? 0) }
 }

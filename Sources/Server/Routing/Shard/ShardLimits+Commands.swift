@@ -5,9 +5,9 @@ import DecreeShardState
 extension ShardLimits {
     /// Returns the error for a command whose encoding exceeds `encodedCommandBytesMax`, or nil if it fits. A node checks this before it
     /// sends the command to the shard's leader.
-    func refusal(of command: Command) -> ServiceFailure? {
+    func tooLargeError(of command: Command) -> ServiceFailure? {
         // `byteCount` is an estimate that is never far below the encoded size. So only large commands have to be encoded for the check.
-        guard !admits(encodedByteCount: 2 * command.byteCount + 64) else { return nil }
+        guard !allowsCommand(encodedByteCount: 2 * command.byteCount + 64) else { return nil }
         let (byteCount, noun): (Int, String)
         switch command {
         case .mutation(.changeLibraries(let change)):
@@ -24,7 +24,8 @@ extension ShardLimits {
             byteCount = query.bytes.count
             noun = "read"
         }
-        guard !admits(encodedByteCount: byteCount) else { return nil }
-        return .tooLarge("an encoded \(noun) of \(byteCount) bytes is over the limit of \(encodedBytesMax): nothing happened, split it")
+        guard !allowsCommand(encodedByteCount: byteCount) else { return nil }
+        return .tooLarge(
+            "an encoded \(noun) of \(byteCount) bytes is over the limit of \(encodedCommandBytesMax): nothing happened, split it")
     }
 }

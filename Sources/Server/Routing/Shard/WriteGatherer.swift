@@ -8,43 +8,44 @@ import DecreeSharding
 /// (docs/internals/shared-entries.md). The `ShardClient` gets them as one write, so a retry never groups them differently.
 final class WriteGatherer {
     /// The key ranges that a split or a merge is moving out of this shard, or has moved out.
-    var leavingRanges: [KeyRange] = []
+    var rangesMovingToOtherShards: [KeyRange] = []
     private let client: ShardClient
-    private let bytesMax: Int
-    private var connection = ConnectionID.node
+    private let entryBytesMax: Int
+    private var connection = ConnectionID.nodeInternal
     private var writes: [AnyWrite] = []
     private var completions: [ShardClient.Completion] = []
-    private var byteCount = 0
+    private var gatheredByteCount = 0
 
     init(for client: ShardClient, _ limits: ShardLimits) {
         self.client = client
-        bytesMax = min(SharedWrites.bytesMax, limits.encodedBytesMax / 4)
+        entryBytesMax = min(SharedWrites.bytesMax, limits.encodedCommandBytesMax / 4)
     }
 
     func add(_ write: AnyWrite, of connection: ConnectionID, completion: @escaping ShardClient.Completion) {
         // This is a loop because `flush` may call completions, which may add further writes.
-        while !canShareEntry(write, of: connection) { flush() }
+        while !canShareLogEntry(write, of: connection) { flush() }
         self.connection = connection
         writes.append(write)
         completions.append(completion)
-        byteCount += write.byteCount
+        gatheredByteCount += write.byteCount
     }
 
     /// Whether the write can join the gathered writes in one log entry. Deletes are not mixed with other writes: a leader with a full disk
     /// has to accept deletes and refuse the rest, and it can only refuse an entry as a whole.
-    private func canShareEntry(_ write: AnyWrite, of connection: ConnectionID) -> Bool {
+    private func canShareLogEntry(_ write: AnyWrite, of connection: ConnectionID) -> Bool {
         guard let last = writes.last else { return true }
         guard connection == self.connection, write.operation.onlyRemoves == last.operation.onlyRemoves else { return false }
         // Do not mix keys that are moving to another shard with keys that stay. Later commands for the moving keys wait until this entry is
         // answered (see `MovingKeysRoute`), so it must not be delayed by a lock on a key that stays.
-        guard leavingRanges.allSatisfy({ $0.contains(write.firstKey) == $0.contains(last.firstKey) }) else { return false }
-        return writes.count < min(SharedWrites.countMax, client.remainingWriteCapacity) && byteCount + write.byteCount <= bytesMax
+        guard rangesMovingToOtherShards.allSatisfy({ $0.contains(write.firstKey) == $0.contains(last.firstKey) }) else { return false }
+        return writes.count < min(SharedWrites.countMax, client.remainingWriteCapacity)
+            && gatheredByteCount + write.byteCount <= entryBytesMax
     }
 
     func flush() {
         guard !writes.isEmpty else { return }
         invariant(writes.count == completions.count, "every gathered write has a completion")
-        byteCount = 0
+        gatheredByteCount = 0
         guard writes.count > 1 else {
             return client.write(.write(writes.removeLast()), of: connection, completion: completions.removeLast())
         }

@@ -6,7 +6,7 @@ import Foundation
 
 /// What `decree restore --salvage` takes from a plain backup, in a directory or in one file. The hashes of its tables do not count.
 struct BackupSalvage {
-    private typealias File = (shard: String, path: String, slot: TableRepair.KnownSlot)
+    private typealias File = (shard: String, path: String, slot: TableSalvage.AppliedSlotHint)
 
     private(set) var clusterName: String
     /// The paths of the fresh tables, by their shards' names.
@@ -23,16 +23,18 @@ struct BackupSalvage {
         _ = FileManager.default.fileExists(atPath: path, isDirectory: &isDirectory)
         let files = try isDirectory.boolValue ? readDirectory(path, cluster, report) : [readFile(path, cluster)]
         for (shard, file, slot) in files {
-            let table = BackupTable(path: target(shard), environment: .operatingSystem())
+            let table = BackupTable(path: target(shard), environment: .onRealFileSystem())
             let owner = ReplicaOwner(backupOf: shard, in: clusterName)
-            let outcome = try TableRepair.run(from: DamagedTable(path: file), to: table.path, as: owner, slot: slot)
+            let outcome = try TableSalvage.run(from: DamagedTable(path: file), to: table.path, as: owner, slot: slot)
             tables[shard] = table.path
             found.losses[shard] = outcome.losses
             // The restore warns if it has no users.
-            if !isDirectory.boolValue, let text = outcome.usersJSON { users = try? SavedUsers(text: text, from: file) }
+            if !isDirectory.boolValue, let text = outcome.aclUsersJSON { users = try? SavedUsers(text: text, from: file) }
         }
-        let hasKeys = try tables.values.contains { try BackupTable(path: $0, environment: .operatingSystem()).position().keyCount > 0 }
-        guard hasKeys || found.losses.values.contains(where: { $0.isCountExact && $0.lost.count == 0 }) else {
+        let hasKeys = try tables.values.contains {
+            try BackupTable(path: $0, environment: .onRealFileSystem()).appliedPosition().keyCount > 0
+        }
+        guard hasKeys || found.losses.values.contains(where: { $0.isLostKeyCountExact && $0.lostKeys.count == 0 }) else {
             throw ExitFailure.inputOutput("\(path) has no key left to salvage: take another copy or backup")
         }
     }

@@ -32,12 +32,12 @@ package struct FollowedGeneration {
         var notes: [String] = []
         for (directory, manifest) in listed.reversed() {
             if point == .end, all.contains(where: { notes.isEmpty || $0.manifest.until >= manifest.until }) { break }
-            let rounds = RoundFiles(in: directory, StorageEnvironment.operatingSystem().fileSystem)
+            let rounds = RoundFiles(in: directory, StorageEnvironment.onRealFileSystem().fileSystem)
             if point == .end, !salvages, let damaged = try rounds.damagedPaths(after: manifest.round ?? 0).first {
                 throw ExitFailure.inputOutput(
                     "\(damaged) has a damaged line; --until \(TimeText.of(manifest.until)) does without it")
             }
-            let copy = try GenerationCopy(manifest, in: directory, environment: .operatingSystem(), salvages: salvages)
+            let copy = try GenerationCopy(manifest, in: directory, environment: .onRealFileSystem(), salvages: salvages)
             if let held = copy.manifest { all.insert(FollowedGeneration(held, in: directory), at: 0) }
             guard let shortfall = copy.shortfall else { continue }
             let time: String? = copy.manifest.map { TimeText.of($0.until) }
@@ -96,7 +96,9 @@ package struct FollowedGeneration {
         switch point {
         case .end: return true
         case .until(let time): return manifest.since...manifest.until ~= time
-        case .before: return try entry(at: point).map { try $0.log.entryTimes().time(of: $0.row) >= manifest.since } ?? false
+        case .before:
+            return try entry(at: point).map { try $0.log.entryWriteTimes().estimatedUnixMilliseconds(of: $0.row) >= manifest.since }
+                ?? false
         }
     }
 
@@ -105,7 +107,7 @@ package struct FollowedGeneration {
         guard case .before(let name, let slot) = point,
             let shard = manifest.shards.first(where: { $0.name == name || name == nil && manifest.shards.count == 1 })
         else { return nil }
-        let log: BackupLog = manifest.log(of: shard, in: directory, .operatingSystem())
+        let log: BackupLog = manifest.log(of: shard, in: directory, .onRealFileSystem())
         return try log.entry(at: slot).map { (SlottedEntry(slot: slot, entry: $0), log) }
     }
 
@@ -142,17 +144,17 @@ package struct FollowedGeneration {
     /// Like `shards`, but each table has only the sound rows of its snapshot.
     func salvagedShards(found: inout SalvageReport, path: (_ shard: String) -> String) throws -> [LoggedShard] {
         try manifest.shards.map { shard in
-            let table = BackupTable(path: path(shard.name), environment: .operatingSystem())
+            let table = BackupTable(path: path(shard.name), environment: .onRealFileSystem())
             let owner = ReplicaOwner(backupOf: shard.name, in: manifest.cluster)
             if shard.slot == 0 {
                 try table.makeEmpty(for: owner)
                 found.losses[shard.name] = TableLosses()
             } else {
                 let source = try DamagedTable(path: FollowManifest.tablePath(of: shard.name, in: directory))
-                found.losses[shard.name] = try TableRepair.run(from: source, to: table.path, as: owner, slot: .exactly(Slot(shard.slot)))
+                found.losses[shard.name] = try TableSalvage.run(from: source, to: table.path, as: owner, slot: .exactly(Slot(shard.slot)))
                     .losses
             }
-            return try logged(shard, table, .operatingSystem())
+            return try logged(shard, table, .onRealFileSystem())
         }
     }
 

@@ -35,7 +35,7 @@ package struct FollowedLogs {
     package init(in path: String, through last: String? = nil) throws {
         var former: FollowManifest?
         for (directory, listed) in try FollowManifest.all(inCopy: path) {
-            let copy = try GenerationCopy(listed, in: directory, environment: .operatingSystem())
+            let copy = try GenerationCopy(listed, in: directory, environment: .onRealFileSystem())
             if let shortfall = copy.shortfall { warnings.append("CHANGES ARE MISSING in \(directory): \(shortfall)") }
             if let manifest = copy.manifest {
                 try add(FollowedGeneration(manifest, in: directory), after: exchange(&former, with: manifest))
@@ -51,14 +51,14 @@ package struct FollowedLogs {
         let stretches = manifest.shards.map { shard in
             let same = former?.shards.first { $0.name == shard.name && $0.genesis == shard.genesis && $0.end >= shard.slot }
             return Stretch(
-                shard: shard.name, log: manifest.log(of: shard, in: generation.directory, .operatingSystem()),
+                shard: shard.name, log: manifest.log(of: shard, in: generation.directory, .onRealFileSystem()),
                 repeatedUpTo: former?.isAbandoned == true ? nil : same.map { Slot($0.end) }
             ) { table in
                 if shard.slot > 0 { try generation.checkSnapshot(of: shard) }
-                try generation.copySnapshot(of: shard, to: table, .operatingSystem())
+                try generation.copySnapshot(of: shard, to: table, .onRealFileSystem())
             }
         }
-        let isContinuation = former != nil && stretches.allSatisfy { $0.repeatedUpTo != nil || $0.log.baseSlot == .none }
+        let isContinuation = former != nil && stretches.allSatisfy { $0.repeatedUpTo != nil || $0.log.slotBeforeFirstEntry == .none }
         generations.append(
             Generation(
                 cluster: try generation.cluster(), stretches: stretches, times: manifest.since...manifest.until,

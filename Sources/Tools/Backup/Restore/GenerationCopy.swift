@@ -28,7 +28,9 @@ package struct GenerationCopy {
             isDamaged = isDamaged || damage != nil
             guard listed.round == nil else { continue }
             // Release 0.3.0 has noted no rounds. The missing entries are no older than the last one.
-            let time: UInt64? = try last.map { try listed.log(of: shard, in: directory, environment).entryTimes().time(of: $0) }
+            let time: UInt64? = try last.map {
+                try listed.log(of: shard, in: directory, environment).entryWriteTimes().estimatedUnixMilliseconds(of: $0)
+            }
             held.until = min(held.until, max(time ?? 0, 1) - 1)
         }
         // A file that can't be read is reported when the users are restored.

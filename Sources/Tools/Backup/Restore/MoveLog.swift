@@ -20,7 +20,7 @@ struct MoveLog {
 
     init(_ log: BackupLog, before: KeyTransfers) throws(StorageError) {
         self.before = before
-        try log.forEachPage(through: log.lastSlot) { entries in
+        try log.forEachEntryBatch(through: log.lastSlot) { entries in
             for row in entries {
                 guard case .command(let bytes) = row.entry.content, SessionCommand.isTransfer(bytes),
                     case .transfer(let command)? = try? SessionCommand(bytes: bytes).mutation

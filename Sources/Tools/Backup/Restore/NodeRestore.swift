@@ -62,18 +62,18 @@ package struct NodeRestore {
     /// No node starts in the directory until this has succeeded. Otherwise it would start empty after a refused, failed or interrupted restore.
     private func fill(reportingSource: (String) -> Void, reportingNode report: (String) -> Void) throws(ExitFailure) {
         let plain: String? = try source.backup(of: cluster)
-        let scratch: String = "\(directory)/\(RestoreMark.scratchFolderName)"
+        let scratch: String = "\(directory)/\(UnfinishedRestoreMarker.scratchFolderName)"
         // What needs no whole file is refused before anything is made.
         _ = try plain.map { (path) throws(ExitFailure) in try RestorePlan(backup: path, cluster: cluster, node: node.id) }
         try failing {
             // The lock creates the directory, and keeps nodes out of it meanwhile.
-            let lock = try NodeLock(directory: directory)
+            let lock = try NodeDirectoryLock(directory: directory)
             defer { lock.release() }
-            let mark = try RestoreMark(directory: directory)
+            let mark = try UnfinishedRestoreMarker(directory: directory)
             do {
                 defer { try? FileManager.default.removeItem(atPath: scratch) }
                 if plain == nil {
-                    try StorageEnvironment.operatingSystem().fileSystem.makeDirectory(scratch)
+                    try StorageEnvironment.onRealFileSystem().fileSystem.makeDirectory(scratch)
                     try source.write(to: scratch, for: cluster, report: reportingSource)
                 }
                 try restore(plain ?? scratch, report)
@@ -96,9 +96,9 @@ package struct NodeRestore {
             invariant(cluster.nodes(of: item.shard).contains(node.id), "a node gets only the replicas that the cluster file gives it")
             let replica = try ReplicaDirectory(
                 nodeDirectory: directory, owner: ReplicaOwner(cluster, node, item.shard),
-                makesWitness: item.shard.witnesses.contains(node.id))
+                isNewReplicaWitness: item.shard.witnesses.contains(node.id))
             // The copy of a backup in one file has the hashes of its users until it becomes a table.
-            let isPrivate = try StoredUsers.json(inBackup: item.path) != nil && mkdir(replica.path, 0o700) == 0
+            let isPrivate = try StoredACLUsers.json(inBackup: item.path) != nil && mkdir(replica.path, 0o700) == 0
             let origin: Origin = try ReplicaRestore.restore(item.path, to: replica) { UInt64.random(in: .min ... .max) }
             if isPrivate {
                 let mode = try FileManager.default.attributesOfItem(atPath: directory).filter { $0.key == .posixPermissions }
@@ -113,7 +113,7 @@ package struct NodeRestore {
     private func restoreUsers(_ users: SavedUsers?, _ report: (String) -> Void) throws {
         if let users, !users.names.isEmpty {
             let folder: String = "\(directory)/\(ClusterDescription.mapName)"
-            try StorageEnvironment.operatingSystem().fileSystem.makeDirectory(folder)
+            try StorageEnvironment.onRealFileSystem().fileSystem.makeDirectory(folder)
             try users.write(in: folder)
             report("the changes of ACL SETUSER and DELUSER are restored, and override the files for \(NameList.text(users.names))")
         } else if users == nil {
@@ -134,11 +134,11 @@ package struct NodeRestore {
     }
 
     /// The files of other nodes' shards count too, so that all nodes come to the same verdict.
-    private func storedKeys(of backup: String, _ plan: RestorePlan) throws(StorageError) -> [ShardID: StoredKeys?] {
-        var stored: [ShardID: StoredKeys?] = [:]
+    private func storedKeys(of backup: String, _ plan: RestorePlan) throws(StorageError) -> [ShardID: StoredKeyLookup?] {
+        var stored: [ShardID: StoredKeyLookup?] = [:]
         for shard in cluster.shards {
             let path: String = plan.items.first { $0.shard.id == shard.id }?.path ?? "\(backup)/\(shard.name).sqlite"
-            if FileLookup.mayExist(path) { stored[shard.id] = try StoredKeys(backup: path) }
+            if FileLookup.mayExist(path) { stored[shard.id] = try StoredKeyLookup(backup: path) }
         }
         return stored
     }

@@ -43,7 +43,7 @@ package struct PastKeys: SavedKeys {
     }
 
     private init(_ past: PastTables, scratch: String) throws {
-        let holders = try past.keys ?? KeyHolders(past.paths.mapValues { try StoredTable(path: $0).transfers })
+        let holders = try past.keys ?? KeyHolders(past.paths.mapValues { try StoredTable(path: $0).keyTransfers })
         clusterName = past.clusterName
         tables = past.paths.sorted { $0.key < $1.key }.map { ($1, holders.ranges[$0] ?? []) }
         complete = past.paths.keys.filter { !past.incomplete.contains($0) }.flatMap { holders.ranges[$0] ?? [] }
@@ -60,7 +60,7 @@ package struct PastKeys: SavedKeys {
     func forEachKey(in filter: KeyFilter, libraries: ([FunctionLibrary]) -> Void, _ body: (Key, any ReadableRows) throws -> Void) throws {
         for (path, ranges) in tables {
             let rows = try BackupRows(path: path, scratchPath: "\(scratch)/migrated.copy")
-            libraries(rows.libraries)
+            libraries(rows.functionLibraries)
             try rows.forEachKey(where: { key in ranges.contains { $0.contains(key) } && filter.matches(key) }, body)
         }
     }

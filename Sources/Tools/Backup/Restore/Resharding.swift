@@ -16,9 +16,9 @@ enum Resharding {
     /// Without `keys`, each table says which keys it has.
     static func copy(_ sources: [String: String], holding keys: KeyHolders?, into cluster: ClusterDescription, in directory: String) throws
     {
-        let tables: [String: BackupTable] = sources.mapValues { BackupTable(path: $0, environment: .operatingSystem()) }
-        let holders: KeyHolders = try keys ?? KeyHolders(tables.mapValues { try $0.transfers() })
-        let stamps: [String: Stamp] = try tables.mapValues { try $0.position().stamp }.filter { holders.ranges[$0.key] != nil }
+        let tables: [String: BackupTable] = sources.mapValues { BackupTable(path: $0, environment: .onRealFileSystem()) }
+        let holders: KeyHolders = try keys ?? KeyHolders(tables.mapValues { try $0.keyTransfers() })
+        let stamps: [String: Stamp] = try tables.mapValues { try $0.appliedPosition().stamp }.filter { holders.ranges[$0.key] != nil }
         let stamp: Stamp = stamps.values.max() ?? .zero
         let feeds: [ShardFeed] = try cluster.shards.map { try ShardFeed("\(directory)/\($0.name).sqlite", stamp: stamp) }
         var times: [String: UInt64] = [:]
@@ -28,11 +28,11 @@ enum Resharding {
         for (name, _) in stamps.sorted(by: { ($1.value, $0.key) < ($0.value, $1.key) }) {
             guard let path = sources[name], let ranges = holders.ranges[name], !ranges.isEmpty else { continue }
             let rows = try BackupRows(path: path, scratchPath: "\(directory)/\(name).upgraded")
-            times[name] = rows.logTimeMilliseconds
+            times[name] = rows.expiryClockMilliseconds
             try requireOneTime(times)
             // A shard that has only just begun may lack them.
-            if libraries?.isEmpty ?? true { libraries = rows.libraries }
-            try rows.forEachRow(in: ranges) { key, row in
+            if libraries?.isEmpty ?? true { libraries = rows.functionLibraries }
+            try rows.forEachTransferredRow(in: ranges) { key, row in
                 guard let ordinal = cluster.ordinal(owning: key) else {
                     throw ExitFailure.configuration(
                         "the backup has the key \(KeyText.quoted(Database.name(of: key))), and no shard of the cluster file has it: it would be lost"
@@ -74,8 +74,8 @@ private final class ShardFeed {
     private static let attempt: UInt64 = 1
 
     init(_ path: String, stamp: Stamp) throws(StorageError) {
-        table = BackupTable(path: path, environment: .operatingSystem())
-        log = BackupLog(path: path + ".rows", after: .none, environment: .operatingSystem())
+        table = BackupTable(path: path, environment: .onRealFileSystem())
+        log = BackupLog(path: path + ".rows", after: .none, environment: .onRealFileSystem())
         self.stamp = stamp
         try send([.openSession(timeToLive: 1), .transfer(.prepare(attempt: Self.attempt, .all))])
     }
@@ -92,14 +92,14 @@ private final class ShardFeed {
         try send([takeRows()] + loads + [.transfer(.open(attempt: Self.attempt, time: time, slotsBefore: 0))])
         try table.makeEmpty(for: owner)
         try table.rollForward(log, through: log.lastSlot)
-        let applied: Slot = try table.position().slot
+        let applied: Slot = try table.appliedPosition().slot
         invariant(rows.isEmpty && applied == log.lastSlot, "a new table has applied every row that was copied for it")
-        try StorageEnvironment.operatingSystem().fileSystem.delete(table.path + ".rows")
-        guard try table.position().keyCount == keyCount else {
+        try StorageEnvironment.onRealFileSystem().fileSystem.delete(table.path + ".rows")
+        guard try table.appliedPosition().keyCount == keyCount else {
             throw ExitFailure.inputOutput(
                 "two shards of the backup have the same key of \(owner.shardName): restore it into its own shards")
         }
-        try table.replaceTransfers(transfers)
+        try table.replaceKeyTransfers(transfers)
     }
 
     private func takeRows() -> Mutation {

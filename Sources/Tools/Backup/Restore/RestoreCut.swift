@@ -16,7 +16,7 @@ struct RestoreCut {
     /// With `logsMayLag`, an old copy of a merged shard counts only for missing keys: its log would hold the others back.
     init(_ all: [LoggedShard], of cluster: ClusterDescription, to point: RestorePoint, logsMayLag: Bool) throws {
         var logs: [String: MoveLog] = [:]
-        for shard in all { logs[shard.name] = try MoveLog(shard.log, before: try shard.table.transfers()) }
+        for shard in all { logs[shard.name] = try MoveLog(shard.log, before: try shard.table.keyTransfers()) }
         var spare: [ShardDescription] = (cluster.removedShards + cluster.shards).filter { shard in
             if case .before(shard.name?, _) = point { return false }
             guard logsMayLag, shard.target != nil, let log = logs[shard.name] else { return false }

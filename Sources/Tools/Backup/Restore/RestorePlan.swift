@@ -35,7 +35,9 @@ package struct RestorePlan: Hashable, Sendable {
     private static func hasOtherHistory(than cluster: ClusterDescription, path: (_ shard: String) -> String) -> Bool {
         var transfers: [String: KeyTransfers] = [:]
         for shard in cluster.shards {
-            guard let own = try? StoredTable(path: path(shard.name)).transfers, own.handedOverPart(of: shard) == nil else { return false }
+            guard let own = try? StoredTable(path: path(shard.name)).keyTransfers, own.rangeAlreadyHandedOver(of: shard) == nil else {
+                return false
+            }
             transfers[shard.name] = own
         }
         return !KeyHolders(transfers).agreeOnRemovedShards(with: cluster)
@@ -109,7 +111,7 @@ package struct RestorePlan: Hashable, Sendable {
 
     /// Checks that a node can be restored into `directory`: it must be empty, except for an unfinished restore.
     package static func checkIsFree(_ directory: String) throws(ExitFailure) {
-        guard let other = RestoreMark.blockingFile(in: directory) else { return }
+        guard let other = UnfinishedRestoreMarker.fileBlockingRestore(in: directory) else { return }
         guard case .node? = try? DataPath(directory), FileLookup.mayExist("\(directory)/LOCK") else {
             throw .configuration(
                 "\(directory) is not empty, it has \(other): a backup is restored into a new directory, never over anything")

@@ -17,22 +17,22 @@ package struct LoggedShard {
     let start: Slot
     /// The table has no entry of a later time, in milliseconds since 1970.
     let time: UInt64
-    let times: EntryTimes
+    let times: EntryWriteTimes
 
     /// `takenBy` is a time at which the table is known to have existed. `followedUntil` is that of a follower's last round.
     package init(name: String, table: BackupTable, log: BackupLog, takenBy: UInt64 = .max, followedUntil: UInt64? = nil)
         throws(StorageError)
     {
-        var times: EntryTimes = try log.entryTimes()
+        var times: EntryWriteTimes = try log.entryWriteTimes()
         if let followedUntil, let last = try log.entry(at: log.lastSlot) {
-            times.isLastStampInFuture = last.stamp.rawValue > followedUntil + EntryTimes.skewMillisecondsMax
+            times.isLastStampAheadOfNodeClocks = last.stamp.rawValue > followedUntil + EntryWriteTimes.clockSkewMillisecondsMax
         }
         self.name = name
         self.table = table
         self.log = log
         self.times = times
-        let (slot, stamp, _) = try table.position()
-        guard log.baseSlot <= slot, slot <= log.lastSlot else {
+        let (slot, stamp, _) = try table.appliedPosition()
+        guard log.slotBeforeFirstEntry <= slot, slot <= log.lastSlot else {
             throw StorageError(
                 .damaged, "the table of \(name) is at slot \(slot), which its log does not continue: restore from another source")
         }
@@ -65,7 +65,7 @@ package enum RestorePoint: Hashable, Sendable {
             guard slot > named.start, let entry = try named.log.entry(at: slot) else {
                 throw ExitFailure.configuration("\(named.name) reaches only the slots behind \(named.start), up to \(named.log.lastSlot)")
             }
-            let time: UInt64 = named.times.time(of: SlottedEntry(slot: slot, entry: entry))
+            let time: UInt64 = named.times.estimatedUnixMilliseconds(of: SlottedEntry(slot: slot, entry: entry))
             return try shards.map { shard in
                 if let own = entry.flush,
                     let flush = try Self.flush(in: shard, like: own, near: time, at: shard.name == named.name ? slot : nil)
@@ -89,7 +89,8 @@ package enum RestorePoint: Hashable, Sendable {
     func shardsEndingEarlier(among shards: [LoggedShard], followedUntil: UInt64, ends: [String: Slot]) throws(StorageError) -> [String] {
         guard case .before(let name, let slot) = self, let named = shards.first(where: { name == nil || $0.name == name }),
             let entry = try named.log.entry(at: slot),
-            named.times.time(of: SlottedEntry(slot: slot, entry: entry)) > followedUntil + EntryTimes.skewMillisecondsMax
+            named.times.estimatedUnixMilliseconds(of: SlottedEntry(slot: slot, entry: entry)) > followedUntil
+                + EntryWriteTimes.clockSkewMillisecondsMax
         else { return [] }
         return shards.filter { ends[$0.name] == $0.log.lastSlot }.map(\.name)
     }
@@ -113,8 +114,8 @@ package enum RestorePoint: Hashable, Sendable {
     private static func end(of shard: LoggedShard, at time: UInt64) throws -> Slot {
         guard shard.time <= time else { throw tooEarly(shard) }
         var end: Slot = shard.start
-        try shard.log.forEachPage(after: shard.start, through: shard.log.lastSlot) { entries in
-            for row in entries where row.slot == end.next && shard.times.time(of: row) <= time { end = row.slot }
+        try shard.log.forEachEntryBatch(after: shard.start, through: shard.log.lastSlot) { entries in
+            for row in entries where row.slot == end.next && shard.times.estimatedUnixMilliseconds(of: row) <= time { end = row.slot }
         }
         return end
     }
@@ -130,9 +131,10 @@ package enum RestorePoint: Hashable, Sendable {
             return own.id == other.id
         }
         var found: [(slot: Slot, distance: UInt64, id: CommandID)] = []
-        try shard.log.forEachPage(through: shard.log.lastSlot) { entries in
+        try shard.log.forEachEntryBatch(through: shard.log.lastSlot) { entries in
             for row in entries {
-                let distance: UInt64 = max(shard.times.time(of: row), time) - min(shard.times.time(of: row), time)
+                let distance: UInt64 =
+                    max(shard.times.estimatedUnixMilliseconds(of: row), time) - min(shard.times.estimatedUnixMilliseconds(of: row), time)
                 guard let command = row.entry.flush, isPart(command, distance) else { continue }
                 found.append((row.slot, distance, CommandID(session: command.session, sequence: command.sequence)))
             }
@@ -154,9 +156,9 @@ extension Entry {
 
 extension BackupLog {
     func entry(at slot: Slot) throws(StorageError) -> Entry? {
-        guard slot > baseSlot else { return nil }
+        guard slot > slotBeforeFirstEntry else { return nil }
         var found: Entry?
-        try forEachPage(after: slot.advanced(by: -1), through: slot) { found = $0.first?.entry }
+        try forEachEntryBatch(after: slot.advanced(by: -1), through: slot) { found = $0.first?.entry }
         return found
     }
 }

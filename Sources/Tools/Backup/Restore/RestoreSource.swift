@@ -138,7 +138,7 @@ package struct RestoreSource {
             let past = try prepareTables(in: directory, for: cluster, report: report)
             let tables = past.paths
             let users = try users(of: past, report: report)
-            let fileSystem: any StorageFileSystem = StorageEnvironment.operatingSystem().fileSystem
+            let fileSystem: any StorageFileSystem = StorageEnvironment.onRealFileSystem().fileSystem
             if past.keys?.fit(cluster) == true {
                 invariant(cluster.shards.allSatisfy { tables[$0.name] != nil }, "tables that fit a cluster file include each of its shards")
                 for shard in cluster.shards { try fileSystem.rename(tables[shard.name] ?? "", to: "\(directory)/\(shard.name).sqlite") }
@@ -151,9 +151,10 @@ package struct RestoreSource {
                 for suffix in ["", "-log"] { try fileSystem.delete(Self.scratchPath(shard, in: directory) + suffix) }
             }
             let shards: [BackupManifest.Shard] = try cluster.shards.map { shard in
-                let table = BackupTable(path: "\(directory)/\(shard.name).sqlite", environment: .operatingSystem())
+                let table = BackupTable(path: "\(directory)/\(shard.name).sqlite", environment: .onRealFileSystem())
                 try fileSystem.sync(table.path)
-                return try BackupManifest.shard(shard.name, keys: shard.keys.text, slot: try table.position().slot, cut: nil, in: directory)
+                return try BackupManifest.shard(
+                    shard.name, keys: shard.keys.text, slot: try table.appliedPosition().slot, cut: nil, in: directory)
             }
             var manifest = BackupManifest(
                 cluster: past.clusterName, takenAt: Date().formatted(.iso8601), version: Version.text, shards: shards)
@@ -210,7 +211,7 @@ package struct RestoreSource {
         case .backup(let path) where salvages:
             let saved = try BackupSalvage(path, for: cluster(), report: report) { Self.scratchPath($0, in: directory) }
             try saved.found.lines(for: saved.tables).forEach(report)
-            let keys = KeyHolders(try saved.tables.mapValues { try BackupTable(path: $0, environment: .operatingSystem()).transfers() })
+            let keys = KeyHolders(try saved.tables.mapValues { try BackupTable(path: $0, environment: .onRealFileSystem()).keyTransfers() })
             let incomplete = Set(saved.incomplete + saved.found.incomplete).sorted()
             return PastTables(
                 clusterName: saved.clusterName, paths: saved.tables, keys: keys, incomplete: incomplete, salvagedUsers: saved.users)
@@ -225,7 +226,7 @@ package struct RestoreSource {
             let path = { Self.scratchPath($0, in: directory) }
             let shards =
                 try salvages
-                ? generation.salvagedShards(found: &found, path: path) : generation.shards(environment: .operatingSystem(), path: path)
+                ? generation.salvagedShards(found: &found, path: path) : generation.shards(environment: .onRealFileSystem(), path: path)
             return try rewind(shards, of: former, named: generation.manifest.cluster, followedUntil: generation.manifest.until)
         case .nodes(let paths):
             let nodes = try StoppedNodes(paths, given: cluster(), salvages: salvages)
@@ -299,30 +300,39 @@ package struct RestoreSource {
         func row(_ slot: Slot) throws(StorageError) -> SlottedEntry? {
             try shard.log.entry(at: slot).map { SlottedEntry(slot: slot, entry: $0) }
         }
-        if let correction = shard.times.correction(of: cut) {
-            report("\(shard.name): a leader's clock was ahead, so the slots from \(correction.slots.lowerBound) on may be later than that")
+        if let correction = shard.times.stampCorrection(of: cut) {
+            report(
+                "\(shard.name): a leader's clock was ahead, so the slots from \(correction.correctedSlots.lowerBound) on may be later than that"
+            )
         }
-        if let last = try row(cut), shard.times.time(of: last) != last.entry.stamp.rawValue, shard.times.correction(of: cut) == nil {
+        if let last = try row(cut), shard.times.estimatedUnixMilliseconds(of: last) != last.entry.stamp.rawValue,
+            shard.times.stampCorrection(of: cut) == nil
+        {
             report("\(shard.name): the clocks have gone back, so slot \(cut) and some before it may be later than that")
         }
         guard let next = try row(cut.next) else { return }
         let now = UInt64(Date().timeIntervalSince1970 * 1000)
-        if shard.times.upperBound(of: next) != nil || shard.times.time(of: next) > now + EntryTimes.skewMillisecondsMax {
+        if shard.times.latestPossibleWriteTime(of: next) != nil
+            || shard.times.estimatedUnixMilliseconds(of: next) > now + EntryWriteTimes.clockSkewMillisecondsMax
+        {
             report("\(shard.name): WRITES MAY BE MISSING: a leader's clock may have been ahead at slot \(cut.next); if so, use --before")
         }
     }
 
     private func describe(_ shard: LoggedShard, at cut: Slot, _ report: (String) -> Void) throws(StorageError) {
         let time: UInt64 = max(
-            shard.time, try shard.log.entry(at: cut).map { shard.times.time(of: SlottedEntry(slot: cut, entry: $0)) } ?? 0)
+            shard.time,
+            try shard.log.entry(at: cut).map { shard.times.estimatedUnixMilliseconds(of: SlottedEntry(slot: cut, entry: $0)) } ?? 0)
         report(
             "\(shard.name): " + (cut == .none ? "has not begun" : "with its log up to slot \(cut)")
                 + (time > 0 ? ", at \(TimeText.of(time))" : ""))
         if point != .end { try describeWrongClocks(shard, at: cut, report) }
         var flush: Slot?
-        try shard.log.forEachPage(after: shard.start, through: cut) { entries in
+        try shard.log.forEachEntryBatch(after: shard.start, through: cut) { entries in
             flush =
-                entries.last { shard.times.time(of: $0) + Self.flushWarningMilliseconds >= time && $0.entry.flush != nil }?.slot ?? flush
+                entries.last {
+                    shard.times.estimatedUnixMilliseconds(of: $0) + Self.flushWarningMilliseconds >= time && $0.entry.flush != nil
+                }?.slot ?? flush
         }
         if let flush { report("\(shard.name): that includes a flush; decree restore --before \(shard.name):\(flush) would leave it out") }
     }

@@ -36,14 +36,14 @@ package struct Rewind {
         let added: [String: [SlottedEntry]] = try rollForward.run()
         self.added = added
         for shard in found.shards {
-            let slot: Slot = try shard.table.position().slot
+            let slot: Slot = try shard.table.appliedPosition().slot
             let parts: [OpenTransaction] = try shard.table.openTransactions()
             let last: Slot = added[shard.name]?.last?.slot ?? Slot(rollForward.cut.slots[shard.name] ?? 0)
             invariant(slot == last, "a restored table has its log up to the cut, and then only the restore's decisions")
             invariant(!parts.contains(where: \.isUndecided), "a restore decides every transaction")
         }
         var transfers: [String: KeyTransfers] = [:]
-        for shard in found.shards { transfers[shard.name] = try shard.table.transfers() }
+        for shard in found.shards { transfers[shard.name] = try shard.table.keyTransfers() }
         keys = logsMayLag || point == .end ? KeyHolders(transfers, laggingIn: cluster) : KeyHolders(transfers)
         try keys.check(against: cluster, allowsGaps: allowsGaps)
     }

@@ -16,23 +16,25 @@ struct SalvageReport {
         var all: [String] = []
         for (name, own) in losses.sorted(by: { $0.key < $1.key }) {
             var lines = own.warnings
-            lines += Self.lines(own.deleted, "had been deleted, by the index of keys: its row is left out")
-            lines += Self.lines(own.doubtful, "comes from a damaged page, and MAY BE OUTDATED or deleted")
-            lines += Self.lines(own.lost, "IS LOST")
-            if own.mayBeOutdated {
+            lines += Self.lines(own.keysSkippedAsDeleted, "had been deleted, by the index of keys: its row is left out")
+            lines += Self.lines(own.possiblyStaleKeys, "comes from a damaged page, and MAY BE OUTDATED or deleted")
+            lines += Self.lines(own.lostKeys, "IS LOST")
+            if own.mayHaveOutdatedValues {
                 lines.append("VALUES MAY BE OUTDATED, and deleted keys may be back: no hash shows that these rows are the last ones")
             }
             var keptCount: UInt64 = 0
-            if let path = tables[name] { keptCount = try BackupTable(path: path, environment: .operatingSystem()).position().keyCount }
-            let isExact = own.isCountExact && tables[name] != nil
-            lines.append("kept \(keptCount) \(keptCount == 1 ? "key" : "keys"), lost \(own.lost.count)\(isExact ? "" : " or more")")
+            if let path = tables[name] {
+                keptCount = try BackupTable(path: path, environment: .onRealFileSystem()).appliedPosition().keyCount
+            }
+            let isExact = own.isLostKeyCountExact && tables[name] != nil
+            lines.append("kept \(keptCount) \(keptCount == 1 ? "key" : "keys"), lost \(own.lostKeys.count)\(isExact ? "" : " or more")")
             all += lines.map { "\(name): \($0)" }
         }
         return all
     }
 
-    private static func lines(_ keys: TableLosses.Keys, _ fate: String) -> [String] {
-        let named = keys.names.map { key in
+    private static func lines(_ keys: TableLosses.KeyTally, _ fate: String) -> [String] {
+        let named = keys.exampleNames.map { key in
             let number = Database(of: key).number
             return "the key \(KeyText.quoted(Database.name(of: key)))\(number == 0 ? "" : " of database \(number)") \(fate)"
         }

@@ -16,7 +16,7 @@ struct StoppedNodes {
     /// Whether damaged replicas are read as far as they go, and lost shards count as empty.
     let salvages: Bool
     private let replicas: [StoppedShard]
-    private let locks: [NodeLock]
+    private let locks: [NodeDirectoryLock]
     /// Directories that lack a copy of the map, although others have one.
     private let withoutMap: [String]
     /// Replicas that are of no group, although their shard has begun.
@@ -27,13 +27,13 @@ struct StoppedNodes {
     /// `given` is the restore's cluster file. It counts where the nodes had no map that `decree apply` has written.
     init(_ paths: [String], given: ClusterDescription, salvages: Bool) throws {
         self.salvages = salvages
-        locks = try paths.map { try NodeLock(reading: $0) }
+        locks = try paths.map { try NodeDirectoryLock(reading: $0) }
         try paths.forEach(Self.requireReadable)
         if let path = paths.first(where: ReplicaPaths.hasUnfinishedRecovery) {
             throw ExitFailure.configuration("\(path) is in the middle of a recovery: start its node once, which finishes that")
         }
         let mapGroups: [[Configuration.Member]] = paths.compactMap {
-            try? StoredReplica(directory: "\($0)/\(ReplicaPaths.mapFolder)").genesis
+            try? StoredReplica(directory: "\($0)/\(ReplicaPaths.mapFolder)").bootstrapMembersIfJoined
         }
         hasTwoMaps = Set(mapGroups.filter { !$0.isEmpty }).count > 1
         // A node may have only the map.
@@ -55,7 +55,7 @@ struct StoppedNodes {
                 "the directories have the shard \(unknown), which the cluster does not have: name the file that they ran with")
         }
         replicas = try (cluster.shards + cluster.removedShards.filter { !$0.isCalledOff }).compactMap { shard in
-            let own: [StoredReplica] = all.filter { $0.owner.shardName == shard.name && !$0.genesis.isEmpty }
+            let own: [StoredReplica] = all.filter { $0.owner.shardName == shard.name && !$0.bootstrapMembersIfJoined.isEmpty }
             let unusable = try damaged[shard.name, default: []] + Self.setAside(shard, in: paths, aheadOf: own)
             let owner = ReplicaOwner(cluster, cluster.nodes[0], shard)
             if let found = try StoppedShard(owner, members: own, damaged: unusable, salvages: salvages) { return found }
@@ -68,7 +68,7 @@ struct StoppedNodes {
             )
         }
         let begun = Set<String>(replicas.map(\.name))
-        leftOut = all.filter { $0.genesis.isEmpty && begun.contains($0.owner.shardName) }
+        leftOut = all.filter { $0.bootstrapMembersIfJoined.isEmpty && begun.contains($0.owner.shardName) }
         (self.cluster, name) = (cluster, all.first?.owner.cluster ?? cluster.name)
     }
 
@@ -90,9 +90,9 @@ struct StoppedNodes {
         .Damaged]
     {
         guard !shard.isRemoved else { return [] }
-        let last = members.filter(\.hasKeys).map(\.lastSlot).max()
+        let last = members.filter(\.holdsShardData).map(\.lastLogSlot).max()
         return try paths.flatMap(ReplicaPaths.setAside).map { "\($0)/\(shard.name)" }.filter(ReplicaPaths.isReplica)
-            .filter { directory in try last.map { try ReplicaSalvage(directory: directory).lastSlot > $0 } ?? true }
+            .filter { directory in try last.map { try ReplicaSalvage(replicaDirectory: directory).lastRecoverableSlot > $0 } ?? true }
             .map { ($0, StorageError(.damaged, "\($0) has been set aside")) }
     }
 
@@ -141,7 +141,7 @@ struct StoppedNodes {
     /// `path` itself if its node is stopped. Otherwise it makes a copy at `folder`, which is like the directory after a crash.
     static func stopped(_ path: String, copyingTo folder: String) throws -> String {
         do throws(StorageError) {
-            try NodeLock(reading: path).release()
+            try NodeDirectoryLock(reading: path).release()
             return path
         } catch {
             guard error.kind == .inUse else { throw error }
@@ -150,9 +150,9 @@ struct StoppedNodes {
         for directory in try DataPath.replicas(ofNode: path) {
             let replica = try StoredReplica(directory: directory)
             try OutputFile.makeDirectories("\(folder)/\(replica.owner.shardName)")
-            try replica.copyHistory(to: "\(folder)/\(replica.owner.shardName)")
+            try replica.copyFilesForRestore(to: "\(folder)/\(replica.owner.shardName)")
         }
-        try StorageEnvironment.operatingSystem().fileSystem.copy(MapCopy.path(path), to: MapCopy.path(folder))
+        try StorageEnvironment.onRealFileSystem().fileSystem.copy(MapCopy.path(path), to: MapCopy.path(folder))
         return folder
     }
 

@@ -9,7 +9,7 @@ struct StoppedShard {
 
     private enum Source {
         /// The full replica that has learnt the most, and the rest of its group.
-        case intact(ReplicaCopy, others: [StoredReplica])
+        case intact(ReplicaRestoreSource, others: [StoredReplica])
         /// The damaged replicas that reach further than any sound one, and the best sound one.
         case salvage([ReplicaSalvage])
     }
@@ -21,15 +21,15 @@ struct StoppedShard {
 
     /// Nil if no replica has keys. Without `salvages`, damage is refused unless the sound replicas have every acknowledged write.
     init?(_ owner: ReplicaOwner, members: [StoredReplica], damaged: [Damaged], salvages: Bool) throws {
-        if let other = members.first(where: { $0.genesis != members[0].genesis }) {
+        if let other = members.first(where: { $0.bootstrapMembersIfJoined != members[0].bootstrapMembersIfJoined }) {
             throw ExitFailure.configuration(
                 "\(members[0].owner.nodeName) and \(other.owner.nodeName) have two histories of \(owner.shardName), "
                     + "since one was restored, was recovered or began empty: restore each by itself")
         }
         var damaged = damaged
-        var best: ReplicaCopy?
-        for replica in members.filter(\.hasKeys).sorted(by: { $0.chosenUpTo > $1.chosenUpTo }) where best == nil {
-            do throws(StorageError) { best = try ReplicaCopy(of: replica) } catch {
+        var best: ReplicaRestoreSource?
+        for replica in members.filter(\.holdsShardData).sorted(by: { $0.chosenUpTo > $1.chosenUpTo }) where best == nil {
+            do throws(StorageError) { best = try ReplicaRestoreSource(of: replica) } catch {
                 // A bad page may look like any error. The salvage itself refuses a newer release, and a file that it may not open.
                 guard error.isOfContents || salvages && error.kind != .busy else { throw error }
                 damaged.append((replica.directory, error))
@@ -45,9 +45,9 @@ struct StoppedShard {
                     "\(first.error.cause); that replica may have acknowledged writes: add the directories of other nodes, "
                         + StorageError.rescueAdvice(forReplica: first.directory))
             }
-            let all = try damaged.map { try ReplicaSalvage(directory: $0.directory, members: members) }
-            let intact = try best.map { try ReplicaSalvage(directory: $0.replica.directory, members: members) }
-            let newer = all.filter { salvage in intact.map { $0.lastSlot < salvage.lastSlot } ?? true }
+            let all = try damaged.map { try ReplicaSalvage(replicaDirectory: $0.directory, members: members) }
+            let intact = try best.map { try ReplicaSalvage(replicaDirectory: $0.replica.directory, members: members) }
+            let newer = all.filter { salvage in intact.map { $0.lastRecoverableSlot < salvage.lastRecoverableSlot } ?? true }
             if !newer.isEmpty {
                 source = .salvage(newer + [intact].compactMap(\.self))
                 return
@@ -76,17 +76,17 @@ struct StoppedShard {
     /// Copies the table to `path`, and the log beside it. Nil if a salvage finds nothing.
     func copy(to path: String, losses: inout TableLosses?, report: (String) -> Void) throws(StorageError) -> LoggedShard? {
         for replica in damaged { report("\(name) has a damaged replica: \(replica.error.cause)") }
-        let table = BackupTable(path: path, environment: .operatingSystem())
+        let table = BackupTable(path: path, environment: .onRealFileSystem())
         let logPath = path + "-log"
         let (log, found) =
             switch source {
-            case .intact(let best, let others) where salvages: try best.salvage(to: table, logPath: logPath, with: others)
-            case .intact(let best, let others): (try best.write(to: table, logPath: logPath, with: others), TableLosses())
-            case .salvage(let replicas): try ReplicaSalvage.write(bestOf: replicas, to: table, logPath: logPath, as: owner)
+            case .intact(let best, let others) where salvages: try best.salvageTableAndLog(to: table, logPath: logPath, with: others)
+            case .intact(let best, let others): (try best.writeTableAndLog(to: table, logPath: logPath, with: others), TableLosses())
+            case .salvage(let replicas): try ReplicaSalvage.salvageTableAndLog(bestOf: replicas, to: table, logPath: logPath, as: owner)
             }
         if salvages { losses = found }
         guard !isSalvaged || log.lastSlot > .none else {
-            try StorageEnvironment.operatingSystem().fileSystem.delete(path)
+            try StorageEnvironment.onRealFileSystem().fileSystem.delete(path)
             return nil
         }
         return try LoggedShard(name: name, table: table, log: log)

@@ -15,17 +15,17 @@ package enum StreamRestore {
 
     static func deleteFiles(in directory: String) { try? FileManager.default.removeItem(atPath: folder(in: directory)) }
 
-    private static func folder(in directory: String) -> String { "\(directory)/\(RestoreMark.streamFolderName)" }
+    private static func folder(in directory: String) -> String { "\(directory)/\(UnfinishedRestoreMarker.streamedBackupFolderName)" }
 
     private static func unpack(_ stream: StandardStream, in directory: String, salvages: Bool, _ prepare: (String) throws -> NodeRestore)
         throws
         -> NodeRestore
     {
         let isNew: Bool = !FileLookup.mayExist(directory)
-        let wasMarked: Bool = RestoreMark.exists(in: directory)
-        let lock = try NodeLock(directory: directory)
+        let wasMarked: Bool = UnfinishedRestoreMarker.exists(in: directory)
+        let lock = try NodeDirectoryLock(directory: directory)
         defer { lock.release() }
-        let mark = try RestoreMark(directory: directory)
+        let mark = try UnfinishedRestoreMarker(directory: directory)
         deleteFiles(in: directory)
         do {
             guard mkdir(folder(in: directory), 0o700) == 0 else { throw OutputFile.failure("make", folder(in: directory)) }

@@ -22,7 +22,7 @@ package struct BackupManifest: Codable, Hashable, Sendable {
         /// `Checksum` of the file, 16 hexadecimal digits.
         package var hash: String
         /// Nil before release 0.6.0.
-        var seal: TableSeal?
+        var seal: TableFingerprint?
     }
 
     package static let name = "backup.json"
@@ -51,10 +51,10 @@ package struct BackupManifest: Codable, Hashable, Sendable {
     }
 
     /// Reads a table's whole file, and throws unless it has the rows that were backed up.
-    static func check(_ path: String, bytes: UInt64?, hash: String?, _ seal: TableSeal?, listedIn list: String) throws(ExitFailure) {
+    static func check(_ path: String, bytes: UInt64?, hash: String?, _ seal: TableFingerprint?, listedIn list: String) throws(ExitFailure) {
         let found = try measure(path)
         if found.byteCount == bytes, found.hash == hash.flatMap({ UInt64($0, radix: 16) }) { return }
-        if let seal, seal.isEdited(path), try failing({ try seal.hasSameRows(path) }) { return }
+        if let seal, seal.hasCommitsSinceFingerprint(path), try failing({ try seal.hasSameRows(path) }) { return }
         throw .inputOutput(
             "\(path) is not the file that was backed up: its size or its hash differs from \(list); take another copy or backup"
                 + (seal == nil ? ". If it has only got an index or a view, decree restore --salvage reads it" : ""))
@@ -80,7 +80,7 @@ package struct BackupManifest: Codable, Hashable, Sendable {
         return Shard(
             name: name, keys: keys, file: "\(name).sqlite", slot: slot.rawValue, cut: cut?.rawValue, bytes: byteCount,
             hash: hexadecimal(hash),
-            seal: try failing { try BackupTable(path: "\(directory)/\(name).sqlite", environment: .operatingSystem()).readSeal() })
+            seal: try failing { try BackupTable(path: "\(directory)/\(name).sqlite", environment: .onRealFileSystem()).readFingerprint() })
     }
 
     /// It comes last: without it, a directory is no backup.

@@ -46,7 +46,7 @@ enum BackupOutput {
 
     /// The files grow in a scratch directory, so that a killed run does not block the next one.
     private static func stage(in directory: String, _ fill: (String) throws -> Void) throws {
-        let fileSystem: any StorageFileSystem = StorageEnvironment.operatingSystem().fileSystem
+        let fileSystem: any StorageFileSystem = StorageEnvironment.onRealFileSystem().fileSystem
         try ScratchDirectory.with(in: directory) { scratch in
             do throws(ExitFailure) { try failing { try fill(scratch) } } catch {
                 guard error == .inputOutput(error.description) else { throw error }

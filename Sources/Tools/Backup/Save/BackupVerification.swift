@@ -10,7 +10,7 @@ package struct BackupVerification {
     private let root: String
     /// Stands for `root` in the output: the files of a stream have temporary paths.
     private let shownRoot: String
-    private let environment: StorageEnvironment = .operatingSystem()
+    private let environment: StorageEnvironment = .onRealFileSystem()
     private var problemCount: Int = 0
 
     /// Returns whether the backup is sound. `kind` is what `root` is.

@@ -19,7 +19,7 @@ package struct ClusterBackup {
     private let out: String
     private let needsLeaders: Bool
     private let source: ConnectedNodes
-    private let environment: StorageEnvironment = .operatingSystem()
+    private let environment: StorageEnvironment = .onRealFileSystem()
 
     /// `out` is a new or empty directory, or `-`. For a cluster with a single shard it may also be a file whose name ends in `.sqlite`.
     package init(access: NodeAccess, out: String, needsLeaders: Bool) {

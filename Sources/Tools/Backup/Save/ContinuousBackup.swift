@@ -50,7 +50,7 @@ package final class ContinuousBackup {
             throw ExitFailure.configuration("\(out) has \(other): name a new directory, or one that --follow has made")
         }
         do {
-            let lock = try NodeLock(directory: out)
+            let lock = try NodeDirectoryLock(directory: out)
             defer { lock.release() }
             printNow("using \(status.title(access))")
             try resume(status)
@@ -107,7 +107,7 @@ package final class ContinuousBackup {
 
     /// The follower can't tell whether the clocks were ahead then, or are behind now. In the second case a successor would claim wrong instants.
     private func reportIfOfFuture(_ generation: LogFollower) {
-        let isOfFuture: Bool = generation.manifest.since > source.wallMilliseconds + EntryTimes.skewMillisecondsMax
+        let isOfFuture: Bool = generation.manifest.since > source.wallMilliseconds + EntryWriteTimes.clockSkewMillisecondsMax
         guard isOfFuture, !exchange(&isFutureReported, with: true) else { return }
         printNow(
             "\(generation.directory) has begun in the future of the nodes' clocks, so --until reaches nothing of it: "
@@ -158,7 +158,7 @@ package final class ContinuousBackup {
             throw ExitFailure.unavailable("\(shard) has no leader")
         }
         let directory: String = "\(out)/\(TimeText.of(source.wallMilliseconds).filter { !"-:".contains($0) })"
-        try StorageEnvironment.operatingSystem().fileSystem.makeDirectory(directory)
+        try StorageEnvironment.onRealFileSystem().fileSystem.makeDirectory(directory)
         let next: LogFollower = follower(nil, in: directory, status)
         try next.copySnapshots(askingFirst: access.endpoint, meanwhile: advance)
         for _ in 0..<Self.firstRoundsMax {
@@ -181,7 +181,7 @@ package final class ContinuousBackup {
         let watch: ListingWatch? = ListingWatch(directory)
         if watch == nil { printNow("inotify can't watch \(directory), so its newest files may grow while you copy them") }
         let copyCount: () -> Int = { watch?.count() ?? 0 }
-        let follower = LogFollower(manifest, in: directory, source, status, environment: .operatingSystem(), copyCount: copyCount) {
+        let follower = LogFollower(manifest, in: directory, source, status, environment: .onRealFileSystem(), copyCount: copyCount) {
             [source] status, followed in
             let state: [String] = status.newestShards.flatMap { [$0.name, $0.keys] } + [String(status.newestMap?.epoch ?? 0)]
             if let known, known.state == state { return known.cluster }
@@ -215,7 +215,7 @@ package final class ContinuousBackup {
     /// never finished go too.
     private func deleteOldGenerations() throws {
         let all: [(directory: String, manifest: FollowManifest)] = try FollowManifest.all(in: out, running: current)
-        let fileSystem: any StorageFileSystem = StorageEnvironment.operatingSystem().fileSystem
+        let fileSystem: any StorageFileSystem = StorageEnvironment.onRealFileSystem().fileSystem
         for path in FollowManifest.generations(in: out) where path != current?.directory {
             if let index = all.firstIndex(where: { $0.directory == path }) {
                 let own: FollowManifest = all[index].manifest

@@ -19,7 +19,7 @@ package struct FollowManifest: Codable, Hashable, Sendable {
         var bytes: UInt64?
         var hash: String?
         /// Nil before release 0.6.0.
-        var seal: TableSeal?
+        var seal: TableFingerprint?
         /// The log counts up to here.
         package var end: UInt64 = 0
     }
@@ -75,7 +75,7 @@ package struct FollowManifest: Codable, Hashable, Sendable {
         for shard in shards where shard.slot > 0 {
             let path = Self.tablePath(of: shard.name, in: directory)
             guard (try? fileSystem.byteCount(of: path)) != shard.bytes else { continue }
-            if shard.seal?.isEdited(path) == true { continue }
+            if shard.seal?.hasCommitsSinceFingerprint(path) == true { continue }
             return "\(path) is gone, or has another size"
         }
         return nil
@@ -116,7 +116,7 @@ package struct FollowManifest: Codable, Hashable, Sendable {
             if isListed, path == directory || !isCutShort(in: path) {
                 all.append((path, try last(in: path)))
             } else if isListed || named.contains(path),
-                let manifest = try RoundFiles(in: path, StorageEnvironment.operatingSystem().fileSystem).last()
+                let manifest = try RoundFiles(in: path, StorageEnvironment.onRealFileSystem().fileSystem).last()
             {
                 all.append((path, manifest))
             }
@@ -153,7 +153,7 @@ package struct FollowManifest: Codable, Hashable, Sendable {
     }
 
     private static func last(in directory: String) throws(ExitFailure) -> FollowManifest {
-        let fileSystem: any StorageFileSystem = StorageEnvironment.operatingSystem().fileSystem
+        let fileSystem: any StorageFileSystem = StorageEnvironment.onRealFileSystem().fileSystem
         // An interrupted copy may have cut `follow.json` short.
         let last: FollowManifest? = try failing { try RoundFiles(in: directory, fileSystem).last() }
         guard let manifest = last ?? first(in: directory, fileSystem) else {

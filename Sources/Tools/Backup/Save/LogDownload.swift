@@ -94,7 +94,7 @@ final class LogDownload {
         var goal: Slot = end
         repeat {
             guard let reply = try ask(node, ["READ", shard, String(log.lastSlot.next.rawValue)]) else { return false }
-            guard case .bulk(let bytes) = reply, let available = try log.append(page: bytes) else {
+            guard case .bulk(let bytes) = reply, let available = try log.append(logReadReply: bytes) else {
                 reasons[node] = "the answer is not a page of a log that this decree knows"
                 return false
             }

@@ -87,7 +87,7 @@ package final class LogFollower {
             try environment.fileSystem.sync(path + ".part")
             try environment.fileSystem.rename(path + ".part", to: path)
             (shard.bytes, shard.hash) = (snapshot.byteCount, hexadecimal(snapshot.hash))
-            shard.seal = try BackupTable(path: path, environment: environment).readSeal()
+            shard.seal = try BackupTable(path: path, environment: environment).readFingerprint()
             manifest.shards.append(shard)
         }
     }
@@ -191,7 +191,7 @@ package final class LogFollower {
             // A file that can't be read is found by `damage`.
             if let own = try? download.log.entry(at: end), own != chosen { return true }
             let table = BackupTable(path: FollowManifest.tablePath(of: shard.name, in: directory), environment: environment)
-            if shard.end == shard.slot, let stamp = try? table.position().stamp, stamp != chosen.stamp { return true }
+            if shard.end == shard.slot, let stamp = try? table.appliedPosition().stamp, stamp != chosen.stamp { return true }
         } else if !download.hasCompacted(through: end) {
             return download.log.lastSlot > end ? nil : false
         }
@@ -212,8 +212,10 @@ package final class LogFollower {
     /// Lets the entries count that have been fetched since the last round.
     private func count(_ log: BackupLog, at index: Int) throws(StorageError) {
         let first = Slot(manifest.shards[index].end).next
-        if first <= log.lastSlot, log.lastStamp.rawValue > source.wallMilliseconds + EntryTimes.skewMillisecondsMax {
-            try log.add(EntryTimes.Correction(slots: first...log.lastSlot, time: min(manifest.until, source.wallMilliseconds)))
+        if first <= log.lastSlot, log.lastStamp.rawValue > source.wallMilliseconds + EntryWriteTimes.clockSkewMillisecondsMax {
+            try log.addStampCorrection(
+                EntryWriteTimes.FutureStampCorrection(
+                    correctedSlots: first...log.lastSlot, correctedUnixMilliseconds: min(manifest.until, source.wallMilliseconds)))
         }
         manifest.shards[index].end = log.lastSlot.rawValue
     }
@@ -237,7 +239,7 @@ package final class LogFollower {
             if let index = manifest.shards.firstIndex(where: { $0.name == shard.name }), let log = logs[shard.name]?.log {
                 let own: FollowManifest.Shard = manifest.shards[index]
                 let table = BackupTable(path: FollowManifest.tablePath(of: own.name, in: directory), environment: environment)
-                let steps = try MoveLog(log, before: own.slot == 0 ? KeyTransfers() : try table.transfers())
+                let steps = try MoveLog(log, before: own.slot == 0 ? KeyTransfers() : try table.keyTransfers())
                 isEmptied = isEmptied || steps.hasMerged
                 if isEmptied { try count(log, at: index) }
             }

@@ -15,7 +15,7 @@ package struct RollForward {
         let end: Slot
 
         package init(name: String, table: BackupTable, log: BackupLog, start: Slot? = nil, end: Slot) {
-            (self.name, self.table, self.log, self.start) = (name, table, log, start ?? log.baseSlot)
+            (self.name, self.table, self.log, self.start) = (name, table, log, start ?? log.slotBeforeFirstEntry)
             self.end = min(max(end, self.start), log.lastSlot)
         }
     }
@@ -48,7 +48,7 @@ package struct RollForward {
         // All decisions come first. Applying one lets waiting prepares through, and those are no votes.
         let commits: [TransactionID: [PreparedSlot]] = try cut.commits(among: parts) { try Self.forEachCommit(of: shards, remembered, $0) }
         var added: [String: [SlottedEntry]] = [:]
-        for shard in shards { added[shard.name] = try shard.table.settle(committing: commits) }
+        for shard in shards { added[shard.name] = try shard.table.resolveOpenWork(committing: commits) }
         return added
     }
 
@@ -56,7 +56,7 @@ package struct RollForward {
     private static func forEachCommit(of shards: [Shard], _ remembered: [LoggedCommit], _ body: (LoggedCommit) -> Void) throws {
         remembered.forEach(body)
         for shard in shards {
-            try shard.log.forEachPage(through: shard.log.lastSlot) { entries in
+            try shard.log.forEachEntryBatch(through: shard.log.lastSlot) { entries in
                 for row in entries {
                     guard case .command(let bytes) = row.entry.content, SessionCommand.isCommit(bytes),
                         case .twoPhase(.commit(let id, let prepares))? = try? SessionCommand(bytes: bytes).mutation

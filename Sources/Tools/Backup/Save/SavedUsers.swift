@@ -59,7 +59,7 @@ package struct SavedUsers {
             changes = try SavedUsers(in: path).changes
             try manifest.checkHash(of: Self.name, in: path)
         } else {
-            guard let text = try StoredUsers.json(inBackup: path) else { return nil }
+            guard let text = try StoredACLUsers.json(inBackup: path) else { return nil }
             try take(text, from: path)
         }
     }
@@ -75,19 +75,19 @@ package struct SavedUsers {
             do {
                 let replica = try StoredReplica(directory: path)
                 try take(table: replica.tablePath)
-                try replica.log.forEachPage { take($0) }
+                try replica.log.forEachEntryBatch { take($0) }
             } catch { report("the last change of the users may be missing: \(error)") }
         }
     }
 
     /// Takes the users of a table of the map, if they are newer.
     mutating func take(table path: String) throws {
-        if let text = try StoredUsers.json(inMap: path) { try take(text, from: path) }
+        if let text = try StoredACLUsers.json(inClusterMapTable: path) { try take(text, from: path) }
     }
 
     /// Follows the map's log.
     mutating func take(_ entries: [SlottedEntry]) {
-        for text in StoredUsers.proposedJSONTexts(in: entries) {
+        for text in StoredACLUsers.usersJSONProposals(in: entries) {
             if let next = try? JSONDecoder().decode(UserChanges.self, from: Data(text.utf8)) { take(next) }
         }
     }
@@ -111,6 +111,6 @@ package struct SavedUsers {
 
     package func write(intoFile path: String) throws {
         guard names.isEmpty || chmod(path, 0o600) == 0 else { throw OutputFile.failure("protect", path) }
-        try StoredUsers.add(CheckedJSON.adding(to: JSONText.of(changes)), toBackup: path)
+        try StoredACLUsers.add(CheckedJSON.adding(to: JSONText.of(changes)), toBackup: path)
     }
 }

@@ -58,7 +58,7 @@ package final class ShardCopies {
             try rollForward(&copies, ends, needsWhole: needsLeaders)
             // Only leaders report splits, and a shard may have no leader right now. So the files are checked too.
             var transfers: [ShardID: KeyTransfers] = [:]
-            for name in status.shardNames { transfers[ShardID(name: name)] = try table(name).transfers() }
+            for name in status.shardNames { transfers[ShardID(name: name)] = try table(name).keyTransfers() }
             if !CopiedSplits(transfers).fitTogether { try excuseLostKeys(last, needsLeaders: needsLeaders) }
             return copies
         } catch {

@@ -92,7 +92,7 @@ struct SnapshotDownload {
     /// The hash shows only that the file is the node's. If the rows are damaged, the node has to learn of it.
     private func check(_ table: BackupTable, meanwhile: () throws -> Void) throws {
         do {
-            try source.run({ try table.check() }, meanwhile: meanwhile)
+            try source.run({ try table.verifyIntegrity() }, meanwhile: meanwhile)
         } catch let error as StorageError where error.kind == .damaged {
             source.report("\(shard): the snapshot from \(node) is damaged, so that node should be checked with decree verify: \(error)")
             // A node of an older release refuses this.

@@ -60,7 +60,7 @@ struct UsersDownload {
         defer { try? FileManager.default.removeItem(atPath: scratchPath) }
         let path: String = scratchPath + "/table.part"
         let snapshot = try SnapshotDownload.copy(
-            Self.map, of: status, askingFirst: "", to: path, source, .operatingSystem(), began: { _ in }, meanwhile: {})
+            Self.map, of: status, askingFirst: "", to: path, source, .onRealFileSystem(), began: { _ in }, meanwhile: {})
         var found: SavedUsers = users ?? SavedUsers()
         try found.take(table: path)
         users = found

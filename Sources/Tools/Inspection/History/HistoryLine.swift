@@ -35,8 +35,8 @@ struct HistoryLine {
 }
 
 extension HistoryLine {
-    init(_ mutation: Mutation, of key: Key, in shard: String, from origin: KeyWatch.Origin, _ nodeNames: [NodeID: String]) {
-        self.init(shard: shard, slot: origin.slot, time: origin.stamp.rawValue, cause: .command, isShared: origin.isSharedEntry)
+    init(_ mutation: Mutation, of key: Key, in shard: String, from origin: KeyChangeTracer.OriginEntry, _ nodeNames: [NodeID: String]) {
+        self.init(shard: shard, slot: origin.slot, time: origin.stamp.rawValue, cause: .command, isShared: origin.holdsIndependentCommands)
         switch mutation {
         case .removeExpired: cause = .expired
         case .transfer: cause = .moved

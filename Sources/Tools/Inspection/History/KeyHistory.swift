@@ -78,7 +78,7 @@ package struct KeyHistory {
             output.note(gaps: table.gaps)
             output.notes += try table.caveats()
         }
-        if !tables.contains(where: { $0.table.progress.transfers.serves(key) }) {
+        if !tables.contains(where: { $0.table.progress.keyTransfers.serves(key) }) {
             output.note(gaps: ["THE KEY IS IN ANOTHER SHARD NOW, whose changes are not listed"])
         }
     }
@@ -88,14 +88,16 @@ package struct KeyHistory {
         let names = try replica.nodeNames()
         let base = try copyOldestTable(of: replica, continuedBy: log)
         var listed = ListedChanges(of: key, in: table)
-        let areAllKnown = try base == log.baseSlot || listed.list(log, through: base ?? log.lastSlot, names, to: output)
+        let areAllKnown = try base == log.slotBeforeFirstEntry || listed.list(log, through: base ?? log.lastSlot, names, to: output)
         if base != nil {
             try ReplayedChanges(of: key, in: table.name, repeatedUpTo: nil, names, output).list(log, in: replay, committing: table.commits)
         }
         if !areAllKnown {
             output.notes.append("? is a value that only an older table could tell; that command may also have changed nothing")
         }
-        let reach = log.baseSlot == .none ? "its beginning" : "\(TimeText.of((firstStamp ?? table.progress.stamp).rawValue)) only"
+        let reach =
+            log.slotBeforeFirstEntry == .none
+            ? "its beginning" : "\(TimeText.of((firstStamp ?? table.progress.lastAppliedStamp).rawValue)) only"
         output.notes.append("the log of \(table.name) reaches back to \(reach); decree backup --follow keeps what a node drops")
     }
 
@@ -104,7 +106,7 @@ package struct KeyHistory {
         let path = try scratch.path()
         var log = BackupLog(path: path, after: end, environment: ScratchReplay.environment)
         var firstStamp: Stamp?
-        try replica.log.forEachPage { (page) throws(StorageError) in
+        try replica.log.forEachEntryBatch { (page) throws(StorageError) in
             let entries = page.filter { $0.slot <= end }
             if let first = entries.first, first.slot != log.lastSlot.next {
                 log = BackupLog(path: path, after: first.slot.previous, environment: ScratchReplay.environment)
@@ -120,14 +122,14 @@ package struct KeyHistory {
 
     /// Returns its slot, or nil if the node has no such table.
     private func copyOldestTable(of replica: StoredReplica, continuedBy log: BackupLog) throws -> Slot? {
-        guard log.baseSlot > .none else {
+        guard log.slotBeforeFirstEntry > .none else {
             try replay.table.makeEmpty(for: replica.owner)
-            return log.baseSlot
+            return log.slotBeforeFirstEntry
         }
-        for (slot, path) in StoredReplica.snapshots(in: replica.directory) where log.baseSlot <= slot && slot <= log.lastSlot {
+        for (slot, path) in StoredReplica.snapshots(in: replica.directory) where log.slotBeforeFirstEntry <= slot && slot <= log.lastSlot {
             do throws(StorageError) {
                 try replay.table.copy(from: path)
-                try replay.table.check()
+                try replay.table.verifyIntegrity()
                 return slot
             } catch {
                 // The node may have deleted it just now.

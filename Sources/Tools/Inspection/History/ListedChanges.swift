@@ -45,7 +45,7 @@ struct ListedChanges {
     }
 
     private func items(in log: BackupLog, through end: Slot) throws -> [Item] {
-        var writes = LoggedWrites(key: Database.name(of: key), try table.progress.refusals())
+        var writes = LoggedWrites(key: Database.name(of: key), try table.progress.refusedCommands())
         let (arrival, lastServed) = try stay(in: log, writes.refusals)
         var items: [Item] = []
         func add(_ all: [LoggedWrites.Write]) {
@@ -57,9 +57,9 @@ struct ListedChanges {
             let count = items.reversed().prefix { $0.write.origin.slot > first.lockedAt ?? Slot(.max) }.count
             let waiting = items.suffix(count).map { ($0.write, false) }
             items.removeLast(count)
-            items += own.map { ($0, count == 0 && $0.origin.slot > writes.refusals.unknownUpTo) } + waiting
+            items += own.map { ($0, count == 0 && $0.origin.slot > writes.refusals.refusalsUnknownUpTo) } + waiting
         }
-        try log.forEachPage(through: end) { entries in for entry in entries { add(writes.writes(of: entry)) } }
+        try log.forEachEntryBatch(through: end) { entries in for entry in entries { add(writes.writes(of: entry)) } }
         if end == log.lastSlot { for id in table.commits.keys { add(writes.commit(id)) } }
         guard let arrival, arrival.origin.slot <= end else { return items }
         return [(arrival, false)] + items
@@ -70,18 +70,18 @@ struct ListedChanges {
     }
 
     /// When the key came into the shard, if the log has that, and until when the shard served it. Other flushes have not met it.
-    private func stay(in log: BackupLog, _ refusals: RefusalTable) throws -> (arrival: LoggedWrites.Write?, last: Slot) {
-        let transfers = table.progress.transfers
+    private func stay(in log: BackupLog, _ refusals: RefusedCommandTable) throws -> (arrival: LoggedWrites.Write?, last: Slot) {
+        let transfers = table.progress.keyTransfers
         let links = transfers.all.filter { !$0.isFirstRange && $0.keys.contains(key) }.map(\.link)
         var stay: (arrival: LoggedWrites.Write?, last: Slot) = (nil, transfers.serves(key) ? Slot(.max) : .none)
-        try log.forEachPage(through: links.isEmpty ? .none : log.lastSlot) { entries in
+        try log.forEachEntryBatch(through: links.isEmpty ? .none : log.lastSlot) { entries in
             for row in entries where refusals[row.slot] == nil {
                 guard case .command(let bytes) = row.entry.content, SessionCommand.isTransfer(bytes),
                     case .transfer(let command)? = try? SessionCommand(bytes: bytes).mutation, links.contains(command.link)
                 else { continue }
                 if case .handOver = command.step { stay.last = max(stay.last, row.slot) }
                 guard case .open = command.step, stay.arrival == nil else { continue }
-                let origin = KeyWatch.Origin(slot: row.slot, stamp: row.entry.stamp, of: nil)
+                let origin = KeyChangeTracer.OriginEntry(slot: row.slot, stamp: row.entry.stamp, of: nil)
                 stay.arrival = LoggedWrites.Write(origin: origin, mutation: .transfer(command))
             }
         }

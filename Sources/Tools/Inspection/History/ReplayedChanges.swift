@@ -28,35 +28,35 @@ final class ReplayedChanges {
     func list(_ log: BackupLog, in replay: ScratchReplay, snapshotTime: UInt64? = nil, committing commits: [TransactionID: [PreparedSlot]]?)
         throws
     {
-        let (slot, stamp, _) = try replay.table.position()
+        let (slot, stamp, _) = try replay.table.appliedPosition()
         // Behind a gap, the table of a restored cluster may have a stamp from before it.
         let time = (output.hasBegun ? snapshotTime : nil) ?? stamp.rawValue
         var first = repeatedUpTo == nil ? HistoryLine(shard: shard, slot: slot, time: time, cause: .snapshot) : nil
         // A shard that will get the key from another one begins empty, which says nothing of the key.
         if slot == .none, output.hasBegun { first = nil }
-        var observer = BackupTable.Observer()
-        observer.watch = KeyWatch(key) { [self] change, rows in
-            let value = try tracker.read(from: rows, changed: change?.elements)
+        var observer = BackupTable.ReplayObserver()
+        observer.keyChangeTracer = KeyChangeTracer(key) { [self] change, rows in
+            let value = try tracker.read(from: rows, changed: change?.changedElements)
             defer { expiresAt = value.expiresAt }
             first?.value = value
             let line = first.take()
             if let change { try add(change, value) } else if let line { try output.add(line) }
         }
         try replay.run(log, through: log.lastSlot, of: shard, observer)
-        guard let commits, try StoredTable(path: replay.table.path).mayChange(key) else { return }
-        try replay.table.settleKeepingUndecided(committing: commits, observer)
-        guard try StoredTable(path: replay.table.path).mayChange(key) else { return }
+        guard let commits, try StoredTable(path: replay.table.path).unfinishedCommandsMayChange(key) else { return }
+        try replay.table.resolveAllButUndecided(committing: commits, observer)
+        guard try StoredTable(path: replay.table.path).unfinishedCommandsMayChange(key) else { return }
         // Any log of a busy key ends like that, so it is no gap.
         output.notes.append("a transaction across shards holds the key where the log of \(shard) ends: its change is not listed")
     }
 
-    private func add(_ change: KeyWatch.Change, _ value: KeyValue) throws {
+    private func add(_ change: KeyChangeTracer.Change, _ value: KeyValue) throws {
         guard change.appliedAt > repeatedUpTo ?? .none else { return }
-        var line = HistoryLine(change.mutation, of: key, in: shard, from: change.origin, nodeNames)
+        var line = HistoryLine(change.mutation, of: key, in: shard, from: change.originEntry, nodeNames)
         line.value = value
         line.appliedAt = change.appliedAt
         // The key was gone from its time on, whichever entry removes the row. A reset of the clock moves that time.
-        if let expiresAt, expiresAt <= change.time, value.expiresAt ?? .max > change.time {
+        if let expiresAt, expiresAt <= change.timeMilliseconds, value.expiresAt ?? .max > change.timeMilliseconds {
             try output.add(HistoryLine(shard: shard, slot: line.slot, time: min(expiresAt, line.time), cause: .expired, value: KeyValue()))
         }
         try output.add(line)

@@ -61,8 +61,8 @@ package struct SingleNode {
         try checkLogin(file.cluster, at: file.cluster.nodes[0].client, followsOptions: true)
         guard file.text != former.text else { return }
         // A node that runs there would take up the new users at once.
-        let lock: NodeLock
-        do throws(StorageError) { lock = try NodeLock(directory: node.directory) } catch { throw ExitFailure(error) }
+        let lock: NodeDirectoryLock
+        do throws(StorageError) { lock = try NodeDirectoryLock(directory: node.directory) } catch { throw ExitFailure(error) }
         defer { lock.release() }
         try checkPorts(of: file.cluster.nodes[0])
         try file.store(at: path)

@@ -16,7 +16,7 @@ struct LeadershipCheck {
         }
         let barred: NodeProcess? = simulation.nodes.compactMap(\.process).first { process in
             let hasNoCandidate: Bool = process.replicas.allSatisfy { $0.server.report.leader != nil }
-            return hasNoCandidate && !process.elections.mayCampaign(for: nil, since: .zero, at: .zero)
+            return hasNoCandidate && !process.elections.mayCampaign(preferredPeer: nil, leaderlessSince: .zero, at: .zero)
         }
         return barred.map { "leadership: \($0.node.id) has no candidate, and would not let any replica stand for election" }
     }

@@ -16,19 +16,19 @@ struct LoadCheck {
     }
 
     /// Holds at the end of each event loop iteration.
-    func problem(_ load: ShardLoad) -> String? {
+    func problem(_ load: ShardQueueLengths) -> String? {
         var problem: String?
         func bound(_ name: StaticString, _ number: Int, _ max: Int) {
             if number > max { problem = "bounds: \(name): \(number), and \(max) is the most" }
         }
         // Besides those of clients there are the leader's own, about keys that expire: one before each at most, and a few with keys.
-        bound("proposals", load.proposals, 2 * shard.proposalsMax + 10)
-        bound("bytes of proposals", load.proposalBytes, shard.proposalBytesMax + 1 << 20)
-        bound("reads", load.reads, shard.readsMax)
+        bound("proposals", load.queuedProposals, 2 * shard.queuedProposalsMax + 10)
+        bound("bytes of proposals", load.queuedProposalBytes, shard.queuedProposalBytesMax + 1 << 20)
+        bound("reads", load.readsWaitingAtReplica, shard.readsWaitingAtReplicaMax)
         // One more, for the command that opens the session or keeps it alive.
-        bound("writes of clients", load.writes, shard.writesMax + 1)
-        bound("reads of clients", load.queries, shard.queriesMax)
-        let group = load.group
+        bound("writes of clients", load.unansweredClientWrites, shard.unansweredClientWritesMax + 1)
+        bound("reads of clients", load.unansweredClientReads, shard.unansweredClientReadsMax)
+        let group = load.paxosGroupLoad
         let message = max(limits.messageBytesMax, entryBytesMax)
         // The replica forgets applied entries while there are too many, or too many bytes, until only entries that are not applied remain.
         bound("applied entries in memory", group.retained, limits.retainedEntriesMax)
@@ -50,12 +50,14 @@ struct LoadCheck {
     }
 
     /// Once everything is answered and every node has caught up, the queues are empty. Anything left was forgotten, and would pile up.
-    func remainder(_ load: ShardLoad) -> String? {
-        let group = load.group
+    func remainder(_ load: ShardQueueLengths) -> String? {
+        let group = load.paxosGroupLoad
         let left = [
-            ("proposals", load.proposals), ("bytes of proposals", load.proposalBytes), ("reads", load.reads),
-            ("reads of the ledger", load.ledgerReads), ("writes of clients", load.writes), ("reads of clients", load.queries),
-            ("local reads", load.localReads), ("handovers", load.handovers), ("messages to itself", load.loopback),
+            ("proposals", load.queuedProposals), ("bytes of proposals", load.queuedProposalBytes), ("reads", load.readsWaitingAtReplica),
+            ("reads of the ledger", load.ledgerReadsForPeers), ("writes of clients", load.unansweredClientWrites),
+            ("reads of clients", load.unansweredClientReads),
+            ("local reads", load.readsFromLocalTable), ("handovers", load.leaderHandoverWaiters),
+            ("messages to itself", load.loopbackMessages),
             ("entries not applied", group.unapplied), ("slots not chosen", group.unchosen), ("runs out of order", group.earlyRuns),
             ("bytes out of order", group.earlyBytes), ("bytes on the way to a peer", group.flightBytes),
             ("pending claims", group.pendingClaims),

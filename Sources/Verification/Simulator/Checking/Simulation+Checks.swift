@@ -88,8 +88,11 @@ extension Simulation {
         for node in nodes {
             for shard in node.process?.replicas ?? [] {
                 let report = shard.server.report
-                guard isMember(node, shard: shard.ordinal), report.level != .newest || report.alpha != limits.group.alpha else { continue }
-                fail("levels: every node is upgraded, and \(shard.label) stays at level \(report.level), α \(report.alpha)")
+                guard isMember(node, shard: shard.ordinal), report.featureLevel != .newest || report.paxosAlphaWindow != limits.group.alpha
+                else { continue }
+                fail(
+                    "levels: every node is upgraded, and \(shard.label) stays at level \(report.featureLevel), α \(report.paxosAlphaWindow)"
+                )
             }
         }
     }

@@ -138,6 +138,6 @@ extension Simulation {
             shard.check("tables: the files can't be read: \(error)")
         }
         // A leader keeps what it sent to a node that does not come back, so its queues need not be empty.
-        if !nodes.contains(where: \.isOut) { shard.check(loadCheck.remainder(shard.server.load)) }
+        if !nodes.contains(where: \.isOut) { shard.check(loadCheck.remainder(shard.server.queueLengths)) }
     }
 }

@@ -39,7 +39,7 @@ extension Simulation {
         let shown: Slot = others.reduce(applied) { max($0, $1.report.chosenUpTo) }
         for (server, report) in others {
             checkLease(ordinal, of: server, report, shown: shown)
-            if report.role == .leader, report.chosenUpTo < applied, report.horizon >= applied {
+            if report.role == .leader, report.chosenUpTo < applied, report.chosenSlotHorizon >= applied {
                 statistics.earlyChoices += max(former, report.chosenUpTo).distance(to: applied)
             }
         }
@@ -51,24 +51,27 @@ extension Simulation {
         case .mark(let mark):
             let report: ShardReport = server.report
             guard report.role == .leader else { return nil }
-            if report.horizon < mark.upTo { return "horizons: slot \(mark.upTo) is marked, and reads wait only for \(report.horizon)" }
+            if report.chosenSlotHorizon < mark.upTo {
+                return "horizons: slot \(mark.upTo) is marked, and reads wait only for \(report.chosenSlotHorizon)"
+            }
             let isChanging: Bool = hasOpenConfiguration(ordinal, at: mark.ballot.node, report, through: mark.upTo)
             return isChanging ? "horizons: the mark of slot \(mark.upTo) covers a change of members" : nil
         case .heartbeat(let heartbeat) where heartbeat.answeredProbe != nil && heartbeat.horizon < chosen[ordinal].lastSlot:
-            guard areLeasesSafe, server.report.holdsLease else { return nil }
+            guard areLeasesSafe, server.report.holdsLeaderLease else { return nil }
             return "horizons: a heartbeat names slot \(heartbeat.horizon), and \(chosen[ordinal].lastSlot) is applied"
         default: return nil
         }
     }
 
     private func checkLease(_ ordinal: Int, of server: ShardServer, _ report: ShardReport, shown: Slot) {
-        if clocksKeptBoundSince == .zero, let staleness = report.staleness,
+        if clocksKeptBoundSince == .zero, let staleness = report.tableStaleness,
             let problem = freshness[ordinal].problem(
-                at: server.settings.node, appliedUpTo: report.appliedUpTo, staleness: staleness, now: now)
+                at: server.settings.localNode, appliedUpTo: report.appliedUpTo, staleness: staleness, now: now)
         {
             fail("\(problem) (\(cluster.shards[ordinal].name))")
         }
-        guard report.holdsLease || report.holdsReadLease, let problem = leaseProblem(ordinal, server.settings, report, shown: shown) else {
+        guard report.holdsLeaderLease || report.holdsReadLease, let problem = leaseProblem(ordinal, server.settings, report, shown: shown)
+        else {
             return
         }
         fail("\(problem) (\(cluster.shards[ordinal].name))")
@@ -77,31 +80,33 @@ extension Simulation {
     /// A replica takes the slot `shown` for chosen.
     private func leaseProblem(_ ordinal: Int, _ settings: ShardServer.Settings, _ report: ShardReport, shown: Slot) -> String? {
         if settings.cluster.reads == .quorum { return "leases: one is held, where reads ask a quorum" }
-        if report.holdsReadLease, report.incarnation.isWitness { return "witnesses: \(settings.node) holds a read lease" }
+        if report.holdsReadLease, report.incarnation.isWitness { return "witnesses: \(settings.localNode) holds a read lease" }
         guard areLeasesSafe else { return nil }
         // A new leader has its lease before it answers reads.
-        if report.horizon < shown, report.holdsReadLease || leases[ordinal].readable == report.promised {
-            return "horizons: \(settings.node) may answer reads as of slot \(report.horizon), and slot \(shown) is shown"
+        if report.chosenSlotHorizon < shown, report.holdsReadLease || leases[ordinal].readable == report.promisedBallot {
+            return "horizons: \(settings.localNode) may answer reads as of slot \(report.chosenSlotHorizon), and slot \(shown) is shown"
         }
         guard report.holdsReadLease else {
-            return leases[ordinal].holds(report.promised, votes[ordinal].governing(report.chosenUpTo.next), at: now)
+            return leases[ordinal].holds(report.promisedBallot, votes[ordinal].governing(report.chosenUpTo.next), at: now)
         }
-        if hasOpenConfiguration(ordinal, at: settings.node, report, through: report.horizon) || report.isConfigurationPending {
-            return "read leases: \(settings.node) holds one while members change"
-        }
-        if let leader = node(report.promised.node).process?.shards[ordinal].openServer?.report, leader.role == .leader,
-            !leader.readLeaseHolders.contains(settings.node)
+        if hasOpenConfiguration(ordinal, at: settings.localNode, report, through: report.chosenSlotHorizon) || report.isMemberChangePending
         {
-            return "read leases: \(settings.node) holds one, and its leader does not wait for it"
+            return "read leases: \(settings.localNode) holds one while members change"
         }
-        return leases[ordinal].holdsReadLease(settings.node, of: report.promised, votes[ordinal].governing(report.chosenUpTo.next), at: now)
+        if let leader = node(report.promisedBallot.node).process?.shards[ordinal].openServer?.report, leader.role == .leader,
+            !leader.readLeaseHolders.contains(settings.localNode)
+        {
+            return "read leases: \(settings.localNode) holds one, and its leader does not wait for it"
+        }
+        return leases[ordinal].holdsReadLease(
+            settings.localNode, of: report.promisedBallot, votes[ordinal].governing(report.chosenUpTo.next), at: now)
     }
 
     /// Whether the replica has synced a configuration of its ballot that it does not know to be chosen.
     private func hasOpenConfiguration(_ ordinal: Int, at id: NodeID, _ report: ShardReport, through last: Slot) -> Bool {
         stride(from: report.chosenUpTo.next, through: last, by: 1).contains { slot in
             guard let entry = node(id).acceptors[ordinal].row(at: slot), case .configuration = entry.content else { return false }
-            return entry.ballot == report.promised
+            return entry.ballot == report.promisedBallot
         }
     }
 }

@@ -14,7 +14,7 @@ extension Simulation {
                     continue
                 }
                 guard let server = process.shards[ordinal].openServer else { continue }
-                lines.append("\(label)\(process.isPaused ? " (paused)" : "") \(server.report.text); \(server.load.text)")
+                lines.append("\(label)\(process.isPaused ? " (paused)" : "") \(server.report.text); \(server.queueLengths.text)")
             }
         }
         return lines.map { "\n    " + $0 }.joined()
@@ -25,23 +25,26 @@ extension ShardReport {
     fileprivate var text: String {
         var parts: [String] = []
         switch role {
-        case .leader: parts.append("leads\(holdsLease ? " with a lease" : "")\(isHandingOver ? ", handing over" : "")")
+        case .leader: parts.append("leads\(holdsLeaderLease ? " with a lease" : "")\(isHandingOverLeadership ? ", handing over" : "")")
         case .follower: parts.append(leader.map { "follows \($0)" } ?? "knows no leader")
-        case .bootstrapping: parts.append("is unborn, waits for \(awaitedMembers.map(\.description).joined(separator: ", "))")
+        case .bootstrapping: parts.append("is unborn, waits for \(membersAwaitedForBootstrap.map(\.description).joined(separator: ", "))")
         case .notMember: parts.append("is no member")
         }
-        parts.append("promised \(promised), slots: applied \(appliedUpTo), chosen \(chosenUpTo), last \(lastSlot)")
+        parts.append("promised \(promisedBallot), slots: applied \(appliedUpTo), chosen \(chosenUpTo), last \(lastSlotInLog)")
         parts += peers.map { "\($0.node) acknowledged \($0.acknowledged), applied \($0.appliedUpTo)" }
         return parts.joined(separator: ", ")
     }
 }
 
-extension ShardLoad {
+extension ShardQueueLengths {
     fileprivate var text: String {
         let waiting = [
-            ("commands of clients", writes), ("reads of clients", queries), ("local reads", localReads), ("proposals", proposals),
-            ("reads", reads), ("reads of the ledger", ledgerReads), ("messages that wait for the ledger", group.pendingClaims),
-            ("chosen entries on the table", group.unapplied), ("early runs", group.earlyRuns), ("handovers", handovers),
+            ("commands of clients", unansweredClientWrites), ("reads of clients", unansweredClientReads),
+            ("local reads", readsFromLocalTable), ("proposals", queuedProposals),
+            ("reads", readsWaitingAtReplica), ("reads of the ledger", ledgerReadsForPeers),
+            ("messages that wait for the ledger", paxosGroupLoad.pendingClaims),
+            ("chosen entries on the table", paxosGroupLoad.unapplied), ("early runs", paxosGroupLoad.earlyRuns),
+            ("handovers", leaderHandoverWaiters),
         ].filter { $0.1 > 0 }
         return waiting.isEmpty ? "nothing waits" : "waiting: " + waiting.map { "\($0.1) \($0.0)" }.joined(separator: ", ")
     }

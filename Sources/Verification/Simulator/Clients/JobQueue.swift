@@ -26,7 +26,7 @@ final class JobQueue {
         let isSent = send(Command("RPUSH", key, job), at: node) { [self] reply in
             switch reply {
             case .outcome(.integer): pushed[job] = .there
-            case .failed(let failure) where !failure.isDefinite: break
+            case .failed(let failure) where !failure.isDefinitelyNotApplied: break
             case .failed: pushed[job] = .refused
             case .outcome: simulation.fail("queue: a push is answered \(reply)")
             }
@@ -49,7 +49,7 @@ final class JobQueue {
             case .outcome(.items(let parts)):
                 openCount -= 1
                 if parts.count == 2, case .values(let jobs) = parts[1] { taken += jobs.map { String(decoding: $0 ?? [], as: UTF8.self) } }
-            case .failed(let failure): if failure.isDefinite { openCount -= 1 }
+            case .failed(let failure): if failure.isDefinitelyNotApplied { openCount -= 1 }
             case .outcome: simulation.fail("queue: a pop is answered \(reply)")
             }
         }

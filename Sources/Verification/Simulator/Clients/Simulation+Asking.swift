@@ -85,7 +85,7 @@ struct ClientRequest {
             return .command(.mutation(.write(SetString(key: key, value: Bytes(value.utf8), timeToLive: .milliseconds(timeToLive)))))
         }
         let command = (isPair ? input.pairCommand(key: self.key) : nil) ?? input.command(key: self.key)
-        if isLocal, case .query(let query) = command { return .localQuery(query) }
+        if isLocal, case .query(let query) = command { return .localReplicaQuery(query) }
         return .command(command)
     }
 }
@@ -146,7 +146,7 @@ extension Simulation {
         calls.append(
             ClientCall(number: calls.count, node: node.id, boot: process.number, key: key, input: input, isLocal: isLocal, invokedAt: now))
         if isLocal, let ordinal = cluster.ordinal(owning: Array(key.utf8)) {
-            calls[calls.count - 1].isForwarded = process.shards[ordinal].server.forwardsLocalReads
+            calls[calls.count - 1].isForwarded = process.shards[ordinal].server.forwardsLocalReadsToLeader
         }
         if let tag = input.tag { attempts[tag, default: 0] += 1 }
     }
@@ -157,7 +157,7 @@ extension Simulation {
             statistics.commands[name, default: 0] += 1
             if isLocal { statistics.localReads += 1 } else { statistics.commandsAcknowledged += 1 }
         case .failed(let failure):
-            if failure.isDefinite { statistics.definiteFailures += 1 } else { statistics.indeterminateFailures += 1 }
+            if failure.isDefinitelyNotApplied { statistics.definiteFailures += 1 } else { statistics.indeterminateFailures += 1 }
         }
     }
 

@@ -17,7 +17,7 @@ struct SeveralRequest {
 
     var input: ServiceRequest {
         let keys = keys.map { [UInt8]($0.utf8) }
-        func read(_ read: any ReadOperation) -> ServiceRequest { isLocal ? .localQuery(.read(read)) : .command(.query(.read(read))) }
+        func read(_ read: any ReadOperation) -> ServiceRequest { isLocal ? .localReplicaQuery(.read(read)) : .command(.query(.read(read))) }
         return switch kind {
         case .read: read(GetStrings(keys: keys))
         case .exist: read(CountExisting(keys: keys))
@@ -37,7 +37,7 @@ struct SeveralRequest {
     /// The part of the answer that concerns one key; nil if this can't be an answer to the command.
     func reply(_ reply: ServiceReply, at index: Int) -> ServiceReply? {
         switch (kind, reply) {
-        case (.set, .failed(.crossShard)): return reply
+        case (.set, .failed(.keysSpanShards)): return reply
         case (.set, _): return nil
         case (_, .failed): return reply
         case (.read, .outcome(.values(let values))): return values.count == keys.count ? .outcome(.value(values[index])) : nil

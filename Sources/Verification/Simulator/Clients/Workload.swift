@@ -140,7 +140,7 @@ final class Workload {
                 if case .value(let bytes?) = outcome { seen[request.key] = String(decoding: bytes, as: UTF8.self) }
                 readElsewhere(after: request, client, at: node)
                 scheduleNext(client, at: node)
-            case .failed(let failure): failure.isDefinite ? failOver(client) : failOver(client, with: request)
+            case .failed(let failure): failure.isDefinitelyNotApplied ? failOver(client) : failOver(client, with: request)
             }
         }
         if let number { watch(number, at: node) { [self] in failOver(client, with: request) } } else { failOver(client) }

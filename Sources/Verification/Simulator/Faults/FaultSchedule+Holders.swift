@@ -25,7 +25,7 @@ extension FaultSchedule {
         case .holderCutWithLeader: cut(Link.between(holder, others) + Link.between(leader.id, others), for: 400...1_500)
         case .holderCutAtHandover:
             cut(links, for: 200...1_000)
-            later(0...60) { [weak process] in process?.perform { process?.shards[ordinal].openServer?.handOver {} } }
+            later(0...60) { [weak process] in process?.perform { process?.shards[ordinal].openServer?.handOverLeadership {} } }
         case .holderCutAtRestart:
             // The others lose the leader first, so they are ready for an election while the holder's lease is new.
             let early: [Link] = Link.between(leader.id, others)

@@ -15,7 +15,7 @@ extension FaultSchedule {
     }
 
     func takeCopy(of node: SimulatedNode, shard ordinal: Int) {
-        guard let boot = node.process?.shards[ordinal].server.report.boot.count else { return }
+        guard let boot = node.process?.shards[ordinal].server.report.processBoot.count else { return }
         node.stop(power: false)
         let directory = simulation.directory(ofShard: ordinal)
         let copy = Copy(images: [directory, directory + "/snapshots"].map { node.disk.image(of: $0) }, boot: boot)
@@ -62,7 +62,7 @@ extension Simulation {
     /// the group to replace it.
     func replaceOlderCopy(_ node: SimulatedNode, shard ordinal: Int) {
         after(.milliseconds(400)) { [self] in
-            guard let report = node.process?.shards[ordinal].server.report, report.olderCopyReporter != nil else {
+            guard let report = node.process?.shards[ordinal].server.report, report.peerThatDetectedRollback != nil else {
                 return replaceOlderCopy(node, shard: ordinal)
             }
             count("older copy noticed")

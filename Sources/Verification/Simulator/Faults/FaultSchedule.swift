@@ -161,7 +161,7 @@ final class FaultSchedule: FaultSource {
             if let leader = simulation.leader(ofShard: shard) { contest(leader, shard: shard) }
         case .leadership:
             guard let process = node.activeProcess else { return }
-            process.perform { process.shards[shard].openServer?.handOver {} }
+            process.perform { process.shards[shard].openServer?.handOverLeadership {} }
         }
     }
 

@@ -93,10 +93,10 @@ package enum Scenario: String, CaseIterable, Hashable, Sendable {
         if hasWholeNodes || handicap != nil { return limits }
         limits.checkpointFrames = 20
         limits.group.retainedEntriesMax = 10
-        limits.shard.logTailSlots = 10
-        limits.storage.compactionStepSlots = 4...16
-        limits.storage.logSegmentSlots = 16
-        limits.storage.unwrittenEntriesMax = 20
+        limits.shard.logSlotsKeptForCatchUp = 10
+        limits.storage.slotsPerCompactionStep = 4...16
+        limits.storage.slotsPerLogSegment = 16
+        limits.storage.entriesPerBatchMax = 20
         // A small α lets a replacement finish before the run ends.
         if self == .olderCopy { limits.group.alpha = 64 }
         // A promise that reports the open entries then takes several messages.

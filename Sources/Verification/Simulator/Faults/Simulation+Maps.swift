@@ -43,10 +43,11 @@ extension NodeProcess {
                     source: shard.source, witnesses: shard.witnesses)
                 process.server.updateSettings(
                     ShardServer.Settings(
-                        shard: next, node: former.node, nodes: former.nodes, cluster: former.cluster, group: former.group,
-                        limits: former.limits, receivers: map.history.receivers(of: shard)))
+                        shard: next, localNode: former.localNode, clusterNodes: former.clusterNodes, cluster: former.cluster,
+                        paxosSettings: former.paxosSettings,
+                        limits: former.limits, shardsReceivingKeys: map.history.receivers(of: shard)))
             }
-            anyRouter?.switchMap(map, shards: shards.prefix(map.shards.count).map(\.server))
+            anyRouter?.switchClusterMap(map, shards: shards.prefix(map.shards.count).map(\.server))
             simulation.count("map taken up")
         }
     }

@@ -41,8 +41,9 @@ extension SimulatedNode {
             simulation.count("reads switched")
             shard.server.updateSettings(
                 ShardServer.Settings(
-                    shard: former.shard, node: id, nodes: former.nodes, cluster: settings(ofShard: ordinal), group: former.group,
-                    limits: former.limits, receivers: former.receivers, mergeTarget: former.mergeTarget,
+                    shard: former.shard, localNode: id, clusterNodes: former.clusterNodes, cluster: settings(ofShard: ordinal),
+                    paxosSettings: former.paxosSettings,
+                    limits: former.limits, shardsReceivingKeys: former.shardsReceivingKeys, mergeTarget: former.mergeTarget,
                     initialKeyRange: former.initialKeyRange))
         }
     }

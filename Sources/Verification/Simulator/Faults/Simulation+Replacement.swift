@@ -51,7 +51,7 @@ extension Simulation {
         guard replacesLostNodes, !isReplaced(node, shard: ordinal) else { return }
         if cluster.settings.replacement == .automatic, !isOlderCopy(node, shard: ordinal) { return count("replacement left to the group") }
         if !isKnown(node, shard: ordinal) {
-            administer(.replace(node.id), ofShard: ordinal) { [self] reply in
+            administer(.replaceMember(node.id), ofShard: ordinal) { [self] reply in
                 note("\(node.id)/\(cluster.shards[ordinal].name) is to be replaced: \(reply)")
                 if reply == .done { count("replacement begun") }
             }
@@ -65,10 +65,10 @@ extension Simulation {
             guard node.damage?.wrongRows[ordinal] != nil else { return }
             defer { trustOthers(than: node, shard: ordinal) }
             for process in nodes.compactMap(\.process) where process.canTakeCommands {
-                let table = process.shards[ordinal].server.report.dispute?.tables.first { $0.node != node.id }
+                let table = process.shards[ordinal].server.report.tableHashDispute?.reportedHashes.first { $0.node != node.id }
                 guard let right = table?.node else { continue }
                 count("tables disputed")
-                return process.perform { process.shards[ordinal].server.administer(.trustTable(right)) { _ in } }
+                return process.perform { process.shards[ordinal].server.administer(.trustTableOfNode(right)) { _ in } }
             }
         }
     }

@@ -31,7 +31,7 @@ extension Simulation {
     /// A group raises its feature level only once all members answer, and no keys move before.
     var isSplitHeldUpByMember: Bool {
         options.movesKeys && nodes.contains(where: \.isOut)
-            && cluster.shards.indices.contains { leader(ofShard: $0)?.process?.shards[$0].server.report.level ?? .v3 < .v3 }
+            && cluster.shards.indices.contains { leader(ofShard: $0)?.process?.shards[$0].server.report.featureLevel ?? .v3 < .v3 }
     }
 
     /// Whether every shard has its keys.

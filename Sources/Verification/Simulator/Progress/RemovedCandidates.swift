@@ -22,7 +22,9 @@ struct RemovedCandidates {
         try director.sleep(.milliseconds(700))
         leader?.resume()
         try director.sleep(.milliseconds(800))
-        let hasCandidate: Bool = simulation.nodes.contains { $0.process?.elections.mayCampaign(for: nil, since: .zero, at: .zero) == false }
+        let hasCandidate: Bool = simulation.nodes.contains {
+            $0.process?.elections.mayCampaign(preferredPeer: nil, leaderlessSince: .zero, at: .zero) == false
+        }
         try director.expect(hasCandidate, "scenario: no replica of the removed shard is a candidate")
     }
 }

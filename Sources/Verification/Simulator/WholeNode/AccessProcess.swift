@@ -35,15 +35,15 @@ extension AccessProcess: NetworkPort {
 
 extension AccessProcess: TimingPort {
     var now: Instant { process.node.clock.local(process.simulation.now) }
-    var stamp: Stamp { Stamp(rawValue: process.node.wallClockMicroseconds / 1000) }
+    var wallClockStamp: Stamp { Stamp(rawValue: process.node.wallClockMicroseconds / 1000) }
     func random() -> UInt64 { process.node.random.next() }
 
-    func requestIteration() {
+    func scheduleEndOfIteration() {
         guard !isIterationRequested else { return }
         isIterationRequested = true
         perform(at: process.simulation.now + process.node.random.span(1...30)) { access in
             access.isIterationRequested = false
-            access.shard?.endIteration()
+            access.shard?.endEventLoopIteration()
         }
     }
 
@@ -51,7 +51,7 @@ extension AccessProcess: TimingPort {
         wakeNumber += 1
         guard instant != .distantFuture else { return }
         perform(at: process.node.wakeTime(for: instant)) { [number = wakeNumber] access in
-            if access.wakeNumber == number { access.shard?.woke() }
+            if access.wakeNumber == number { access.shard?.handleTimerFired() }
         }
     }
 }

@@ -87,7 +87,7 @@ final class Operator {
             guard let process = program.random.pick(simulation.nodes).process else { return false }
             var reply: ServiceReply?
             simulation.after(.zero) { [weak process] in
-                process?.perform { process?.anyRouter?.mapGroupExecutor?.execute(.mutation(write), isLocal: false) { reply = $0 } }
+                process?.perform { process?.anyRouter?.clusterMapGroupExecutor?.execute(.mutation(write), isLocal: false) { reply = $0 } }
             }
             try program.sleep { reply != nil || process.isOver }
             return if case .outcome? = reply { true } else { false }

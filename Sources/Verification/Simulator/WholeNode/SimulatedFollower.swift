@@ -83,7 +83,7 @@ struct SimulatedFollower {
             simulation: simulation, manifest: follower.manifest, directory: Self.directory, cluster: known, environment: environment)
         if !program.run.isRestored, let problem = try survivors.problem() { try program.fail(problem) }
         for (time, applied) in rounds.suffix(1) + rounds.prefix(1) {
-            let point: RestorePoint = .until(time + EntryTimes.skewMillisecondsMax)
+            let point: RestorePoint = .until(time + EntryWriteTimes.clockSkewMillisecondsMax)
             for (name, end) in try check(follower.manifest, of: known, at: point, chosenBefore: complete.map { _ in .none }, environment) {
                 let least: Slot = needed(applied)[simulation.ordinal(of: ShardID(name: name))]
                 try program.expect(end >= least, "instants: \(point) ends \(name) at \(end), and \(least) was applied before")

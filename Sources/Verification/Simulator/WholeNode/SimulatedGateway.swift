@@ -45,16 +45,17 @@ final class SimulatedGateway {
         let worker = GatewayWorker { [random] loop, work in
             loop.scheduleTask(in: .microseconds(Int64(random() % 8000)), work)
         }
-        let shared = SharedGateway(loops: loops, settings: simulation.cluster.settings, limits: simulation.limits.gateway, worker: worker)
+        let shared = SharedGatewayState(
+            loops: loops, settings: simulation.cluster.settings, limits: simulation.limits.gateway, worker: worker)
         gateway = Gateway(
-            loop: Loop(0, of: loops), shared: shared, service: router, address: node.description.client, version: "simulated",
+            loop: Loop(0, of: loops), shared: shared, service: router, clientPortAddress: node.description.client, version: "simulated",
             wallClockMicroseconds: wallClock, scriptEngine: engine,
             broadcast: { [unowned simulation, unowned node] in simulation.transport.send($0, from: node) }, random: random)
         useUsers()
         guard let gateway, node.supportedLevel >= .v4, simulation.options.seed >= SubscriberWorkload.firstSeed else { return }
         gateway.pubSub = PubSubExchange(
-            gateway, node: node.id, processID: random() | 1, limits: SubscriberWorkload.limits(seed: simulation.options.seed),
-            runsOlderRelease: { [unowned node] in node.codec.needsPlainPublications($0) },
+            gateway, ownNodeID: node.id, ownProcessID: random() | 1, limits: SubscriberWorkload.limits(seed: simulation.options.seed),
+            peerRunsOlderRelease: { [unowned node] in node.codec.needsPlainPublications($0) },
             send: { [unowned simulation, unowned node] in simulation.transport.send($0, from: node, to: simulation.node($1)) })
         gateway.pubSub?.setPeers(nodes: simulation.nodes.map(\.id))
     }

@@ -69,7 +69,7 @@ final class SimulatedHost {
 
     func streamsChanged(with nodes: [NodeID]) {
         table.nodesWithStreams = nodes
-        front.gateway?.scripts.streamsChanged(with: nodes)
-        front.gateway?.pubSub?.streamsChanged(with: nodes)
+        front.gateway?.scripts.connectedPeersChanged(to: nodes)
+        front.gateway?.pubSub?.directConnectionsChanged(to: nodes)
     }
 }

@@ -51,7 +51,7 @@ final class SimulatedMapDriver {
     private func carryOut(_ step: MapPoller.Step) {
         switch step {
         case .execute(let command, let isLocal):
-            process.anyRouter?.mapGroupExecutor?.execute(command, isLocal: isLocal) { [weak self] reply in
+            process.anyRouter?.clusterMapGroupExecutor?.execute(command, isLocal: isLocal) { [weak self] reply in
                 self?.after(.zero) { driver in driver.carryOut(driver.poller.received(reply, peerEpoch: 0, noteBackup: { _ in })) }
             }
         case .pause(let span, let map):

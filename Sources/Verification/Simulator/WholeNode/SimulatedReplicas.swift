@@ -44,7 +44,7 @@ extension SimulatedReplicas: HostPort {
 
     func makeServer(_ ordinal: Int, settings: ShardServer.Settings, client: ClientPort.Factory) -> ShardServer? {
         shardProcess(of: settings.shard).startServer(
-            settings, procedures: front.engine.port(for: settings.possibleKeys, on: front.loop), client: client)
+            settings, procedures: front.engine.port(for: settings.possiblyServedKeyRanges, on: front.loop), client: client)
     }
 
     func makeAccess(settings: ShardServer.Settings) -> ShardAccess {
@@ -123,7 +123,7 @@ private final class WeakExecutor: CommandExecutor {
         target.execute(command, isLocal: isLocal, connection: connection, completion: completion)
     }
 
-    func leasedTable() -> LeasedTable? { target?.leasedTable() }
+    func tableForLeaseReads() -> LeasedTable? { target?.tableForLeaseReads() }
 
     func answerInline(_ procedure: Procedure) -> Outcome? {
         onCommand()
@@ -131,11 +131,11 @@ private final class WeakExecutor: CommandExecutor {
     }
 
     var featureLevel: UInt16 { target?.featureLevel ?? 0 }
-    var hasTable: Bool { target?.hasTable ?? false }
-    var waits: [Wait] { target?.waits ?? [] }
+    var hasLocalTable: Bool { target?.hasLocalTable ?? false }
+    var waitingCommands: [WaitingCommand] { target?.waitingCommands ?? [] }
 
-    func reportChanges(_ isWanted: Bool) { target?.reportChanges(isWanted) }
-    func administer(_ task: ShardTask, completion: @escaping (AdministrationReply) -> Void) {
+    func setKeyChangeReporting(_ isWanted: Bool) { target?.setKeyChangeReporting(isWanted) }
+    func administer(_ task: ShardOperatorTask, completion: @escaping (AdministrationReply) -> Void) {
         target?.administer(task, completion: completion)
     }
 }

@@ -24,7 +24,7 @@ struct SurvivorCheck {
         var old: FollowManifest = manifest
         old.shards[index].end = old.shards[index].slot
         let copies: [LoggedShard] = try shards(of: old)
-        guard try copies[index].table.transfers().merge == nil, let with = try restore(copies) else { return nil }
+        guard try copies[index].table.keyTransfers().merge == nil, let with = try restore(copies) else { return nil }
         let cuts: [BackupCheck.Copy] = with.cut.sorted { $0.key < $1.key }.map { BackupCheck.Copy(name: $0, cut: Slot($1), added: []) }
         let check = BackupCheck(simulation, cuts, chosenBefore: simulation.chosen.map { _ in .none })
         if check.hasLogs, let problem = try check.problem(ofKeys: with.keys.ranges, of: cluster) { return problem }

@@ -177,14 +177,14 @@ final class WholeNodeRun {
         isLevelRaised =
             simulation.cluster.shards.indices.allSatisfy { ordinal in
                 simulation.votes[ordinal].configurations.isEmpty || simulation.isRemoved(ordinal)
-                    || simulation.leader(ofShard: ordinal)?.process?.shards[ordinal].server.report.level == .newest
+                    || simulation.leader(ofShard: ordinal)?.process?.shards[ordinal].server.report.featureLevel == .newest
             } && simulation.nodes.allSatisfy(knowsNewestLevel)
         return isLevelRaised
     }
 
     private func knowsNewestLevel(_ node: SimulatedNode) -> Bool {
         let members: [ShardProcess] = (node.process?.replicas ?? []).filter { simulation.isMember(node, shard: $0.ordinal) }
-        return node.isUpgraded && members.allSatisfy { $0.server.report.level == .newest }
+        return node.isUpgraded && members.allSatisfy { $0.server.report.featureLevel == .newest }
     }
 
     /// A word that no other call returns.

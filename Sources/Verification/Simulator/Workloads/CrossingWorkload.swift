@@ -84,7 +84,7 @@ final class CrossingWorkload: NodeWorkload {
             let response: Response = try connection.send([Request(["SET", keys[0] + ":", "1"]), script])[1]
             // The prepare and the write fill a queue of two. The script is refused at once then, and meets no lock.
             let hasWaited: Bool = response.answeredAt - response.sentAt >= program.simulation.cluster.settings.requestTimeout / 20
-            guard response.fate == .refused, hasWaited || program.simulation.limits.shard.proposalsMax > 2 else { continue }
+            guard response.fate == .refused, hasWaited || program.simulation.limits.shard.queuedProposalsMax > 2 else { continue }
             refusedCount += 1
             try program.expect(refusedCount < 3, "locks: all is well, and scripts are refused while they wait for \(keys[0])")
             // After a refusal no script waits for a while.

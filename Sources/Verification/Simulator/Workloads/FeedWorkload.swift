@@ -5,13 +5,13 @@ import DecreeReplica
 final class FeedWorkload: NodeWorkload {
     private var key: String { space.key("feed") }
     /// In the smallest steps of long commands, one batch of a capped list would take 500 round trips.
-    private var isReplaced: Bool { variant.isMultiple(of: 2) || space.run.simulation.limits.shard.stepWorkMax < 60 }
+    private var isReplaced: Bool { variant.isMultiple(of: 2) || space.run.simulation.limits.shard.longCommandStepWorkUnitsMax < 60 }
     /// For a capped list, more than a split copies over a long distance while it holds writes back.
-    private var batchCount: Int { (isReplaced ? 2 : 16) * space.run.simulation.limits.shard.movedElementsMax }
+    private var batchCount: Int { (isReplaced ? 2 : 16) * space.run.simulation.limits.shard.keyMoveElementsPerReadMax }
     private var isWritten: Bool = false
 
     override func start() {
-        guard space.run.simulation.limits.shard.movedElementsMax <= 16 else { return }
+        guard space.run.simulation.limits.shard.keyMoveElementsPerReadMax <= 16 else { return }
         // With such small steps, the first pass, the holds and the last copy take a few hundred round trips for each split.
         space.run.furtherSplitTime = .milliseconds(40_000)
         space.repeating(needsNewestLevel: true) { [self] program, connection in

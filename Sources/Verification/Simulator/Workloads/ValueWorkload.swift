@@ -27,7 +27,7 @@ final class ValueWorkload: NodeWorkload {
     override func start() {
         space.run.startClient(space.name) { [self] program in
             let connection = ClientConnection(program)
-            let count = min(program.simulation.limits.shard.movedElementsMax * program.random.pick([2, 8, 20]), 300)
+            let count = min(program.simulation.limits.shard.keyMoveElementsPerReadMax * program.random.pick([2, 8, 20]), 300)
             for family in 0..<space.run.plan.familyCount {
                 let key = space.key("long", family: family)
                 try connection.insist(Request(.transaction, keys: [key], [["DEL", key], ["RPUSH", key] + (0..<count).map { "\($0)" }]))

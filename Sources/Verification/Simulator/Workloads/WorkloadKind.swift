@@ -72,7 +72,7 @@ enum WorkloadKind: String, CaseIterable {
         let seed: UInt64 = run.simulation.options.seed
         var kinds: [WorkloadKind] =
             [.values, .appends] + needed + weighted.shuffled(using: &random).prefix(4)
-            + (run.simulation.limits.shard.stepWorkMax < 1000 ? [.bulk] : [])
+            + (run.simulation.limits.shard.longCommandStepWorkUnitsMax < 1000 ? [.bulk] : [])
             + (seed >= ClusterPlan.firstRecentSeed && random.isTrue(perMille: 300) ? [.pipelines] : [])
             + (seed >= firstCrossingSeed && random.isTrue(perMille: 600) ? [.crossings] : [])
         if seed >= firstAgeingSeed { kinds.append([.ageing, .ageing, .priorities, .pairs, .joins][Int(seed % 5)]) }

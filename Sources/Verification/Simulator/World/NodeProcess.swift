@@ -25,7 +25,7 @@ final class NodeProcess {
     /// Nil while the map is stale. Checks of requests for several shards rely on the last map.
     var router: Router? { anyRouter?.shardCount == shards.count ? anyRouter : nil }
     /// Its limits are scaled down, so that a few shards reach them.
-    let elections = ElectionLimiter(candidatesMax: 1, awakeLeadersMax: 4)
+    let elections = ElectionLimiter(concurrentCandidatesMax: 1, heartbeatingLeadersMax: 4)
     let leases: SharedLeases
     let reports = StorageReports()
     private(set) var isOver = false
@@ -39,7 +39,7 @@ final class NodeProcess {
         self.node = node
         self.number = number
         simulation = node.simulation
-        leases = SharedLeases(process: number, settings: node.simulation.limits.group, groupsWithoutBackoffMax: 0)
+        leases = SharedLeases(process: number, settings: node.simulation.limits.group, groupCountWithoutBackoffMax: 0)
         let epoch: Int64 = 1_800_000_000_000
         vfs = FaultVFS(
             name: "\(simulation.name)-\(node.id)", disk: node.disk, seed: node.random.next(),
@@ -126,7 +126,7 @@ final class NodeProcess {
         }
         shards[ordinal] = ShardProcess(process: self, ordinal: ordinal)
         shards[ordinal].aloneSince = shard.now
-        reports.mailbox.discard(ordinal)
+        reports.mailbox.discardCompletions(ordinal)
     }
 
     /// The cluster's identity, as the node's transport gets it.
@@ -150,7 +150,7 @@ final class NodeProcess {
         host?.front.runLoop()
         body()
         if !isOver { host?.front.runLoop() }
-        let isAwaited = replicas.map { reports.mailbox.setAwaited($0.server.awaitedCompletions, of: $0.ordinal) }
+        let isAwaited = replicas.map { reports.mailbox.setAwaitedCompletions($0.server.awaitedCompletions, ofShard: $0.ordinal) }
         if isAwaited.contains(true) {
             deliver()
             if !isOver { host?.front.runLoop() }
@@ -159,7 +159,7 @@ final class NodeProcess {
     }
 
     private func deliver() {
-        for (ordinal, event) in reports.mailbox.take() where !isOver { shards[ordinal].completed(event) }
+        for (ordinal, event) in reports.mailbox.takeCompletions() where !isOver { shards[ordinal].completed(event) }
     }
 
     func clockHasChanged() { for shard in shards { shard.clockHasChanged() } }

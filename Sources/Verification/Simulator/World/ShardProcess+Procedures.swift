@@ -6,12 +6,12 @@ import DecreeVirtualWorld
 
 /// Carries out one kind of procedure, without Lua: it adds one to a number.
 extension ShardProcess: ProcedurePort {
-    var budgetedPort: (any BudgetedProcedurePort)? { IncrementProcedure() }
+    var tableThreadEngine: (any BudgetedProcedurePort)? { IncrementProcedure() }
 
-    func text(of source: Procedure.Source) -> Bytes? { source.text }
+    func scriptText(of source: Procedure.Source) -> Bytes? { source.text }
 
     func run(_ procedure: Procedure, at time: UInt64, rows: any ProcedureRows, completion: @escaping (ProcedureResult?) -> Void) {
-        rows.find(procedure.keys) { [weak self] found in
+        rows.fetchRows(procedure.keys) { [weak self] found in
             // Meanwhile other commands may write the key, and this replica may cease to lead.
             self?.afterAWhile { completion(found.map { IncrementProcedure.result(procedure.keys[0], $0[0].row) }) }
         }
@@ -29,7 +29,7 @@ extension ShardProcess: ProcedurePort {
 private struct IncrementProcedure: BudgetedProcedurePort {
     /// Every fourth one is slow, so that both ways meet on one key.
     func run(_ procedure: Procedure, rows: BudgetedRows) -> ProcedureResult? {
-        guard !rows.time.isMultiple(of: 4) else { return nil }
+        guard !rows.expiryClockMilliseconds.isMultiple(of: 4) else { return nil }
         return try? Self.result(procedure.keys[0], rows.row(of: procedure.keys[0]))
     }
 

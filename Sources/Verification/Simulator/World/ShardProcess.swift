@@ -82,17 +82,19 @@ final class ShardProcess {
         }
         let owner = ReplicaOwner(simulation.cluster, node.description, description)
         let bytesBefore = node.bytesWrittenToLogs
-        let stores = try ReplicaDirectory(nodeDirectory: "/node", owner: owner, makesWitness: isWitness).open(
+        let stores = try ReplicaDirectory(nodeDirectory: "/node", owner: owner, isNewReplicaWitness: isWitness).open(
             ledgerExecutor: ledgerThread.executor, tableExecutor: tableThread.executor, writerExecutor: writerThread.executor,
             snapshotExecutor: snapshotThread.executor, readerExecutor: readerThread.executor, handlers: handlers, environment: environment,
             hashEvery: TableHashCheck.every, random: { node.random.next() })
         // A real process ends at once if a store fails while it opens.
         if let failure = process.reports.failure { throw failure }
         recovered =
-            "\(description.name) promised \(stores.state.promise), chosen \(stores.state.chosenUpTo), \(stores.state.entries.count) more"
-        let problems = simulation.peek(at: node) { simulation.checkRecovered(stores.state, appliedUpTo: stores.appliedUpTo, of: self) }
+            "\(description.name) promised \(stores.ledgerState.promise), chosen \(stores.ledgerState.chosenUpTo), \(stores.ledgerState.entries.count) more"
+        let problems = simulation.peek(at: node) {
+            simulation.checkRecovered(stores.ledgerState, appliedUpTo: stores.slotAfterBackgroundReplay, of: self)
+        }
         problems.forEach(check)
-        if stores.appliedUpTo < stores.state.compactedUpTo, let ledgerPoints { powerLossCheck.points = ledgerPoints }
+        if stores.slotAfterBackgroundReplay < stores.ledgerState.compactedUpTo, let ledgerPoints { powerLossCheck.points = ledgerPoints }
         ledgerThread.file = node.fileCheck(ledgerPath)
         writerThread.file = node.fileCheck(tablePath)
         // A long read keeps a transaction open, like any other reader.
@@ -114,13 +116,14 @@ final class ShardProcess {
         let history: ShardHistory = simulation.map(at: node.id).history
         let cluster: ClusterDescription = simulation.cluster
         let settings = ShardServer.Settings(
-            shard: description, node: node.id, nodes: cluster.nodes.map(\.id), cluster: node.settings(ofShard: ordinal),
-            group: process.groupSettings,
-            limits: simulation.limits.shard, receivers: history.receivers(of: description), mergeTarget: history.target(of: description),
+            shard: description, localNode: node.id, clusterNodes: cluster.nodes.map(\.id), cluster: node.settings(ofShard: ordinal),
+            paxosSettings: process.groupSettings,
+            limits: simulation.limits.shard, shardsReceivingKeys: history.receivers(of: description),
+            mergeTarget: history.target(of: description),
             initialKeyRange: simulation.options.movesKeys ? cluster.history.firstRange(of: description) : nil)
         let server = startServer(settings, procedures: self, client: ShardClients.init)
-        server?.mapIsKnown()
-        server?.shard = { [weak process] in process?.anyRouter?.directExecutor($0) }
+        server?.clusterMapBecameKnown()
+        server?.executorOfOtherShard = { [weak process] in process?.anyRouter?.nonRedirectingExecutor($0) }
         // Only a host opens a replica again, so the process starts again instead.
         server?.onTableDamaged = { [unowned self] reason in
             node.tableFailed(reason)
@@ -134,7 +137,8 @@ final class ShardProcess {
     {
         guard let stores else { return nil }
         let server = ShardServer(
-            settings: settings, recovered: stores.state, appliedUpTo: stores.appliedUpTo, rolledUpTo: stores.rolledUpTo,
+            settings: settings, recovered: stores.ledgerState, appliedUpTo: stores.slotAfterBackgroundReplay,
+            rolledUpTo: stores.appliedUpToAtOpen,
             aloneSince: aloneSince, ledger: self, table: self, snapshots: self,
             procedures: procedures(), network: self, timing: self, client: client,
             elections: process.elections, leases: node.supportedLevel > .v1 ? process.leases : nil, ordinal: ordinal)
@@ -171,13 +175,13 @@ final class ShardProcess {
             check(node.acceptors[ordinal].synced(write, &simulation.votes[ordinal]))
             simulation.note("\(label) has synced write \(write.number)")
         }
-        if case .tableHashed(let hash) = event, !isWitness, node.damage?.wrongRows[ordinal] == nil {
+        if case .periodicTableHashReady(let hash) = event, !isWitness, node.damage?.wrongRows[ordinal] == nil {
             check(simulation.tableHashes[ordinal].note(hash, of: simulation.chosen[ordinal]))
         }
         if case .snapshotInstalled(let snapshot) = event { installed(snapshot) }
         if case .snapshotRefused = event { isInstalling = false }
-        server.completed(event)
-        if case .answers = event { simulation.checkLease(ordinal, of: server) }
+        server.handleStorageEvent(event)
+        if case .readsAnswered = event { simulation.checkLease(ordinal, of: server) }
     }
 
     /// Checks compaction, but only while the ledger may change its compacted slot or the table that it names.
@@ -265,7 +269,7 @@ extension ShardProcess: LedgerPort, TablePort {
         stores?.ledger.commit(write)
     }
 
-    func read(_ request: LedgerRead) { stores?.ledger.read(request) }
+    func read(_ request: LedgerReadRequest) { stores?.ledger.read(request) }
 
     func apply(_ entries: [SlottedEntry]) {
         let former: Slot = simulation.chosen[ordinal].lastSlot
@@ -275,41 +279,41 @@ extension ShardProcess: LedgerPort, TablePort {
     }
 
     func read(_ queries: [Query], at time: ReadTime) {
-        if time.requiresLoggedExpiry, wasGrantedReads { simulation.statistics.holderReads += 1 }
+        if time.failsIfExpiryIsNotYetInLog, wasGrantedReads { simulation.statistics.holderReads += 1 }
         stores?.table.read(queries, at: time)
     }
 
-    var hasKeyRange: Bool { stores?.table.hasKeyRange ?? false }
+    var knowsServedKeyRange: Bool { stores?.table.knowsServedKeyRange ?? false }
 
-    func dropReads(keeping count: Int) { stores?.table.dropReads(keeping: count) }
-    func dropLongReads(through number: UInt64) { stores?.table.dropLongReads(through: number) }
+    func dropOldestReads(keeping count: Int) { stores?.table.dropOldestReads(keeping: count) }
+    func dropLongReads(throughReadNumber number: UInt64) { stores?.table.dropLongReads(throughReadNumber: number) }
     func run(_ job: any TableJob) { stores?.table.run(job) }
 
-    func openView() {
+    func openRowsView() {
         simulation.count("script reads a view")
         node.fileCheck(tablePath).readerOpened(framesMax: simulation.limits.storage.tableWALFramesMax)
-        stores?.table.openView()
+        stores?.table.openRowsView()
     }
 
-    func answerInline(_ query: Query, at point: ReadPoint) -> Outcome? {
+    func answerInline(_ query: Query, at point: InlineReadRequirements) -> Outcome? {
         let outcome: Outcome? = stores?.table.answerInline(query, at: point)
         if outcome != nil, wasGrantedReads { simulation.statistics.holderReads += 1 }
         return outcome
     }
 
-    func lendString(of key: Key, at point: ReadPoint, to body: (UnsafeRawBufferPointer?) -> Void) -> Bool {
-        let isRead: Bool = stores?.table.lendString(of: key, at: point, to: body) ?? false
+    func withStringValue(of key: Key, at point: InlineReadRequirements, to body: (UnsafeRawBufferPointer?) -> Void) -> Bool {
+        let isRead: Bool = stores?.table.withStringValue(of: key, at: point, to: body) ?? false
         if isRead, wasGrantedReads { simulation.statistics.holderReads += 1 }
         return isRead
     }
 
-    func readInline(at point: ReadPoint, _ read: (any ReadableRows, StateMachine) -> Outcome?) -> Outcome? {
+    func readInline(at point: InlineReadRequirements, _ read: (any ReadableRows, StateMachine) -> Outcome?) -> Outcome? {
         stores?.table.readInline(at: point, read)
     }
 
-    func reportChanges(_ isWanted: Bool) { stores?.table.reportChanges(isWanted) }
-    func findExpired(at time: UInt64, fromStart: Bool, onlyDebt: Bool) {
-        stores?.table.findExpired(at: time, fromStart: fromStart, onlyDebt: onlyDebt)
+    func setKeyChangeReporting(_ isWanted: Bool) { stores?.table.setKeyChangeReporting(isWanted) }
+    func findExpiredKeys(at time: UInt64, includingReported fromStart: Bool, onlyToKeepUp onlyDebt: Bool) {
+        stores?.table.findExpiredKeys(at: time, includingReported: fromStart, onlyToKeepUp: onlyDebt)
     }
     func checkForDamage(_ missing: MissingRows) { stores?.table.checkForDamage(missing) }
     func hashRows(at slot: Slot) { stores?.table.hashRows(at: slot) }
@@ -321,16 +325,20 @@ extension ShardProcess: SnapshotPort {
         stores?.ledger.compact(upTo: slot, durableUpTo: durableUpTo)
     }
 
-    func extendLog(byBytes count: Int) { stores?.ledger.extendLog(byBytes: count) }
+    func raiseLogSizeLimit(byBytes count: Int) { stores?.ledger.raiseLogSizeLimit(byBytes: count) }
     var byteCount: Int { stores?.table.byteCount ?? 0 }
-    func offer(atLeast: Slot, isFresh: Bool) { stores?.snapshots.offer(atLeast: atLeast, isFresh: isFresh) }
-    func read(_ request: ChunkRequest) { stores?.snapshots.read(request) }
+    func findOrMakeSnapshot(atLeast: Slot, mustBeNew isFresh: Bool) {
+        stores?.snapshots.findOrMakeSnapshot(atLeast: atLeast, mustBeNew: isFresh)
+    }
+    func read(_ request: SnapshotChunkRequest) { stores?.snapshots.read(request) }
     func store(_ chunk: SnapshotChunk) { stores?.snapshots.store(chunk) }
     func install(slot: Slot, replayThrough: Slot) {
         isInstalling = true
         stores?.snapshots.install(slot: slot, replayThrough: replayThrough)
     }
-    func recordJudgement(_ slot: Slot, _ judgement: SnapshotJudgement) { stores?.snapshots.recordJudgement(slot, judgement) }
+    func recordVerificationResult(_ slot: Slot, _ judgement: SnapshotVerificationResult) {
+        stores?.snapshots.recordVerificationResult(slot, judgement)
+    }
 }
 
 extension ShardProcess: NetworkPort {
@@ -368,7 +376,7 @@ extension ShardProcess: NetworkPort {
 extension ShardProcess: TimingPort {
     var now: Instant { node.clock.local(simulation.now) }
 
-    var stamp: Stamp { Stamp(rawValue: node.wallClockMicroseconds / 1000) }
+    var wallClockStamp: Stamp { Stamp(rawValue: node.wallClockMicroseconds / 1000) }
 
     /// Random numbers, which also randomize the election timeout. While elections are crowded, the timeouts of all replicas end almost at
     /// the same time.
@@ -378,14 +386,14 @@ extension ShardProcess: TimingPort {
         return number - number % UInt64(Settings().electionJitter.nanoseconds) + UInt64(node.random.below(2_000_000))
     }
 
-    func requestIteration() {
+    func scheduleEndOfIteration() {
         guard !isIterationRequested else { return }
         isIterationRequested = true
         perform(at: simulation.now + node.random.span(1...30)) { $0.iterate() }
     }
 
     /// A node's event loop may take further input before its round ends.
-    func afterIterations(_ work: @escaping () -> Void) {
+    func runAfterAllShardsEndIteration(_ work: @escaping () -> Void) {
         perform(at: simulation.now + node.random.span(1...30)) { if $0.openServer != nil { work() } }
     }
 
@@ -394,8 +402,8 @@ extension ShardProcess: TimingPort {
         isIterationRequested = false
         idleIterations += 1
         if idleIterations > 200 { simulation.fail("progress: \(label) requests one iteration after another, and nothing happens") }
-        server.endIteration()
-        check(simulation.loadCheck.problem(server.load))
+        server.endEventLoopIteration()
+        check(simulation.loadCheck.problem(server.queueLengths))
     }
 
     func wake(at instant: Instant) {
@@ -424,7 +432,7 @@ extension ShardProcess: TimingPort {
         }
         windowWakes += 1
         if windowWakes > 500 { simulation.fail("progress: \(label) wakes \(windowWakes) times in 10 ms: a deadline that does not move") }
-        server.woke()
+        server.wakeTimerFired()
     }
 }
 

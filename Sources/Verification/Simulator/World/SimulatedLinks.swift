@@ -39,7 +39,7 @@ final class SimulatedLinks {
     func closeStreams(to node: SimulatedNode) {
         for peer in simulation.nodes where peer !== node {
             simulation.after(random.milliseconds(0...30)) { [weak process = peer.process, id = node.id] in
-                process?.perform { [weak process] in for shard in process?.replicas ?? [] { shard.server.streamClosed(to: id) } }
+                process?.perform { [weak process] in for shard in process?.replicas ?? [] { shard.server.peerConnectionClosed(to: id) } }
             }
         }
     }
@@ -63,7 +63,7 @@ final class SimulatedLinks {
         simulation.note("\(node.id) has streams with \(nodes)")
         process.perform {
             process.host?.streamsChanged(with: nodes)
-            for shard in process.replicas { shard.server.streamsChanged(with: nodes) }
+            for shard in process.replicas { shard.server.connectedPeersChanged(with: nodes) }
         }
     }
 
@@ -83,7 +83,7 @@ final class SimulatedLinks {
             if ends.updateValue(processes, forKey: there) != processes, let gateway = node.process?.host?.front.gateway {
                 node.process?.perform {
                     gateway.scripts.sendScriptsToPeers()
-                    gateway.pubSub?.peerConnected()
+                    gateway.pubSub?.handlePeerReconnect()
                 }
             }
         }

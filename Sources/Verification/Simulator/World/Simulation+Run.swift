@@ -112,7 +112,7 @@ extension Simulation {
     var isJudgedUnderLoad: Bool {
         if let scenario = options.scenario { return scenario.isJudgedUnderLoad }
         return options.draws(.judgement, perMille: 300) && limits.storage.logBytesMax > 1 << 20
-            && (limits.shard.proposalsMax > 8 || !transport.isWide)
+            && (limits.shard.queuedProposalsMax > 8 || !transport.isWide)
     }
 
     /// Waits until every replica has caught up with what is chosen by now. That may take long: a replica may have to request a snapshot
@@ -159,7 +159,7 @@ extension Simulation {
                 nodes.contains(where: \.isOut)
                     || node.process?.replicas.allSatisfy { shard in
                         !ordinals.contains(shard.ordinal) || !isMember(node, shard: shard.ordinal)
-                            || loadCheck.remainder(shard.server.load) == nil
+                            || loadCheck.remainder(shard.server.queueLengths) == nil
                     } ?? true
             }
             // A node that has found a wrong table starts again, and writes what it has applied only after its first seconds.

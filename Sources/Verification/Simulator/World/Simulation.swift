@@ -135,7 +135,7 @@ package final class Simulation {
     }
 
     /// Hands an operator's task to the shard's leader. Does nothing if there is none, or if it is paused.
-    func administer(_ task: ShardTask, ofShard ordinal: Int, then: @escaping (AdministrationReply) -> Void = { _ in }) {
+    func administer(_ task: ShardOperatorTask, ofShard ordinal: Int, then: @escaping (AdministrationReply) -> Void = { _ in }) {
         guard let process = leader(ofShard: ordinal)?.activeProcess else { return }
         process.perform { process.shards[ordinal].server.administer(task, completion: then) }
     }

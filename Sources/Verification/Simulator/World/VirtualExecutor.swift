@@ -33,13 +33,13 @@ final class VirtualExecutor: StorageExecutor {
         return true
     }
 
-    func readConcurrently(_ body: () -> Bool) -> Bool {
+    func runReadOnlyEvenIfBusy(_ body: () -> Bool) -> Bool {
         guard allowsInlineWork.load(ordering: .relaxed), body() else { return false }
         hasRunInline.store(true, ordering: .relaxed)
         return true
     }
 
-    func measure(_ body: () -> Void) -> TimeSpan {
+    func measureDuration(_ body: () -> Void) -> TimeSpan {
         body()
         return latency.withLock { $0 }
     }
@@ -137,16 +137,16 @@ final class StorageReports: Sendable {
     let mailbox = StorageMailbox()
     private let contents = Mutex(Contents())
 
-    init() { mailbox.open { [weak self] in self?.contents.withLock { $0.isAwaited = true } } }
+    init() { mailbox.startNotifying { [weak self] in self?.contents.withLock { $0.isAwaited = true } } }
 
     func handlers(shard ordinal: Int) -> StorageHandlers {
         StorageHandlers(
             onCompletion: { event in
                 if case .ledgerCommitted = event { self.contents.withLock { $0.committed.append(ordinal) } }
-                self.mailbox.post(event, from: ordinal)
+                self.mailbox.post(event, fromShard: ordinal)
             },
             onFailure: { error in self.contents.withLock { $0.failure = $0.failure ?? error } }, onStall: { _ in },
-            onNotice: { notice in self.contents.withLock { $0.notices.append(notice) } })
+            onOperatorNotice: { notice in self.contents.withLock { $0.notices.append(notice) } })
     }
 
     var failure: StorageError? { contents.withLock { $0.failure } }

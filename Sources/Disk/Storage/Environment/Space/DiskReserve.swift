@@ -13,8 +13,8 @@ struct DiskReserve: Sendable {
     /// Returns the path of the reserve file in a node's directory.
     static func path(in directory: String) -> String { directory + "/RESERVE" }
 
-    var freeBytesToOpen: UInt64 { byteCount / 8 }
-    var freeBytesToWrite: UInt64 { byteCount }
+    var freeBytesToOpenDatabases: UInt64 { byteCount / 8 }
+    var freeBytesToAcceptWrites: UInt64 { byteCount }
     /// The free disk space at which refused writes are accepted again. It is a tenth above `freeBytesToAcceptWrites`, so that a disk at the
     /// limit does not flap between the two states.
     var freeBytesToResumeWrites: UInt64 { byteCount + byteCount / 10 }
@@ -23,15 +23,15 @@ struct DiskReserve: Sendable {
     var freeBytesToKeepSnapshots: UInt64 { byteCount + byteCount / 2 }
     /// With less free disk space, tables write smaller batches. Writes also wait if a long-running reader has made a write-ahead log too
     /// long.
-    var ampleFreeBytes: UInt64 { 2 * byteCount }
+    var lowSpaceThresholdBytes: UInt64 { 2 * byteCount }
     /// The free disk space at which a deleted reserve file is created again: the file's size, plus enough to accept writes afterwards.
-    var freeBytesToRecreate: UInt64 { byteCount + freeBytesToResumeWrites }
+    var freeBytesToRecreateReserve: UInt64 { byteCount + freeBytesToResumeWrites }
 
     /// The extra free disk space that a snapshot needs to begin, beyond what it needs to continue. Without this margin, a nearly full disk
     /// would begin and abandon one snapshot after the other.
-    var snapshotMarginBytes: UInt64 { byteCount / 2 }
+    var extraFreeBytesToStartSnapshot: UInt64 { byteCount / 2 }
     /// On a full disk, the most disk space that the batches of writes of all the node's tables may take together.
-    var batchBytesOnFullDisk: UInt64 { byteCount / 4 }
+    var totalBatchBytesMaxOnFullDisk: UInt64 { byteCount / 4 }
     /// The size up to which a write-ahead log may grow even on a full disk, while a reader keeps SQLite from restarting it.
-    var walBytesAlwaysAllowed: UInt64 { byteCount / 8 }
+    var walBytesAllowedOnFullDisk: UInt64 { byteCount / 8 }
 }

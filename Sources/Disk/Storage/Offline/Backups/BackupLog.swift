@@ -13,16 +13,16 @@ package final class BackupLog {
     private let isDurable: Bool
     private var segments: LogSegments?
     /// The slot just before the log's first entry.
-    package let baseSlot: Slot
+    package let slotBeforeFirstEntry: Slot
     package private(set) var lastSlot: Slot
     /// The stamp of the last entry appended through this instance, or zero if there is none.
     package private(set) var lastStamp: Stamp = .zero
 
-    private static let pageBytesMax: Int = 4 << 20
+    private static let entryBatchBytesMax: Int = 4 << 20
     /// How long to wait for SQLite's lock, since a restore may read the file while `decree backup --follow` writes it.
     private static let busyTimeoutMilliseconds: Int32 = 30_000
     /// The backup's log has the same columns as a ledger's `log_rows`. Here the row id (the column `place`) is simply the slot.
-    private static let schema: String = """
+    private static let createLogTableSQL: String = """
         CREATE TABLE IF NOT EXISTS log_rows (
             place INTEGER PRIMARY KEY, slot INTEGER NOT NULL, ballot_round INTEGER NOT NULL, ballot_node INTEGER NOT NULL,
             stamp INTEGER NOT NULL, kind INTEGER NOT NULL, payload BLOB NOT NULL, checksum INTEGER NOT NULL)
@@ -30,7 +30,9 @@ package final class BackupLog {
 
     /// Opens a log in one SQLite file, which already has the entries up to `last`. Without `last`, the log is empty.
     package init(path: String, after start: Slot, through last: Slot? = nil, isDurable: Bool = false, environment: StorageEnvironment) {
-        (self.path, self.environment, self.isDurable, self.baseSlot, self.lastSlot) = (path, environment, isDurable, start, last ?? start)
+        (self.path, self.environment, self.isDurable, self.slotBeforeFirstEntry, self.lastSlot) = (
+            path, environment, isDurable, start, last ?? start
+        )
     }
 
     /// Opens a durable log in append-only segment files. Unlike a SQLite file, they stay consistent if an operator copies the backup's
@@ -40,17 +42,17 @@ package final class BackupLog {
         copyCount: @escaping () -> Int = { 0 }
     ) {
         self.init(path: "\(prefix).*.log", after: start, through: last, environment: environment)
-        segments = LogSegments(prefix, environment.fileSystem, copyCount: copyCount)
+        segments = LogSegments(prefix, environment.fileSystem, countDirectoryCopies: copyCount)
     }
 
     /// Appends the entries in a reply to `DECREE LOG READ`, and returns up to which slot the replying node has entries. Returns nil if the
     /// reply is malformed, or does not begin right after `lastSlot`.
-    package func append(page bytes: [UInt8]) throws(StorageError) -> Slot? {
+    package func append(logReadReply bytes: [UInt8]) throws(StorageError) -> Slot? {
         guard let page = try? LogPage(bytes: bytes) else { return nil }
-        guard let first = page.entries.first else { return min(page.availableUpTo, lastSlot) }
+        guard let first = page.entries.first else { return min(page.lastAvailableSlot, lastSlot) }
         guard first.slot == lastSlot.next else { return nil }
         try append(page.entries)
-        return page.availableUpTo
+        return page.lastAvailableSlot
     }
 
     /// Appends consecutive entries, the first of which has to come right after `lastSlot`.
@@ -65,46 +67,48 @@ package final class BackupLog {
         let connection: Connection = try connect()
         try connection.execute(isDurable ? "PRAGMA synchronous = FULL" : "PRAGMA synchronous = OFF; PRAGMA journal_mode = MEMORY")
         let transaction: DecreeSQLite.Transaction = try connection.begin()
-        try connection.execute(Self.schema)
-        let statement: Statement = try connection.prepare(LogRow.write)
-        for row in entries { try LogRow.write(row, at: Int64(clamping: row.slot.rawValue), with: statement) }
+        try connection.execute(Self.createLogTableSQL)
+        let statement: Statement = try connection.prepare(LogRow.upsertSQL)
+        for row in entries { try LogRow.upsert(row, at: Int64(clamping: row.slot.rawValue), with: statement) }
         try transaction.commit()
     }
 
     /// Stores the time to use for entries whose own timestamps lie in the future. It replaces the stored corrections that begin at the same
     /// slot or later.
-    package func add(_ correction: EntryTimes.Correction) throws(StorageError) {
-        if let segments { return try segments.add(correction) }
+    package func addStampCorrection(_ correction: EntryWriteTimes.FutureStampCorrection) throws(StorageError) {
+        if let segments { return try segments.addStampCorrection(correction) }
         let connection: Connection = try connect()
-        let first: UInt64 = correction.slots.lowerBound.rawValue
-        let last: UInt64 = correction.slots.upperBound.rawValue
+        let first: UInt64 = correction.correctedSlots.lowerBound.rawValue
+        let last: UInt64 = correction.correctedSlots.upperBound.rawValue
         try connection.execute(
             """
             PRAGMA synchronous = FULL; BEGIN;
             CREATE TABLE IF NOT EXISTS corrected_times (first_slot INTEGER PRIMARY KEY, last_slot INTEGER NOT NULL, time INTEGER NOT NULL);
             DELETE FROM corrected_times WHERE first_slot >= \(first);
-            INSERT INTO corrected_times VALUES (\(first), \(last), \(correction.time)); COMMIT
+            INSERT INTO corrected_times VALUES (\(first), \(last), \(correction.correctedUnixMilliseconds)); COMMIT
             """)
     }
 
-    package func entryTimes() throws(StorageError) -> EntryTimes {
-        if let segments { return EntryTimes(corrections: try segments.corrections(through: lastSlot)) }
-        guard try environment.fileSystem.byteCount(of: path) != nil else { return EntryTimes(corrections: []) }
+    package func entryWriteTimes() throws(StorageError) -> EntryWriteTimes {
+        if let segments { return EntryWriteTimes(stampCorrections: try segments.stampCorrections(through: lastSlot)) }
+        guard try environment.fileSystem.byteCount(of: path) != nil else { return EntryWriteTimes(stampCorrections: []) }
         let connection: Connection = try connect()
-        guard try connection.hasTable("corrected_times") else { return EntryTimes(corrections: []) }
-        return EntryTimes(
-            corrections: try connection.rows("SELECT first_slot, last_slot, time FROM corrected_times ORDER BY first_slot") {
-                EntryTimes.Correction(slots: Slot($0.unsigned(0))...Slot(max($0.unsigned(0), $0.unsigned(1))), time: $0.unsigned(2))
+        guard try connection.hasTable("corrected_times") else { return EntryWriteTimes(stampCorrections: []) }
+        return EntryWriteTimes(
+            stampCorrections: try connection.rows("SELECT first_slot, last_slot, time FROM corrected_times ORDER BY first_slot") {
+                EntryWriteTimes.FutureStampCorrection(
+                    correctedSlots: Slot($0.unsigned(0))...Slot(max($0.unsigned(0), $0.unsigned(1))),
+                    correctedUnixMilliseconds: $0.unsigned(2))
             })
     }
 
     /// Passes the entries after `first` and up to `end` to `body`, in order, a few megabytes at a time.
-    package func forEachPage(after first: Slot = .none, through end: Slot, _ body: ([SlottedEntry]) throws(StorageError) -> Void)
+    package func forEachEntryBatch(after first: Slot = .none, through end: Slot, _ body: ([SlottedEntry]) throws(StorageError) -> Void)
         throws(StorageError)
     {
-        var reached: Slot = max(baseSlot, first)
+        var reached: Slot = max(slotBeforeFirstEntry, first)
         while reached < min(end, lastSlot) {
-            let page: [SlottedEntry] = try page(after: reached, through: min(end, lastSlot))
+            let page: [SlottedEntry] = try readEntryBatch(after: reached, through: min(end, lastSlot))
             guard let row = page.last else { throw .damaged(path, "it lacks slot \(reached.next), or that is not what was written") }
             try body(page)
             reached = row.slot
@@ -116,7 +120,9 @@ package final class BackupLog {
     package func lastReadableEntry() throws(StorageError) -> (row: SlottedEntry?, damage: StorageError?) {
         var found: SlottedEntry?
         do throws(StorageError) {
-            while found?.slot ?? baseSlot < lastSlot, let row = try page(after: found?.slot ?? baseSlot, through: lastSlot).last {
+            while found?.slot ?? slotBeforeFirstEntry < lastSlot,
+                let row = try readEntryBatch(after: found?.slot ?? slotBeforeFirstEntry, through: lastSlot).last
+            {
                 found = row
             }
         } catch {
@@ -129,20 +135,20 @@ package final class BackupLog {
     /// A cheap check of the log: throws if a segment file, the first entry or the last entry is missing.
     package func checkFirstAndLastEntry() throws(StorageError) {
         try segments?.checkSegmentsExist()
-        for slot in [baseSlot.next, lastSlot] where slot > baseSlot {
-            try forEachPage(after: slot.advanced(by: -1), through: slot) { _ in }
+        for slot in [slotBeforeFirstEntry.next, lastSlot] where slot > slotBeforeFirstEntry {
+            try forEachEntryBatch(after: slot.advanced(by: -1), through: slot) { _ in }
         }
     }
 
-    private func page(after first: Slot, through end: Slot) throws(StorageError) -> [SlottedEntry] {
-        if let segments { return try segments.page(after: first, through: end) }
+    private func readEntryBatch(after first: Slot, through end: Slot) throws(StorageError) -> [SlottedEntry] {
+        if let segments { return try segments.readEntryBatch(after: first, through: end) }
         guard try environment.fileSystem.byteCount(of: path) != nil else { return [] }
         let connection: Connection = try connect()
         let statement: Statement = try connection.prepare(LogRow.selectSQL)
         try statement.bind(first.next.rawValue, at: 1)
         var page: [SlottedEntry] = []
         var byteCount: Int = 0
-        while byteCount < Self.pageBytesMax, try statement.step(), let row = LogRow.decodeEntry(statement),
+        while byteCount < Self.entryBatchBytesMax, try statement.step(), let row = LogRow.decodeEntry(statement),
             row.slot == first.next.advanced(by: page.count), row.slot <= end
         {
             page.append(row)

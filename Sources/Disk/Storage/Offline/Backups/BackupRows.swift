@@ -6,20 +6,20 @@ package import DecreeShardState
 /// Reads the keys of a backup's file, as a cluster that is restored from it would have them. The file stays unchanged.
 package final class BackupRows {
     private let path: String
-    private var machine: StateMachine
+    private var stateMachine: StateMachine
     private var rows: OverlaidRows
 
     /// A collection's elements are read in small batches, since each element may be megabytes long.
     private static let elementsPerBatch: Int = 64
 
-    package var transfers: KeyTransfers { machine.transfers }
-    package var libraries: [FunctionLibrary] { machine.libraries.all }
+    package var keyTransfers: KeyTransfers { stateMachine.transfers }
+    package var functionLibraries: [FunctionLibrary] { stateMachine.libraries.all }
 
     /// Opens the backup at `path`. If an earlier release wrote it, a temporary copy at `scratchPath` is migrated and read instead.
     package init(path: String, scratchPath: String) throws(StorageError) {
-        let state: TableState = try SnapshotContents(path: path, vfs: nil).state
+        let state: TableState = try VerifiedSnapshotMetadata(path: path, vfs: nil).tableState
         let isCurrent: Bool =
-            try Schema.check(Database.connect(path, .immutable, vfs: nil), .table) == DatabaseKind.table.migrations.count
+            try Schema.checkCompatibility(Database.connect(path, .immutable, vfs: nil), .table) == DatabaseKind.table.migrations.count
         let fileSystem = FileSystem()
         if !isCurrent {
             try fileSystem.delete(scratchPath)
@@ -30,17 +30,17 @@ package final class BackupRows {
         // The copy can be unlinked right away, since the open connection can still read it.
         defer { if !isCurrent { try? fileSystem.delete(scratchPath) } }
         self.path = path
-        machine = try TableFile.machine(Database.connect(current, .immutable, vfs: nil))
+        stateMachine = try TableFile.readStateMachine(Database.connect(current, .immutable, vfs: nil))
         let stored = FileReader(path: current, vfs: nil, checksums: nil)
-        rows = OverlaidRows(OverlaidRows.Memory(state, machine), over: stored, cachedBytesMax: 8 << 20)
+        rows = OverlaidRows(OverlaidRows.InMemoryState(state, stateMachine), over: stored, cachedBytesMax: 8 << 20)
         do {
             try stored.pinCurrentState()
             // A large command is applied in several steps. Finish, in memory, any that was only partly applied when the backup was taken.
             var slot: UInt64 = state.appliedUpTo.rawValue
-            while machine.deferred.wantsStep {
+            while stateMachine.deferred.wantsStep {
                 slot += 1
                 let step = SessionCommand(session: .none, sequence: 0, answeredBelow: 0, mutation: .step(workMax: .max))
-                _ = try machine.apply(step, slot: slot, stamp: state.stamp.rawValue, to: &rows)
+                _ = try stateMachine.apply(step, slot: slot, stamp: state.lastAppliedStamp.rawValue, to: &rows)
             }
         } catch {
             throw StorageError(reading: error, path: path)
@@ -48,10 +48,10 @@ package final class BackupRows {
     }
 
     /// The "now" against which the backup's TTLs are checked: the shard's expiry clock at the backup's slot, in milliseconds since 1970.
-    package var logTimeMilliseconds: UInt64 { rows.time }
+    package var expiryClockMilliseconds: UInt64 { rows.time }
 
     /// Passes the rows of the keys in these ranges to `body`, in the format that moves keys between shards. Expired keys are included.
-    package func forEachRow(in ranges: [KeyBounds], _ body: (Key, TransferredRow) throws -> Void) throws {
+    package func forEachTransferredRow(in ranges: [KeyBounds], _ body: (Key, TransferredRow) throws -> Void) throws {
         let time: UInt64 = rows.time
         rows.forgetTime()
         defer { rows.advance(to: time) }

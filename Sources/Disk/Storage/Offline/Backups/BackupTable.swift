@@ -10,10 +10,10 @@ package import DecreeShardState
 /// The file is open only during a call, so that a backup of many shards has one of them in memory at a time.
 package struct BackupTable: Sendable {
     /// Optional callbacks through which a tool observes the entries that are applied.
-    package struct Observer {
-        package var watch: KeyWatch?
-        package var onRefusal: ((Slot, RefusedCommands) -> Void)?
-        package var onProgress: ((Slot) -> Void)?
+    package struct ReplayObserver {
+        package var keyChangeTracer: KeyChangeTracer?
+        package var onCommandsRefused: ((Slot, RefusedCommands) -> Void)?
+        package var onSlotApplied: ((Slot) -> Void)?
 
         package init() {}
     }
@@ -28,16 +28,16 @@ package struct BackupTable: Sendable {
 
     /// Replaces the file with an empty table, which has applied nothing.
     package func makeEmpty(for owner: ReplicaOwner) throws(StorageError) {
-        try SnapshotFile.replaceWithEmpty(path, for: owner, environment)
+        try SnapshotFile.replaceWithEmptyTable(path, for: owner, environment)
     }
 
     /// Makes the file a copy of a snapshot, or of a replica's table with its write-ahead log. The copy has this release's schema.
     package func copy(from source: String) throws(StorageError) {
         try environment.fileSystem.delete(path)
-        let group: GroupRecord? = try ReadOnlyAccess.withConnection(source, .table) { (connection) throws(StorageError) in
-            let backup = try TableBackup(of: connection, to: path, vfs: environment.vfs)
-            while try !backup.step() {}
-            return try GroupRecord.read(connection)
+        let group: ConfigurationHistory? = try ReadOnlyAccess.withConnection(source, .table) { (connection) throws(StorageError) in
+            let backup = try SnapshotCopier(of: connection, to: path, vfs: environment.vfs)
+            while try !backup.copyNextPages() {}
+            return try ConfigurationHistory.read(connection)
         }
         guard let group else { throw .damaged(source, "it is missing or empty") }
         try SnapshotFile.upgradeSchema(path, environment.vfs)
@@ -45,60 +45,63 @@ package struct BackupTable: Sendable {
     }
 
     /// Verifies all pages and rows. Throws `damaged` if a restore would refuse the file.
-    package func check() throws(StorageError) { _ = try SnapshotContents(path: path, vfs: environment.vfs) }
+    package func verifyIntegrity() throws(StorageError) { _ = try VerifiedSnapshotMetadata(path: path, vfs: environment.vfs) }
 
     /// Returns the slot and stamp of the last entry that the table has applied, and its number of keys.
-    package func position() throws(StorageError) -> (slot: Slot, stamp: Stamp, keyCount: UInt64) {
+    package func appliedPosition() throws(StorageError) -> (slot: Slot, stamp: Stamp, keyCount: UInt64) {
         guard let state = try TableState.read(openForReading()) else { throw StorageError(.damaged, "\(path) has no state row") }
-        return (state.appliedUpTo, state.stamp, state.keyCount)
+        return (state.appliedUpTo, state.lastAppliedStamp, state.keyCount)
     }
 
     /// Replaces the record of the key ranges that have moved into or out of the shard, which decides the keys that it serves.
-    package func replaceTransfers(_ transfers: KeyTransfers) throws(StorageError) {
+    package func replaceKeyTransfers(_ transfers: KeyTransfers) throws(StorageError) {
         let connection: Connection = try Database.connect(path, .readWrite, vfs: environment.vfs)
-        try TransferTable.write(transfers.all, connection)
-        try StateMachineTables.writeHash(connection)
+        try KeyTransferTable.write(transfers.all, connection)
+        try AuxiliaryStateTables.updateCombinedChecksum(connection)
     }
 
-    package func transfers() throws(StorageError) -> KeyTransfers { try KeyTransfers(TransferTable.read(openForReading())) }
+    package func keyTransfers() throws(StorageError) -> KeyTransfers { try KeyTransfers(KeyTransferTable.read(openForReading())) }
 
     /// Returns the open transactions across shards in which this shard is a participant.
     package func openTransactions() throws(StorageError) -> [OpenTransaction] {
-        try TransactionPartTable.read(openForReading()).all.map(\.open)
+        try CrossShardTransactionTable.read(openForReading()).all.map(\.open)
     }
 
     /// Applies the entries of `log` up to `end`. The log has to have all entries after the table's current slot.
-    package func rollForward(_ log: BackupLog, through end: Slot, _ observer: Observer = Observer()) throws(StorageError) {
-        let start: Slot = try position().slot
-        guard end > start || observer.watch != nil else { return }
+    package func rollForward(_ log: BackupLog, through end: Slot, _ observer: ReplayObserver = ReplayObserver()) throws(StorageError) {
+        let start: Slot = try appliedPosition().slot
+        guard end > start || observer.keyChangeTracer != nil else { return }
         try withOpenTable(observer) { (table, group) throws(StorageError) in
-            try log.forEachPage(after: start, through: end) { (entries) throws(StorageError) in
-                for entry in entries { group.addChosen(entry) }
+            try log.forEachEntryBatch(after: start, through: end) { (entries) throws(StorageError) in
+                for entry in entries { group.addChosenEntry(entry) }
                 try table.replay(entries)
                 // Discard the notifications about cross-shard transactions. Only a running replica consumes them, so they would pile up
                 // here.
-                _ = table.applied.takePartChanges()
-                observer.onProgress?(table.applied.appliedUpTo)
+                _ = table.appliedTable.takeTransactionRecordChanges()
+                observer.onSlotApplied?(table.appliedTable.appliedUpTo)
             }
         }
     }
 
     /// Applies the entries that `resolveOpenWork` has returned for another copy of the same table. Does nothing unless the first of them is
     /// for this copy's next slot.
-    package func applySettlingEntries(_ entries: [SlottedEntry], _ observer: Observer) throws(StorageError) {
-        guard try entries.first?.slot == position().slot.next else { return }
+    package func applyResolutionEntries(_ entries: [SlottedEntry], _ observer: ReplayObserver) throws(StorageError) {
+        guard try entries.first?.slot == appliedPosition().slot.next else { return }
         try withOpenTable(observer) { (table, _) throws(StorageError) in try table.replay(entries) }
     }
 
     /// Leaves no unfinished command or transaction in the table. It completes partly applied commands, cancels the writes that wait for
     /// locks, commits the cross-shard transactions that `commits` names, and aborts the others. To do so it makes up log entries, which the
     /// cluster's log does not have, applies them, and returns them.
-    package func settle(committing commits: [TransactionID: [PreparedSlot]]) throws(StorageError) -> [SlottedEntry] {
-        guard !Self.nextSettlingMutations(try TableFile.machine(openForReading()).deferred, commits).isEmpty else { return [] }
+    package func resolveOpenWork(committing commits: [TransactionID: [PreparedSlot]]) throws(StorageError) -> [SlottedEntry] {
+        guard !Self.nextMutationsToResolveOpenWork(try TableFile.readStateMachine(openForReading()).deferred, commits).isEmpty else {
+            return []
+        }
         var added: [SlottedEntry] = []
         try withOpenTable { (table, _) throws(StorageError) in
             // Repeat, since a commit or abort releases locks. A waiting transaction may then acquire them, and has to be decided too.
-            while case let mutations = Self.nextSettlingMutations(table.applied.deferred, commits), !mutations.isEmpty {
+            while case let mutations = Self.nextMutationsToResolveOpenWork(table.appliedTable.deferredCommands, commits), !mutations.isEmpty
+            {
                 for mutation in mutations { added.append(try Self.apply(mutation, to: &table)) }
             }
         }
@@ -107,32 +110,36 @@ package struct BackupTable: Sendable {
 
     /// Like `resolveOpenWork`, but does not abort the transactions that are missing from `commits`. They stay open for an operator to
     /// inspect.
-    package func settleKeepingUndecided(committing commits: [TransactionID: [PreparedSlot]], _ observer: Observer = Observer())
+    package func resolveAllButUndecided(committing commits: [TransactionID: [PreparedSlot]], _ observer: ReplayObserver = ReplayObserver())
         throws(StorageError)
     {
         try withOpenTable(observer) { (table, _) throws(StorageError) in
-            while let mutation = Self.nextSettlingMutations(table.applied.deferred, commits).first(where: Self.keepsTransactionRecords) {
+            while let mutation = Self.nextMutationsToResolveOpenWork(table.appliedTable.deferredCommands, commits).first(
+                where: Self.isNotAbortOrForget)
+            {
                 _ = try Self.apply(mutation, to: &table)
             }
         }
     }
 
-    private static func keepsTransactionRecords(_ mutation: Mutation) -> Bool {
+    private static func isNotAbortOrForget(_ mutation: Mutation) -> Bool {
         switch mutation {
         case .twoPhase(.abort), .twoPhase(.forget): false
         default: true
         }
     }
 
-    private static func apply(_ mutation: Mutation, to table: inout OpeningTable) throws(StorageError) -> SlottedEntry {
+    private static func apply(_ mutation: Mutation, to table: inout TableBeingOpened) throws(StorageError) -> SlottedEntry {
         let command = SessionCommand(session: .none, sequence: 0, answeredBelow: 0, mutation: mutation)
-        let entry = Entry(ballot: .zero, stamp: table.applied.appliedStamp, content: .command(command.bytes))
-        let row = SlottedEntry(slot: table.applied.appliedUpTo.next, entry: entry)
+        let entry = Entry(ballot: .zero, stamp: table.appliedTable.appliedStamp, content: .command(command.bytes))
+        let row = SlottedEntry(slot: table.appliedTable.appliedUpTo.next, entry: entry)
         try table.replay([row])
         return row
     }
 
-    private static func nextSettlingMutations(_ deferred: DeferredCommands, _ commits: [TransactionID: [PreparedSlot]]) -> [Mutation] {
+    private static func nextMutationsToResolveOpenWork(_ deferred: DeferredCommands, _ commits: [TransactionID: [PreparedSlot]])
+        -> [Mutation]
+    {
         if deferred.wantsStep { return [.step(workMax: .max)] }
         // Cancel the writes that wait for locks first, since a commit or abort would release the locks and let them run. The live cluster
         // may yet refuse such a write, so the backup must not apply it.
@@ -146,30 +153,32 @@ package struct BackupTable: Sendable {
         return parts.isEmpty ? [] : [.twoPhase(.forget(parts.map(\.id)))]
     }
 
-    package func readSeal() throws(StorageError) -> TableSeal { try TableSeal(openForReading()) }
+    package func readFingerprint() throws(StorageError) -> TableFingerprint { try TableFingerprint(openForReading()) }
 
     private func openForReading() throws(StorageError) -> Connection {
         let connection: Connection = try Database.connect(path, .immutable, vfs: environment.vfs)
-        try Schema.check(connection, .table)
+        try Schema.checkCompatibility(connection, .table)
         return connection
     }
 
     /// Opens the file as a table, runs `body`, and turns the file back into a snapshot, without a write-ahead log. The caller syncs it.
     private func withOpenTable(
-        _ observer: Observer = Observer(), _ body: (inout OpeningTable, inout GroupRecord) throws(StorageError) -> Void
+        _ observer: ReplayObserver = ReplayObserver(),
+        _ body: (inout TableBeingOpened, inout ConfigurationHistory) throws(StorageError) -> Void
     )
         throws(StorageError)
     {
         guard let state = try TableState.read(openForReading()) else { throw StorageError(.damaged, "\(path) has no state row") }
-        var group = try GroupRecord.read(openForReading())
+        var group = try ConfigurationHistory.read(openForReading())
         // This nested function closes the table on return. Only then can its write-ahead log be removed.
         func apply() throws(StorageError) {
             let checksums = PageChecksums(PageMap(unknownBytes: try environment.fileSystem.byteCount(of: path) ?? 0))
-            var table = try OpeningTable(path: path, checksums: checksums, environment: environment, expected: state, hashEvery: .max)
-            table.applied.recorder.onRefusal = observer.onRefusal
-            if let watch = observer.watch { try table.applied.attach(watch) }
+            var table = try TableBeingOpened(
+                path: path, checksums: checksums, environment: environment, expected: state, slotsPerTableHash: .max)
+            table.appliedTable.recorder.onRefusedCommands = observer.onCommandsRefused
+            if let watch = observer.keyChangeTracer { try table.appliedTable.attachTracer(watch) }
             try body(&table, &group)
-            if table.applied.isDirty { try table.writeBatch() }
+            if table.appliedTable.hasUnbatchedChanges { try table.writeBatch() }
         }
         try apply()
         try SnapshotFile.makeSelfContained(path, group, vfs: environment.vfs)

@@ -15,33 +15,33 @@ final class LogSegments {
     private struct Frame {
         let lastSlot: Slot
         let checksum: UInt64
-        let bytes: ArraySlice<UInt8>
+        let uncheckedBody: ArraySlice<UInt8>
 
         /// The frame's body, or nil if it does not match its checksum.
-        var body: [UInt8]? {
-            let body: [UInt8] = Array(bytes)
+        var verifiedBody: [UInt8]? {
+            let body: [UInt8] = Array(uncheckedBody)
             return Checksum.of(body, seed: lastSlot.rawValue) == checksum ? body : nil
         }
     }
 
-    private let prefix: String
+    private let pathPrefix: String
     private let fileSystem: any StorageFileSystem
-    private let copyCount: () -> Int
+    private let countDirectoryCopies: () -> Int
     /// How many copies of the backup's directory had begun at the last append. If another has begun since, a new segment starts.
-    private var lastCopyCount: Int = 0
-    private var cachedFirstSlots: [Slot]?
+    private var directoryCopiesAtLastAppend: Int = 0
+    private var cachedSegmentStartSlots: [Slot]?
     /// The segment file that appends go to. A segment of an earlier process is never continued, since it may end in half a frame.
     private var openSegment: (path: String, byteCount: UInt64)?
 
-    private static let segmentBytes: UInt64 = 4 << 20
-    private static let headerBytes: Int = 24
+    private static let segmentRolloverBytes: UInt64 = 4 << 20
+    private static let frameHeaderBytes: Int = 24
 
     /// `prefix` is the segments' path without `.SLOT.log`, and has to include a directory. `countDirectoryCopies` returns how often another
     /// program, such as `rsync`, has begun to copy that directory.
-    init(_ prefix: String, _ fileSystem: any StorageFileSystem, copyCount: @escaping () -> Int) {
-        self.prefix = prefix
+    init(_ prefix: String, _ fileSystem: any StorageFileSystem, countDirectoryCopies: @escaping () -> Int) {
+        self.pathPrefix = prefix
         self.fileSystem = fileSystem
-        self.copyCount = copyCount
+        self.countDirectoryCopies = countDirectoryCopies
     }
 
     /// Appends consecutive entries, and syncs them. The name of a new segment file is durable only once the caller syncs the directory.
@@ -51,45 +51,46 @@ final class LogSegments {
     func append(_ entries: [SlottedEntry]) throws(StorageError) {
         var rest: ArraySlice<SlottedEntry> = entries[...]
         while let first = rest.first?.slot {
-            let all: [Slot] = try firstSlots()
+            let all: [Slot] = try segmentStartSlots()
             let next: Slot = all.first { $0 > first } ?? Slot(.max)
             let page: [SlottedEntry] = Array(rest.prefix { $0.slot < next })
             let last: Slot = first.advanced(by: page.count - 1)
-            let frame: [UInt8] = Self.encodeFrame(LogPage(page, availableUpTo: last).bytes, last: last)
+            let frame: [UInt8] = Self.encodeFrame(LogPage(page, lastAvailableSlot: last).bytes, last: last)
             // A segment must not grow while another program copies the directory. Check for that as late as possible, just before the
             // write.
-            let copies: Int = copyCount()
-            if copies != lastCopyCount || openSegment?.byteCount ?? .max >= Self.segmentBytes || all.contains(first) {
-                try fileSystem.delete(path(first))
-                openSegment = (path(first), 0)
-                cachedFirstSlots = all.filter { $0 < first } + [first] + all.filter { $0 > first }
+            let copies: Int = countDirectoryCopies()
+            if copies != directoryCopiesAtLastAppend || openSegment?.byteCount ?? .max >= Self.segmentRolloverBytes || all.contains(first) {
+                try fileSystem.delete(segmentPath(first))
+                openSegment = (segmentPath(first), 0)
+                cachedSegmentStartSlots = all.filter { $0 < first } + [first] + all.filter { $0 > first }
             }
-            lastCopyCount = copies
+            directoryCopiesAtLastAppend = copies
             try write(frame)
             rest = rest.dropFirst(page.count)
         }
     }
 
-    func add(_ correction: EntryTimes.Correction) throws(StorageError) {
+    func addStampCorrection(_ correction: EntryWriteTimes.FutureStampCorrection) throws(StorageError) {
         let body: [UInt8] = Self.encodeIntegers([
-            correction.slots.lowerBound.rawValue, correction.slots.upperBound.rawValue, correction.time,
+            correction.correctedSlots.lowerBound.rawValue, correction.correctedSlots.upperBound.rawValue,
+            correction.correctedUnixMilliseconds,
         ])
         try write(Self.encodeFrame(body, last: .none))
     }
 
     /// Returns the entries after `reached` and up to `end`, as far as one segment has them. The result is empty if the files end before
     /// that range. Throws if the first frame that is needed is damaged.
-    func page(after reached: Slot, through end: Slot) throws(StorageError) -> [SlottedEntry] {
-        let all: [Slot] = try firstSlots()
+    func readEntryBatch(after reached: Slot, through end: Slot) throws(StorageError) -> [SlottedEntry] {
+        let all: [Slot] = try segmentStartSlots()
         guard let first = all.last(where: { $0 <= reached.next }) else { return [] }
         let limit: Slot = min(end, all.first { $0 > first }?.advanced(by: -1) ?? end)
         var page: [SlottedEntry] = []
-        for frame in try frames(of: first) where frame.lastSlot > reached {
-            let rows: [SlottedEntry] = frame.body.flatMap { try? LogPage(bytes: $0) }?.entries ?? []
+        for frame in try readFrames(ofSegmentAt: first) where frame.lastSlot > reached {
+            let rows: [SlottedEntry] = frame.verifiedBody.flatMap { try? LogPage(bytes: $0) }?.entries ?? []
             let wanted: [SlottedEntry] = rows.filter { $0.slot > reached && $0.slot <= limit }
             guard wanted.first?.slot == reached.advanced(by: page.count + 1) else {
                 guard page.isEmpty else { break }
-                throw .damaged(path(first), "slot \(reached.next) is not what was written")
+                throw .damaged(segmentPath(first), "slot \(reached.next) is not what was written")
             }
             page += wanted
             if frame.lastSlot >= limit { break }
@@ -98,13 +99,13 @@ final class LogSegments {
     }
 
     /// Returns the replacement times for entries with stamps in the future, ascending by slot. It reads all segments up to `end`.
-    func corrections(through end: Slot) throws(StorageError) -> [EntryTimes.Correction] {
-        var all: [EntryTimes.Correction] = []
-        for first in try firstSlots() where first <= end {
-            for frame in try frames(of: first) where frame.lastSlot == .none {
-                guard let (low, high, time) = frame.body.flatMap(Self.decodeThreeIntegers), low <= high else { continue }
-                while let former = all.last, former.slots.lowerBound >= Slot(low) { all.removeLast() }
-                all.append(EntryTimes.Correction(slots: Slot(low)...Slot(high), time: time))
+    func stampCorrections(through end: Slot) throws(StorageError) -> [EntryWriteTimes.FutureStampCorrection] {
+        var all: [EntryWriteTimes.FutureStampCorrection] = []
+        for first in try segmentStartSlots() where first <= end {
+            for frame in try readFrames(ofSegmentAt: first) where frame.lastSlot == .none {
+                guard let (low, high, time) = frame.verifiedBody.flatMap(Self.decodeThreeIntegers), low <= high else { continue }
+                while let former = all.last, former.correctedSlots.lowerBound >= Slot(low) { all.removeLast() }
+                all.append(EntryWriteTimes.FutureStampCorrection(correctedSlots: Slot(low)...Slot(high), correctedUnixMilliseconds: time))
             }
         }
         return all
@@ -112,19 +113,21 @@ final class LogSegments {
 
     /// Throws if a segment that this instance has listed or written no longer exists.
     func checkSegmentsExist() throws(StorageError) {
-        for first in try firstSlots() where try fileSystem.byteCount(of: path(first)) == nil { throw .damaged(path(first), "it is gone") }
+        for first in try segmentStartSlots() where try fileSystem.byteCount(of: segmentPath(first)) == nil {
+            throw .damaged(segmentPath(first), "it is gone")
+        }
     }
 
-    private func path(_ first: Slot) -> String { "\(prefix).\(first.rawValue).log" }
+    private func segmentPath(_ first: Slot) -> String { "\(pathPrefix).\(first.rawValue).log" }
 
-    private func firstSlots() throws(StorageError) -> [Slot] {
-        if let listed = cachedFirstSlots { return listed }
-        let slash: String.Index = prefix.lastIndex(of: "/") ?? prefix.startIndex
-        let stem: String = "\(prefix[slash...].dropFirst())."
-        let names: [String] = try fileSystem.names(in: String(prefix[..<slash])).filter { $0.hasPrefix(stem) && $0.hasSuffix(".log") }
+    private func segmentStartSlots() throws(StorageError) -> [Slot] {
+        if let listed = cachedSegmentStartSlots { return listed }
+        let slash: String.Index = pathPrefix.lastIndex(of: "/") ?? pathPrefix.startIndex
+        let stem: String = "\(pathPrefix[slash...].dropFirst())."
+        let names: [String] = try fileSystem.names(in: String(pathPrefix[..<slash])).filter { $0.hasPrefix(stem) && $0.hasSuffix(".log") }
         let numbers: [UInt64] = names.compactMap { UInt64($0.dropFirst(stem.count).dropLast(".log".count)) }
         let slots: [Slot] = numbers.filter { $0 < Int64.max }.sorted().map { Slot($0) }
-        cachedFirstSlots = slots
+        cachedSegmentStartSlots = slots
         return slots
     }
 
@@ -141,15 +144,16 @@ final class LogSegments {
     }
 
     /// Reads the frames of the segment that begins at slot `first`, without a last frame that is cut short.
-    private func frames(of first: Slot) throws(StorageError) -> [Frame] {
-        guard let byteCount = try fileSystem.byteCount(of: path(first)), byteCount > 0 else { return [] }
-        var rest: ArraySlice<UInt8> = try fileSystem.read(path(first), at: 0, count: Int(byteCount))[...]
+    private func readFrames(ofSegmentAt first: Slot) throws(StorageError) -> [Frame] {
+        guard let byteCount = try fileSystem.byteCount(of: segmentPath(first)), byteCount > 0 else { return [] }
+        var rest: ArraySlice<UInt8> = try fileSystem.read(segmentPath(first), at: 0, count: Int(byteCount))[...]
         var frames: [Frame] = []
-        while let (last, length, checksum) = Self.decodeThreeIntegers(Array(rest.prefix(Self.headerBytes))),
-            length <= rest.count - Self.headerBytes
+        while let (last, length, checksum) = Self.decodeThreeIntegers(Array(rest.prefix(Self.frameHeaderBytes))),
+            length <= rest.count - Self.frameHeaderBytes
         {
-            frames.append(Frame(lastSlot: Slot(last), checksum: checksum, bytes: rest.dropFirst(Self.headerBytes).prefix(Int(length))))
-            rest = rest.dropFirst(Self.headerBytes + Int(length))
+            frames.append(
+                Frame(lastSlot: Slot(last), checksum: checksum, uncheckedBody: rest.dropFirst(Self.frameHeaderBytes).prefix(Int(length))))
+            rest = rest.dropFirst(Self.frameHeaderBytes + Int(length))
         }
         return frames
     }

@@ -11,39 +11,40 @@ package enum ReplicaRestore {
     /// Restores the snapshot file `backup`, which stays unchanged, into the empty directory of `replica`. On return everything is durable.
     /// After a failure the node's `RESTORING` marker file remains, and keeps the node from starting on the leftover files.
     package static func restore(
-        _ backup: String, to replica: ReplicaDirectory, environment: StorageEnvironment = .operatingSystem(), random: () -> UInt64
+        _ backup: String, to replica: ReplicaDirectory, environment: StorageEnvironment = .onRealFileSystem(), random: () -> UInt64
     ) throws(StorageError) -> Origin {
         let fileSystem = environment.fileSystem
         try fileSystem.makeDirectory(replica.path)
-        guard try fileSystem.entries(of: replica.path).isEmpty else {
+        guard try fileSystem.sortedDirectoryEntries(of: replica.path).isEmpty else {
             throw StorageError(.other, "\(replica.path) is not empty: a backup is restored into a new directory, never over anything")
         }
         let copy = replica.path + "/restoring.sqlite"
-        if !replica.makesWitness { try fileSystem.copy(backup, to: copy) }
-        let contents = try SnapshotContents(path: replica.makesWitness ? backup : copy, vfs: environment.vfs)
-        guard contents.state.owner.shardName == replica.owner.shardName else {
+        if !replica.isNewReplicaWitness { try fileSystem.copy(backup, to: copy) }
+        let contents = try VerifiedSnapshotMetadata(path: replica.isNewReplicaWitness ? backup : copy, vfs: environment.vfs)
+        guard contents.tableState.owner.shardName == replica.owner.shardName else {
             throw StorageError(
-                .foreign, "\(backup) is a backup of shard \(contents.state.owner.shardName), not of \(replica.owner.shardName)")
+                .foreign, "\(backup) is a backup of shard \(contents.tableState.owner.shardName), not of \(replica.owner.shardName)")
         }
         // Members compare this slot and hash at bootstrap, to confirm that they have the same backup. The hash leaves out the sessions,
         // since a restore drops them.
-        let origin = Origin(slot: contents.state.appliedUpTo, hash: contents.state.rowsHash)
+        let origin = Origin(slot: contents.tableState.appliedUpTo, hash: contents.tableState.keyRowsChecksum)
         guard origin.slot > .none else { throw StorageError(.other, "\(backup) holds nothing: an empty replica needs no backup") }
-        let incarnation = Incarnation(random: random(), isWitness: replica.makesWitness)
-        let expected = TableState(owner: replica.owner, incarnation: incarnation, generation: 0)
-        if replica.makesWitness { try SnapshotFile.makeWitnessTable(copy, of: expected, at: origin.slot, environment) }
-        try StoredUsers.remove(fromCopy: copy, vfs: environment.vfs)
-        let checksums = try TableChecksums(path: copy, environment: environment).compute()
-        let table = try TableFiles(replica.path, fileSystem).adopt(
+        let incarnation = Incarnation(random: random(), isWitness: replica.isNewReplicaWitness)
+        let expected = TableState(owner: replica.owner, incarnation: incarnation, fileGeneration: 0)
+        if replica.isNewReplicaWitness { try SnapshotFile.makeWitnessTable(copy, of: expected, at: origin.slot, environment) }
+        try StoredACLUsers.remove(fromCopy: copy, vfs: environment.vfs)
+        let checksums = try PageChecksumLoader(tablePath: copy, environment: environment).computeFromFile()
+        let table = try TableFiles(replica.path, fileSystem).convertSnapshotToNextTable(
             copy, checksums: checksums, as: expected, forgetsSessions: true, environment)
         // Ignore a failure to create the symlink to the table's file. The node tries again when it starts, and reports a failure then.
-        TableFiles(replica.path, fileSystem).updateSymlink(to: table.generation) { _ in }
+        TableFiles(replica.path, fileSystem).pointTableSymlink(to: table.fileGeneration) { _ in }
         // The ledger comes last: without one, the directory is not a replica.
         let fresh = LedgerFile.InitialState(
-            incarnation: incarnation, tableGeneration: table.generation, origin: origin, stamp: contents.state.stamp)
+            incarnation: incarnation, tableGeneration: table.fileGeneration, restoreOrigin: origin,
+            lastRestoredStamp: contents.tableState.lastAppliedStamp)
         _ = try LedgerFile(
             path: ReplicaDirectory.ledgerPath(replica.path), environment: environment, owner: replica.owner, fresh: fresh,
-            startNumber: ReplicaDirectory.startNumber(random()))
+            startNumber: ReplicaDirectory.nonzeroBootNumber(random()))
         try fileSystem.syncDirectory(replica.path)
         return origin
     }

@@ -6,46 +6,51 @@ package import DecreeSQLite
 /// table's slot. It works even without a ledger, and never changes the replica's files.
 package struct ReplicaSalvage {
     /// The last slot that the salvage reaches, with the newest table and the intact entries after it.
-    package let lastSlot: Slot
-    private let directory: String
+    package let lastRecoverableSlot: Slot
+    private let replicaDirectory: String
     /// The logs of this replica and of the others in its group, each with the slot up to which it is compacted.
-    private let logs: [(log: StoredLog, start: Slot)]
+    private let groupMemberLogs: [(log: StoredLog, start: Slot)]
     /// The replica's tables and snapshots, newest first.
-    private let tables: [(slot: Slot, path: String)]
+    private let tableAndSnapshotFiles: [(slot: Slot, path: String)]
 
     /// Finds the tables and logs to salvage. `members` are other replicas of the shard with intact ledgers. Their logs can fill gaps in
     /// this replica's log.
-    package init(directory: String, members: [StoredReplica] = []) throws(StorageError) {
-        let replica = try? StoredReplica(directory: directory)
-        var files = StoredReplica.snapshots(in: directory)
-        for generation in try TableFiles(directory, FileSystem()).generations().sorted() {
+    package init(replicaDirectory: String, members: [StoredReplica] = []) throws(StorageError) {
+        let replica = try? StoredReplica(directory: replicaDirectory)
+        var files = StoredReplica.snapshots(in: replicaDirectory)
+        for generation in try TableFiles(replicaDirectory, FileSystem()).generationsOnDisk().sorted() {
             // The table has reached at least `compactedUpTo`, since the ledger compacts only entries that the table has.
-            files.append((replica?.compactedUpTo ?? .none, ReplicaDirectory.tablePath(directory, generation: generation)))
+            files.append((replica?.compactedUpTo ?? .none, ReplicaDirectory.tablePath(replicaDirectory, generation: generation)))
         }
         var tables: [(slot: Slot, path: String)] = []
         for (least, path) in files.reversed() where replica?.identity.incarnation.isWitness != true {
             let table = try DamagedTable(path: path)
-            if !table.isOfWitness { tables.append((table.state == nil ? max(table.slot, least) : table.slot, path)) }
+            if !table.belongsToWitness {
+                tables.append((table.state == nil ? max(table.estimatedAppliedSlot, least) : table.estimatedAppliedSlot, path))
+            }
         }
         tables.sort { $0.slot > $1.slot }
-        let lenders = members.filter { $0.directory != directory && $0.genesis == replica?.genesis ?? $0.genesis }
-        let own = (StoredLog(path: ReplicaDirectory.ledgerPath(directory)), replica?.compactedUpTo ?? .none)
-        logs = [own] + lenders.map { ($0.log, $0.compactedUpTo) }
+        let lenders = members.filter {
+            $0.directory != replicaDirectory
+                && $0.bootstrapMembersIfJoined == replica?.bootstrapMembersIfJoined ?? $0.bootstrapMembersIfJoined
+        }
+        let own = (StoredLog(path: ReplicaDirectory.ledgerPath(replicaDirectory)), replica?.compactedUpTo ?? .none)
+        groupMemberLogs = [own] + lenders.map { ($0.log, $0.compactedUpTo) }
         var last = tables.first?.slot ?? .none
-        try Self.forEachPage(of: logs, after: last) { last = $0.last?.slot ?? last }
-        self.directory = directory
-        self.tables = tables
-        lastSlot = last
+        try Self.forEachMergedEntryBatch(of: groupMemberLogs, after: last) { last = $0.last?.slot ?? last }
+        self.replicaDirectory = replicaDirectory
+        self.tableAndSnapshotFiles = tables
+        lastRecoverableSlot = last
     }
 
     /// Passes the consecutive entries after `first` to `body`. If several logs have a slot, the highest ballot wins, as for a new leader.
-    private static func forEachPage(
+    private static func forEachMergedEntryBatch(
         of logs: [(log: StoredLog, start: Slot)], after first: Slot, _ body: ([SlottedEntry]) throws(StorageError) -> Void
     ) throws(StorageError) {
-        guard logs.count > 1 else { return try logs[0].log.salvage(after: first, body) }
+        guard logs.count > 1 else { return try logs[0].log.salvageEntries(after: first, body) }
         var rows: [Slot: SlottedEntry] = [:]
         for (log, start) in logs {
-            try log.salvage(after: max(first, start)) { page in
+            try log.salvageEntries(after: max(first, start)) { page in
                 for row in page where row.entry.ballot >= rows[row.slot]?.entry.ballot ?? .zero { rows[row.slot] = row }
             }
         }
@@ -56,64 +61,72 @@ package struct ReplicaSalvage {
 
     /// Picks the replica that would lose the fewest keys, and salvages it into `table` and a log at `logPath`. In that comparison, each
     /// slot by which a replica lags behind the newest one counts as one lost key.
-    package static func write(bestOf replicas: [ReplicaSalvage], to table: BackupTable, logPath: String, as owner: ReplicaOwner)
+    package static func salvageTableAndLog(
+        bestOf replicas: [ReplicaSalvage], to table: BackupTable, logPath: String, as owner: ReplicaOwner
+    )
         throws(StorageError) -> (BackupLog, TableLosses)
     {
         invariant(!replicas.isEmpty, "a salvage has a replica to read")
-        let newestFirst = replicas.sorted { $0.lastSlot > $1.lastSlot }
+        let newestFirst = replicas.sorted { $0.lastRecoverableSlot > $1.lastRecoverableSlot }
         let newest = newestFirst[0]
         var best = (replica: newest, cost: (Int.max, Int.max))
         for replica in newestFirst where replicas.count > 1 && best.cost != (0, 0) {
             let losses = try replica.copyTable(to: table, as: owner)
-            let lag = replica.lastSlot.distance(to: newest.lastSlot)
-            let isEmptied = try table.position().keyCount == 0 && !losses.isCountExact
-            let cost = (isEmptied ? .max : losses.lost.count + lag, losses.mayBeOutdated || !losses.isCountExact ? 1 : 0)
+            let lag = replica.lastRecoverableSlot.distance(to: newest.lastRecoverableSlot)
+            let isEmptied = try table.appliedPosition().keyCount == 0 && !losses.isLostKeyCountExact
+            let cost = (isEmptied ? .max : losses.lostKeys.count + lag, losses.mayHaveOutdatedValues || !losses.isLostKeyCountExact ? 1 : 0)
             if cost < best.cost { best = (replica, cost) }
         }
-        var (log, losses) = try best.replica.write(to: table, logPath: logPath, as: owner)
+        var (log, losses) = try best.replica.writeTableAndLog(to: table, logPath: logPath, as: owner)
         if replicas.count > 1, best.cost != (0, 0) {
-            let others = newestFirst.filter { $0.directory != best.replica.directory }.map { "\($0.directory) (slot \($0.lastSlot))" }
+            let others = newestFirst.filter { $0.replicaDirectory != best.replica.replicaDirectory }.map {
+                "\($0.replicaDirectory) (slot \($0.lastRecoverableSlot))"
+            }
             losses.warnings.append(
-                "it is taken from \(best.replica.directory) (slot \(best.replica.lastSlot)): a salvage of "
+                "it is taken from \(best.replica.replicaDirectory) (slot \(best.replica.lastRecoverableSlot)): a salvage of "
                     + "\(others.joined(separator: " or ")) alone may have what this one lacks")
         }
         return (log, losses)
     }
 
-    private func write(to table: BackupTable, logPath: String, as owner: ReplicaOwner) throws(StorageError) -> (BackupLog, TableLosses) {
+    private func writeTableAndLog(to table: BackupTable, logPath: String, as owner: ReplicaOwner) throws(StorageError) -> (
+        BackupLog, TableLosses
+    ) {
         let losses = try copyTable(to: table, as: owner)
-        let log = BackupLog(path: logPath, after: try table.position().slot, environment: .operatingSystem())
-        try Self.forEachPage(of: logs, after: log.baseSlot) { (rows) throws(StorageError) in try log.append(rows) }
+        let log = BackupLog(path: logPath, after: try table.appliedPosition().slot, environment: .onRealFileSystem())
+        try Self.forEachMergedEntryBatch(of: groupMemberLogs, after: log.slotBeforeFirstEntry) { (rows) throws(StorageError) in
+            try log.append(rows)
+        }
         return (log, losses)
     }
 
     private func copyTable(to table: BackupTable, as owner: ReplicaOwner) throws(StorageError) -> TableLosses {
         var skipped: [String] = []
-        for (index, (slot, path)) in tables.enumerated() {
+        for (index, (slot, path)) in tableAndSnapshotFiles.enumerated() {
             let source = try DamagedTable(path: path)
-            var losses = try TableRepair.run(from: source, to: table.path, as: owner, slot: .atLeast(slot)).losses
-            let older = tables.dropFirst(index + 1).first?.path
-            let lacksKeys = losses.lost.count > 0 || !losses.isCountExact
-            if lacksKeys, older != nil || source.slot == .none, try table.position().keyCount == 0 {
+            var losses = try TableSalvage.run(from: source, to: table.path, as: owner, slot: .atLeast(slot)).losses
+            let older = tableAndSnapshotFiles.dropFirst(index + 1).first?.path
+            let lacksKeys = losses.lostKeys.count > 0 || !losses.isLostKeyCountExact
+            if lacksKeys, older != nil || source.estimatedAppliedSlot == .none, try table.appliedPosition().keyCount == 0 {
                 skipped.append("\(path) has no sound key, and is left out")
                 continue
             }
             if lacksKeys, let older { losses.warnings.append("\(older) may have earlier values of the lost keys: decree sql reads it") }
-            return addingWarnings(losses, at: try table.position().slot, skipped)
+            return addingSkipAndGapWarnings(losses, at: try table.appliedPosition().slot, skipped)
         }
         try table.makeEmpty(for: owner)
-        return addingWarnings(TableLosses(), at: .none, skipped)
+        return addingSkipAndGapWarnings(TableLosses(), at: .none, skipped)
     }
 
     /// Returns `losses` with the warnings about skipped files added. It also warns if the log begins after the table's slot, since even an
     /// intact table then lacks the writes in between.
-    private func addingWarnings(_ losses: TableLosses, at slot: Slot, _ skipped: [String]) -> TableLosses {
+    private func addingSkipAndGapWarnings(_ losses: TableLosses, at slot: Slot, _ skipped: [String]) -> TableLosses {
         var losses = losses
         losses.warnings += skipped
-        if let compacted = try? StoredReplica(directory: directory).compactedUpTo, slot < compacted {
+        if let compacted = try? StoredReplica(directory: replicaDirectory).compactedUpTo, slot < compacted {
             losses.warnings.append("its table stands at slot \(slot), and its log begins behind slot \(compacted)")
-            losses.mayBeOutdated = slot > .none
-            losses.isCountExact = false
+            losses.mayHaveOutdatedValues = slot > .none
+            losses.isLostKeyCountExact = false
         }
         return losses
     }

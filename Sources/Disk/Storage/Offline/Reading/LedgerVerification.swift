@@ -5,40 +5,40 @@ import DecreeSQLite
 package enum LedgerVerification {
     /// Verifies the ledger in a replica's directory (`DIR/shard`). If `isRunning` is false, the caller has to hold the node's `LOCK` file,
     /// so that the node can't start meanwhile.
-    package static func findings(inReplica directory: String, isRunning: Bool = false) -> [Finding] {
+    package static func findings(inReplica directory: String, isRunning: Bool = false) -> [VerificationFinding] {
         let path = ReplicaDirectory.ledgerPath(directory)
-        var findings: [Finding] = []
-        func check(_ body: () throws(StorageError) -> [Finding]) {
+        var findings: [VerificationFinding] = []
+        func check(_ body: () throws(StorageError) -> [VerificationFinding]) {
             do throws(StorageError) {
                 findings += try body()
             } catch {
-                let finding = Finding(.damaged, path, error.description, cause: error)
+                let finding = VerificationFinding(.damaged, path, error.description, cause: error)
                 if !findings.contains(finding) { findings.append(finding) }
             }
         }
         // Run the checks that compare two files only if the node is stopped. A running node could change the files between the two reads,
         // and has made the same checks when it started.
         if !isRunning { check { () throws(StorageError) in try walFindings(path) } }
-        check { () throws(StorageError) in try pageFindings(path) }
+        check { () throws(StorageError) in try integrityCheckFindings(path) }
         check { () throws(StorageError) in
             let replica = try StoredReplica(directory: directory)
-            if !isRunning { try replica.checkLedgerIsNotOlderCopy() }
+            if !isRunning { try replica.checkLedgerIsNotBehindTable() }
             return []
         }
-        check { () throws(StorageError) in try rowFindings(path) }
-        return findings.isEmpty ? [Finding(.intact, path, "sound")] : findings
+        check { () throws(StorageError) in try logRowFindings(path) }
+        return findings.isEmpty ? [VerificationFinding(.intact, path, "sound")] : findings
     }
 
-    private static let listedSlotsMax = 10
+    private static let slotsPerMessageMax = 10
 
-    private static func walFindings(_ path: String) throws(StorageError) -> [Finding] {
-        let log = try ReadOnlyAccess.writeAheadLog(of: path)
-        try ReplicaDirectory.requireSyncedCommits(log, ofLedger: path, FileSystem())
-        guard let frame = log.firstBadFrame, log.losesCommits else { return [] }
-        return [Finding(.repairable, path + "-wal", "its last transaction, at frame \(frame), is torn, as after a power cut")]
+    private static func walFindings(_ path: String) throws(StorageError) -> [VerificationFinding] {
+        let log = try ReadOnlyAccess.scanWriteAheadLog(of: path)
+        try ReplicaDirectory.checkNoSyncedCommitIsLost(log, ofLedger: path, FileSystem())
+        guard let frame = log.firstBadFrame, log.hasCommitAfterBadFrame else { return [] }
+        return [VerificationFinding(.repairable, path + "-wal", "its last transaction, at frame \(frame), is torn, as after a power cut")]
     }
 
-    private static func pageFindings(_ path: String) throws(StorageError) -> [Finding] {
+    private static func integrityCheckFindings(_ path: String) throws(StorageError) -> [VerificationFinding] {
         let lines = try ReadOnlyAccess.withConnection(path, .ledger) { (connection) throws(StorageError) in
             try connection.rows("PRAGMA integrity_check(20)") { $0.text(0) }
         }
@@ -46,21 +46,21 @@ package enum LedgerVerification {
         throw .ledgerDamaged(path, lines.flatMap { $0.split(separator: "\n") }.joined(separator: "; "))
     }
 
-    private static func rowFindings(_ path: String) throws(StorageError) -> [Finding] {
-        let damage = try StoredLog(path: path).scan()
+    private static func logRowFindings(_ path: String) throws(StorageError) -> [VerificationFinding] {
+        let damage = try StoredLog(path: path).scanEntriesAndDamage()
         let chosen =
-            "rows of chosen slots are missing or not what was written: \(slotListText(damage.chosenSlots)); a table or a peer has to stand in"
+            "rows of chosen slots are missing or not what was written: \(slotListText(damage.damagedChosenSlots)); a table or a peer has to stand in"
         let open =
-            "rows that may have been accepted are not what was written: \(slotListText(damage.openSlots)); \(StorageError.mustNotVote(path))"
-        return (damage.chosenSlots.isEmpty ? [] : [Finding(.repairable, path, chosen)])
-            + (damage.openSlots.isEmpty ? [] : [Finding(.damaged, path, open)])
+            "rows that may have been accepted are not what was written: \(slotListText(damage.damagedUndecidedSlots)); \(StorageError.mustNotVote(path))"
+        return (damage.damagedChosenSlots.isEmpty ? [] : [VerificationFinding(.repairable, path, chosen)])
+            + (damage.damagedUndecidedSlots.isEmpty ? [] : [VerificationFinding(.damaged, path, open)])
     }
 
     /// Formats slots for a message: lists the first few, and counts the rest.
     private static func slotListText(_ ranges: [ClosedRange<Slot>]) -> String {
         let numbers = ranges.map { $0.lowerBound.rawValue...$0.upperBound.rawValue }
-        let names = numbers.joined().prefix(listedSlotsMax).map(\.description).joined(separator: ", ")
-        let rest = numbers.map(\.count).reduce(0, +) - listedSlotsMax
+        let names = numbers.joined().prefix(slotsPerMessageMax).map(\.description).joined(separator: ", ")
+        let rest = numbers.map(\.count).reduce(0, +) - slotsPerMessageMax
         return rest > 0 ? "\(names) and \(rest) more" : names
     }
 }

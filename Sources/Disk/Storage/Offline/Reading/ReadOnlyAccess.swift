@@ -7,19 +7,19 @@ import DecreeSQLite
 /// or delete it when it closes. A file without a log is not in use, since a running node always has one. Opening it in the usual way would
 /// create a log, so it is read as immutable.
 enum ReadOnlyAccess {
-    private static let attemptsMax = 10
+    private static let readAttemptsMax = 10
 
     /// Runs `body` in one read transaction on the file, and returns its result. Returns nil if the file is missing or empty.
     static func withConnection<Result>(
         _ path: String, _ kind: DatabaseKind, _ body: (borrowing Connection) throws(StorageError) -> Result
     ) throws(StorageError) -> Result? {
-        for _ in 0..<attemptsMax {
+        for _ in 0..<readAttemptsMax {
             // Do not open an empty file, since SQLite would delete its write-ahead log.
             guard try FileSystem().byteCount(of: path) ?? 0 > 0 else { return nil }
-            if hasWAL(path) { return try read(path, .readOnly, kind, body) }
+            if hasWAL(path) { return try runReadTransaction(path, .readOnly, kind, body) }
             // An immutable read takes no locks. If a log has appeared since, a node has started and may have changed the file during the
             // read, so discard the result or error and try again.
-            let outcome = Swift.Result { () throws(StorageError) in try read(path, .immutable, kind, body) }
+            let outcome = Swift.Result { () throws(StorageError) in try runReadTransaction(path, .immutable, kind, body) }
             if !hasWAL(path) { return try outcome.get() }
         }
         throw StorageError(.busy, "\(path): the node starts and stops too often for it to be read")
@@ -27,7 +27,7 @@ enum ReadOnlyAccess {
 
     /// Parses the write-ahead log of a database whose node is stopped. It bypasses SQLite, which would silently ignore everything after a
     /// bad frame.
-    static func writeAheadLog(of path: String) throws(StorageError) -> WriteAheadLog {
+    static func scanWriteAheadLog(of path: String) throws(StorageError) -> WriteAheadLog {
         var log = WriteAheadLog()
         if hasWAL(path) { try FileSystem.readChunks(of: path + "-wal") { log.parse($0) } }
         return log
@@ -39,12 +39,12 @@ enum ReadOnlyAccess {
         FileLookup.mayExist(path + "-wal") && (FileLookup.mayExist(path + "-shm") || (try? FileSystem().byteCount(of: path + "-wal")) != 0)
     }
 
-    private static func read<Result>(
+    private static func runReadTransaction<Result>(
         _ path: String, _ access: Connection.Access, _ kind: DatabaseKind, _ body: (borrowing Connection) throws(StorageError) -> Result
     ) throws(StorageError) -> Result? {
         let connection = try Connection(path: path, access: access, busyTimeout: Int32(Database.busyTimeoutMilliseconds))
         try connection.execute("BEGIN")
-        let version = try Schema.check(connection, kind)
+        let version = try Schema.checkCompatibility(connection, kind)
         return version == 0 ? nil : try body(connection)
     }
 }

@@ -5,9 +5,9 @@ package import DecreeSQLite
 package struct StoredReplica: Sendable {
     package let directory: String
     /// The highest slot in the log. If compaction has removed all entries, the last compacted slot.
-    package let lastSlot: Slot
+    package let lastLogSlot: Slot
     /// The members of the group's initial configuration, as this replica's ledger has recorded them. Empty until it has.
-    package let firstMembers: [Configuration.Member]
+    package let recordedBootstrapMembers: [Configuration.Member]
     private let header: LedgerHeader
 
     /// Reads the header of the ledger in a replica's directory (`DIR/shard`).
@@ -23,55 +23,55 @@ package struct StoredReplica: Sendable {
     /// Like `init(directory:)`, for a stopped node. It also throws if the files show that the ledger has lost something that it had synced.
     package init(stopped directory: String) throws(StorageError) {
         let path = ReplicaDirectory.ledgerPath(directory)
-        try ReplicaDirectory.requireSyncedCommits(ReadOnlyAccess.writeAheadLog(of: path), ofLedger: path, FileSystem())
+        try ReplicaDirectory.checkNoSyncedCommitIsLost(ReadOnlyAccess.scanWriteAheadLog(of: path), ofLedger: path, FileSystem())
         try self.init(directory: directory)
-        try log.forEachPage(after: chosenUpTo) { _ in }
-        try checkLedgerIsNotOlderCopy()
+        try log.forEachEntryBatch(after: chosenUpTo) { _ in }
+        try checkLedgerIsNotBehindTable()
     }
 
     private init?(_ connection: borrowing Connection, in directory: String) throws(StorageError) {
         guard let header = try LedgerHeader(connection) else { return nil }
         self.directory = directory
         self.header = header
-        lastSlot = max(try header.segmentMap.newestSlot(connection), header.acceptor.compactedUpTo)
+        lastLogSlot = max(try header.segmentMap.newestSlot(connection), header.acceptor.compactedUpTo)
         // Take the initial members from the configuration at slot 0, which a member that joined later got with its snapshot. Fall back on
         // the SQL table `genesis`, which has rows only on a founding member.
-        let genesis = try Members.genesis(connection)
-        firstMembers = header.group.configurations.first { $0.slot == .none }?.configuration.members ?? genesis
+        let genesis = try MembershipTables.readFoundingMembers(connection)
+        recordedBootstrapMembers = header.configurationHistory.configurations.first { $0.slot == .none }?.configuration.members ?? genesis
     }
 
     package var owner: ReplicaOwner { header.identity.owner }
     package var identity: ReplicaIdentity { header.identity.replica }
     package var promise: Ballot { header.acceptor.promise }
-    package var stage: Stage { header.acceptor.stage }
+    package var membershipStage: Stage { header.acceptor.bootstrapStage }
     package var chosenUpTo: Slot { header.acceptor.chosenUpTo }
     package var compactedUpTo: Slot { header.acceptor.compactedUpTo }
-    package var configurations: [ChosenConfiguration] { header.group.configurations }
+    package var configurations: [ChosenConfiguration] { header.configurationHistory.configurations }
     package var ledgerPath: String { ReplicaDirectory.ledgerPath(directory) }
     package var tablePath: String { ReplicaDirectory.tablePath(directory, generation: header.acceptor.tableGeneration) }
     /// Whether the ledger has a write-ahead log. If not, no node uses it, and it can be read as immutable.
-    package var hasWAL: Bool { ReadOnlyAccess.hasWAL(ledgerPath) }
+    package var ledgerHasWAL: Bool { ReadOnlyAccess.hasWAL(ledgerPath) }
     package var log: StoredLog { StoredLog(path: ledgerPath) }
 
     /// Whether the replica has yet to finish bootstrap: it has not contacted its group, or waits for the other founding members.
-    package var awaitsBootstrap: Bool { stage == .bootstrapping || stage == .ready }
+    package var awaitsBootstrap: Bool { membershipStage == .bootstrapping || membershipStage == .ready }
     /// Whether the replica holds a copy of its shard's keys. A witness does not, nor does a replica that has never been part of its group.
-    package var hasKeys: Bool { hasJoined && !identity.incarnation.isWitness }
+    package var holdsShardData: Bool { hasJoinedGroup && !identity.incarnation.isWitness }
     /// The members that founded the group, or none if this replica has never joined a group. They identify the group, since a restore or a
     /// recovery founds a new one with other member ids.
-    package var genesis: [Configuration.Member] { hasJoined ? firstMembers : [] }
+    package var bootstrapMembersIfJoined: [Configuration.Member] { hasJoinedGroup ? recordedBootstrapMembers : [] }
     /// Whether the replica is one of the group's founding members, and still votes.
-    package var isFirstMember: Bool { genesis.contains { $0.memberID == voterID } }
-    var isOnlyMember: Bool { header.group.hasSingleMember }
-    private var hasJoined: Bool { stage == .bootstrapped || chosenUpTo > .none }
+    package var isVotingBootstrapMember: Bool { bootstrapMembersIfJoined.contains { $0.memberID == voterID } }
+    var isOnlyMember: Bool { header.configurationHistory.hasSingleMember }
+    private var hasJoinedGroup: Bool { membershipStage == .bootstrapped || chosenUpTo > .none }
     /// The member id under which the replica votes, or nil if it does not vote. For example, a replica whose directory was restored from an
     /// old copy does not vote, since it has forgotten what it accepted.
-    private var voterID: MemberID? { stage == .bootstrapped ? identity.memberID : nil }
+    private var voterID: MemberID? { membershipStage == .bootstrapped ? identity.memberID : nil }
 
     /// Returns the replica's table. Throws if it belongs to another ledger, or if the log has compacted entries that the table lacks.
     package func table() throws(StorageError) -> StoredTable {
         let table = try StoredTable(path: tablePath)
-        let expected = TableState(owner: owner, incarnation: identity.incarnation, generation: header.acceptor.tableGeneration)
+        let expected = TableState(owner: owner, incarnation: identity.incarnation, fileGeneration: header.acceptor.tableGeneration)
         try table.state.checkMatches(expected, path: tablePath)
         guard table.appliedUpTo >= compactedUpTo else {
             throw .damaged(tablePath, "it stands at slot \(table.appliedUpTo), and the log begins behind slot \(compactedUpTo)")
@@ -81,15 +81,17 @@ package struct StoredReplica: Sendable {
 
     /// Throws if the table has applied slots beyond the end of the log, which means that the ledger was replaced with an old copy. Such a
     /// ledger may refer to a table file that no longer exists. In that case the newest table file is checked instead.
-    func checkLedgerIsNotOlderCopy() throws(StorageError) {
-        let newest = try TableFiles(directory, FileSystem()).generations().max() ?? 0
+    func checkLedgerIsNotBehindTable() throws(StorageError) {
+        let newest = try TableFiles(directory, FileSystem()).generationsOnDisk().max() ?? 0
         let path = FileLookup.mayExist(tablePath) ? tablePath : ReplicaDirectory.tablePath(directory, generation: newest)
         var table: StoredTable?
         // Ignore a damaged table, which can't show whether the ledger is outdated. A bad page can cause almost any kind of error, so only
         // I/O errors and locks are passed on.
         do { table = try StoredTable(path: path) } catch { if error.kind == .inputOutput || error.kind == .busy { throw error } }
         guard let table, table.state.incarnation == identity.incarnation else { return }
-        if table.appliedUpTo > lastSlot { throw .ledgerBehindTable(ledgerPath, lastSlot: lastSlot, than: path, at: table.appliedUpTo) }
+        if table.appliedUpTo > lastLogSlot {
+            throw .ledgerBehindTable(ledgerPath, lastSlot: lastLogSlot, than: path, at: table.appliedUpTo)
+        }
     }
 
     /// Returns the nodes' names that the ledger has recorded. They have no checksum, so they are only for display.
@@ -107,22 +109,22 @@ package struct StoredReplica: Sendable {
     /// logs hold every chosen entry. The quorums of a configuration that one of them has merely accepted count too, since that
     /// configuration may have been chosen without their knowledge.
     package func intersectsEveryQuorum(with others: [StoredReplica]) throws(StorageError) -> Bool {
-        let alpha = UInt64(header.group.settings.last?.settings.alpha ?? Settings().alpha)
+        let alpha = UInt64(header.configurationHistory.settings.last?.settings.alpha ?? Settings().alpha)
         let governing = configurations.lastIndex { $0.slot.rawValue &+ alpha <= chosenUpTo.rawValue &+ 1 }
         var open = configurations.dropFirst(governing ?? 0).map(\.configuration)
         var voters: Set<MemberID> = []
         for replica in [self] + others {
-            let damage = try replica.log.scan(after: chosenUpTo) { rows in
+            let damage = try replica.log.scanEntriesAndDamage(after: chosenUpTo) { rows in
                 for case .configuration(let next) in rows.map(\.entry.content) { open.append(next) }
             }
-            if damage.chosenSlots.isEmpty, damage.openSlots.isEmpty, let voter = replica.voterID { voters.insert(voter) }
+            if damage.damagedChosenSlots.isEmpty, damage.damagedUndecidedSlots.isEmpty, let voter = replica.voterID { voters.insert(voter) }
         }
         return !open.isEmpty && open.allSatisfy { $0.voterCount - voters.count(where: $0.isVoter) < $0.quorum }
     }
 
     /// Copies the ledger into `folder`, laid out as a replica's directory, so that a restore can go back to an earlier slot. If the log is
     /// compacted, the snapshots and the table are copied too. The node may be running.
-    package func copyHistory(to folder: String) throws(StorageError) {
+    package func copyFilesForRestore(to folder: String) throws(StorageError) {
         try FileSystem().makeDirectory(ReplicaDirectory.snapshotsPath(folder))
         let tables = compactedUpTo == .none ? [] : Self.snapshots(in: directory).map(\.path) + [tablePath]
         // Copy the ledger last, so that the copied log reaches at least as far as the copied tables.

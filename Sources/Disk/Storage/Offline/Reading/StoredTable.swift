@@ -11,93 +11,93 @@ package struct StoredTable: Sendable {
     /// Whether the file has had all schema migrations of this release, and so has all of its SQL views.
     package let hasCurrentSchema: Bool
     /// Whether any key or hash field may have a TTL. For a file with an older schema it is assumed to be true, without a query.
-    package let mayExpireKeys: Bool
-    package let transfers: KeyTransfers
-    private let deferred: DeferredCommands
+    package let mayHaveExpiringKeys: Bool
+    package let keyTransfers: KeyTransfers
+    private let deferredCommands: DeferredCommands
 
     package init(path: String) throws(StorageError) {
-        guard let found = try Self.ifPresent(path) else { throw Self.missingFileError(path) }
+        guard let found = try Self.readIfPresent(path) else { throw Self.missingFileError(path) }
         self = found
     }
 
     /// Reads the table at `path`. Returns nil if the file is missing or empty, or has no state row yet.
-    package static func ifPresent(_ path: String) throws(StorageError) -> StoredTable? {
+    package static func readIfPresent(_ path: String) throws(StorageError) -> StoredTable? {
         try ReadOnlyAccess.withConnection(path, .table) { (connection) throws(StorageError) in try StoredTable(connection) } ?? nil
     }
 
     private init?(_ connection: borrowing Connection) throws(StorageError) {
         guard let state = try TableState.read(connection) else { return nil }
-        let deferred = try DeferredCommandTable.read(connection).with(parts: try TransactionPartTable.read(connection))
-        let isCurrent = try Schema.check(connection, .table) == DatabaseKind.table.migrations.count
+        let deferred = try DeferredCommandTable.read(connection).with(parts: try CrossShardTransactionTable.read(connection))
+        let isCurrent = try Schema.checkCompatibility(connection, .table) == DatabaseKind.table.migrations.count
         self.path = connection.path
         self.state = state
-        self.deferred = deferred
+        self.deferredCommands = deferred
         hasCurrentSchema = isCurrent
-        mayExpireKeys =
+        mayHaveExpiringKeys =
             try !isCurrent ? true : connection.integer("SELECT EXISTS (SELECT 1 FROM key_values WHERE expires_at IS NOT NULL)") == 1
-        transfers = try KeyTransfers(TransferTable.read(connection))
+        keyTransfers = try KeyTransfers(KeyTransferTable.read(connection))
     }
 
     /// Whether the file has a write-ahead log. If not, no node uses it, and it can be read as immutable.
     package var hasWAL: Bool { ReadOnlyAccess.hasWAL(path) }
     package var owner: ReplicaOwner { state.owner }
     package var appliedUpTo: Slot { state.appliedUpTo }
-    package var stamp: Stamp { state.stamp }
+    package var lastAppliedStamp: Stamp { state.lastAppliedStamp }
     package var keyCount: UInt64 { state.keyCount }
-    package var largestID: UInt64 { state.largestRowID }
+    package var largestRowID: UInt64 { state.largestRowID }
     /// The slot of the oldest command that is not fully applied, because it is applied in steps or waits for another. Nil if there is none.
-    package var firstDeferredSlot: Slot? { deferred.firstSlot.map { Slot($0) } }
+    package var oldestUnfinishedCommandSlot: Slot? { deferredCommands.firstSlot.map { Slot($0) } }
     /// The open transactions across shards in which this shard is a participant.
-    package var openTransactions: [OpenTransaction] { deferred.parts.all.map(\.open) }
+    package var openTransactions: [OpenTransaction] { deferredCommands.parts.all.map(\.open) }
     /// Whether the file has rows that `FLUSHDB` or `FLUSHALL` has already hidden from clients, but has not deleted yet.
-    package var hasFlushedRows: Bool { !deferred.flushedRows.isEmpty }
+    package var hasUndeletedFlushedKeys: Bool { !deferredCommands.flushedRows.isEmpty }
 
     /// Whether this key may still be changed by a logged command that is not fully applied, or by an open transaction.
-    package func mayChange(_ key: [UInt8]) -> Bool { hasFlushedRows || deferred.write(key) }
+    package func unfinishedCommandsMayChange(_ key: [UInt8]) -> Bool { hasUndeletedFlushedKeys || deferredCommands.write(key) }
 
     package func sessions() throws(StorageError) -> [SessionRecord] {
         try read { (connection) throws(StorageError) in try SessionTable.read(connection) }
     }
 
     /// Returns the record of which logged commands failed when they were applied. The file has to have the current schema.
-    package func refusals() throws(StorageError) -> RefusalTable {
-        var refusals = try read { (connection) throws(StorageError) in try RefusalTable(connection) }
-        addUnreportedRefusals(to: &refusals)
+    package func refusedCommands() throws(StorageError) -> RefusedCommandTable {
+        var refusals = try read { (connection) throws(StorageError) in try RefusedCommandTable(connection) }
+        addDeferredCommandRefusals(to: &refusals)
         return refusals
     }
 
-    package func addUnreportedRefusals(to refusals: inout RefusalTable) {
-        for (slot, refusal) in deferred.unreportedRefusals { refusals.add(refusal, at: Slot(slot)) }
+    package func addDeferredCommandRefusals(to refusals: inout RefusedCommandTable) {
+        for (slot, refusal) in deferredCommands.unreportedRefusals { refusals.add(refusal, at: Slot(slot)) }
     }
 
     /// Throws if any page or row is damaged.
     package func checkRows() throws(StorageError) {
-        if let problem = try problems().first { throw .damaged(path, problem) }
+        if let problem = try integrityProblems().first { throw .damaged(path, problem) }
     }
 
-    func problems() throws(StorageError) -> [String] {
+    func integrityProblems() throws(StorageError) -> [String] {
         try read { (connection) throws(StorageError) in try TableCheck.problems(of: connection) }
     }
 
     /// The lowest key and the highest one. Empty if the file has no keys.
     package func lowestAndHighestKey() throws(StorageError) -> [[UInt8]] {
-        try [row("key >= ?1 ORDER BY key", []), row("key >= ?1 ORDER BY key DESC", [])].compactMap { $0?.key }
+        try [firstKeyValueRow("key >= ?1 ORDER BY key", []), firstKeyValueRow("key >= ?1 ORDER BY key DESC", [])].compactMap { $0?.key }
     }
 
     /// Returns any key that lies in one of these ranges, or nil if there is none.
-    func key(in ranges: [KeyBounds]) throws(StorageError) -> [UInt8]? {
+    func anyKey(in ranges: [KeyBounds]) throws(StorageError) -> [UInt8]? {
         for range in ranges {
-            if let key = try row("key >= ?1 ORDER BY key", range.lower)?.key, range.contains(key) { return key }
+            if let key = try firstKeyValueRow("key >= ?1 ORDER BY key", range.lower)?.key, range.contains(key) { return key }
         }
         return nil
     }
 
     /// Returns the value of a string key, or nil if the key does not exist.
-    func value(of key: [UInt8]) throws(StorageError) -> [UInt8]? { try row("key = ?1", key)?.value }
+    func value(of key: [UInt8]) throws(StorageError) -> [UInt8]? { try firstKeyValueRow("key = ?1", key)?.value }
 
-    private func row(_ condition: String, _ key: [UInt8]) throws(StorageError) -> (key: [UInt8], value: [UInt8])? {
+    private func firstKeyValueRow(_ condition: String, _ key: [UInt8]) throws(StorageError) -> (key: [UInt8], value: [UInt8])? {
         try read { (connection) throws(StorageError) in
-            let row = try connection.prepare("SELECT \(ReadStatements.checkedColumns) FROM key_values WHERE \(condition) LIMIT 1")
+            let row = try connection.prepare("SELECT \(ReadStatements.columnsToVerifyChecksum) FROM key_values WHERE \(condition) LIMIT 1")
             return try row.binding(key, at: 1) { () throws(StorageError) -> (key: [UInt8], value: [UInt8])? in
                 guard try row.step() else { return nil }
                 _ = try ReadStatements.verifyChecksum(row)

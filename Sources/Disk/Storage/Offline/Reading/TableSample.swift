@@ -4,8 +4,8 @@ package import DecreeSQLite
 /// all rows that it stands for. The work is bounded, whatever the size of the table.
 package enum TableSample {
     /// The row ids are divided into at most this many equal ranges. The first rows of each range are sampled, and stand for all of it.
-    private static let idRangesMax: Int64 = 2048
-    private static let rowsPerIDRange = 8
+    private static let rowIDRangeCountMax: Int64 = 2048
+    private static let sampledRowsPerIDRange = 8
 
     /// Selects the first rows of a range of ids, each with its estimated size in bytes. A collection's size is its element count (the
     /// second number in its `value`) times the average size of four of its elements. A `value` above 1,024 bytes must be a string, so
@@ -17,23 +17,23 @@ package enum TableSample {
                     SELECT 16 + length(place) + length(elements.value) AS bytes FROM elements
                     WHERE collection = CAST(CAST(key_values.value AS TEXT) AS INTEGER) LIMIT 4))
             END
-        FROM key_values WHERE id >= ?1 AND id < ?2 ORDER BY id LIMIT \(rowsPerIDRange)
+        FROM key_values WHERE id >= ?1 AND id < ?2 ORDER BY id LIMIT \(sampledRowsPerIDRange)
         """
 
     /// Samples the table of the replica in `directory`, which may be running. Rows that it has only in memory are missed, and long keys are
     /// truncated.
-    package static func keys(inReplica directory: String) throws(StorageError) -> [(key: [UInt8], byteCount: Double)] {
-        guard let generation = try TableFiles(directory, FileSystem()).generations().max() else { return [] }
+    package static func sampleKeys(inReplica directory: String) throws(StorageError) -> [(key: [UInt8], byteCount: Double)] {
+        guard let generation = try TableFiles(directory, FileSystem()).generationsOnDisk().max() else { return [] }
         let path = ReplicaDirectory.tablePath(directory, generation: generation)
         return try ReadOnlyAccess.withConnection(path, .table) { (connection) throws(StorageError) in
-            try keys(connection)
+            try sampleKeys(connection)
         } ?? []
     }
 
-    private static func keys(_ connection: borrowing Connection) throws(StorageError) -> [(key: [UInt8], byteCount: Double)] {
+    private static func sampleKeys(_ connection: borrowing Connection) throws(StorageError) -> [(key: [UInt8], byteCount: Double)] {
         let first = try connection.integer("SELECT min(id) FROM key_values") ?? 0
         let last = try connection.integer("SELECT max(id) FROM key_values") ?? 0
-        let width = (last - first) / idRangesMax + 1
+        let width = (last - first) / rowIDRangeCountMax + 1
         let rows = try connection.prepare(sampleQuery)
         var keys: [(key: [UInt8], byteCount: Double)] = []
         for start in stride(from: first, through: last, by: Int(width)) {
@@ -42,7 +42,7 @@ package enum TableSample {
             var found: [(id: Int64, key: [UInt8], byteCount: Int64)] = []
             while try rows.step() { found.append((rows.integer(0), rows.bytes(1), rows.integer(2))) }
             rows.reset()
-            let scale = found.count < rowsPerIDRange ? 1 : Double(width) / Double(found[rowsPerIDRange - 1].id - start + 1)
+            let scale = found.count < sampledRowsPerIDRange ? 1 : Double(width) / Double(found[sampledRowsPerIDRange - 1].id - start + 1)
             keys += found.map { ($0.key, Double($0.byteCount) * scale) }
         }
         return keys

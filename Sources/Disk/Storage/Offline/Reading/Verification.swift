@@ -1,7 +1,7 @@
 package import DecreeSQLite
 
 /// One finding of an offline verification, in one line.
-package struct Finding: Hashable, Sendable, CustomStringConvertible {
+package struct VerificationFinding: Hashable, Sendable, CustomStringConvertible {
     /// How serious a finding is, from least to most.
     package enum Severity: Hashable, Sendable, Comparable {
         /// No problem.

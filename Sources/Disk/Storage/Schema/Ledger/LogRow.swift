@@ -9,15 +9,15 @@ enum LogRow {
 
     /// The SQL that writes a log entry. The column `place` is the row id, so this overwrites any row with that id. Overwriting with a row
     /// of the same size is cheap, since SQLite allocates no page for it.
-    static let write = "INSERT OR REPLACE INTO log_rows (\(columns), place) VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8)"
+    static let upsertSQL = "INSERT OR REPLACE INTO log_rows (\(columns), place) VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8)"
 
     /// The SQL that reads all rows from a given row id on. It has no upper bound on purpose: a row that is out of order shows that the file
     /// is damaged, and a bound could filter that row out.
     static let selectSQL = "SELECT \(columns), place FROM log_rows WHERE place >= ?1 ORDER BY place"
 
-    static let deleteIfLongSQL = "DELETE FROM log_rows WHERE place = ?1 AND length(payload) >= ?2"
+    static let deleteIfPayloadIsLongSQL = "DELETE FROM log_rows WHERE place = ?1 AND length(payload) >= ?2"
 
-    static func write(_ slotted: SlottedEntry, at place: Int64, with statement: borrowing Statement) throws(StorageError) {
+    static func upsert(_ slotted: SlottedEntry, at place: Int64, with statement: borrowing Statement) throws(StorageError) {
         let entry = slotted.entry
         invariant(slotted.slot > .none, "the log begins at slot 1")
         try statement.bind(slotted.slot.rawValue, at: 1)

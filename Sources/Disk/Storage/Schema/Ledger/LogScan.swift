@@ -3,23 +3,23 @@ import DecreeSQLite
 
 /// What a scan of the log finds at the row id where a slot's entry belongs.
 enum ScannedLogRow {
-    case row(SlottedEntry)
+    case intact(SlottedEntry)
     /// The row id still holds the entry of an older, compacted slot. The wanted slot has not been written yet.
-    case compactedLeftover
+    case leftoverOfCompactedSlot
     /// The row holds neither the slot's entry nor an old, compacted one. If it is an intact entry at the wrong row id, `misplaced` is that
     /// entry's slot.
     case damaged(misplaced: Slot?)
 }
 
 /// Reads the log's rows one segment at a time, and detects damaged ones.
-extension SegmentMap {
+extension LogSegmentMap {
     /// Scans a segment's rows in ascending order, starting at the row id of `slot`. For each row it calls `found` with the slot that
     /// belongs at that row id, until `found` returns false.
     ///
     /// Damage must never make an accepted entry seem absent, so the scan checks two things. A row with an unexpected slot counts as an old,
     /// compacted one only if its checksum matches and that slot is compacted. And the row ids must ascend, since a corrupted id can make
     /// SQLite's search miss the rows that follow.
-    func scan(
+    func scanLogRows(
         _ segment: Segment, from slot: Slot, compactedUpTo: Slot, with rows: borrowing Statement,
         _ found: (Slot, ScannedLogRow) throws(StorageError) -> Bool
     ) throws(StorageError) {
@@ -36,7 +36,7 @@ extension SegmentMap {
                 return
             }
             guard isWithin else {
-                if let damage = try damageAfterSegment(place, compactedUpTo, rows) { _ = try found(expected, damage) }
+                if let damage = try damageInRowAfterSegment(place, compactedUpTo, rows) { _ = try found(expected, damage) }
                 return
             }
             guard try found(expected, classifyRow(rows, at: expected, compactedUpTo)) else { return }
@@ -61,16 +61,16 @@ extension SegmentMap {
 
     private func classifyRow(_ row: borrowing Statement, at expected: Slot, _ compactedUpTo: Slot) -> ScannedLogRow {
         guard let slotted = LogRow.decodeEntry(row) else { return .damaged(misplaced: nil) }
-        if slotted.slot == expected { return .row(slotted) }
+        if slotted.slot == expected { return .intact(slotted) }
         let fits =
             segmentNumber(of: slotted.slot) < segmentNumber(of: expected)
             && slotted.slot.rawValue % UInt64(slotsPerSegment) == expected.rawValue % UInt64(slotsPerSegment)
-        return fits && slotted.slot <= compactedUpTo ? .compactedLeftover : .damaged(misplaced: slotted.slot)
+        return fits && slotted.slot <= compactedUpTo ? .leftoverOfCompactedSlot : .damaged(misplaced: slotted.slot)
     }
 
     /// Checks the first row after a segment's row ids, since it may really be a row of the segment with a corrupted id. Returns the damage,
     /// or nil if the row is at its slot's row id and the next row has a higher id.
-    private func damageAfterSegment(_ place: Int64, _ compactedUpTo: Slot, _ row: borrowing Statement) throws(StorageError)
+    private func damageInRowAfterSegment(_ place: Int64, _ compactedUpTo: Slot, _ row: borrowing Statement) throws(StorageError)
         -> ScannedLogRow?
     {
         if let slotted = LogRow.decodeEntry(row), slotted.slot > compactedUpTo, self.rowID(of: slotted.slot) != place {

@@ -3,7 +3,7 @@ import DecreeShardState
 
 /// The SQL table `deferred`: logged commands that have not taken effect yet. These are commands so large that they are applied in several
 /// steps, and the commands that wait for them.
-enum DeferredCommandTable: StateMachineTable {
+enum DeferredCommandTable: AuxiliaryStateTable {
     static let damageMessage: String = "the row of a deferred command does not match its checksum"
 
     static func write(_ records: [DeferredCommands.Record], _ connection: borrowing Connection) throws(StorageError) {
@@ -16,7 +16,7 @@ enum DeferredCommandTable: StateMachineTable {
                 continue
             }
             try put.binding(bytes, at: 3) { () throws(StorageError) in
-                try put.run(with: record.id, RowChecksum.of(deferred: record.id, bytes))
+                try put.run(with: record.id, RowChecksum.of(deferredCommand: record.id, bytes))
             }
         }
     }
@@ -26,7 +26,7 @@ enum DeferredCommandTable: StateMachineTable {
         let rows = try connection.checkedRows("SELECT id, checksum, bytes FROM deferred") { row in
             let id = row.unsigned(0)
             let bytes = row.bytes(2)
-            return RowChecksum.of(deferred: id, bytes) == row.unsigned(1) ? (id, bytes) : nil
+            return RowChecksum.of(deferredCommand: id, bytes) == row.unsigned(1) ? (id, bytes) : nil
         }
         return rows.flatMap { try? DeferredCommands(records: Dictionary($0) { $1 }) }
     }

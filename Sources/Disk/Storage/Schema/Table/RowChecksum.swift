@@ -20,11 +20,15 @@ package enum RowChecksum {
         expiresAt: UInt64?
     ) -> UInt64 {
         Checksum.of(
-            value, seed: seed(id: id, key: key, kind: kind, createdSlot: createdSlot, modifiedSlot: modifiedSlot, expiresAt: expiresAt))
+            value,
+            seed: checksumWithoutValue(
+                id: id, key: key, kind: kind, createdSlot: createdSlot, modifiedSlot: modifiedSlot, expiresAt: expiresAt))
     }
 
     /// Returns the checksum of all of a row's columns except its value. It is the seed for the checksum of the value.
-    static func seed(id: UInt64, key: Key, kind: Int64, createdSlot: UInt64, modifiedSlot: UInt64, expiresAt: UInt64?) -> UInt64 {
+    static func checksumWithoutValue(id: UInt64, key: Key, kind: Int64, createdSlot: UInt64, modifiedSlot: UInt64, expiresAt: UInt64?)
+        -> UInt64
+    {
         var state = Checksum.combine(id, UInt64(bitPattern: kind))
         state = Checksum.combine(state, createdSlot)
         state = Checksum.combine(state, modifiedSlot)
@@ -46,13 +50,13 @@ package enum RowChecksum {
 
     static func of(absentKey key: UInt64, version: UInt64) -> UInt64 { Checksum.combine(Checksum.combine(0, key), version) }
 
-    static func of(deferred id: UInt64, _ bytes: [UInt8]) -> UInt64 { Checksum.combine(Checksum.of(bytes), id) }
+    static func of(deferredCommand id: UInt64, _ bytes: [UInt8]) -> UInt64 { Checksum.combine(Checksum.of(bytes), id) }
 
-    static func of(part bytes: [UInt8]) -> UInt64 { Checksum.of(bytes, seed: 2) }
+    static func of(transactionRecord bytes: [UInt8]) -> UInt64 { Checksum.of(bytes, seed: 2) }
 
     /// The checksum of the `transaction_floor` row, which holds the number up to which cross-shard transactions are refused as too old. For
     /// 0 the row does not exist, so its checksum is 0.
-    static func of(floor: UInt64) -> UInt64 { floor == 0 ? 0 : Checksum.combine(3, floor) }
+    static func of(transactionNumberFloor floor: UInt64) -> UInt64 { floor == 0 ? 0 : Checksum.combine(3, floor) }
 
     /// Returns the hash of the whole table: `rowsHash`, the summed checksums of the keys' rows, plus the checksums of all other replicated
     /// state, such as sessions and function libraries.
@@ -60,14 +64,16 @@ package enum RowChecksum {
         let absentKeys = machine.absentKeys.versions.reduce(rowsHash) { $0 &+ of(absentKey: $1.key, version: $1.value) }
         let deferred = machine.deferred.checksums.reduce(absentKeys) { $0 &+ Checksum.combine($1.value, $1.key) }
         let parts: TransactionParts = machine.deferred.parts
-        let withParts: UInt64 = parts.all.reduce(deferred &+ of(floor: parts.floor)) { $0 &+ of(part: $1.bytes) }
+        let withParts: UInt64 = parts.all.reduce(deferred &+ of(transactionNumberFloor: parts.floor)) {
+            $0 &+ of(transactionRecord: $1.bytes)
+        }
         let sessions = machine.sessions.records.reduce(withParts) { $0 &+ of($1) }
         let libraries = machine.libraries.all.reduce(sessions) { $0 &+ of($1) }
         return machine.transfers.all.reduce(libraries) { $0 &+ of($1) }
     }
 
     /// Computes and stores the row checksums of a table from a schema version that had none.
-    static func backfill(_ connection: borrowing Connection) throws(StorageError) {
+    static func addMissingChecksums(_ connection: borrowing Connection) throws(StorageError) {
         var hash: UInt64 = 0
         let rows = try connection.prepare("SELECT id, key, value, kind, created_slot, modified_slot FROM key_values")
         let update = try connection.prepare("UPDATE key_values SET checksum = ?2 WHERE id = ?1")

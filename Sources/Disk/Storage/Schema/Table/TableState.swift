@@ -7,28 +7,29 @@ import DecreeSQLite
 struct TableState: Hashable {
     let owner: ReplicaOwner
     let incarnation: Incarnation
-    let generation: UInt64
+    let fileGeneration: UInt64
     var appliedUpTo = Slot.none
     var keyCount: UInt64 = 0
-    var otherDatabaseKeyCounts = OtherDatabases()
+    var keyCountsAboveDatabaseZero = OtherDatabases()
     /// How many keys in each Redis database have a TTL. Nil for a file of an older release that is read without an upgrade.
-    var ttlCounts: TTLCounts? = TTLCounts()
+    var countsOfKeysWithTTL: TTLCounts? = TTLCounts()
     var largestRowID: UInt64 = 0
     /// The sum of the checksums of the keys' rows.
-    var rowsHash: UInt64 = 0
+    var keyRowsChecksum: UInt64 = 0
     /// The leader's timestamp in the entry at `appliedUpTo`.
-    var stamp = Stamp.zero
+    var lastAppliedStamp = Stamp.zero
     /// Whether the table was copied from a peer, and its hash has not yet been confirmed by a quorum of replicas.
-    var isUnverifiedCopy = false
+    var isUnverifiedCopyFromPeer = false
     /// The replicated clock by which keys expire, as of `appliedUpTo`, in milliseconds since 1970. Keys that expire by then no longer
     /// exist.
-    var logTimeMilliseconds: UInt64 = 0
+    var expiryClockMilliseconds: UInt64 = 0
 
     /// The checksum of this row. It leaves out the owner, which is verified against the ledger, and `keyRowsChecksum`, which is verified
     /// against the keys' rows. This is part of the disk format, and must never change.
     private var checksum: UInt64 {
-        let numbers = [appliedUpTo.rawValue, keyCount, largestRowID, stamp.rawValue, logTimeMilliseconds].reduce(0, Checksum.combine)
-        return Checksum.of(Array("\(otherDatabaseKeyCounts)/\(ttlCounts?.description ?? "")".utf8), seed: numbers)
+        let numbers = [appliedUpTo.rawValue, keyCount, largestRowID, lastAppliedStamp.rawValue, expiryClockMilliseconds].reduce(
+            0, Checksum.combine)
+        return Checksum.of(Array("\(keyCountsAboveDatabaseZero)/\(countsOfKeysWithTTL?.description ?? "")".utf8), seed: numbers)
     }
 
     /// Returns the `state` row, or nil if the file has none yet because nothing was ever applied to it. Throws if the row is damaged.
@@ -59,11 +60,13 @@ struct TableState: Hashable {
         let others = OtherDatabases(row.text(14))
         let ttlCounts = TTLCounts(row.text(15))
         let state = TableState(
-            owner: owner, incarnation: Incarnation(rawValue: incarnation), generation: generation, appliedUpTo: Slot(slot),
-            keyCount: keyCount, otherDatabaseKeyCounts: others ?? OtherDatabases(), ttlCounts: row.isNull(15) ? nil : ttlCounts,
+            owner: owner, incarnation: Incarnation(rawValue: incarnation), fileGeneration: generation, appliedUpTo: Slot(slot),
+            keyCount: keyCount, keyCountsAboveDatabaseZero: others ?? OtherDatabases(),
+            countsOfKeysWithTTL: row.isNull(15) ? nil : ttlCounts,
             largestRowID: largestID,
-            rowsHash: row.unsigned(10), stamp: Stamp(rawValue: row.unsigned(11)), isUnverifiedCopy: row.integer(12) == 1,
-            logTimeMilliseconds: row.unsigned(13))
+            keyRowsChecksum: row.unsigned(10), lastAppliedStamp: Stamp(rawValue: row.unsigned(11)),
+            isUnverifiedCopyFromPeer: row.integer(12) == 1,
+            expiryClockMilliseconds: row.unsigned(13))
         let checksum = row.optional(16) ?? state.checksum
         // Also check `keyCount <= largestID`, which must hold because each key has a row id of its own.
         return (state, others != nil && ttlCounts != nil && keyCount <= largestID && checksum == state.checksum)
@@ -99,7 +102,7 @@ struct TableState: Hashable {
         // Say that the file belongs to another replica only if its incarnation, the random id of a replica's directory, differs too. If
         // only the owner differs, the row is damaged.
         if incarnation != expected.incarnation { try owner.checkMatches(expected.owner, path: path) }
-        guard owner == expected.owner, incarnation == expected.incarnation, generation == expected.generation else {
+        guard owner == expected.owner, incarnation == expected.incarnation, fileGeneration == expected.fileGeneration else {
             throw StorageError(
                 .damaged, "\(path) belongs to another incarnation of this replica than its ledger: it was copied, renamed or damaged")
         }
@@ -113,8 +116,8 @@ struct TableState: Hashable {
             VALUES (1, ?1, ?2, ?3, ?4, ?5, ?6, ?7, 0, 0, 0)
             """)
         try owner.bind(to: statement)
-        try statement.run(with: incarnation.description, generation, from: 6)
-        try update(with: try connection.prepare(Self.update))
+        try statement.run(with: incarnation.description, fileGeneration, from: 6)
+        try updateRow(with: try connection.prepare(Self.updateSQL))
     }
 
     /// Overwrites the columns that say which replica the file belongs to. This turns a snapshot, even a peer's, into this replica's own
@@ -126,25 +129,25 @@ struct TableState: Hashable {
                 cluster = ?1, node = ?2, node_id = ?3, shard = ?4, shard_id = ?5, incarnation = ?6, generation = ?7, is_copy = ?8
             """)
         try owner.bind(to: statement)
-        try statement.run(with: incarnation.description, generation, Int64(isUnverifiedCopy ? 1 : 0), from: 6)
+        try statement.run(with: incarnation.description, fileGeneration, Int64(isUnverifiedCopyFromPeer ? 1 : 0), from: 6)
     }
 
     /// The SQL that updates the `state` row. `updateRow(with:)` binds its parameters.
-    static let update = """
+    static let updateSQL = """
         UPDATE state SET applied_up_to = ?1, key_count = ?2, largest_id = ?3, rows_hash = ?4, stamp = ?5, is_copy = ?6, time = ?7,
-            other_databases = ?8, ttl_counts = ?9, state_checksum = ?10, machine_hash = \(StateMachineTables.hashSQL)
+            other_databases = ?8, ttl_counts = ?9, state_checksum = ?10, machine_hash = \(AuxiliaryStateTables.combinedChecksumSQL)
         """
 
-    func update(with statement: borrowing Statement) throws(StorageError) {
+    func updateRow(with statement: borrowing Statement) throws(StorageError) {
         try statement.bind(appliedUpTo.rawValue, at: 1)
         try statement.bind(keyCount, at: 2)
         try statement.bind(largestRowID, at: 3)
-        try statement.bind(rowsHash, at: 4)
-        try statement.bind(stamp.rawValue, at: 5)
-        try statement.bind(Int64(isUnverifiedCopy ? 1 : 0), at: 6)
-        try statement.bind(logTimeMilliseconds, at: 7)
-        try statement.bind(otherDatabaseKeyCounts.description, at: 8)
-        try statement.bind(ttlCounts?.description ?? "", at: 9)
+        try statement.bind(keyRowsChecksum, at: 4)
+        try statement.bind(lastAppliedStamp.rawValue, at: 5)
+        try statement.bind(Int64(isUnverifiedCopyFromPeer ? 1 : 0), at: 6)
+        try statement.bind(expiryClockMilliseconds, at: 7)
+        try statement.bind(keyCountsAboveDatabaseZero.description, at: 8)
+        try statement.bind(countsOfKeysWithTTL?.description ?? "", at: 9)
         try statement.bind(checksum, at: 10)
         try statement.run()
     }

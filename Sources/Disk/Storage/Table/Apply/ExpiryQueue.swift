@@ -6,17 +6,17 @@ struct ExpiringRow: Comparable, Sendable {
     /// A row's position in the order of expiry: by time, then by id.
     struct Position: Hashable, Comparable, Sendable {
         let expiresAt: UInt64
-        let id: UInt64
+        let rowID: UInt64
 
-        static func < (left: Position, right: Position) -> Bool { (left.expiresAt, left.id) < (right.expiresAt, right.id) }
+        static func < (left: Position, right: Position) -> Bool { (left.expiresAt, left.rowID) < (right.expiresAt, right.rowID) }
 
-        static let first = Position(expiresAt: 0, id: 0)
-        static let last = Position(expiresAt: .max, id: .max)
+        static let first = Position(expiresAt: 0, rowID: 0)
+        static let last = Position(expiresAt: .max, rowID: .max)
     }
 
     let position: Position
     let key: [UInt8]
-    let isHash: Bool
+    let isHashCollection: Bool
 
     static func < (left: ExpiringRow, right: ExpiringRow) -> Bool { left.position < right.position }
     static func == (left: ExpiringRow, right: ExpiringRow) -> Bool { left.position == right.position }
@@ -28,51 +28,51 @@ struct ExpiringRow: Comparable, Sendable {
 /// A row stays in the queue when its key is rewritten or removed. So whoever pops a row has to check that it still expires at that time.
 struct ExpiryQueue: Sendable {
     /// The most rows that one refill of the queue reads from the file.
-    static let loadedRowsMax = 4096
+    static let fileRowsPerLoadMax = 4096
     /// The most rows that one refill adds to the queue, including unwritten rows from memory. It is above `fileRowsPerLoadMax` to make
     /// refills rarer, since each has to scan all unwritten rows.
-    static let mergedRowsMax: Int = 3 * loadedRowsMax
-    private static let countMax = 4 * loadedRowsMax
+    static let totalRowsPerLoadMax: Int = 3 * fileRowsPerLoadMax
+    private static let queuedRowsMax = 4 * fileRowsPerLoadMax
 
     private var rows = Heap<ExpiringRow>()
     /// Every expiring row up to this position is in `rows`, or has been popped. Later rows have yet to be loaded from the table.
     private(set) var loadedUpTo = ExpiringRow.Position.first
     /// The latest expiry time among the rows that were popped for the leader to delete.
-    var latestTakenExpiry: UInt64 = 0
-    /// How much removal of expired keys is owed, in units of `ExpiryWork`. Each write that sets a TTL adds to it while expired keys wait,
+    var latestPoppedExpiryTime: UInt64 = 0
+    /// How much removal of expired keys is owed, in units of `KeyRemovalCost`. Each write that sets a TTL adds to it while expired keys wait,
     /// so that removal keeps up with the writes. It is negative if more was popped for removal than was owed.
-    var debt: Int = 0
+    var owedRemovalWork: Int = 0
 
     /// The queue of a table without rows, which has nothing to load.
     static let ofEmptyTable = ExpiryQueue(loadedUpTo: .last)
 
     var first: ExpiringRow? { rows.min }
-    var needsLoad: Bool { rows.isEmpty && loadedUpTo < .last }
+    var needsMoreRowsLoaded: Bool { rows.isEmpty && loadedUpTo < .last }
 
     mutating func insert(_ row: ExpiringRow) {
         guard row.position <= loadedUpTo else { return }
         rows.insert(row)
-        if rows.count > Self.countMax { trimToEarliest() }
+        if rows.count > Self.queuedRowsMax { keepOnlyEarliestRows() }
     }
 
     /// Adds to `owedRemovalWork` for a write that has set a TTL at `time`, but only if expired keys already wait for removal. `work` is the
     /// cost of removing that key or field later.
-    mutating func addDebt(_ work: Int, at time: UInt64) {
-        if let first = rows.min, first.position.expiresAt <= time { debt += ExpiryWork.debtFactor * work }
+    mutating func addOwedRemovalWork(_ work: Int, at time: UInt64) {
+        if let first = rows.min, first.position.expiresAt <= time { owedRemovalWork += KeyRemovalCost.removalsOwedPerExpiringWrite * work }
     }
 
     mutating func popFirst() -> ExpiringRow? { rows.popMin() }
 
     /// Adds `found`, the rows that follow `loadedUpTo`, in the order of expiry. Fewer than `fileRowsPerLoadMax` rows mean that the table
     /// has no more expiring rows.
-    mutating func addLoaded(_ found: [ExpiringRow]) {
-        loadedUpTo = found.count < Self.loadedRowsMax ? .last : found[found.count - 1].position
+    mutating func addLoadedRows(_ found: [ExpiringRow]) {
+        loadedUpTo = found.count < Self.fileRowsPerLoadMax ? .last : found[found.count - 1].position
         for row in found { rows.insert(row) }
     }
 
-    private mutating func trimToEarliest() {
+    private mutating func keepOnlyEarliestRows() {
         var next: [ExpiringRow] = []
-        for _ in 0..<Self.loadedRowsMax { if let row = rows.popMin() { next.append(row) } }
+        for _ in 0..<Self.fileRowsPerLoadMax { if let row = rows.popMin() { next.append(row) } }
         rows = Heap(next)
         if let last = next.last { loadedUpTo = last.position }
     }

@@ -2,103 +2,109 @@ import DecreeReplica
 import DecreeRows
 import DecreeShardState
 
-/// Builds the `TableExpiry` reports with which a table tells its replica which keys have expired, when the next will, and whether the clock
+/// Builds the `KeyExpiryReport` reports with which a table tells its replica which keys have expired, when the next will, and whether the clock
 /// by which keys expire has jumped. It remembers the last report, so that it reports only what has changed.
 struct ExpiryReporter {
     /// The limit on `lockedExpiredKeys`. Beyond it they are not tracked one by one, and the search for expired keys starts over on all
     /// rows.
-    private static let skippedKeysMax: Int = 4096
+    private static let lockedExpiredKeysMax: Int = 4096
 
     /// When the next key expires, according to the last report. It uses the same clock as the expiry times in the rows.
-    private var reportedExpiry: UInt64?
-    private var isDebtReported: Bool = false
-    private var reportedOffset: ClockOffset = .zero
+    private var reportedNextExpiryTime: UInt64?
+    private var hasReportedOwedRemovals: Bool = false
+    private var reportedClockOffset: ClockOffset = .zero
     /// The state of key transfers when a search first skipped expired keys because this shard did not serve them. If the served ranges
     /// change, the search has to start over to find those keys again.
-    private var transfersAtIgnoredKeys: KeyTransfers?
+    private var transfersWhenUnservedKeyExpired: KeyTransfers?
     /// Expired keys that could not be removed, because a long command or a cross-shard transaction had locked them. They are kept here to
     /// be reported again, since the `ExpiryQueue` returns each key only once.
-    private var skippedKeys: [Key] = []
+    private var lockedExpiredKeys: [Key] = []
     /// Whether an applied entry may have unlocked some of `lockedExpiredKeys` since they were last checked.
-    var mayHaveFreedKeys: Bool = false
+    var mayHaveUnlockedExpiredKeys: Bool = false
     /// Set when the clock by which keys expire has jumped forward, because keys were moved here from a shard whose clock is ahead.
-    var hasAdoptedTime: Bool = false
+    var didKeyTransferAdvanceClock: Bool = false
 
     /// Reports the keys that have expired at `time`. It leaves out keys that this shard does not serve: their rows may be outdated, and the
     /// serving shard may have extended their TTLs.
-    mutating func search(at time: UInt64, onlyDebt: Bool, _ rows: inout OverlaidRows, _ machine: StateMachine) throws -> TableExpiry {
+    mutating func findExpiredKeys(at time: UInt64, onlyDebt: Bool, _ rows: inout OverlaidRows, _ machine: StateMachine) throws
+        -> KeyExpiryReport
+    {
         guard !machine.deferred.isResettingClock else {
             rows.discardExpiryQueue()
             return makeReport(next: nil, expired: [], rows, machine)
         }
-        rows.fileReader.beginReading()
-        let due = try rows.takeExpired(at: machine.clockOffset.shardTime(of: time), extraWork: onlyDebt ? 0 : ExpiryWork.keysPerEntryMax)
-        try rows.fileReader.endReading()
-        let keys: [Key] = due.keys + takeFreedKeys(machine)
+        rows.fileReader.beginSharedTransaction()
+        let due = try rows.takeExpiredKeys(
+            at: machine.clockOffset.shardTime(of: time), extraWork: onlyDebt ? 0 : KeyRemovalCost.keysPerLogEntryMax)
+        try rows.fileReader.endSharedTransaction()
+        let keys: [Key] = due.keys + takeUnlockedExpiredKeys(machine)
         let expired: [Key] = keys.filter(machine.transfers.serves)
-        if expired.count < keys.count, transfersAtIgnoredKeys == nil { transfersAtIgnoredKeys = machine.transfers }
-        var found: TableExpiry = makeReport(next: rows.nextExpiry, expired: expired, rows, machine)
-        found.fieldCounts = due.fieldCounts
+        if expired.count < keys.count, transfersWhenUnservedKeyExpired == nil { transfersWhenUnservedKeyExpired = machine.transfers }
+        var found: KeyExpiryReport = makeReport(next: rows.nextExpiryTime, expired: expired, rows, machine)
+        found.expiredHashFieldCounts = due.fieldCounts
         return found
     }
 
     /// Remembers which of these expired keys are locked by a long command or a cross-shard transaction. The removal that was just applied
     /// has skipped them, so they have to be reported again later.
-    mutating func recordSkippedKeys(among keys: [Key], _ rows: OverlaidRows, _ machine: StateMachine) {
+    mutating func recordLockedExpiredKeys(among keys: [Key], _ rows: OverlaidRows, _ machine: StateMachine) {
         // Only a table with an expiry queue, such as the leader's, has to remember locked keys. A new leader searches all rows anyway.
-        guard rows.memory.expiryQueue != nil, !machine.deferred.isIdle, skippedKeys.count <= Self.skippedKeysMax else { return }
+        guard rows.memory.expiryQueue != nil, !machine.deferred.isIdle, lockedExpiredKeys.count <= Self.lockedExpiredKeysMax else { return }
         let used = keys.filter(machine.deferred.use)
         guard !used.isEmpty else { return }
         // Avoid duplicates. Each step of a long command puts its key into the expiry queue again, and each duplicate would cost a log entry
         // once the key is unlocked.
-        let known = KeySet(skippedKeys)
-        skippedKeys += used.filter { !known.contains($0) }
+        let known = KeySet(lockedExpiredKeys)
+        lockedExpiredKeys += used.filter { !known.contains($0) }
     }
 
-    private mutating func takeFreedKeys(_ machine: StateMachine) -> [Key] {
-        guard !skippedKeys.isEmpty, skippedKeys.count <= Self.skippedKeysMax else { return [] }
-        let freed: [Key] = skippedKeys.filter { !machine.deferred.use($0) }
-        skippedKeys.removeAll { !machine.deferred.use($0) }
+    private mutating func takeUnlockedExpiredKeys(_ machine: StateMachine) -> [Key] {
+        guard !lockedExpiredKeys.isEmpty, lockedExpiredKeys.count <= Self.lockedExpiredKeysMax else { return [] }
+        let freed: [Key] = lockedExpiredKeys.filter { !machine.deferred.use($0) }
+        lockedExpiredKeys.removeAll { !machine.deferred.use($0) }
         return freed
     }
 
     /// Returns a new report if the leader has to search for expired keys sooner than the last report said, and otherwise nil.
-    mutating func takeEarlierExpiry(_ rows: inout OverlaidRows, _ machine: StateMachine) -> TableExpiry? {
-        if let earlier = transfersAtIgnoredKeys, earlier.servedRanges != machine.transfers.servedRanges {
-            return restartSearch(&rows, machine)
+    mutating func takeReportIfExpiryIsSooner(_ rows: inout OverlaidRows, _ machine: StateMachine) -> KeyExpiryReport? {
+        if let earlier = transfersWhenUnservedKeyExpired, earlier.servedRanges != machine.transfers.servedRanges {
+            return restartExpiredKeySearch(&rows, machine)
         }
-        if exchange(&mayHaveFreedKeys, with: false), skippedKeys.contains(where: { !machine.deferred.use($0) }) {
-            return skippedKeys.count > Self.skippedKeysMax
-                ? restartSearch(&rows, machine) : makeReport(next: max(rows.time, 1), expired: nil, rows, machine)
+        if exchange(&mayHaveUnlockedExpiredKeys, with: false), lockedExpiredKeys.contains(where: { !machine.deferred.use($0) }) {
+            return lockedExpiredKeys.count > Self.lockedExpiredKeysMax
+                ? restartExpiredKeySearch(&rows, machine) : makeReport(next: max(rows.time, 1), expired: nil, rows, machine)
         }
-        guard let next = rows.nextExpiry, next < reportedExpiry ?? .max || rows.hasExpiryDebt && !isDebtReported else { return nil }
+        guard let next = rows.nextExpiryTime,
+            next < reportedNextExpiryTime ?? .max || rows.owesExpiredKeyRemovals && !hasReportedOwedRemovals
+        else { return nil }
         return makeReport(next: next, expired: nil, rows, machine)
     }
 
     /// Returns a report if the clock by which keys expire has jumped, and otherwise nil. A `ClockReset` sets that clock back, and keys that
     /// move here from another shard can set it forward.
-    mutating func takeTimeChange(_ rows: inout OverlaidRows, _ machine: StateMachine) -> TableExpiry? {
-        guard hasAdoptedTime || machine.clockOffset != reportedOffset else { return nil }
-        hasAdoptedTime = false
-        reportedOffset = machine.clockOffset
-        return restartSearch(&rows, machine)
+    mutating func takeReportIfClockJumped(_ rows: inout OverlaidRows, _ machine: StateMachine) -> KeyExpiryReport? {
+        guard didKeyTransferAdvanceClock || machine.clockOffset != reportedClockOffset else { return nil }
+        didKeyTransferAdvanceClock = false
+        reportedClockOffset = machine.clockOffset
+        return restartExpiredKeySearch(&rows, machine)
     }
 
     /// Discards the expiry queue, and returns a report that makes the leader search all rows for expired keys again.
-    private mutating func restartSearch(_ rows: inout OverlaidRows, _ machine: StateMachine) -> TableExpiry {
-        transfersAtIgnoredKeys = nil
-        skippedKeys = []
+    private mutating func restartExpiredKeySearch(_ rows: inout OverlaidRows, _ machine: StateMachine) -> KeyExpiryReport {
+        transfersWhenUnservedKeyExpired = nil
+        lockedExpiredKeys = []
         rows.discardExpiryQueue()
         return makeReport(next: max(rows.time, 1), expired: nil, rows, machine)
     }
 
-    private mutating func makeReport(next: UInt64?, expired: [Key]?, _ rows: OverlaidRows, _ machine: StateMachine) -> TableExpiry {
-        reportedExpiry = next
-        isDebtReported = rows.hasExpiryDebt
+    private mutating func makeReport(next: UInt64?, expired: [Key]?, _ rows: OverlaidRows, _ machine: StateMachine) -> KeyExpiryReport {
+        reportedNextExpiryTime = next
+        hasReportedOwedRemovals = rows.owesExpiredKeyRemovals
         let offset: ClockOffset = machine.clockOffset
-        var report = TableExpiry(time: offset.groupTime(of: rows.time), nextExpiry: next.map(offset.groupTime), expiredKeys: expired)
-        report.hasDebt = isDebtReported
-        report.clockOffset = offset
+        var report = KeyExpiryReport(
+            newestAppliedEntryTime: offset.groupTime(of: rows.time), nextKeyExpiryTime: next.map(offset.groupTime), expiredKeys: expired)
+        report.areRemovalsBehindWrites = hasReportedOwedRemovals
+        report.clockResetOffset = offset
         return report
     }
 }

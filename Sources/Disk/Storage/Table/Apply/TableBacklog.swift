@@ -7,59 +7,63 @@ import DecreeShardState
 struct TableBacklog {
     /// A pause before the first queued request, in which the table releases its thread and its lock, mostly to wait for the disk. Meanwhile
     /// a new read can be answered ahead of the queue, if no queued entry changes its keys.
-    struct Yield {
+    struct ThreadYield {
         /// The keys whose pages the disk is still reading. If there are none, the table has paused only to let other work use its thread.
-        var missingKeys: [HashedKey] = []
-        var diskWait = DiskWait()
-        var isPollScheduled = false
+        var keysAwaitingDisk: [HashedKey] = []
+        var diskPollBackoff = DiskPollBackoff()
+        var isDiskPollScheduled = false
     }
 
-    var yield: Yield?
+    var threadYield: ThreadYield?
     /// Whether the queue holds reads. If so, no later read is allowed to run ahead of the queue, since the table answers reads in order.
-    private(set) var hasReads = false
+    private(set) var hasQueuedReads = false
     private var queuedWork: [TableWork] = []
     /// The keys that the queued entries write. Like the next two properties, it is kept up to date only while `threadYield` is set, since
     /// only then can reads run ahead of the queue.
-    private let writes = OpenWrites()
-    private var lastSlot: Slot = .none
-    private var lastTime: UInt64 = 0
+    private let keysWrittenByQueuedEntries = PossiblyChosenWrites()
+    private var lastQueuedSlot: Slot = .none
+    private var latestQueuedCommandTime: UInt64 = 0
 
     var isEmpty: Bool { queuedWork.isEmpty }
 
     mutating func append(_ work: TableWork) {
         queuedWork.append(work)
         switch work {
-        case .read, .dropReads: hasReads = true
-        case .apply(let entries), .replay(let entries): if yield != nil { indexWrites(entries) }
+        case .read, .dropOldestReads: hasQueuedReads = true
+        case .apply(let entries), .replay(let entries): if threadYield != nil { recordWrittenKeys(entries) }
         default: break
         }
     }
 
     mutating func takeAll() -> [TableWork] {
-        hasReads = false
+        hasQueuedReads = false
         return exchange(&queuedWork, with: [])
     }
 
-    mutating func forgetWrites(upTo applied: Slot) {
-        guard lastSlot != .none else { return }
-        writes.add([], forgettingUpTo: applied)
-        guard lastSlot <= applied else { return }
-        lastSlot = .none
-        lastTime = 0
+    mutating func forgetWrittenKeys(upTo applied: Slot) {
+        guard lastQueuedSlot != .none else { return }
+        keysWrittenByQueuedEntries.add([], forgettingUpTo: applied)
+        guard lastQueuedSlot <= applied else { return }
+        lastQueuedSlot = .none
+        latestQueuedCommandTime = 0
     }
 
     /// Whether `query` can be answered now, at slot `applied`, ahead of the queued entries. It can if those entries don't change its
     /// answer, and if the slot that it has to see (`point`) is applied or among them.
-    func mayOvertake(_ query: Query, at point: ReadPoint, applied: Slot) -> Bool {
-        guard yield != nil, max(lastSlot, applied) >= point.slot, point.time.time >= lastTime else { return false }
+    func mayAnswerBeforeQueuedWork(_ query: Query, at point: InlineReadRequirements, applied: Slot) -> Bool {
+        guard threadYield != nil, max(lastQueuedSlot, applied) >= point.requiredAppliedSlot,
+            point.readTime.groupClockMilliseconds >= latestQueuedCommandTime
+        else { return false }
         guard query.isOfClient, case .keys(let keys) = KeyScope(readBy: query) else { return false }
-        return writes.lastWriter(of: keys) <= applied
+        return keysWrittenByQueuedEntries.lastWriteSlot(of: keys) <= applied
     }
 
-    private mutating func indexWrites(_ entries: [SlottedEntry]) {
-        let added = Array(entries.drop { $0.slot <= lastSlot })
-        for case .command(let bytes) in added.lazy.map(\.entry.content) { lastTime = max(lastTime, SessionCommand.time(in: bytes)) }
-        lastSlot = added.last?.slot ?? lastSlot
-        writes.add(added, forgettingUpTo: .none)
+    private mutating func recordWrittenKeys(_ entries: [SlottedEntry]) {
+        let added = Array(entries.drop { $0.slot <= lastQueuedSlot })
+        for case .command(let bytes) in added.lazy.map(\.entry.content) {
+            latestQueuedCommandTime = max(latestQueuedCommandTime, SessionCommand.time(in: bytes))
+        }
+        lastQueuedSlot = added.last?.slot ?? lastQueuedSlot
+        keysWrittenByQueuedEntries.add(added, forgettingUpTo: .none)
     }
 }

@@ -8,27 +8,27 @@ final class ElementCache {
     private var byCollection: [UInt64: CachedElements] = [:]
     /// The collection of the last look-up. It saves dictionary look-ups, since a command mostly asks for one collection many times.
     private var lastUsedCollection: CachedElements?
-    private var clock: [CachedElements] = []
-    private var clockHand: Int = 0
+    private var evictionRing: [CachedElements] = []
+    private var evictionHand: Int = 0
     private(set) var byteCount: Int = 0
     private var bytesMax: Int
     private var recentMisses = RecentMisses()
     /// The collection of the last cache miss, and how many more misses it has had in a row. One command may read several ranges of a
     /// collection, and `recentMisses` has to see them as one miss.
-    private var lastMiss: (collection: UInt64, count: Int) = (0, 0)
+    private var consecutiveMisses: (collection: UInt64, count: Int) = (0, 0)
 
     /// The result of a range read is not cached if it has more elements than this. Such a read belongs to a long scan, which reads more
     /// elements each time.
-    private static let pageElementsMax: Int = 512
+    private static let cacheableResultElementsMax: Int = 512
     /// How many following elements are cached in advance after a read of a short range.
-    static let readAheadCount: Int = 64
+    static let readAheadElementCount: Int = 64
     /// Read-ahead happens only if the last element that was found is at most this large.
-    private static let shortElementBytesMax: Int = 128
+    private static let readAheadElementBytesMax: Int = 128
 
     init(bytesMax: Int) { self.bytesMax = bytesMax }
 
     /// The size limit for caching the result of one read, or one written value. It keeps a single one from evicting much of the cache.
-    private var pageBytesMax: Int { min(bytesMax / 4, 1 << 20) }
+    private var cacheableResultBytesMax: Int { min(bytesMax / 4, 1 << 20) }
 
     /// Returns the cached element: nil for a cache miss, and `.some(nil)` if the element is known not to exist.
     func element(at subkey: Bytes, of collection: UInt64) -> Bytes?? {
@@ -46,22 +46,22 @@ final class ElementCache {
 
     /// Caches the result of a range read, unless it is too large or the admission policy (`RecentMisses`) refuses the collection. `found`
     /// holds the first elements of `range`, at most `limit`. The range must not be empty.
-    func add(_ found: [Element], in range: ElementRange, of collection: UInt64, limit: Int) {
-        guard found.count <= Self.pageElementsMax, find(collection) != nil || admit(collection) else { return }
+    func addReadResult(_ found: [Element], in range: ElementRange, of collection: UInt64, limit: Int) {
+        guard found.count <= Self.cacheableResultElementsMax, find(collection) != nil || admitAfterMiss(collection) else { return }
         let pageBytes = found.reduce(CachedElements.byteCount(range.lower, range.upper)) {
             $0 + CachedElements.byteCount($1.subkey, $1.value)
         }
-        guard pageBytes <= pageBytesMax else { return }
+        guard pageBytes <= cacheableResultBytesMax else { return }
         // If the read stopped at `limit`, more elements may follow. The range is then known only up to the last element found.
         let known = found.count < limit ? range : range.through(found[found.count - 1].subkey)
-        updateAndEvict(find(collection) ?? insert(collection)) { $0.add(found, in: known) }
+        updateAndEvict(find(collection) ?? insert(collection)) { $0.addCompleteRange(found, in: known) }
     }
 
     /// Returns the range to read ahead after `range`, whose elements are `found`, or nil if that is not worthwhile. Without read-ahead,
     /// short reads at random positions would need many misses to cover a collection. A nearly full cache does not read ahead, since it
     /// would have to evict for that.
     func readAheadRange(of range: ElementRange, _ found: [Element]) -> ElementRange? {
-        guard byteCount < bytesMax / 4 * 3, let last = found.last, last.subkey.count + last.value.count <= Self.shortElementBytesMax,
+        guard byteCount < bytesMax / 4 * 3, let last = found.last, last.subkey.count + last.value.count <= Self.readAheadElementBytesMax,
             let tag = last.subkey.first, tag < .max
         else { return nil }
         let ahead =
@@ -70,10 +70,10 @@ final class ElementCache {
     }
 
     /// Applies a write to the cached elements of its collection, if there are any. A nil `value` removes the element.
-    func put(_ value: Bytes?, at subkey: Bytes, of collection: UInt64) {
+    func updateIfCached(_ value: Bytes?, at subkey: Bytes, of collection: UInt64) {
         guard let cached = find(collection) else { return }
-        if let value, value.count > pageBytesMax, cached.element(at: subkey) != nil { return remove(cached) }
-        updateAndEvict(cached) { $0.put(value, at: subkey) }
+        if let value, value.count > cacheableResultBytesMax, cached.element(at: subkey) != nil { return remove(cached) }
+        updateAndEvict(cached) { $0.updateIfCached(value, at: subkey) }
     }
 
     func remove(_ collection: UInt64) { if let cached = find(collection) { remove(cached) } }
@@ -81,39 +81,41 @@ final class ElementCache {
     func removeAll() {
         byCollection = [:]
         lastUsedCollection = nil
-        clock = []
+        evictionRing = []
         byteCount = 0
     }
 
-    func fit(bytesMax: Int) {
+    func resize(bytesMax: Int) {
         self.bytesMax = bytesMax
         // If nearly everything has to go, empty the cache: evicting one by one would never shrink the dictionary's own storage.
         if byteCount / 16 > bytesMax { removeAll() }
-        while byteCount > bytesMax { advanceClockHand() }
+        while byteCount > bytesMax { advanceEvictionHand() }
     }
 
     /// Records a miss, and returns whether the collection is to be cached.
-    private func admit(_ collection: UInt64) -> Bool {
-        lastMiss = (collection, lastMiss.collection == collection ? lastMiss.count + 1 : 0)
-        guard lastMiss.count == 0 else { return lastMiss.count > 2 }
+    private func admitAfterMiss(_ collection: UInt64) -> Bool {
+        consecutiveMisses = (collection, consecutiveMisses.collection == collection ? consecutiveMisses.count + 1 : 0)
+        guard consecutiveMisses.count == 0 else { return consecutiveMisses.count > 2 }
         return recentMisses.recordMiss(of: UInt32(truncatingIfNeeded: collection), cacheBytes: byteCount, bytesMax: bytesMax)
     }
 
     private func find(_ collection: UInt64) -> CachedElements? {
-        if lastUsedCollection?.collection != collection { lastUsedCollection = byCollection[collection] }
+        if lastUsedCollection?.collectionID != collection { lastUsedCollection = byCollection[collection] }
         return lastUsedCollection
     }
 
     private func updateAndEvict(_ cached: CachedElements, _ body: (CachedElements) -> Void) {
-        updateTrackingSize(cached, body)
+        updateAndAdjustByteCount(cached, body)
         // A collection that fills more than half of the cache evicts its own elements first. So a scan of one large collection leaves the
         // other half of the cache alone.
-        while byteCount > bytesMax, !cached.isEmpty, cached.byteCount > bytesMax / 2 { updateTrackingSize(cached) { $0.evictSome() } }
-        while byteCount > bytesMax { advanceClockHand() }
+        while byteCount > bytesMax, !cached.isEmpty, cached.byteCount > bytesMax / 2 {
+            updateAndAdjustByteCount(cached) { $0.evictSomeElements() }
+        }
+        while byteCount > bytesMax { advanceEvictionHand() }
     }
 
     /// Runs `body`, updates `byteCount` by the collection's change in size, and removes the collection if it is empty then.
-    private func updateTrackingSize(_ cached: CachedElements, _ body: (CachedElements) -> Void) {
+    private func updateAndAdjustByteCount(_ cached: CachedElements, _ body: (CachedElements) -> Void) {
         byteCount -= cached.byteCount
         body(cached)
         byteCount += cached.byteCount
@@ -121,29 +123,29 @@ final class ElementCache {
     }
 
     private func insert(_ collection: UInt64) -> CachedElements {
-        let cached = CachedElements(of: collection, clockIndex: clock.count)
+        let cached = CachedElements(of: collection, evictionRingIndex: evictionRing.count)
         byCollection[collection] = cached
-        clock.append(cached)
+        evictionRing.append(cached)
         byteCount += cached.byteCount
         return cached
     }
 
     private func remove(_ cached: CachedElements) {
-        clock[clock.count - 1].clockIndex = cached.clockIndex
-        clock.swapAt(cached.clockIndex, clock.count - 1)
-        clock.removeLast()
-        byCollection[cached.collection] = nil
-        invariant(clock.count == byCollection.count, "each cached collection is in the clock once")
+        evictionRing[evictionRing.count - 1].evictionRingIndex = cached.evictionRingIndex
+        evictionRing.swapAt(cached.evictionRingIndex, evictionRing.count - 1)
+        evictionRing.removeLast()
+        byCollection[cached.collectionID] = nil
+        invariant(evictionRing.count == byCollection.count, "each cached collection is in the clock once")
         lastUsedCollection = nil
         byteCount -= cached.byteCount
     }
 
     /// Performs one step of CLOCK eviction. The hand stays at an unused collection until all of its elements are evicted.
-    private func advanceClockHand() {
-        clockHand %= clock.count
-        let cached = clock[clockHand]
-        if !cached.isRecentlyUsed { updateTrackingSize(cached) { $0.evictSome() } }
-        if cached.isRecentlyUsed || cached.isEmpty { clockHand += 1 }
+    private func advanceEvictionHand() {
+        evictionHand %= evictionRing.count
+        let cached = evictionRing[evictionHand]
+        if !cached.isRecentlyUsed { updateAndAdjustByteCount(cached) { $0.evictSomeElements() } }
+        if cached.isRecentlyUsed || cached.isEmpty { evictionHand += 1 }
         cached.isRecentlyUsed = false
     }
 }

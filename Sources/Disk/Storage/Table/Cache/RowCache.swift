@@ -8,23 +8,23 @@ import DequeModule
 final class RowCache {
     /// How many buckets the hand of CLOCK eviction advances at a time. An odd step reaches every bucket. With a step of 1, the buckets
     /// ahead of the hand would fill up, and their probe sequences would get long.
-    private static let clockHandStep: Int = 0x9E37_79B1
+    private static let evictionHandStep: Int = 0x9E37_79B1
     /// How much of a cached row is prefetched: enough for its header, a short key, and the start of its value.
-    private static let prefetchedBytes = 192
+    private static let prefetchedBytesPerRow = 192
 
     private var rows = KeyIndex<CachedRow>()
-    private var clockHand: Int = 0
+    private var evictionHand: Int = 0
     private(set) var byteCount: Int = 0
     private var bytesMax: Int
     var rowIDHints = RowIDHints()
     private var recentMisses = RecentMisses()
     /// The rows that the admission policy (`RecentMisses`) has refused, and that are evicted again soon. The oldest comes first.
-    private var transientRows: Deque<(hash: UInt32, byteCount: Int)> = []
-    private var transientBytes = 0
+    private var brieflyCachedRows: Deque<(hash: UInt32, byteCount: Int)> = []
+    private var brieflyCachedBytes = 0
 
     init(bytesMax: Int) {
         self.bytesMax = bytesMax
-        rowIDHints.fit(bytesMax: bytesMax / 2)
+        rowIDHints.limitSize(bytesMax: bytesMax / 2)
     }
 
     /// The key's cached row, or nil for a cache miss. The result is valid only until the next `put`, which may overwrite it in place.
@@ -34,15 +34,15 @@ final class RowCache {
         return cached
     }
 
-    func prefetch(_ hashes: [UInt32]) {
+    func prefetchIntoCPUCache(_ hashes: [UInt32]) {
         for hash in hashes { rows.prefetchBucket(of: hash) }
         for hash in hashes {
-            guard let bucket = rows.likelyBucket(of: hash) else { continue }
-            Prefetch.bytes(at: unsafeBitCast(rows[bucket], to: UnsafeRawPointer?.self), count: Self.prefetchedBytes)
+            guard let bucket = rows.firstBucketWithHash(of: hash) else { continue }
+            CPUPrefetch.bytes(at: unsafeBitCast(rows[bucket], to: UnsafeRawPointer?.self), count: Self.prefetchedBytesPerRow)
         }
     }
 
-    func put(_ row: ResidentRow?, at key: HashedKey) {
+    func put(_ row: InMemoryRow?, at key: HashedKey) {
         let found: (bucket: Int, item: CachedRow)? = find(key)
         // Don't cache a very long value, which would evict all others. Remove the key's outdated row instead.
         guard row?.value.count ?? 0 <= max(bytesMax / 4, 1 << 20) else { return found.map { remove($1, at: $0) } ?? () }
@@ -50,7 +50,7 @@ final class RowCache {
         if let (bucket, earlier) = found {
             byteCount -= earlier.byteCount
             cached = earlier
-            if !earlier.replace(with: row) {
+            if !earlier.overwriteIfSameSize(with: row) {
                 cached = CachedRow.make(row, at: key)
                 cached.header.isRecentlyUsed = earlier.header.isRecentlyUsed
                 rows.replace(at: bucket, with: cached)
@@ -60,32 +60,32 @@ final class RowCache {
             rows.insert(cached, hash: key.hash)
         }
         byteCount += cached.byteCount
-        while byteCount > bytesMax { advanceClockHand() }
+        while byteCount > bytesMax { advanceEvictionHand() }
     }
 
     /// Caches a row that was read from the file after a miss. If the admission policy (`RecentMisses`) refuses the row, it is still cached
     /// briefly, since the same command may ask for it again.
-    func add(_ row: ResidentRow?, at key: HashedKey) {
+    func addAfterMiss(_ row: InMemoryRow?, at key: HashedKey) {
         guard bytesMax > 0 else { return }
         let isAdmitted: Bool = recentMisses.recordMiss(of: key.hash, cacheBytes: byteCount, bytesMax: bytesMax)
-        while transientBytes > min(bytesMax / 16, 1 << 20), let oldest = transientRows.popFirst() {
-            transientBytes -= oldest.byteCount
-            if let (bucket, cached) = rows.find(oldest.hash, where: { $0.header.isTransient }) { evict(cached, at: bucket) }
+        while brieflyCachedBytes > min(bytesMax / 16, 1 << 20), let oldest = brieflyCachedRows.popFirst() {
+            brieflyCachedBytes -= oldest.byteCount
+            if let (bucket, cached) = rows.find(oldest.hash, where: { $0.header.isCachedOnlyBriefly }) { evict(cached, at: bucket) }
         }
         put(row, at: key)
         guard !isAdmitted, let cached = find(key)?.item else { return }
-        cached.header.isTransient = true
-        transientRows.append((key.hash, cached.byteCount))
-        transientBytes += cached.byteCount
+        cached.header.isCachedOnlyBriefly = true
+        brieflyCachedRows.append((key.hash, cached.byteCount))
+        brieflyCachedBytes += cached.byteCount
     }
 
     func forget(_ key: HashedKey) { if let (bucket, cached) = find(key) { remove(cached, at: bucket) } }
 
-    func fit(bytesMax: Int) {
+    func resize(bytesMax: Int) {
         self.bytesMax = bytesMax
         // Dropping all rows is quicker than evicting nearly all.
         if byteCount / 16 > bytesMax { removeAll() }
-        while byteCount > bytesMax { advanceClockHand() }
+        while byteCount > bytesMax { advanceEvictionHand() }
     }
 
     func removeAll() {
@@ -95,13 +95,13 @@ final class RowCache {
 
     @inline(__always) private func find(_ key: HashedKey) -> (bucket: Int, item: CachedRow)? { rows.find(key.hash) { $0.hasKey(key) } }
 
-    private func advanceClockHand() {
-        clockHand = (clockHand + Self.clockHandStep) & (rows.bucketCount - 1)
-        if let cached = rows[clockHand], !exchange(&cached.header.isRecentlyUsed, with: false) { evict(cached, at: clockHand) }
+    private func advanceEvictionHand() {
+        evictionHand = (evictionHand + Self.evictionHandStep) & (rows.bucketCount - 1)
+        if let cached = rows[evictionHand], !exchange(&cached.header.isRecentlyUsed, with: false) { evict(cached, at: evictionHand) }
     }
 
     private func evict(_ cached: CachedRow, at bucket: Int) {
-        if cached.header.hasRow { rowIDHints.remember(cached.header.id, of: rows.hash(at: bucket)) }
+        if cached.header.keyExists { rowIDHints.remember(cached.header.rowID, of: rows.hash(at: bucket)) }
         remove(cached, at: bucket)
     }
 

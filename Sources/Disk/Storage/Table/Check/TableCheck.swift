@@ -6,17 +6,18 @@ import DecreeShardState
 /// The result decides whether a table with suspected damage is kept, so the check has to find every change that can alter an answer
 /// (docs/internals/page-sums.md).
 enum TableCheck {
-    private static let writeVersionOffset = 18
+    private static let headerWriteVersionOffset = 18
 
     /// Returns one message for each problem, or none if the table is intact.
-    static func problems(of connection: borrowing Connection, beginning: (CheckProgress.Step) -> Void = { _ in }) throws(StorageError)
+    static func problems(of connection: borrowing Connection, beginning: (IntegrityCheckProgress.Step) -> Void = { _ in })
+        throws(StorageError)
         -> [String]
     {
         // Enlarge the cache: the check looks up each row in the index of keys, and would otherwise read the same pages again and again.
         try connection.limitCache(byteCount: 32 << 20)
         let verdict = try connection.text("PRAGMA integrity_check(3)") ?? ""
         if verdict != "ok" { return [verdict.split(separator: "\n").joined(separator: "; ")] }
-        if try connection.readFile(at: writeVersionOffset, count: 1)[0] > 2 { return ["its header forbids SQLite to write it"] }
+        if try connection.readFile(at: headerWriteVersionOffset, count: 1)[0] > 2 { return ["its header forbids SQLite to write it"] }
         guard let state = try TableState.read(connection) else { return ["there is no state row"] }
         beginning(.keys)
         let (found, damagedIDs) = try recountRows(connection, state)
@@ -25,26 +26,26 @@ enum TableCheck {
         var problems =
             damagedIDs.map { StorageError.checksumMismatchMessage(id: $0, of: "key_values") } + collections.values.sorted().prefix(3)
         if found.keyCount != state.keyCount { problems.append("it has \(found.keyCount) keys, and its state says \(state.keyCount)") }
-        if found.otherDatabaseKeyCounts != state.otherDatabaseKeyCounts {
+        if found.keyCountsAboveDatabaseZero != state.keyCountsAboveDatabaseZero {
             problems.append(
-                "its databases have '\(found.otherDatabaseKeyCounts)' keys, and its state says '\(state.otherDatabaseKeyCounts)'")
+                "its databases have '\(found.keyCountsAboveDatabaseZero)' keys, and its state says '\(state.keyCountsAboveDatabaseZero)'")
         }
         if found.largestRowID > state.largestRowID {
             problems.append("its largest id is \(found.largestRowID), and its state says \(state.largestRowID)")
         }
-        if problems.isEmpty, found.rowsHash != state.rowsHash { problems.append("its rows' hash is not what its state says") }
-        if problems.isEmpty, let stated = state.ttlCounts, let counted = found.ttlCounts, stated != counted {
+        if problems.isEmpty, found.keyRowsChecksum != state.keyRowsChecksum { problems.append("its rows' hash is not what its state says") }
+        if problems.isEmpty, let stated = state.countsOfKeysWithTTL, let counted = found.countsOfKeysWithTTL, stated != counted {
             problems.append("its TTLs count '\(counted)', and its state says '\(stated)'")
         }
         for (record, checksum) in try SessionTable.readUnchecked(connection) where RowChecksum.of(record) != checksum {
             problems.append("the row of session \(record.id) does not match its checksum")
         }
-        return problems + (try StateMachineTables.problems(in: connection)) + (try changedDefinitions(connection))
+        return problems + (try AuxiliaryStateTables.damageMessages(in: connection)) + (try damagedSchemaDefinitions(connection))
     }
 
     /// Throws an error that explains the repair, if someone has changed the file's page size. That is not damage, but the page checksums
     /// work only with Decree's own page size.
-    static func requirePageSize(_ connection: borrowing Connection) throws(StorageError) {
+    static func requireExpectedPageSize(_ connection: borrowing Connection) throws(StorageError) {
         guard try connection.integer("PRAGMA page_size") != Int64(DatabaseKind.pageBytes) else { return }
         let remedy = "PRAGMA journal_mode = DELETE; PRAGMA page_size = \(DatabaseKind.pageBytes); VACUUM"
         throw StorageError(
@@ -53,10 +54,10 @@ enum TableCheck {
 
     /// Reports definitions of tables and views that differ from Decree's own. It reports only those whose length is unchanged: damage keeps
     /// the length, and a person's edit rarely does.
-    private static func changedDefinitions(_ connection: borrowing Connection) throws(StorageError) -> [String] {
+    private static func damagedSchemaDefinitions(_ connection: borrowing Connection) throws(StorageError) -> [String] {
         guard try connection.integer("PRAGMA user_version") == Int64(DatabaseKind.table.migrations.count) else { return [] }
-        let own = try DatabaseTemplate.definitions(.table)
-        return try DatabaseTemplate.definitions(in: connection).filter { own[$0]?.count == $1.count && own[$0] != $1 }
+        let own = try DatabaseTemplate.schemaSQLByName(.table)
+        return try DatabaseTemplate.schemaSQLByName(in: connection).filter { own[$0]?.count == $1.count && own[$0] != $1 }
             .map { "the definition of \($0.key) has changed" }.sorted()
     }
 
@@ -66,21 +67,23 @@ enum TableCheck {
         state: TableState, damagedIDs: [UInt64]
     ) {
         var state = TableState(
-            owner: stated.owner, incarnation: stated.incarnation, generation: stated.generation, appliedUpTo: stated.appliedUpTo,
-            largestRowID: stated.largestRowID, stamp: stated.stamp, logTimeMilliseconds: stated.logTimeMilliseconds)
+            owner: stated.owner, incarnation: stated.incarnation, fileGeneration: stated.fileGeneration, appliedUpTo: stated.appliedUpTo,
+            largestRowID: stated.largestRowID, lastAppliedStamp: stated.lastAppliedStamp,
+            expiryClockMilliseconds: stated.expiryClockMilliseconds)
         var damagedIDs: [UInt64] = []
         let rows = try connection.prepare(
-            "SELECT \(ReadStatements.checkedColumns), typeof(key) || typeof(value) = 'blobblob' FROM key_values")
+            "SELECT \(ReadStatements.columnsToVerifyChecksum), typeof(key) || typeof(value) = 'blobblob' FROM key_values")
         while try rows.step() {
             let key: Key = rows.bytes(1)
             state.keyCount += 1
             state.largestRowID = max(state.largestRowID, rows.unsigned(0))
-            state.otherDatabaseKeyCounts.add(1, of: key)
-            state.ttlCounts?.replace(nil, with: RowTTL(rows.optional(7), Collection.Kind(column: rows.integer(2)), rows.bytes(6)), of: key)
+            state.keyCountsAboveDatabaseZero.add(1, of: key)
+            state.countsOfKeysWithTTL?.replace(
+                nil, with: RowTTL(rows.optional(7), Collection.Kind(column: rows.integer(2)), rows.bytes(6)), of: key)
             // Check the column types too. One flipped bit turns a blob into a text with the same bytes, which passes the checksum but has
             // another sort order and length.
             if rows.integer(8) == 1, let row = try? ReadStatements.verifyChecksum(rows) {
-                state.rowsHash &+= row.checksum
+                state.keyRowsChecksum &+= row.checksum
             } else {
                 damagedIDs.append(rows.unsigned(0))
             }

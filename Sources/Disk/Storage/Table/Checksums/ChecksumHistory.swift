@@ -6,58 +6,61 @@ import DecreeSQLite
 /// table can be in one of several states.
 struct ChecksumHistory {
     private struct Commit {
-        let versions: [PageVersion]
-        let pageCount: Int
-        let end: ChecksumRecord.Position
+        let writtenPages: [PageVersion]
+        let databasePageCount: Int
+        let recordEnd: ChecksumRecord.FilePosition
     }
 
     /// One state that the table can be in after a crash: the last checkpoint, followed by none, some or all of the later commits.
-    struct State {
-        let checksums: [UInt32]
-        let end: ChecksumRecord.Position
-        let framesSinceCheckpoint: Int
+    struct PossibleState {
+        let pageChecksums: [UInt32]
+        let lastRecordEnd: ChecksumRecord.FilePosition
+        let walFramesSinceCheckpoint: Int
     }
 
     private var checkpointChecksums: [UInt32]
-    private var checkpointEnd = ChecksumRecord.Position()
-    private var commits: [Commit] = []
+    private var checkpointRecordEnd = ChecksumRecord.FilePosition()
+    private var commitsSinceCheckpoint: [Commit] = []
 
     /// Parses the file. Returns nil unless it begins with an intact `allPages` record, and has no second one.
     init?(_ file: UnsafeRawBufferPointer) {
-        guard case .base(let checksums)? = ChecksumRecord.decode(file, at: &checkpointEnd) else { return nil }
+        guard case .allPages(let checksums)? = ChecksumRecord.decode(file, at: &checkpointRecordEnd) else { return nil }
         checkpointChecksums = checksums
-        var position = checkpointEnd
+        var position = checkpointRecordEnd
         while let record = ChecksumRecord.decode(file, at: &position) {
             switch record {
-            case .base: return nil
-            case .commit(let versions, let pageCount): commits.append(Commit(versions: versions, pageCount: pageCount, end: position))
+            case .allPages: return nil
+            case .commit(let versions, let pageCount):
+                commitsSinceCheckpoint.append(Commit(writtenPages: versions, databasePageCount: pageCount, recordEnd: position))
             case .checkpoint:
-                for commit in exchange(&commits, with: []) { checkpointChecksums.apply(commit.versions, pageCount: commit.pageCount) }
-                checkpointEnd = position
+                for commit in exchange(&commitsSinceCheckpoint, with: []) {
+                    checkpointChecksums.apply(commit.writtenPages, pageCount: commit.databasePageCount)
+                }
+                checkpointRecordEnd = position
             }
         }
     }
 
     /// The pages that the commits since the last checkpoint have written. Comparing these pages is enough to tell which of the commits have
     /// survived.
-    var pagesSinceCheckpoint: Set<UInt32> { Set(commits.lazy.flatMap(\.versions).map(\.page)) }
+    var pagesWrittenSinceCheckpoint: Set<UInt32> { Set(commitsSinceCheckpoint.lazy.flatMap(\.writtenPages).map(\.page)) }
 
     /// Returns the state after the latest commit that agrees with `found`, the table's actual checksums by page number. The last checkpoint
     /// counts too. Returns nil if no state agrees.
-    func state(matching found: [UInt32: UInt32]) -> State? {
+    func newestState(matching found: [UInt32: UInt32]) -> PossibleState? {
         var differing = Set(found.filter { !matchesCheckpoint(checksum: $0.value, page: Int($0.key)) }.keys)
         var commitCount = differing.allSatisfy { $0 > checkpointChecksums.count } ? 0 : nil
-        for (index, commit) in commits.enumerated() {
-            for version in commit.versions {
+        for (index, commit) in commitsSinceCheckpoint.enumerated() {
+            for version in commit.writtenPages {
                 if found[version.page] == version.checksum { differing.remove(version.page) } else { differing.insert(version.page) }
             }
-            if differing.allSatisfy({ $0 > commit.pageCount }) { commitCount = index + 1 }
+            if differing.allSatisfy({ $0 > commit.databasePageCount }) { commitCount = index + 1 }
         }
-        guard let happened = commitCount.map({ commits[..<$0] }) else { return nil }
-        return State(
-            checksums: happened.reduce(into: checkpointChecksums) { $0.apply($1.versions, pageCount: $1.pageCount) },
-            end: happened.last?.end ?? checkpointEnd,
-            framesSinceCheckpoint: happened.reduce(0) { $0 + $1.versions.count })
+        guard let happened = commitCount.map({ commitsSinceCheckpoint[..<$0] }) else { return nil }
+        return PossibleState(
+            pageChecksums: happened.reduce(into: checkpointChecksums) { $0.apply($1.writtenPages, pageCount: $1.databasePageCount) },
+            lastRecordEnd: happened.last?.recordEnd ?? checkpointRecordEnd,
+            walFramesSinceCheckpoint: happened.reduce(0) { $0 + $1.writtenPages.count })
     }
 
     private func matchesCheckpoint(checksum: UInt32, page: Int) -> Bool {

@@ -8,7 +8,7 @@ import DecreeSQLite
 /// Each record's checksum is seeded with that of the record before it, so a record is valid only at its own position in the file.
 enum ChecksumRecord {
     /// Record kind 1, which begins the file: the checksum of every page of the table.
-    case base([UInt32])
+    case allPages([UInt32])
     /// Record kind 3: the number and checksum of each page that a transaction writes. It is recorded before the commit, so a crash can
     /// leave a record whose transaction was never committed.
     case commit([PageVersion], pageCount: Int)
@@ -16,46 +16,46 @@ enum ChecksumRecord {
     case checkpoint
 
     /// A position between two records: the byte offset, and the checksum of the preceding record, which seeds that of the next one.
-    struct Position: Sendable {
+    struct FilePosition: Sendable {
         var offset = 0
-        var checksum: UInt64 = 0
+        var previousRecordChecksum: UInt64 = 0
     }
 
     /// Release 0.6.0 wrote a first record of this kind if it had computed the checksums before checking the table's rows. They may come
     /// from damaged pages, so such a file is treated as missing.
-    static let uncheckedBaseKind: UInt8 = 2
+    static let legacyUnverifiedRecordKind: UInt8 = 2
 
-    private static let headerWords = 3
+    private static let headerWordCount = 3
 
     /// Returns the bytes to write at `position`, and advances `position` past them.
-    func encode(at position: inout Position) -> [UInt8] {
+    func encode(at position: inout FilePosition) -> [UInt8] {
         let (kind, pageCount, body): (UInt32, Int, [UInt32]) =
             switch self {
-            case .base(let checksums): (1, checksums.count, checksums)
-            case .commit(let versions, let pageCount): (3, pageCount, Self.words(of: versions))
+            case .allPages(let checksums): (1, checksums.count, checksums)
+            case .commit(let versions, let pageCount): (3, pageCount, Self.encodedWords(of: versions))
             case .checkpoint: (4, 0, [])
             }
         let words = [kind, UInt32(pageCount), UInt32(body.count)] + body
         var bytes = words.map(\.littleEndian).withUnsafeBytes(Array.init)
-        position.checksum = Checksum.of(bytes, seed: position.checksum)
-        withUnsafeBytes(of: position.checksum.littleEndian) { bytes += $0 }
+        position.previousRecordChecksum = Checksum.of(bytes, seed: position.previousRecordChecksum)
+        withUnsafeBytes(of: position.previousRecordChecksum.littleEndian) { bytes += $0 }
         position.offset += bytes.count
         return bytes
     }
 
     /// Returns the record at `position`, and advances `position` past it. Returns nil if there is no intact record.
-    static func decode(_ file: UnsafeRawBufferPointer, at position: inout Position) -> ChecksumRecord? {
+    static func decode(_ file: UnsafeRawBufferPointer, at position: inout FilePosition) -> ChecksumRecord? {
         let start = position.offset
         func word(_ index: Int) -> UInt32 { file.loadUnaligned(fromByteOffset: start + 4 * index, as: UInt32.self).littleEndian }
-        guard start + 4 * headerWords <= file.count else { return nil }
-        let body = headerWords..<headerWords + Int(word(2))
+        guard start + 4 * headerWordCount <= file.count else { return nil }
+        let body = headerWordCount..<headerWordCount + Int(word(2))
         let end = start + 4 * body.upperBound
         guard end + 8 <= file.count else { return nil }
-        let checksum = Checksum.of(UnsafeRawBufferPointer(rebasing: file[start..<end]), seed: position.checksum)
+        let checksum = Checksum.of(UnsafeRawBufferPointer(rebasing: file[start..<end]), seed: position.previousRecordChecksum)
         guard checksum == file.loadUnaligned(fromByteOffset: end, as: UInt64.self).littleEndian else { return nil }
-        position = Position(offset: end + 8, checksum: checksum)
+        position = FilePosition(offset: end + 8, previousRecordChecksum: checksum)
         switch word(0) {
-        case 1: return .base(body.map(word))
+        case 1: return .allPages(body.map(word))
         case 3:
             let starts = stride(from: body.lowerBound, to: body.upperBound - 1, by: 2)
             return .commit(starts.map { PageVersion(page: word($0), checksum: word($0 + 1)) }, pageCount: Int(word(1)))
@@ -64,7 +64,7 @@ enum ChecksumRecord {
         }
     }
 
-    private static func words(of versions: [PageVersion]) -> [UInt32] {
+    private static func encodedWords(of versions: [PageVersion]) -> [UInt32] {
         (0..<2 * versions.count).map { $0.isMultiple(of: 2) ? versions[$0 / 2].page : versions[$0 / 2].checksum }
     }
 }

@@ -5,21 +5,21 @@ import DecreeSQLite
 struct TableScrub {
     private static let pagesPerStep = 32
 
-    private var checkedPages = 0
+    private var pagesCheckedInThisPass = 0
 
     /// Checks the next pages, and throws `damaged` at a mismatch. Returns whether it has reached the last page; the next step then starts
     /// again with the first.
-    mutating func step(_ connection: borrowing Connection, _ checksums: PageChecksums) throws(StorageError) -> Bool {
+    mutating func checkNextPages(_ connection: borrowing Connection, _ checksums: PageChecksums) throws(StorageError) -> Bool {
         let (pageCount, pageBytes) = (checksums.pageCount, DatabaseKind.pageBytes)
         // Check more pages per step in a larger file. A whole pass over up to 128 GiB then takes no longer than one over 8 GiB.
         let stepCount = min(1 + pageCount * pageBytes / (8 << 30), 16)
-        let count = min(stepCount * Self.pagesPerStep, pageCount - checkedPages)
+        let count = min(stepCount * Self.pagesPerStep, pageCount - pagesCheckedInThisPass)
         if count > 0 {
-            let chunk = try connection.readFile(at: checkedPages * pageBytes, count: count * pageBytes)
-            _ = checksums.check(chunk, at: UInt64(checkedPages * pageBytes))
+            let chunk = try connection.readFile(at: pagesCheckedInThisPass * pageBytes, count: count * pageBytes)
+            _ = checksums.check(chunk, at: UInt64(pagesCheckedInThisPass * pageBytes))
         }
         if let mismatch = checksums.mismatch { throw .damaged(connection.path, mismatch) }
-        checkedPages = checkedPages + count < pageCount ? checkedPages + count : 0
-        return checkedPages == 0
+        pagesCheckedInThisPass = pagesCheckedInThisPass + count < pageCount ? pagesCheckedInThisPass + count : 0
+        return pagesCheckedInThisPass == 0
     }
 }

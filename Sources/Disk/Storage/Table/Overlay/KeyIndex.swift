@@ -36,11 +36,11 @@ package struct KeyIndex<Item> {
     }
 
     @inline(__always) func prefetchBucket(of hash: UInt32) {
-        if !buckets.isEmpty { Prefetch.element(Int(hash) & (buckets.count - 1), of: buckets) }
+        if !buckets.isEmpty { CPUPrefetch.arrayElement(Int(hash) & (buckets.count - 1), of: buckets) }
     }
 
     /// Returns the first bucket with this hash, for prefetching. It compares no keys, so the bucket may be another key's.
-    @inline(__always) func likelyBucket(of hash: UInt32) -> Int? {
+    @inline(__always) func firstBucketWithHash(of hash: UInt32) -> Int? {
         guard !buckets.isEmpty else { return nil }
         var index = Int(hash) & (buckets.count - 1)
         while case .some = buckets[index].item {

@@ -6,84 +6,85 @@ import DecreeRows
 extension OverlaidRows {
     /// The earliest expiry time in the expiry queue, or nil if the queue is empty or not loaded. It can be too early, since that row's TTL
     /// may have changed since it was queued.
-    var nextExpiry: UInt64? { memory.expiryQueue?.first?.position.expiresAt }
+    var nextExpiryTime: UInt64? { memory.expiryQueue?.first?.position.expiresAt }
 
-    var hasExpiryDebt: Bool { memory.expiryQueue?.debt ?? 0 > 0 }
+    var owesExpiredKeyRemovals: Bool { memory.expiryQueue?.owedRemovalWork ?? 0 > 0 }
 
     /// Whether the expiry queue proves that no row has expired at `time`. It returns false when in doubt.
     func isNothingExpired(at time: UInt64) -> Bool {
         // A popped row stays in the table until the entry that deletes it is applied. Until then the queue can't prove that nothing has
         // expired.
-        guard let queue = memory.expiryQueue, queue.latestTakenExpiry <= memory.time else { return false }
-        return queue.first.map { $0.position.expiresAt > time } ?? !queue.needsLoad
+        guard let queue = memory.expiryQueue, queue.latestPoppedExpiryTime <= memory.logTimeMilliseconds else { return false }
+        return queue.first.map { $0.position.expiresAt > time } ?? !queue.needsMoreRowsLoaded
     }
 
-    mutating func addExpiryDebt(_ work: Int) {
+    mutating func addOwedRemovalWork(_ work: Int) {
         let now: UInt64 = time
-        memory.expiryQueue?.addDebt(work, at: now)
+        memory.expiryQueue?.addOwedRemovalWork(work, at: now)
     }
 
     mutating func discardExpiryQueue() { memory.expiryQueue = nil }
 
     /// Pops keys that have expired at `time` from the expiry queue, for the leader to remove. It stops once their removal costs the queue's
     /// `owedRemovalWork` plus `extraWork`. For each hash it also returns how many of its fields have expired.
-    mutating func takeExpired(at time: UInt64, extraWork: Int) throws -> (keys: [Key], fieldCounts: [Key: Int]) {
+    mutating func takeExpiredKeys(at time: UInt64, extraWork: Int) throws -> (keys: [Key], fieldCounts: [Key: Int]) {
         var queue = memory.expiryQueue ?? ExpiryQueue()
         memory.expiryQueue = nil
         var keys: [Key] = []
         var fieldCounts: [Key: Int] = [:]
         var taken: ExpiringRow.Position?
-        var workLeft: Int = max(queue.debt, 0) + extraWork
+        var workLeft: Int = max(queue.owedRemovalWork, 0) + extraWork
         while true {
-            if queue.needsLoad { queue.addLoaded(try loadExpiringRows(after: queue.loadedUpTo)) }
+            if queue.needsMoreRowsLoaded { queue.addLoadedRows(try loadExpiringRows(after: queue.loadedUpTo)) }
             guard let next = queue.first else { break }
             // Skip duplicates and outdated rows, since each write of a key adds it to the queue again.
-            if next.position != taken, isCurrent(next) {
+            if next.position != taken, isUnchangedSinceQueued(next) {
                 guard next.position.expiresAt <= time, workLeft > 0 else { break }
-                if next.isHash {
+                if next.isHashCollection {
                     let count: Int = try dueFieldCount(
-                        of: next.key, at: time, limit: max(workLeft / ExpiryWork.unitsPerField, ExpiryWork.fieldsPerEntryMax))
+                        of: next.key, at: time,
+                        limit: max(workLeft / KeyRemovalCost.costPerHashField, KeyRemovalCost.hashFieldsPerLogEntryMax))
                     if count > 0 { fieldCounts[next.key] = count }
-                    workLeft -= count * ExpiryWork.unitsPerField
+                    workLeft -= count * KeyRemovalCost.costPerHashField
                 }
                 keys.append(next.key)
                 taken = next.position
-                workLeft -= ExpiryWork.units(toRemove: next.key)
-                queue.latestTakenExpiry = max(queue.latestTakenExpiry, next.position.expiresAt)
+                workLeft -= KeyRemovalCost.cost(toRemove: next.key)
+                queue.latestPoppedExpiryTime = max(queue.latestPoppedExpiryTime, next.position.expiresAt)
             }
             _ = queue.popFirst()
         }
         // A hash's expired fields are taken in large groups, which can cost more than was owed. While expired keys remain, keep that excess
         // as a credit: a negative amount owed.
-        queue.debt = workLeft > 0 ? 0 : min(queue.debt, extraWork == 0 ? workLeft : 0)
+        queue.owedRemovalWork = workLeft > 0 ? 0 : min(queue.owedRemovalWork, extraWork == 0 ? workLeft : 0)
         memory.expiryQueue = queue
         return (keys, fieldCounts)
     }
 
     /// Returns the rows that follow `place` in the order of expiry, merged from the file and from the changes in memory.
     private func loadExpiringRows(after place: ExpiringRow.Position) throws -> [ExpiringRow] {
-        let limit = ExpiryQueue.loadedRowsMax
-        let page = memory.hasAllRows ? [] : try fileReader.statementsForLookUp().expiring(after: place, limit: limit)
+        let limit = ExpiryQueue.fileRowsPerLoadMax
+        let page = memory.hasAllRowsInMemory ? [] : try fileReader.statementsForLookUp().expiringRows(after: place, limit: limit)
         let end = page.count < limit ? ExpiringRow.Position.last : page[page.count - 1].position
         var found = Set(page.map(\.position))
         var rows = page
-        for layer in layers where layer.hasExpiringRows {
-            for (key, row) in layer.rows {
+        for layer in changeLayers where layer.hasExpiringRows {
+            for (key, row) in layer.writtenRows {
                 guard let expiresAt = row.expiresAt else { continue }
-                let own = ExpiringRow.Position(expiresAt: expiresAt, id: row.id)
+                let own = ExpiringRow.Position(expiresAt: expiresAt, rowID: row.id)
                 if own > place, own <= end, found.insert(own).inserted {
-                    rows.append(ExpiringRow(position: own, key: key, isHash: row.kind == .hash))
+                    rows.append(ExpiringRow(position: own, key: key, isHashCollection: row.kind == .hash))
                 }
             }
         }
         rows.sort()
-        return Array(rows.prefix(ExpiryQueue.mergedRowsMax))
+        return Array(rows.prefix(ExpiryQueue.totalRowsPerLoadMax))
     }
 
     /// Whether a row from the expiry queue still has the same id and expiry time. If the key is not in memory, it has not changed since it
     /// was read from the file.
-    private func isCurrent(_ row: ExpiringRow) -> Bool {
+    private func isUnchangedSinceQueued(_ row: ExpiringRow) -> Bool {
         guard case .known(let current) = lookUpInMemory(HashedKey(row.key)) else { return true }
-        return current?.id == row.position.id && current?.expiresAt == row.position.expiresAt
+        return current?.id == row.position.rowID && current?.expiresAt == row.position.expiresAt
     }
 }

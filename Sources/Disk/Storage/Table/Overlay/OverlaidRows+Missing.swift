@@ -5,23 +5,23 @@ import DecreeSQLite
 extension OverlaidRows {
     /// Checks rows that a transfer of keys between shards has expected and not found. Throws `damaged` if the table contradicts itself
     /// about them. The transfer can't tell that by itself, since keys may expire between its reads. No entry is applied during this check.
-    func check(_ missing: MissingRows) throws {
+    func checkForDamage(_ missing: MissingRows) throws {
         switch missing {
-        case .keys(let names, let id, let count):
+        case .scannedKeysNotFound(let names, let id, let count):
             for row in try keys(after: id, limit: count) where names.contains(row.key) {
                 guard try header(of: HashedKey(row.key))?.id != row.id else { continue }
                 throw StorageError(.damaged, "\(fileReader.path) is damaged: the index of keys lacks the row with id \(row.id)")
             }
-        case .elements(let key):
-            guard let row = try header(of: HashedKey(key)), row.kind != nil, !isGone(row, of: key) else { return }
+        case .collectionElements(let key):
+            guard let row = try header(of: HashedKey(key)), row.kind != nil, !isExpiredOrFlushed(row, of: key) else { return }
             let stated = try collection(in: row)
-            guard try checksumSum(of: stated.id) != stated.hash else { return }
+            guard try totalOfElementChecksums(of: stated.id) != stated.hash else { return }
             let problem = "the elements of collection \(stated.id) are not those that its key's row sums up"
             throw StorageError(.damaged, "\(fileReader.path) is damaged: \(problem)")
         }
     }
 
-    private func checksumSum(of collection: UInt64) throws -> UInt64 {
+    private func totalOfElementChecksums(of collection: UInt64) throws -> UInt64 {
         var sum: UInt64 = 0
         var rest = ElementRange.all
         while case let page = try elements(in: rest, of: collection, limit: 64), let last = page.last {

@@ -12,62 +12,62 @@ import DecreeShardState
 /// memory even after it is written, so it does not matter whether the file's reader sees it yet.
 struct OverlaidRows: Rows {
     /// The state that exists only in memory: the unwritten changes, and the totals that include them.
-    struct Memory: Sendable {
+    struct InMemoryState: Sendable {
         fileprivate(set) var keyCount: UInt64
-        fileprivate(set) var otherDatabases: OtherDatabases
+        fileprivate(set) var otherDatabaseKeyCounts: OtherDatabases
         fileprivate(set) var ttlCounts: TTLCounts
-        fileprivate(set) var largestID: UInt64
+        fileprivate(set) var largestRowID: UInt64
         /// The sum of all rows' checksums, except those that are not computed yet (`pendingChecksumRows`).
         fileprivate(set) var rowsHash: UInt64
         /// The rows whose checksums are not computed yet. All of them are in `changesSinceLastBatch`.
-        var unhashedRows = UnhashedRows()
-        var changes: RowChanges
+        var pendingChecksumRows = PendingChecksumRows()
+        var changesSinceLastBatch: RowChanges
         /// The last batch that went to the writer. It may not be written yet, but all earlier changes are in the file.
-        fileprivate(set) var batch: RowChanges
+        fileprivate(set) var lastBatch: RowChanges
         /// Whether look-ups skip the file because memory has all rows: the table was empty until recently, or all earlier rows were
         /// removed. The file may still hold the removed rows.
-        fileprivate(set) var hasAllRows: Bool
-        fileprivate(set) var time: UInt64
-        fileprivate(set) var flushedRows: FlushedRows
-        var elementEnds = ElementEnds()
+        fileprivate(set) var hasAllRowsInMemory: Bool
+        fileprivate(set) var logTimeMilliseconds: UInt64
+        fileprivate(set) var rowsHiddenByFlush: FlushedRows
+        var subkeyBounds = SubkeyBoundsCache()
         fileprivate var recentlyCreatedKeys: RecentlyCreatedKeys
         /// The rows that expire next. It is nil until the leader first searches for expired keys.
         var expiryQueue: ExpiryQueue?
-        fileprivate(set) var batchCount = 0
+        fileprivate(set) var batchesTakenCount = 0
 
         init(_ state: TableState, _ machine: StateMachine) {
-            hasAllRows = state.largestRowID == 0 && state.keyCount == 0
-            flushedRows = machine.deferred.flushedRows
+            hasAllRowsInMemory = state.largestRowID == 0 && state.keyCount == 0
+            rowsHiddenByFlush = machine.deferred.flushedRows
             keyCount = state.keyCount
-            otherDatabases = state.otherDatabaseKeyCounts
-            ttlCounts = state.ttlCounts ?? TTLCounts()
-            largestID = state.largestRowID
-            changes = RowChanges(after: state.largestRowID)
-            batch = RowChanges(after: state.largestRowID)
+            otherDatabaseKeyCounts = state.keyCountsAboveDatabaseZero
+            ttlCounts = state.countsOfKeysWithTTL ?? TTLCounts()
+            largestRowID = state.largestRowID
+            changesSinceLastBatch = RowChanges(after: state.largestRowID)
+            lastBatch = RowChanges(after: state.largestRowID)
             recentlyCreatedKeys = RecentlyCreatedKeys(after: state.largestRowID)
-            rowsHash = state.rowsHash
-            time = state.logTimeMilliseconds
+            rowsHash = state.keyRowsChecksum
+            logTimeMilliseconds = state.expiryClockMilliseconds
         }
     }
 
-    var memory: Memory
+    var memory: InMemoryState
     let fileReader: FileReader
-    let cache: RowCache
+    let rowCache: RowCache
     let elementCache: ElementCache
     /// Set while a query or a `TableJob` runs, as opposed to a write. Only then is `elementCache` filled, since a write mostly reads the
     /// elements that it replaces.
-    var isAnswering: Bool = false
-    var inlinePagesMax: Int = 0
-    let effort = TableEffort()
+    var isServingReads: Bool = false
+    var pagesPerInlineReadMax: Int = 0
+    let costMeter = CPUCostMeter()
     /// How many expired keys and hash fields were removed since `AppliedTable` last collected these counts.
-    var expiredCounts = ExpiredCounts()
+    var expiredKeyAndFieldCounts = ExpiredCounts()
     /// The keys that were written or removed since the last `takeTrackedChanges`. It is nil while change tracking is off.
-    private var trackedKeys: [(key: [UInt8], isRemoved: Bool, isNew: Bool)]?
-    private var hasTrackedFlush = false
-    private var trackedElements: [ElementChange] = []
+    private var trackedKeyChanges: [(key: [UInt8], isRemoved: Bool, isNew: Bool)]?
+    private var hasTrackedRemoveAll = false
+    private var trackedElementChanges: [ElementChange] = []
 
-    init(_ memory: Memory, over stored: FileReader, cachedBytesMax: Int) {
-        cache = RowCache(bytesMax: cachedBytesMax)
+    init(_ memory: InMemoryState, over stored: FileReader, cachedBytesMax: Int) {
+        rowCache = RowCache(bytesMax: cachedBytesMax)
         elementCache = ElementCache(bytesMax: cachedBytesMax)
         self.memory = memory
         self.fileReader = stored
@@ -75,37 +75,37 @@ struct OverlaidRows: Rows {
 
     /// Divides memory between the row cache and the element cache. Each is entitled to `byteCount`. What one leaves unused goes to the
     /// other, except for a margin that lets the first one grow again.
-    mutating func fitCaches(byteCount: Int) throws(StorageError) {
-        let rowsWant: Int = cache.byteCount + byteCount / 4
+    mutating func resizeCaches(byteCount: Int) throws(StorageError) {
+        let rowsWant: Int = rowCache.byteCount + byteCount / 4
         let elementsWant: Int = elementCache.byteCount + byteCount / 4
         let rows: Int = min(rowsWant, max(byteCount, 2 * byteCount - elementsWant))
         let elements: Int = min(elementsWant, max(byteCount, 2 * byteCount - rowsWant))
         let spare: Int = (2 * byteCount - rows - elements) / 2
-        cache.fit(bytesMax: rows + spare)
-        elementCache.fit(bytesMax: elements + spare)
+        rowCache.resize(bytesMax: rows + spare)
+        elementCache.resize(bytesMax: elements + spare)
         // Row id hints replace most reads of the index of keys, so they get most of the memory that SQLite's page cache would otherwise use
         // for that index.
-        cache.rowIDHints.fit(bytesMax: byteCount / 4 * 3)
-        try fileReader.fitCache(byteCount: cache.rowIDHints.byteCount > 0 ? byteCount / 4 : byteCount)
+        rowCache.rowIDHints.limitSize(bytesMax: byteCount / 4 * 3)
+        try fileReader.resizePageCache(byteCount: rowCache.rowIDHints.byteCount > 0 ? byteCount / 4 : byteCount)
     }
 
     var count: UInt64 { memory.keyCount }
-    var others: OtherDatabases { memory.otherDatabases }
+    var others: OtherDatabases { memory.otherDatabaseKeyCounts }
     var ttlCounts: TTLCounts { memory.ttlCounts }
-    var largestID: UInt64 { memory.largestID }
-    var time: UInt64 { memory.time }
+    var largestID: UInt64 { memory.largestRowID }
+    var time: UInt64 { memory.logTimeMilliseconds }
 
-    mutating func advance(to time: UInt64) { memory.time = max(memory.time, time) }
+    mutating func advance(to time: UInt64) { memory.logTimeMilliseconds = max(memory.logTimeMilliseconds, time) }
 
-    mutating func forgetTime() { memory.time = 0 }
+    mutating func forgetTime() { memory.logTimeMilliseconds = 0 }
 
-    mutating func note(expired: ExpiredCounts) { self.expiredCounts.add(expired) }
+    mutating func note(expired: ExpiredCounts) { self.expiredKeyAndFieldCounts.add(expired) }
 
-    mutating func hide(_ flushed: FlushedRows) { memory.flushedRows = flushed }
+    mutating func hide(_ flushed: FlushedRows) { memory.rowsHiddenByFlush = flushed }
 
     mutating func reserveCollection() -> UInt64 {
-        memory.largestID += 1
-        return memory.largestID
+        memory.largestRowID += 1
+        return memory.largestRowID
     }
 
     func mayHaveMade(_ keys: [Key], after id: UInt64) -> Bool {
@@ -114,121 +114,128 @@ struct OverlaidRows: Rows {
 
     /// Sets whether writes record which keys and elements they change, for `takeTrackedChanges`.
     mutating func setChangeTracking(_ isWanted: Bool) {
-        guard isWanted != (trackedKeys != nil) else { return }
-        trackedKeys = isWanted ? [] : nil
-        hasTrackedFlush = false
-        trackedElements = []
+        guard isWanted != (trackedKeyChanges != nil) else { return }
+        trackedKeyChanges = isWanted ? [] : nil
+        hasTrackedRemoveAll = false
+        trackedElementChanges = []
     }
 
     /// Returns the keys that `mutation` has just changed, with their keyspace events, and resets the tracking. `notified` is a key for
     /// which an earlier step of the same long command has already sent events. It gets only a `del` event again.
-    mutating func takeChanges(of mutation: Mutation, notified: Key? = nil) -> KeyChanges? {
-        guard let tracked = trackedKeys, !tracked.isEmpty || hasTrackedFlush else {
+    mutating func takeTrackedChanges(of mutation: Mutation, notified: Key? = nil) -> KeyChanges? {
+        guard let tracked = trackedKeyChanges, !tracked.isEmpty || hasTrackedRemoveAll else {
             // No key has changed. So any tracked elements belong to a collection that a long command is still building, and that clients
             // can't see yet.
-            trackedElements = []
+            trackedElementChanges = []
             return nil
         }
         defer {
-            self.trackedKeys = []
-            hasTrackedFlush = false
-            trackedElements = []
+            self.trackedKeyChanges = []
+            hasTrackedRemoveAll = false
+            trackedElementChanges = []
         }
         let changes = tracked.map { key, isRemoved, isNew in
             let all = mutation.events(of: key, isRemoved: isRemoved, at: time)
             let events = key == notified ? all.filter { $0 == .del } : all
             return KeyChange(key: key, events: isNew && !events.isEmpty ? [.new] + events : events)
         }
-        return KeyChanges(changes, isFlushed: hasTrackedFlush, elements: trackedElements, cause: KeyChanges.Cause(mutation))
+        return KeyChanges(changes, isFlushed: hasTrackedRemoveAll, elements: trackedElementChanges, cause: KeyChanges.Cause(mutation))
     }
 
     /// Returns all tracked element changes, of any key, if the row of `key` was written or removed, and otherwise nil. It resets the
     /// tracking either way.
-    mutating func takeElements(ifChanged key: Key) -> [ElementChange]? {
+    mutating func takeTrackedElementChanges(ifChanged key: Key) -> [ElementChange]? {
         defer {
-            trackedKeys?.removeAll(keepingCapacity: true)
-            trackedElements.removeAll(keepingCapacity: true)
+            trackedKeyChanges?.removeAll(keepingCapacity: true)
+            trackedElementChanges.removeAll(keepingCapacity: true)
         }
-        let isChanged = exchange(&hasTrackedFlush, with: false) || trackedKeys?.contains { $0.key.isSame(as: key) } == true
-        return isChanged ? trackedElements : nil
+        let isChanged = exchange(&hasTrackedRemoveAll, with: false) || trackedKeyChanges?.contains { $0.key.isSame(as: key) } == true
+        return isChanged ? trackedElementChanges : nil
     }
 
     /// Computes the checksums that were put off (`pendingChecksumRows`), and adds them to `rowsHash`.
-    mutating func completeHash() {
-        for unhashed in memory.unhashedRows.removeAll() {
+    mutating func computePendingChecksums() {
+        for unhashed in memory.pendingChecksumRows.removeAll() {
             let key = HashedKey(unhashed.key)
-            guard var row = memory.changes[key]?.row else { preconditionFailure("no batch takes an unhashed row") }
+            guard var row = memory.changesSinceLastBatch[key]?.row else { preconditionFailure("no batch takes an unhashed row") }
             invariant(row.checksum == 0, "a row counts once in the hash")
             row.checksum = unhashed.checksum
             memory.rowsHash &+= row.checksum
-            memory.changes.put(row, at: key, isNew: false)
-            cache.put(row, at: key)
+            memory.changesSinceLastBatch.put(row, at: key, isNew: false)
+            rowCache.put(row, at: key)
         }
     }
 
     /// Turns the changes since the last batch into a new batch. Returns it, and the previous batch for the caller to free. Look-ups no
     /// longer need the previous one: it has been written by now, or the table is closing.
     mutating func takeBatch() -> (batch: RowChanges, obsolete: ObsoleteChanges) {
-        invariant(!fileReader.holdsLocks, "the reader sees each batch that memory has dropped")
-        let batch = memory.changes
-        memory.batchCount += 1
-        memory.changes = RowChanges(after: memory.largestID)
-        let obsolete = ObsoleteChanges(exchange(&memory.batch, with: batch))
-        memory.hasAllRows = batch.clearsAllRows || (memory.hasAllRows && batch.largestIDBefore == 0)
-        memory.elementEnds.keepCollections { batch.elements[$0] != nil }
+        invariant(!fileReader.holdsFileLocks, "the reader sees each batch that memory has dropped")
+        let batch = memory.changesSinceLastBatch
+        memory.batchesTakenCount += 1
+        memory.changesSinceLastBatch = RowChanges(after: memory.largestRowID)
+        let obsolete = ObsoleteChanges(exchange(&memory.lastBatch, with: batch))
+        memory.hasAllRowsInMemory = batch.clearsAllRows || (memory.hasAllRowsInMemory && batch.largestRowIDBeforeChanges == 0)
+        memory.subkeyBounds.keepCollections { batch.elementChangesByCollection[$0] != nil }
         return (batch, obsolete)
     }
 
     /// Returns a copy of `memory` with only the changes of these keys, for a read on another thread. Sharing all changes with that read
     /// would make the table's next write copy them all (copy-on-write).
-    func memory(for keys: KeySet) throws -> Memory {
+    func inMemoryState(limitedTo keys: KeySet) throws -> InMemoryState {
         var part = memory
-        part.changes = RowChanges(after: memory.changes.largestIDBefore, clearsAllRows: memory.changes.clearsAllRows)
-        part.batch = RowChanges(after: memory.batch.largestIDBefore, clearsAllRows: memory.batch.clearsAllRows)
-        part.unhashedRows = UnhashedRows()
+        part.changesSinceLastBatch = RowChanges(
+            after: memory.changesSinceLastBatch.largestRowIDBeforeChanges, clearsAllRows: memory.changesSinceLastBatch.clearsAllRows)
+        part.lastBatch = RowChanges(after: memory.lastBatch.largestRowIDBeforeChanges, clearsAllRows: memory.lastBatch.clearsAllRows)
+        part.pendingChecksumRows = PendingChecksumRows()
         part.recentlyCreatedKeys = RecentlyCreatedKeys(after: largestID)
         part.expiryQueue = nil
         for key in keys.sorted(by: { $0.precedes($1) }).map(HashedKey.init) {
             let id = try header(of: key).flatMap { $0.kind == nil ? nil : try collection(in: $0).id }
-            part.changes.copy(key, andElementsOf: id, from: memory.changes)
-            part.batch.copy(key, andElementsOf: id, from: memory.batch)
+            part.changesSinceLastBatch.copyChanges(key, andElementsOf: id, from: memory.changesSinceLastBatch)
+            part.lastBatch.copyChanges(key, andElementsOf: id, from: memory.lastBatch)
         }
         return part
     }
 
     /// Looks the key up without reading the file: in the row cache, and then in the changes that are held in memory.
-    func lookUpInMemory(_ key: HashedKey) -> MemoryLookup<ResidentRow> { cache[key].map { .known($0.row) } ?? lookUpInLayers(key) }
+    func lookUpInMemory(_ key: HashedKey) -> MemoryLookup<InMemoryRow> { rowCache[key].map { .known($0.row) } ?? lookUpInChanges(key) }
 
-    func lookUpInLayers(_ key: HashedKey) -> MemoryLookup<ResidentRow> {
-        if let change = memory.changes[key] ?? (memory.changes.clearsAllRows ? nil : memory.batch[key]) { return .known(change.row) }
-        return memory.hasAllRows ? .known(nil) : .miss
+    func lookUpInChanges(_ key: HashedKey) -> MemoryLookup<InMemoryRow> {
+        if let change = memory.changesSinceLastBatch[key] ?? (memory.changesSinceLastBatch.clearsAllRows ? nil : memory.lastBatch[key]) {
+            return .known(change.row)
+        }
+        return memory.hasAllRowsInMemory ? .known(nil) : .miss
     }
 
     /// Reads the row of a key that is not in memory from the file, and caches the result. A row whose string exceeds `valueBytesMax` comes
     /// without its value, and is not cached.
-    func fetchFromFile(_ key: HashedKey, valueBytesMax: Int) throws -> FileRow? {
-        let hint: UInt64? = cache.rowIDHints.id(of: key.hash, largestID: largestID)
-        let found: FileRow? = try fileReader.statementsForLookUp().row(of: key.bytes, hint: hint, valueBytesMax: valueBytesMax)
-        if case .whole(let row)? = found { cache.add(row, at: key) } else if found == nil { cache.add(nil, at: key) }
+    func fetchFromFile(_ key: HashedKey, valueBytesMax: Int) throws -> RowReadFromFile? {
+        let hint: UInt64? = rowCache.rowIDHints.probableRowID(of: key.hash, largestID: largestID)
+        let found: RowReadFromFile? = try fileReader.statementsForLookUp().row(of: key.bytes, hint: hint, valueBytesMax: valueBytesMax)
+        if case .whole(let row)? = found {
+            rowCache.addAfterMiss(row, at: key)
+        } else if found == nil {
+            rowCache.addAfterMiss(nil, at: key)
+        }
         return found
     }
 
     /// Returns the header of the key's row, even if the key has expired or is being removed by `FLUSHDB`. For a query it also reads and
     /// caches a short value. For a write it does not, since the write replaces the value.
     func header(of key: HashedKey) throws -> RowHeader? {
-        if let cached = cache[key] { return cached.rowHeader }
-        if case .known(let row) = lookUpInLayers(key) { return row?.header }
-        try effort.addRead(Work.lookUp)
-        return try fetchFromFile(key, valueBytesMax: isAnswering ? Self.shortValueBytesMax : 0)?.header
+        if let cached = rowCache[key] { return cached.rowHeader }
+        if case .known(let row) = lookUpInChanges(key) { return row?.header }
+        try costMeter.addReadCost(Work.lookUp)
+        return try fetchFromFile(key, valueBytesMax: isServingReads ? Self.samePageValueBytesMax : 0)?.header
     }
 
     /// Loads the rows of these keys into the cache ahead of their commands, so that the disk reads their pages in parallel. Errors are
     /// ignored, since the commands themselves meet them again.
-    func fetchAhead(_ keys: [Key]) {
-        var missing: [HashedKey] = keys.lazy.map(HashedKey.init).filter(needsFile)
+    func loadRowsAhead(_ keys: [Key]) {
+        var missing: [HashedKey] = keys.lazy.map(HashedKey.init).filter(needsFileRead)
         guard missing.count > 1, (try? fileReader.open()) != nil else { return }
-        for _ in 0..<Self.treeDepthMax {
-            missing.removeAll { tryLoadingRow(of: $0) == nil }
+        for _ in 0..<Self.btreeDepthMax {
+            missing.removeAll { loadRowOrGetAwaitedPage(of: $0) == nil }
             // Block on one key. The pages of the other keys arrive during that wait.
             if let key = missing.popLast() { loadIntoCache(key) }
         }
@@ -236,70 +243,78 @@ struct OverlaidRows: Rows {
 
     /// Starts disk reads for those rows that are not in memory, without waiting for them. Returns the keys whose pages have not arrived
     /// yet.
-    mutating func requestFromDisk(_ keys: [Key]) -> [HashedKey] {
+    mutating func startDiskReads(_ keys: [Key]) -> [HashedKey] {
         var missing: [HashedKey] = []
-        for key in keys { requestFromDisk(key, missing: &missing) }
+        for key in keys { startDiskReads(key, missing: &missing) }
         return missing
     }
 
     /// Starts the disk read for one row, and appends its key to `missing` if its page has not arrived. It is `mutating` only so that the
     /// compiler does not copy `self` for the call.
-    @inline(never) mutating func requestFromDisk(_ key: Key, missing: inout [HashedKey]) {
+    @inline(never) mutating func startDiskReads(_ key: Key, missing: inout [HashedKey]) {
         let hashed = HashedKey(key)
-        guard needsFile(hashed), (try? fileReader.open()) != nil else { return }
-        fileReader.beginReading()
-        if tryLoadingRow(of: hashed) != nil { missing.append(hashed) }
+        guard needsFileRead(hashed), (try? fileReader.open()) != nil else { return }
+        fileReader.beginSharedTransaction()
+        if loadRowOrGetAwaitedPage(of: hashed) != nil { missing.append(hashed) }
     }
 
     /// Tries to load the key's row into the cache without waiting for the disk. Returns the file offset of the page that it still waits
     /// for, or nil if it waits for none.
-    func tryLoadingRow(of key: HashedKey) -> Int64? {
-        fileReader.forbidWaits(pagesMax: 2 * Self.treeDepthMax)
+    func loadRowOrGetAwaitedPage(of key: HashedKey) -> Int64? {
+        fileReader.enterNonblockingMode(pagesMax: 2 * Self.btreeDepthMax)
         loadIntoCache(key)
-        if case .pending(let offset)? = fileReader.allowWaits() { return offset } else { return nil }
+        if case .pending(let offset)? = fileReader.leaveNonblockingMode() { return offset } else { return nil }
     }
 
-    private func needsFile(_ key: HashedKey) -> Bool { if cache[key] == nil, case .miss = lookUpInLayers(key) { true } else { false } }
+    private func needsFileRead(_ key: HashedKey) -> Bool {
+        if rowCache[key] == nil, case .miss = lookUpInChanges(key) { true } else { false }
+    }
 
     private func loadIntoCache(_ key: HashedKey) {
         let row: RowHeader? =
-            needsFile(key) ? try? fetchFromFile(key, valueBytesMax: Self.shortValueBytesMax)?.header : cache[key]?.rowHeader
+            needsFileRead(key) ? try? fetchFromFile(key, valueBytesMax: Self.samePageValueBytesMax)?.header : rowCache[key]?.rowHeader
         guard let row, row.kind != nil, let collection = try? collection(in: row) else { return }
         // Look up the collection's first element only to load its page. For a small collection, that page holds all elements.
         _ = try? fileReader.statementsForLookUp().element(at: [], of: collection.id)
     }
 
-    private static let treeDepthMax = 4
+    private static let btreeDepthMax = 4
 
     /// Whether memory alone shows that the key is absent or holds an ordinary string, as opposed to a collection or a long `PagedString`.
-    func hasFlatStringInMemory(of key: [UInt8]) -> Bool {
+    func hasUnpagedStringInMemory(of key: [UInt8]) -> Bool {
         let key = HashedKey(key)
-        if let cached = cache[key] { return cached.header.kind == nil && !cached.isPaged }
-        guard case .known(let row) = lookUpInLayers(key) else { return false }
+        if let cached = rowCache[key] { return cached.header.kind == nil && !cached.isPagedString }
+        guard case .known(let row) = lookUpInChanges(key) else { return false }
         return row?.kind == nil && row?.value.isPaged != true
     }
 
     /// Returns `row`, or nil if its key has expired or is being removed by `FLUSHDB`.
-    func unlessGone(_ row: ResidentRow?, of key: Key) -> ResidentRow? {
-        row.flatMap { isDue($0.keyExpiresAt, at: memory.time) || memory.flushedRows.contains($0.id, of: key) ? nil : $0 }
+    func unlessExpiredOrFlushed(_ row: InMemoryRow?, of key: Key) -> InMemoryRow? {
+        row.flatMap {
+            isDue($0.keyExpiresAt, at: memory.logTimeMilliseconds) || memory.rowsHiddenByFlush.contains($0.id, of: key) ? nil : $0
+        }
     }
 
-    func isGone(_ row: RowHeader, of key: Key) -> Bool { memory.flushedRows.contains(row.id, of: key) || isDue(row.keyExpiresAt, at: time) }
+    func isExpiredOrFlushed(_ row: RowHeader, of key: Key) -> Bool {
+        memory.rowsHiddenByFlush.contains(row.id, of: key) || isDue(row.keyExpiresAt, at: time)
+    }
 
     /// Answers a query from the state after all applied entries. The answer is `expiryPending` if it depends on a key that has expired by
     /// `time`, but not yet by the time of the last applied entry.
     func answer(_ query: Query, at time: ReadTime, _ machine: borrowing StateMachine) throws -> Outcome {
         if case .script(let read) = query {
             // A script detects by itself whether it depends on an expiry. Other queries are run twice below to find that out.
-            let (outcome, stepCount) = try read.run(self, machine, time.time)
-            effort.add(scriptSteps: stepCount)
+            let (outcome, stepCount) = try read.run(self, machine, time.groupClockMilliseconds)
+            costMeter.addCost(scriptSteps: stepCount)
             return outcome
         }
-        if time.time <= self.time || isNothingExpired(at: time.time) { return try machine.answer(query, from: self, at: time.time) }
+        if time.groupClockMilliseconds <= self.time || isNothingExpired(at: time.groupClockMilliseconds) {
+            return try machine.answer(query, from: self, at: time.groupClockMilliseconds)
+        }
         var later = self
-        later.advance(to: time.time)
-        let answer = try machine.answer(query, from: later, at: time.time)
-        return try time.requiresLoggedExpiry && machine.answer(query, from: self, at: time.time) != answer
+        later.advance(to: time.groupClockMilliseconds)
+        let answer = try machine.answer(query, from: later, at: time.groupClockMilliseconds)
+        return try time.failsIfExpiryIsNotYetInLog && machine.answer(query, from: self, at: time.groupClockMilliseconds) != answer
             ? .failed(.expiryPending) : answer
     }
 
@@ -309,7 +324,7 @@ struct OverlaidRows: Rows {
         if case .flat(let bytes) = row.value { return bytes }
         // Cache the long string as one array, so that all readers of the whole value share one copy until the next change.
         row.value = .flat(row.value.bytes)
-        cache.put(row, at: key)
+        rowCache.put(row, at: key)
         return row.value.bytes
     }
 
@@ -317,45 +332,45 @@ struct OverlaidRows: Rows {
 
     /// Returns the key's row, or nil if the key does not exist. Throws `TooMuchWork` if the row has to be read from the file and its string
     /// is longer than `valueBytesMax`.
-    func row(of key: HashedKey, valueBytesMax: Int = .max) throws -> ResidentRow? {
-        if case .known(let row) = lookUpInMemory(key) { return unlessGone(row, of: key.bytes) }
-        try effort.addRead(Work.lookUp)
+    func row(of key: HashedKey, valueBytesMax: Int = .max) throws -> InMemoryRow? {
+        if case .known(let row) = lookUpInMemory(key) { return unlessExpiredOrFlushed(row, of: key.bytes) }
+        try costMeter.addReadCost(Work.lookUp)
         switch try fetchFromFile(key, valueBytesMax: valueBytesMax) {
         case nil: return nil
-        case .whole(let row)?: return unlessGone(row, of: key.bytes)
+        case .whole(let row)?: return unlessExpiredOrFlushed(row, of: key.bytes)
         case .withoutValue?: throw TooMuchWork()
         }
     }
 
     func found(at key: Key, reading byteCount: Int) throws -> FoundRow? {
         guard let row = try row(of: HashedKey(key)) else { return nil }
-        guard let found = row.foundRow else { throw StorageError.damagedRow(id: row.id, of: "key_values", in: fileReader.path) }
+        guard let found = row.asFoundRow else { throw StorageError.damagedRow(id: row.id, of: "key_values", in: fileReader.path) }
         return found
     }
 
-    private func stringRow(of key: HashedKey) throws -> ResidentRow? {
+    private func stringRow(of key: HashedKey) throws -> InMemoryRow? {
         guard let row = try row(of: key) else { return nil }
         guard row.kind == nil else { throw WrongKind() }
         return row
     }
 
     /// A value up to this size lies on the same page as the rest of its row, so reading it costs no further page.
-    private static let shortValueBytesMax: Int = 1024
+    private static let samePageValueBytesMax: Int = 1024
 
     func length(of key: [UInt8]) throws -> Int? {
         let hashed = HashedKey(key)
         guard case .miss = lookUpInMemory(hashed),
-            case .withoutValue(let row, let length)? = try fetchFromFile(hashed, valueBytesMax: Self.shortValueBytesMax)
+            case .withoutValue(let row, let length)? = try fetchFromFile(hashed, valueBytesMax: Self.samePageValueBytesMax)
         else { return try stringRow(of: hashed)?.value.count }
-        return isGone(row, of: key) ? nil : length
+        return isExpiredOrFlushed(row, of: key) ? nil : length
     }
 
     func state(of key: [UInt8]) throws -> KeyState? {
         let hashed = HashedKey(key)
-        guard let cached = cache[hashed], let state = cached.stateFromHeader else {
-            return try header(of: hashed).flatMap { isGone($0, of: key) ? nil : $0.state }
+        guard let cached = rowCache[hashed], let state = cached.keyStateFromHeader else {
+            return try header(of: hashed).flatMap { isExpiredOrFlushed($0, of: key) ? nil : $0.keyState }
         }
-        return memory.flushedRows.contains(cached.header.id, of: key) || isDue(state.expiresAt, at: time) ? nil : state
+        return memory.rowsHiddenByFlush.contains(cached.header.rowID, of: key) || isDue(state.expiresAt, at: time) ? nil : state
     }
 
     mutating func put(_ key: [UInt8], _ value: [UInt8], expiry: Expiry, slot: UInt64) throws {
@@ -369,12 +384,12 @@ struct OverlaidRows: Rows {
         let kind = content.kind
         let hashed = HashedKey(key)
         var found: RowHeader? = try header(of: hashed)
-        trackChange(key, isRemoved: false, isNew: found.map { isGone($0, of: key) } ?? true)
-        if let old = found, old.kind != kind || isGone(old, of: key) {
-            try remove(old, hashed)
+        trackKeyChange(key, isRemoved: false, isNew: found.map { isExpiredOrFlushed($0, of: key) } ?? true)
+        if let old = found, old.kind != kind || isExpiredOrFlushed(old, of: key) {
+            try removeRowAndElements(old, hashed)
             found = nil
         }
-        let id = found?.id ?? memory.largestID + 1
+        let id = found?.id ?? memory.largestRowID + 1
         let createdSlot = found?.createdSlot ?? slot
         let oldTTL: RowTTL? = found?.ttl
         let keyExpiresAt: UInt64? =
@@ -384,41 +399,41 @@ struct OverlaidRows: Rows {
             case .at(let instant): instant
             }
         let (value, expiresAt) = content.row(expiresAt: keyExpiresAt)
-        let seed: UInt64 = RowChecksum.seed(
-            id: id, key: key, kind: kind.number, createdSlot: createdSlot, modifiedSlot: slot, expiresAt: expiresAt)
-        let checksum: UInt64 = checksum(of: value, seed: seed, at: hashed, id: id)
-        let row = ResidentRow(
+        let seed: UInt64 = RowChecksum.checksumWithoutValue(
+            id: id, key: key, kind: kind.kindColumnValue, createdSlot: createdSlot, modifiedSlot: slot, expiresAt: expiresAt)
+        let checksum: UInt64 = computeOrPostponeChecksum(of: value, seed: seed, at: hashed, id: id)
+        let row = InMemoryRow(
             id: id, value: value, kind: kind, createdSlot: createdSlot, modifiedSlot: slot, expiresAt: expiresAt, checksum: checksum)
         if let expiresAt {
             memory.ttlCounts.replace(oldTTL, with: RowTTL(of: content, keyExpiresAt: keyExpiresAt), of: key)
-            addExpiryDebt(ExpiryWork.units(toRemove: key))
+            addOwedRemovalWork(KeyRemovalCost.cost(toRemove: key))
             memory.expiryQueue?.insert(
-                ExpiringRow(position: ExpiringRow.Position(expiresAt: expiresAt, id: id), key: key, isHash: kind == .hash))
+                ExpiringRow(position: ExpiringRow.Position(expiresAt: expiresAt, rowID: id), key: key, isHashCollection: kind == .hash))
         } else if let oldTTL {
             memory.ttlCounts.replace(oldTTL, with: nil, of: key)
-            memory.changes.removedTTLCount += 1
+            memory.changesSinceLastBatch.rowsThatLostTTLCount += 1
         }
-        memory.changes.put(row, at: hashed, isNew: found == nil)
-        cache.put(row, at: hashed)
+        memory.changesSinceLastBatch.put(row, at: hashed, isNew: found == nil)
+        rowCache.put(row, at: hashed)
         memory.rowsHash = memory.rowsHash &- (found?.checksum ?? 0) &+ checksum
         if found == nil {
-            memory.largestID = id
+            memory.largestRowID = id
             memory.recentlyCreatedKeys.add(hashed, id: id)
             // Wrap on overflow: the count comes from the file, and a damaged one must not crash the process here.
             memory.keyCount &+= 1
-            memory.otherDatabases.add(1, of: key)
+            memory.otherDatabaseKeyCounts.add(1, of: key)
         }
     }
 
     /// Returns the row's checksum, or 0 if computing it is put off (`PendingChecksumRows`). It is put off for a long string that has
     /// already changed since the last batch, since that saves work only for repeated changes.
-    private mutating func checksum(of value: StringValue, seed: UInt64, at key: HashedKey, id: UInt64) -> UInt64 {
-        memory.unhashedRows.remove(id: id)
+    private mutating func computeOrPostponeChecksum(of value: StringValue, seed: UInt64, at key: HashedKey, id: UInt64) -> UInt64 {
+        memory.pendingChecksumRows.remove(id: id)
         switch value {
         case .flat(let bytes): return Checksum.of(bytes, seed: seed)
         case .paged(let string):
-            guard memory.changes[key] != nil else { return string.checksum(seed: seed) }
-            memory.unhashedRows.put(UnhashedRows.Row(key: key.bytes, seed: seed, string: string), id: id)
+            guard memory.changesSinceLastBatch[key] != nil else { return string.checksum(seed: seed) }
+            memory.pendingChecksumRows.put(PendingChecksumRows.Row(key: key.bytes, checksumSeed: seed, string: string), id: id)
             return 0
         }
     }
@@ -426,62 +441,64 @@ struct OverlaidRows: Rows {
     mutating func remove(_ key: [UInt8]) throws -> Bool {
         let key = HashedKey(key)
         guard let found = try header(of: key) else { return false }
-        trackChange(key.bytes, isRemoved: true)
-        try remove(found, key)
-        return !isGone(found, of: key.bytes)
+        trackKeyChange(key.bytes, isRemoved: true)
+        try removeRowAndElements(found, key)
+        return !isExpiredOrFlushed(found, of: key.bytes)
     }
 
-    private mutating func remove(_ row: RowHeader, _ key: HashedKey) throws {
+    private mutating func removeRowAndElements(_ row: RowHeader, _ key: HashedKey) throws {
         if row.kind != nil { removeElements(of: try collection(in: row)) }
         removeRow(row, key)
     }
 
     mutating func removeRow(_ row: RowHeader, _ key: HashedKey) {
-        memory.changes.remove(key, id: row.id)
+        memory.changesSinceLastBatch.remove(key, id: row.id)
         // Don't cache an expired key as absent. Most never come back, and their names would fill the cache of even a small table.
-        if isDue(row.expiresAt, at: time) { cache.forget(key) } else { cache.put(nil, at: key) }
+        if isDue(row.expiresAt, at: time) { rowCache.forget(key) } else { rowCache.put(nil, at: key) }
         memory.rowsHash &-= row.checksum
-        memory.unhashedRows.remove(id: row.id)
+        memory.pendingChecksumRows.remove(id: row.id)
         memory.keyCount &-= 1
-        memory.otherDatabases.add(-1, of: key.bytes)
+        memory.otherDatabaseKeyCounts.add(-1, of: key.bytes)
         guard let ttl = row.ttl else { return }
         memory.ttlCounts.replace(ttl, with: nil, of: key.bytes)
-        if isDue(ttl.keyExpiresAt, at: time) { expiredCounts.keys += 1 }
+        if isDue(ttl.keyExpiresAt, at: time) { expiredKeyAndFieldCounts.keys += 1 }
     }
 
     mutating func removeAll() {
-        memory.changes = RowChanges(after: memory.largestID, clearsAllRows: true)
-        if trackedKeys != nil {
-            trackedKeys = []
-            hasTrackedFlush = true
-            trackedElements = []
+        memory.changesSinceLastBatch = RowChanges(after: memory.largestRowID, clearsAllRows: true)
+        if trackedKeyChanges != nil {
+            trackedKeyChanges = []
+            hasTrackedRemoveAll = true
+            trackedElementChanges = []
         }
-        cache.removeAll()
+        rowCache.removeAll()
         elementCache.removeAll()
-        memory.hasAllRows = true
+        memory.hasAllRowsInMemory = true
         memory.rowsHash = 0
-        memory.unhashedRows.removeAll()
+        memory.pendingChecksumRows.removeAll()
         memory.keyCount = 0
-        memory.otherDatabases = OtherDatabases()
+        memory.otherDatabaseKeyCounts = OtherDatabases()
         memory.ttlCounts = TTLCounts()
         if memory.expiryQueue != nil { memory.expiryQueue = .ofEmptyTable }
     }
 
     /// Records a change of `key` if change tracking is on. It replaces a directly preceding change of the same key, so a key that is
     /// removed and written again counts as written.
-    mutating func trackChange(_ key: [UInt8], isRemoved: Bool, isNew: Bool = false) {
-        guard trackedKeys != nil else { return }
-        let earlier = trackedKeys?.last?.key == key ? trackedKeys?.removeLast() : nil
-        trackedKeys?.append((key, isRemoved, isNew || earlier?.isNew ?? false))
+    mutating func trackKeyChange(_ key: [UInt8], isRemoved: Bool, isNew: Bool = false) {
+        guard trackedKeyChanges != nil else { return }
+        let earlier = trackedKeyChanges?.last?.key == key ? trackedKeyChanges?.removeLast() : nil
+        trackedKeyChanges?.append((key, isRemoved, isNew || earlier?.isNew ?? false))
     }
 
-    mutating func trackElement(at place: [UInt8], of collection: UInt64) {
-        if trackedKeys != nil { trackedElements.append(ElementChange(collection: collection, subkey: place)) }
+    mutating func trackElementChange(at place: [UInt8], of collection: UInt64) {
+        if trackedKeyChanges != nil { trackedElementChanges.append(ElementChange(collection: collection, subkey: place)) }
     }
 
     /// The sets of changes in memory that look-ups have to consider, newest first. The last batch is left out if all rows were removed
     /// after it.
-    var layers: [RowChanges] { memory.changes.clearsAllRows ? [memory.changes] : [memory.changes, memory.batch] }
+    var changeLayers: [RowChanges] {
+        memory.changesSinceLastBatch.clearsAllRows ? [memory.changesSinceLastBatch] : [memory.changesSinceLastBatch, memory.lastBatch]
+    }
 
     /// Returns up to `limit` keys with ids above `id`, ascending by id. It merges the file's keys with those created in memory, without
     /// duplicates.
@@ -490,20 +507,20 @@ struct OverlaidRows: Rows {
         var position = id
         var pageLimit = limit
         while found.count < limit {
-            let page = memory.hasAllRows ? [] : try fileReader.statementsForLookUp().keys(after: position, limit: pageLimit)
+            let page = memory.hasAllRowsInMemory ? [] : try fileReader.statementsForLookUp().keys(after: position, limit: pageLimit)
             // If the query has hit its limit, merge only up to its last id. The file may have more keys, which come before the higher ids
             // in memory.
             let end = page.count < pageLimit ? UInt64.max : page[page.count - 1].id
             // Double the limit of the next query. Many of the file's rows may be deleted in memory, and with a small limit it would take
             // many queries to skip them.
             pageLimit = max(pageLimit, min(2 * pageLimit, 1024))
-            let layers = layers
+            let layers = changeLayers
             var positions = [0] + layers.map { $0.indexOfFirstCreatedRow(above: position) }
-            while found.count < limit, let next = Self.popLowestKey(page, layers, &positions), next.id <= end {
+            while found.count < limit, let next = Self.popKeyWithLowestID(page, layers, &positions), next.id <= end {
                 if next.id > position, stillExists(next) { found.append(next) }
                 position = max(position, next.id)
             }
-            try effort.addRead(page.count)
+            try costMeter.addReadCost(page.count)
             if end == .max { break }
             position = end
         }
@@ -512,7 +529,7 @@ struct OverlaidRows: Rows {
 
     /// Returns the next key with the lowest id among `page` (keys from the file) and the rows created in `layers`. `positions` holds a
     /// cursor for each of these sources, and the one that supplied the key is advanced.
-    private static func popLowestKey(
+    private static func popKeyWithLowestID(
         _ page: [(id: UInt64, key: [UInt8])], _ layers: [RowChanges], _ positions: inout [Int]
     ) -> (id: UInt64, key: [UInt8])? {
         var lowest: (source: Int, id: UInt64, key: [UInt8])?
@@ -527,7 +544,7 @@ struct OverlaidRows: Rows {
     }
 
     private func stillExists(_ row: (id: UInt64, key: [UInt8])) -> Bool {
-        guard case .known(let current) = lookUpInLayers(HashedKey(row.key)) else { return true }
+        guard case .known(let current) = lookUpInChanges(HashedKey(row.key)) else { return true }
         return current?.id == row.id
     }
 }

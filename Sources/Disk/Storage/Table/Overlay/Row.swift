@@ -1,7 +1,7 @@
 import DecreeRows
 
 /// A row that is held in memory.
-struct ResidentRow: Sendable {
+struct InMemoryRow: Sendable {
     let id: UInt64
     /// The string, or for a collection its encoded header.
     var value: StringValue
@@ -21,11 +21,11 @@ struct ResidentRow: Sendable {
             collectionHeader: kind == nil ? [] : value.bytes)
     }
     /// The row as commands see it, or nil if a collection's header is damaged and can't be decoded.
-    var foundRow: FoundRow? {
+    var asFoundRow: FoundRow? {
         guard let kind else { return FoundRow(content: .string(value), expiresAt: expiresAt) }
         return Collection(kind: kind, bytes: value.bytes).map { FoundRow(content: .collection($0), expiresAt: keyExpiresAt) }
     }
-    var pagedBytes: Int { if case .paged(let string) = value { string.count } else { 0 } }
+    var pagedStringBytes: Int { if case .paged(let string) = value { string.count } else { 0 } }
 }
 
 /// A row without its string value. It is all that a write needs to know of the row that it replaces.
@@ -45,12 +45,12 @@ struct RowHeader: Hashable, Sendable {
     /// The row's TTL in the form that `TTLCounts` needs, or nil without one. Checking for nil here saves most rows a call into another
     /// module.
     var ttl: RowTTL? { expiresAt == nil ? nil : RowTTL(expiresAt, kind, collectionHeader) }
-    var state: KeyState { KeyState(modifiedSlot: modifiedSlot, expiresAt: keyExpiresAt, kind: kind) }
+    var keyState: KeyState { KeyState(modifiedSlot: modifiedSlot, expiresAt: keyExpiresAt, kind: kind) }
 }
 
 /// A row as it was read from the file.
-enum FileRow {
-    case whole(ResidentRow)
+enum RowReadFromFile {
+    case whole(InMemoryRow)
     /// The row's string was longer than the caller's limit, so only its length was read.
     case withoutValue(RowHeader, length: Int)
 
@@ -72,5 +72,5 @@ enum MemoryLookup<Value> {
 
 extension Collection.Kind? {
     /// The value of the `kind` column: 0 for a string.
-    var number: Int64 { self.map { Int64($0.rawValue) } ?? 0 }
+    var kindColumnValue: Int64 { self.map { Int64($0.rawValue) } ?? 0 }
 }

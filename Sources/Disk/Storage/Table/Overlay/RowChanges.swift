@@ -5,105 +5,105 @@ import Synchronization
 /// The latest change to one key.
 struct RowChange: Sendable {
     /// The key's new row, or nil if the key was removed.
-    let row: ResidentRow?
+    let row: InMemoryRow?
     /// The id that the key's row has in the file once all earlier batches are written, or nil if it has no row there. It decides between an
     /// insert, an update and a delete.
     let idInFile: UInt64?
 
-    @inline(__always) fileprivate func prefetchValue() { if case .flat(let bytes)? = row?.value { Prefetch.storage(of: bytes) } }
+    @inline(__always) fileprivate func prefetchValue() { if case .flat(let bytes)? = row?.value { CPUPrefetch.arrayStorage(of: bytes) } }
 }
 
 /// The net changes to a table's rows and elements over a range of slots. One batch writes them into the file.
 struct RowChanges: Sendable {
-    private var byKey = KeyMap<RowChange>()
+    private var changeByKey = KeyMap<RowChange>()
     /// The rows that were created, ascending by id. Some may have been removed again.
     private(set) var createdRows: [(id: UInt64, key: [UInt8])] = []
     /// The memory that these changes take. The size of the log entries is no substitute, since a short entry may change a long value.
-    var valueBytes: Int { rowBytes + elementBytes }
+    var memoryBytes: Int { rowBytes + elementBytes }
     /// The estimated overhead of the maps and the allocator for each row or element.
     private static let entryOverheadBytes: Int = 96
     private var rowBytes = 0
     /// The part of `memoryBytes` that is in long strings (`PagedString`).
-    private(set) var pagedBytes: Int = 0
+    private(set) var pagedStringBytes: Int = 0
     private var elementBytes = 0
     /// The number of changed elements in collections that the file already has. Elements of a new collection don't count, since they are
     /// written next to each other and share pages.
-    private var storedElementCount = 0
+    private var elementChangesInOldCollections = 0
     /// The changed elements, by collection id. A nil value marks a removed element.
-    private(set) var elements: [UInt64: SortedMap] = [:]
+    private(set) var elementChangesByCollection: [UInt64: SortedMap] = [:]
     /// The ids of the removed collections whose elements have to be deleted from the file: those that existed before these changes.
-    private(set) var removedCollections: [UInt64] = []
+    private(set) var removedCollectionIDs: [UInt64] = []
     /// The element changes of large collections that were removed. They are kept only because freeing them here would be slow. The writer's
     /// thread frees them later, with the whole batch (`ObsoleteChanges`).
-    private var droppedElementChanges: [SortedMap] = []
+    private var elementChangesToFreeLater: [SortedMap] = []
     /// Freeing or iterating over more elements than this would block the table's thread for too long.
-    static let largeCollectionElements: Int = 4096
+    static let largeCollectionElementCount: Int = 4096
     /// The largest row id before these changes. A collection with a higher id was created by them.
-    let largestIDBefore: UInt64
+    let largestRowIDBeforeChanges: UInt64
     /// Whether these changes begin by removing all earlier rows.
     let clearsAllRows: Bool
     /// Whether any row written here has an expiry time.
     private(set) var hasExpiringRows = false
     /// How many rows have lost their TTLs. Each of them also changes the file's index of expiry times.
-    var removedTTLCount = 0
+    var rowsThatLostTTLCount = 0
 
     init(after largestID: UInt64, clearsAllRows: Bool = false) {
-        largestIDBefore = largestID
+        largestRowIDBeforeChanges = largestID
         self.clearsAllRows = clearsAllRows
     }
 
     /// The number of changed keys, plus the changed elements of collections that the file already has. Each of them can lie on a different
     /// page, so this bounds the disk space that the batch needs.
-    var changedItemCount: Int { byKey.keys.count + storedElementCount }
+    var changedKeyAndElementCount: Int { changeByKey.keys.count + elementChangesInOldCollections }
 
-    subscript(_ key: HashedKey) -> RowChange? { byKey[key] }
+    subscript(_ key: HashedKey) -> RowChange? { changeByKey[key] }
 
-    func prefetch(_ hashes: [UInt32]) { byKey.prefetch(hashes) { $0.prefetchValue() } }
+    func prefetchIntoCPUCache(_ hashes: [UInt32]) { changeByKey.prefetch(hashes) { $0.prefetchValue() } }
 
-    mutating func put(_ row: ResidentRow, at key: HashedKey, isNew: Bool) {
-        let earlier = byKey.update(key) { RowChange(row: row, idInFile: $0.map(\.idInFile) ?? (isNew ? nil : row.id)) }
+    mutating func put(_ row: InMemoryRow, at key: HashedKey, isNew: Bool) {
+        let earlier = changeByKey.update(key) { RowChange(row: row, idInFile: $0.map(\.idInFile) ?? (isNew ? nil : row.id)) }
         rowBytes += row.value.count - (earlier?.row?.value.count ?? 0) + (earlier == nil ? Self.entryOverheadBytes : 0)
-        pagedBytes += row.pagedBytes - (earlier?.row?.pagedBytes ?? 0)
+        pagedStringBytes += row.pagedStringBytes - (earlier?.row?.pagedStringBytes ?? 0)
         if row.expiresAt != nil { hasExpiringRows = true }
         if isNew { createdRows.append((row.id, key.bytes)) }
     }
 
     mutating func remove(_ key: HashedKey, id: UInt64) {
-        let earlier = byKey.update(key) { RowChange(row: nil, idInFile: $0.map(\.idInFile) ?? id) }
+        let earlier = changeByKey.update(key) { RowChange(row: nil, idInFile: $0.map(\.idInFile) ?? id) }
         rowBytes += earlier.map { -($0.row?.value.count ?? 0) } ?? Self.entryOverheadBytes
-        pagedBytes -= earlier?.row?.pagedBytes ?? 0
+        pagedStringBytes -= earlier?.row?.pagedStringBytes ?? 0
     }
 
     /// Records the change of an element. A nil `value` removes it.
     mutating func put(_ value: [UInt8]?, at place: [UInt8], of collection: UInt64) {
-        let earlier = elements[collection, default: SortedMap()].update(value, for: place)
+        let earlier = elementChangesByCollection[collection, default: SortedMap()].update(value, for: place)
         elementBytes += (value?.count ?? 0) - ((earlier ?? nil)?.count ?? 0) + (earlier == nil ? place.count + Self.entryOverheadBytes : 0)
-        if earlier == nil, collection <= largestIDBefore { storedElementCount += 1 }
+        if earlier == nil, collection <= largestRowIDBeforeChanges { elementChangesInOldCollections += 1 }
     }
 
     mutating func removeElements(of collection: Collection) {
-        if let changes: SortedMap = elements.removeValue(forKey: collection.id) {
+        if let changes: SortedMap = elementChangesByCollection.removeValue(forKey: collection.id) {
             let byteCount: Int = changes.byteCount + changes.count * Self.entryOverheadBytes
             elementBytes -= byteCount
-            if collection.id <= largestIDBefore { storedElementCount -= changes.count }
-            if changes.count > Self.largeCollectionElements {
-                droppedElementChanges.append(changes)
+            if collection.id <= largestRowIDBeforeChanges { elementChangesInOldCollections -= changes.count }
+            if changes.count > Self.largeCollectionElementCount {
+                elementChangesToFreeLater.append(changes)
                 rowBytes += byteCount
             }
         }
-        if collection.id <= largestIDBefore { removedCollections.append(collection.id) }
+        if collection.id <= largestRowIDBeforeChanges { removedCollectionIDs.append(collection.id) }
     }
 
     /// Copies the changes of one key and its collection from `other`. Sizes and counts are not updated, so the result serves only for
     /// look-ups.
-    mutating func copy(_ key: HashedKey, andElementsOf collection: UInt64?, from other: RowChanges) {
-        if let change = other[key] { _ = byKey.update(change, for: key) }
-        if let collection { elements[collection] = other.elements[collection] }
+    mutating func copyChanges(_ key: HashedKey, andElementsOf collection: UInt64?, from other: RowChanges) {
+        if let change = other[key] { _ = changeByKey.update(change, for: key) }
+        if let collection { elementChangesByCollection[collection] = other.elementChangesByCollection[collection] }
     }
 
     /// The rows that were written and not removed again, with their keys, in no particular order.
-    var rows: some Sequence<(key: [UInt8], row: ResidentRow)> {
-        zip(byKey.keys, byKey.values).lazy.compactMap { key, change in change.row.map { (key, $0) } }
+    var writtenRows: some Sequence<(key: [UInt8], row: InMemoryRow)> {
+        zip(changeByKey.keys, changeByKey.values).lazy.compactMap { key, change in change.row.map { (key, $0) } }
     }
 
     /// Returns the index in `createdRows` of the first id above `id`.
@@ -119,29 +119,29 @@ struct RowChanges: Sendable {
 
     /// How many changes touch a page at a random position in an index. The writer sizes its page cache by this number. The other changes
     /// only overwrite rows, in the order of their pages.
-    var scatteredChangeCount: Int {
-        let rowCount = byKey.values.count { $0.idInFile != $0.row?.id || $0.row?.expiresAt != nil }
-        return elements.values.reduce(rowCount + removedTTLCount + removedCollections.count) { $0 + $1.count }
+    var randomPageChangeCount: Int {
+        let rowCount = changeByKey.values.count { $0.idInFile != $0.row?.id || $0.row?.expiresAt != nil }
+        return elementChangesByCollection.values.reduce(rowCount + rowsThatLostTTLCount + removedCollectionIDs.count) { $0 + $1.count }
     }
 
     /// The ids of the rows to delete from the file, ascending.
-    var removedIDs: [UInt64] {
-        byKey.values.compactMap { $0.idInFile == $0.row?.id ? nil : $0.idInFile }.sorted()
+    var removedRowIDs: [UInt64] {
+        changeByKey.values.compactMap { $0.idInFile == $0.row?.id ? nil : $0.idInFile }.sorted()
     }
 
     /// Calls `body` for each row to update or insert in the file; only an insert comes with its key. The rows ascend by id, because
     /// neighbouring ids share pages.
-    func forEachUpsert(_ body: (ResidentRow, _ insertedKey: Key?) throws(StorageError) -> Void) throws(StorageError) {
-        let changes = byKey.values
+    func forEachUpsert(_ body: (InMemoryRow, _ insertedKey: Key?) throws(StorageError) -> Void) throws(StorageError) {
+        let changes = changeByKey.values
         // Sort pairs of id and position. That is much faster than sorting the rows themselves, which would cause reference counting.
         var order = changes.indices.compactMap { place in (changes[place].row?.id).map { (id: $0, place: place) } }
         order.sort { $0.id < $1.id }
         for (index, (id, place)) in order.enumerated() {
             if index + 2 < order.count {
-                byKey.prefetchEntry(at: order[index + 2].place)
+                changeByKey.prefetchEntry(at: order[index + 2].place)
                 changes[order[index + 1].place].prefetchValue()
             }
-            if let row = changes[place].row { try body(row, changes[place].idInFile == id ? nil : byKey.keys[place]) }
+            if let row = changes[place].row { try body(row, changes[place].idInFile == id ? nil : changeByKey.keys[place]) }
         }
     }
 }

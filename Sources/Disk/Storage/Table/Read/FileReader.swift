@@ -11,19 +11,19 @@ final class FileReader {
     let vfs: String?
     /// The checksums against which pages are verified. They are nil for a backup's file, which was checked as a whole.
     let checksums: PageChecksums?
-    private var checksSinceUse = 0
-    private var reader: ReadStatements?
-    private var cacheBytes = 16 << 20
+    private var callsSinceLastLookUp = 0
+    private var openStatements: ReadStatements?
+    private var pageCacheBytes = 16 << 20
     /// The table's state when this reader last closed the file. On reopening, the file must not be older than that.
     private var stateAtClosing: TableState?
     /// Whether look-ups share one read transaction, as they do between `beginSharedTransaction` and `endSharedTransaction`.
-    private var sharesTransaction = false
+    private var lookUpsShareTransaction = false
     /// The most pages that look-ups are allowed to read in non-blocking mode. It is nil outside of that mode.
-    private var pagesMax: Int?
+    private var nonblockingPagesMax: Int?
     let nonblockingReads = NonblockingReads()
     /// Whether `nonblockingReads.begin` has been called. Non-blocking mode puts that off until its first look-up, since most reads need no
     /// file.
-    private var isNonblocking = false
+    private var hasStartedNonblockingReads = false
 
     /// Creates a reader, without opening the file yet. The table's writer must have opened the file before, so that the file is complete.
     init(path: String, vfs: String?, checksums: PageChecksums?) {
@@ -32,75 +32,75 @@ final class FileReader {
         self.vfs = vfs
     }
 
-    func fitCache(byteCount: Int) throws(StorageError) {
-        guard byteCount != cacheBytes else { return }
-        cacheBytes = byteCount
-        try reader?.connection.limitCache(byteCount: byteCount)
+    func resizePageCache(byteCount: Int) throws(StorageError) {
+        guard byteCount != pageCacheBytes else { return }
+        pageCacheBytes = byteCount
+        try openStatements?.connection.limitCache(byteCount: byteCount)
     }
 
     /// Returns whether the file has had a look-up during the last 16 calls of this function. Callers use it to skip read-ahead while all
     /// rows come from memory.
-    func checkRecentUse() -> Bool {
-        checksSinceUse += 1
-        return checksSinceUse <= 16
+    func countCallAndCheckRecentUse() -> Bool {
+        callsSinceLastLookUp += 1
+        return callsSinceLastLookUp <= 16
     }
 
-    var holdsLocks: Bool { sharesTransaction && reader?.connection.isInTransaction == true }
+    var holdsFileLocks: Bool { lookUpsShareTransaction && openStatements?.connection.isInTransaction == true }
 
     /// Closes the file until the next look-up.
     func close(at state: TableState) {
-        reader = nil
+        openStatements = nil
         stateAtClosing = state
     }
 
     /// Makes all look-ups until `endSharedTransaction` share one read transaction. SQLite then takes the file's locks only once, and shows
     /// the file as it is at the first look-up.
-    func beginReading() { sharesTransaction = true }
+    func beginSharedTransaction() { lookUpsShareTransaction = true }
 
     /// Starts a read transaction immediately, so that this reader sees the file as it is now for as long as it lives.
     func pinCurrentState() throws {
-        beginReading()
+        beginSharedTransaction()
         _ = try statementsForLookUp().connection.integer("SELECT applied_up_to FROM state")
     }
 
-    func endReading() throws(StorageError) {
-        sharesTransaction = false
-        if let reader, reader.connection.isInTransaction { try reader.commit.run() }
+    func endSharedTransaction() throws(StorageError) {
+        lookUpsShareTransaction = false
+        if let openStatements, openStatements.connection.isInTransaction { try openStatements.commit.run() }
     }
 
     /// Enters non-blocking mode. Until `leaveNonblockingMode`, a look-up throws if it would have to wait for the disk or a lock, open the
     /// file, or read more than `pagesMax` pages.
-    func forbidWaits(pagesMax: Int) { self.pagesMax = pagesMax }
+    func enterNonblockingMode(pagesMax: Int) { self.nonblockingPagesMax = pagesMax }
 
     /// Leaves non-blocking mode. Returns why a look-up had to give up in that mode, or nil if none had to.
-    @discardableResult func allowWaits() -> NonblockingReads.Refusal? {
-        pagesMax = nil
-        guard exchange(&isNonblocking, with: false) else { return nil }
-        reader?.connection.setBusyTimeout(milliseconds: Int32(Database.readBusyTimeoutMilliseconds))
+    @discardableResult func leaveNonblockingMode() -> NonblockingReads.Refusal? {
+        nonblockingPagesMax = nil
+        guard exchange(&hasStartedNonblockingReads, with: false) else { return nil }
+        openStatements?.connection.setBusyTimeout(milliseconds: Int32(Database.readBusyTimeoutMilliseconds))
         return nonblockingReads.end()
     }
 
     /// Returns the statements for one look-up. It opens the file and begins the shared read transaction if necessary.
     func statementsForLookUp() throws -> ReadStatements {
-        checksSinceUse = 0
-        if let pagesMax {
-            if !exchange(&isNonblocking, with: true) { nonblockingReads.begin(pageCount: pagesMax) }
-            guard let reader, pagesMax > 0, NonblockingReads.isAvailable else {
+        callsSinceLastLookUp = 0
+        if let nonblockingPagesMax {
+            if !exchange(&hasStartedNonblockingReads, with: true) { nonblockingReads.begin(pageCount: nonblockingPagesMax) }
+            guard let openStatements, nonblockingPagesMax > 0, NonblockingReads.isAvailable else {
                 nonblockingReads.refuse(.needsWait)
                 throw WouldWait()
             }
-            reader.connection.setBusyTimeout(milliseconds: 0)
+            openStatements.connection.setBusyTimeout(milliseconds: 0)
         }
         let reader: ReadStatements = try open()
-        if sharesTransaction, !reader.connection.isInTransaction { try reader.begin.run() }
+        if lookUpsShareTransaction, !reader.connection.isInTransaction { try reader.begin.run() }
         return reader
     }
 
     func open() throws(StorageError) -> ReadStatements {
-        if let reader { return reader }
-        let reader = try ReadStatements(path: path, cacheBytes: cacheBytes, vfs: vfs, checksums: checksums)
-        if let state = stateAtClosing { try reader.check(isAtLeast: state) }
-        self.reader = reader
+        if let openStatements { return openStatements }
+        let reader = try ReadStatements(path: path, cacheBytes: pageCacheBytes, vfs: vfs, checksums: checksums)
+        if let state = stateAtClosing { try reader.verifyFileState(isAtLeast: state) }
+        self.openStatements = reader
         return reader
     }
 }

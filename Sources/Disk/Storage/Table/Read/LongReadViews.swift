@@ -13,16 +13,16 @@ import Synchronization
 final class TableView: RowsView {
     private let rows: Mutex<OverlaidRows>
     let path: String
-    private let batchCount: Int
+    private let batchCountAtOpening: Int
 
     private static let pageCacheBytes: Int = 4 << 20
 
     /// Opens the view. `memory` has to hold all changes that the file lacks at this moment.
-    init(_ memory: OverlaidRows.Memory, over file: FileReader) throws {
+    init(_ memory: OverlaidRows.InMemoryState, over file: FileReader) throws {
         path = file.path
-        batchCount = memory.batchCount
+        batchCountAtOpening = memory.batchesTakenCount
         let stored = FileReader(path: path, vfs: file.vfs, checksums: file.checksums)
-        try stored.fitCache(byteCount: Self.pageCacheBytes)
+        try stored.resizePageCache(byteCount: Self.pageCacheBytes)
         try stored.pinCurrentState()
         rows = Mutex(OverlaidRows(memory, over: stored, cachedBytesMax: 0))
     }
@@ -30,12 +30,12 @@ final class TableView: RowsView {
     /// Whether this view's read transaction can also serve `later`, a newer state of the rows. It can if the file is the same, and no batch
     /// has gone to the writer since the view was opened.
     func hasSameFileState(of later: borrowing OverlaidRows) -> Bool {
-        (later.fileReader.path, later.memory.batchCount) == (path, batchCount)
+        (later.fileReader.path, later.memory.batchesTakenCount) == (path, batchCountAtOpening)
     }
 
     /// Runs `body` on the view's rows. If `memory` is given, this read sees its unwritten changes instead of those that the view has
     /// copied.
-    fileprivate func read(over memory: OverlaidRows.Memory?, _ body: (borrowing OverlaidRows) throws -> Outcome) throws -> Outcome {
+    fileprivate func read(over memory: OverlaidRows.InMemoryState?, _ body: (borrowing OverlaidRows) throws -> Outcome) throws -> Outcome {
         try rows.withLock { rows in
             guard let memory else { return try body(rows) }
             return try body(OverlaidRows(memory, over: rows.fileReader, cachedBytesMax: 0))
@@ -58,91 +58,96 @@ final class TableView: RowsView {
 final class LongReadViews {
     enum Read: Sendable {
         case query(number: UInt64, Query, ReadTime, StateMachine)
-        case logged(LongRead)
+        case readInLog(LongRead)
     }
 
     /// The rows that one long read sees. Reads at different slots can share one view of the file. Each of them then brings its own copy of
     /// the unwritten changes to the keys that it reads.
-    struct Source: Sendable {
+    struct ViewAndChanges: Sendable {
         let view: TableView
-        let keyChanges: OverlaidRows.Memory?
+        let unwrittenChangesOfReadKeys: OverlaidRows.InMemoryState?
 
-        func read(_ body: (borrowing OverlaidRows) throws -> Outcome) throws -> Outcome { try view.read(over: keyChanges, body) }
+        func read(_ body: (borrowing OverlaidRows) throws -> Outcome) throws -> Outcome {
+            try view.read(over: unwrittenChangesOfReadKeys, body)
+        }
     }
 
     /// The most views that each hold a copy of all unwritten changes. Each takes memory, and keeps the write-ahead log from being reset.
-    private static let viewsMax: Int = 4
+    private static let viewsWithAllChangesMax: Int = 4
     /// The limit on open views for a read that copies only the unwritten changes of its own keys. It is above `viewsWithAllChangesMax`,
     /// since such views take little memory.
-    private static let partialViewsMax = 32
+    private static let viewsWithSelectedKeysMax = 32
     /// A query gets a copy of only its own keys' unwritten changes if it has at most this many keys. The limit is low, since the table's
     /// thread has to look up each key.
-    private static let partialCopyKeysMax = 16
+    private static let keysPerSelectiveCopyMax = 16
     /// No query gets a copy of its own keys' unwritten changes while this many long reads are unfinished. That bounds memory, since each
     /// read may keep its own copy of a collection's changes.
-    private static let partialCopyReadsMax = 256
+    private static let readsWithSelectiveCopyMax = 256
 
     /// The open views, oldest first, each with the number of its unfinished reads. Queries that run at the same applied `slot` share a
     /// view.
-    private var views: Deque<(view: TableView, slot: Slot?, count: Int)> = []
-    private var addedReads: [(Read, Source)] = []
-    private var lastQueryNumber: UInt64 = 0
+    private var openViews: Deque<(view: TableView, slot: Slot?, count: Int)> = []
+    private var readsToStart: [(Read, ViewAndChanges)] = []
+    private var lastAssignedQueryNumber: UInt64 = 0
 
     /// Gives a long query a view of the current rows, and queues it for another thread. Returns false if too many views are open; the query
     /// then has to wait.
-    func add(_ query: Query, at time: ReadTime, _ machine: StateMachine, over rows: borrowing OverlaidRows, slot: Slot) throws -> Bool {
-        let read = Read.query(number: lastQueryNumber + 1, query, time, machine)
-        if views.last?.slot != slot, views.count(where: { $0.slot != nil }) < Self.viewsMax {
-            views.append((try TableView(rows.memory, over: rows.fileReader), slot, 0))
+    func assignView(_ query: Query, at time: ReadTime, _ machine: StateMachine, over rows: borrowing OverlaidRows, slot: Slot) throws
+        -> Bool
+    {
+        let read = Read.query(number: lastAssignedQueryNumber + 1, query, time, machine)
+        if openViews.last?.slot != slot, openViews.count(where: { $0.slot != nil }) < Self.viewsWithAllChangesMax {
+            openViews.append((try TableView(rows.memory, over: rows.fileReader), slot, 0))
         }
-        if views.last?.slot == slot {
-            addToLastView(read, part: nil)
+        if openViews.last?.slot == slot {
+            assignNewestView(read, part: nil)
         } else {
-            guard let keys = keysForPartialCopy(of: query), add(read, part: try rows.memory(for: keys), over: rows) else { return false }
+            guard let keys = keysWhoseChangesSuffice(of: query), assignView(read, part: try rows.inMemoryState(limitedTo: keys), over: rows)
+            else { return false }
         }
-        lastQueryNumber += 1
+        lastAssignedQueryNumber += 1
         return true
     }
 
-    func add(_ read: LongRead, over rows: borrowing OverlaidRows) throws -> Bool {
-        guard case .keys(let keys) = read.scope else { return add(.logged(read), part: nil, over: rows) }
-        return add(.logged(read), part: try rows.memory(for: keys), over: rows)
+    func assignView(_ read: LongRead, over rows: borrowing OverlaidRows) throws -> Bool {
+        guard case .keys(let keys) = read.scope else { return assignView(.readInLog(read), part: nil, over: rows) }
+        return assignView(.readInLog(read), part: try rows.inMemoryState(limitedTo: keys), over: rows)
     }
 
     /// Returns the keys that `query` reads, if a copy of only their unwritten changes can serve it. Returns nil if it needs all changes, or
     /// if the limits on such copies are reached.
-    private func keysForPartialCopy(of query: Query) -> KeySet? {
+    private func keysWhoseChangesSuffice(of query: Query) -> KeySet? {
         // A cross-shard transaction may read a collection that its key no longer refers to, so that key's changes would not be enough.
         if case .part = query { return nil }
-        guard query.isOfClient, views.reduce(0, { $0 + $1.count }) < Self.partialCopyReadsMax else { return nil }
-        guard query.keys.all.count <= Self.partialCopyKeysMax, case .keys(let keys) = KeyScope(readBy: query) else { return nil }
+        guard query.isOfClient, openViews.reduce(0, { $0 + $1.count }) < Self.readsWithSelectiveCopyMax else { return nil }
+        guard query.keys.all.count <= Self.keysPerSelectiveCopyMax, case .keys(let keys) = KeyScope(readBy: query) else { return nil }
         return keys
     }
 
-    private func add(_ read: Read, part: OverlaidRows.Memory?, over rows: borrowing OverlaidRows) -> Bool {
-        let hasFile = views.last?.view.hasSameFileState(of: rows) == true
+    private func assignView(_ read: Read, part: OverlaidRows.InMemoryState?, over rows: borrowing OverlaidRows) -> Bool {
+        let hasFile = openViews.last?.view.hasSameFileState(of: rows) == true
         let whole = rows.memory
         if part == nil || !hasFile {
-            guard views.count < (part == nil ? Self.viewsMax : Self.partialViewsMax) else { return false }
+            guard openViews.count < (part == nil ? Self.viewsWithAllChangesMax : Self.viewsWithSelectedKeysMax) else { return false }
             // If the view can't be opened, return false as for too many views: the process may merely be short of file descriptors.
             guard let view = try? TableView(part ?? whole, over: rows.fileReader) else { return false }
-            views.append((view, nil, 0))
+            openViews.append((view, nil, 0))
         }
-        addToLastView(read, part: part)
+        assignNewestView(read, part: part)
         return true
     }
 
-    private func addToLastView(_ read: Read, part: OverlaidRows.Memory?) {
-        views[views.count - 1].count += 1
-        addedReads.append((read, Source(view: views[views.count - 1].view, keyChanges: part)))
+    private func assignNewestView(_ read: Read, part: OverlaidRows.InMemoryState?) {
+        openViews[openViews.count - 1].count += 1
+        readsToStart.append((read, ViewAndChanges(view: openViews[openViews.count - 1].view, unwrittenChangesOfReadKeys: part)))
     }
 
     /// Removes and returns the reads that have got a view since the last call. The caller has to answer them in this order.
-    func takeAddedReads() -> [(Read, Source)] { addedReads.isEmpty ? [] : exchange(&addedReads, with: []) }
+    func takeReadsToStart() -> [(Read, ViewAndChanges)] { readsToStart.isEmpty ? [] : exchange(&readsToStart, with: []) }
 
     func finishOldestRead() {
-        invariant(!views.isEmpty && views[0].count > 0, "a long read keeps its view until it is done")
-        views[0].count -= 1
-        if views[0].count == 0 { views.removeFirst() }
+        invariant(!openViews.isEmpty && openViews[0].count > 0, "a long read keeps its view until it is done")
+        openViews[0].count -= 1
+        if openViews[0].count == 0 { openViews.removeFirst() }
     }
 }

@@ -10,8 +10,8 @@ final class ReadStatements {
     private let selectByKey: Statement
     private let selectByID: Statement
     private let selectKeysAfterID: Statement
-    private let selectExpiringAtSameTime: Statement
-    private let selectExpiringLater: Statement
+    private let selectExpiringAtTimeAfterID: Statement
+    private let selectExpiringAfterTime: Statement
     private let selectElement: Statement
     private let selectElements: Statement
     private let selectElementsReversed: Statement
@@ -30,9 +30,9 @@ final class ReadStatements {
         selectByKey = try connection.prepare(row + " WHERE key = ?1")
         selectByID = try connection.prepare(row + " WHERE id = ?3 AND +key = ?1")
         selectKeysAfterID = try connection.prepare("SELECT id, key FROM key_values WHERE id > ?1 ORDER BY id LIMIT ?2")
-        selectExpiringAtSameTime = try connection.prepare(
+        selectExpiringAtTimeAfterID = try connection.prepare(
             "SELECT expires_at, id, key, kind FROM key_values WHERE expires_at = ?1 AND id > ?2 ORDER BY id LIMIT ?3")
-        selectExpiringLater = try connection.prepare(
+        selectExpiringAfterTime = try connection.prepare(
             "SELECT expires_at, id, key, kind FROM key_values WHERE expires_at > ?1 ORDER BY expires_at, id LIMIT ?2")
         selectElement = try connection.prepare("SELECT value, checksum FROM elements WHERE collection = ?2 AND place = ?1")
         let page = "SELECT place, value, checksum FROM elements WHERE collection = ?2 AND place >= ?1 AND place < ?3 ORDER BY place"
@@ -42,16 +42,16 @@ final class ReadStatements {
 
     /// Throws `damaged` unless the file is the same table as in `state`, and at least as new. While it was closed, it may have been
     /// replaced by another file or an older copy.
-    func check(isAtLeast state: TableState) throws(StorageError) {
+    func verifyFileState(isAtLeast state: TableState) throws(StorageError) {
         let select = try connection.prepare("SELECT incarnation, generation, applied_up_to FROM state")
-        guard try select.step(), select.text(0) == state.incarnation.description, select.unsigned(1) == state.generation,
+        guard try select.step(), select.text(0) == state.incarnation.description, select.unsigned(1) == state.fileGeneration,
             select.unsigned(2) >= state.appliedUpTo.rawValue
         else { throw .damagedRow(id: 1, of: "state", in: connection.path) }
     }
 
     /// Returns a key's row, without its value if that is a string of more than `valueBytesMax`. `hint` is the row's probable id, which
     /// saves the search in the index of keys. It may be stale, so the index is searched if the hint finds no row.
-    func row(of key: Key, hint: UInt64?, valueBytesMax: Int) throws(StorageError) -> FileRow? {
+    func row(of key: Key, hint: UInt64?, valueBytesMax: Int) throws(StorageError) -> RowReadFromFile? {
         if let hint {
             try selectByID.bind(hint, at: 3)
             if let row = try Self.row(of: key, by: selectByID, valueBytesMax) { return row }
@@ -61,8 +61,8 @@ final class ReadStatements {
 
     /// Looks up a row with `selectByKey` or `selectByID`. It verifies the checksum of each value that it returns, so that damaged bytes
     /// never reach a client.
-    private static func row(of key: Key, by select: borrowing Statement, _ valueBytesMax: Int) throws(StorageError) -> FileRow? {
-        try select.binding(key, at: 1) { () throws(StorageError) -> FileRow? in
+    private static func row(of key: Key, by select: borrowing Statement, _ valueBytesMax: Int) throws(StorageError) -> RowReadFromFile? {
+        try select.binding(key, at: 1) { () throws(StorageError) -> RowReadFromFile? in
             try select.bind(Int64(valueBytesMax), at: 2)
             guard try select.step() else { return nil }
             let (id, createdSlot, checksum, modifiedSlot) = (select.unsigned(0), select.unsigned(1), select.unsigned(2), select.unsigned(3))
@@ -80,7 +80,7 @@ final class ReadStatements {
             }
             guard computed == checksum else { throw .damagedRow(id: id, of: "key_values", in: select.path) }
             return .whole(
-                ResidentRow(
+                InMemoryRow(
                     id: id, value: .flat(value), kind: Collection.Kind(column: kind), createdSlot: createdSlot, modifiedSlot: modifiedSlot,
                     expiresAt: expiresAt, checksum: checksum))
         }
@@ -124,20 +124,20 @@ final class ReadStatements {
     }
 
     /// Returns up to `limit` rows that expire after `place`, in the order of their expiry.
-    func expiring(after place: ExpiringRow.Position, limit: Int) throws(StorageError) -> [ExpiringRow] {
+    func expiringRows(after place: ExpiringRow.Position, limit: Int) throws(StorageError) -> [ExpiringRow] {
         var found: [ExpiringRow] = []
         defer {
-            selectExpiringAtSameTime.reset()
-            selectExpiringLater.reset()
+            selectExpiringAtTimeAfterID.reset()
+            selectExpiringAfterTime.reset()
         }
-        try selectExpiringAtSameTime.bind(place.expiresAt, at: 1)
-        try selectExpiringAtSameTime.bind(place.id, at: 2)
-        try selectExpiringAtSameTime.bind(Int64(limit), at: 3)
-        while try selectExpiringAtSameTime.step() { found.append(ExpiringRow(selectExpiringAtSameTime)) }
+        try selectExpiringAtTimeAfterID.bind(place.expiresAt, at: 1)
+        try selectExpiringAtTimeAfterID.bind(place.rowID, at: 2)
+        try selectExpiringAtTimeAfterID.bind(Int64(limit), at: 3)
+        while try selectExpiringAtTimeAfterID.step() { found.append(ExpiringRow(selectExpiringAtTimeAfterID)) }
         guard found.count < limit else { return found }
-        try selectExpiringLater.bind(place.expiresAt, at: 1)
-        try selectExpiringLater.bind(Int64(limit - found.count), at: 2)
-        while try selectExpiringLater.step() { found.append(ExpiringRow(selectExpiringLater)) }
+        try selectExpiringAfterTime.bind(place.expiresAt, at: 1)
+        try selectExpiringAfterTime.bind(Int64(limit - found.count), at: 2)
+        while try selectExpiringAfterTime.step() { found.append(ExpiringRow(selectExpiringAfterTime)) }
         return found
     }
 
@@ -154,7 +154,7 @@ final class ReadStatements {
 
 extension ReadStatements {
     /// The columns that a query has to select for `verifyChecksum`, in this order.
-    static let checkedColumns = "id, key, kind, created_slot, modified_slot, checksum, value, expires_at"
+    static let columnsToVerifyChecksum = "id, key, kind, created_slot, modified_slot, checksum, value, expires_at"
 
     /// Verifies the checksum of the statement's current row, which has to have `columnsToVerifyChecksum`. Returns that checksum, and the
     /// combined size of key and value.
@@ -178,7 +178,7 @@ extension Collection.Kind {
 extension ExpiringRow {
     fileprivate init(_ row: borrowing Statement) {
         self.init(
-            position: Position(expiresAt: row.unsigned(0), id: row.unsigned(1)), key: row.bytes(2),
-            isHash: Collection.Kind(column: row.integer(3)) == .hash)
+            position: Position(expiresAt: row.unsigned(0), rowID: row.unsigned(1)), key: row.bytes(2),
+            isHashCollection: Collection.Kind(column: row.integer(3)) == .hash)
     }
 }

@@ -7,7 +7,7 @@ import DecreeSQLite
 /// later transactions.
 struct ElementRemover {
     /// How many more pages this transaction is allowed to change, counted in half pages.
-    private var halfPagesLeft: Int64
+    private var halfPagesLeftToChange: Int64
 
     /// A removed collection with at most this many elements is deleted by the batch that removes it. A larger one is deleted in steps.
     private static let smallCollectionElementsMax: Int64 = 1000
@@ -16,35 +16,35 @@ struct ElementRemover {
     private static let bytesPerStep: Int64 = 16 << 20
     private static let rowOverheadBytes = 24
 
-    init(pagesMax: Int) { halfPagesLeft = 2 * Int64(pagesMax) }
+    init(pagesMax: Int) { halfPagesLeftToChange = 2 * Int64(pagesMax) }
 
     /// Estimates how many half pages a deletion changes. An element costs one: a collection's elements are neighbours, and a page holds at
     /// least two. A long value costs six: it may lie anywhere, and SQLite balances three pages for it.
-    private static func halfPages(elements: Int64, longValues: Int64) -> Int64 { elements + 6 * longValues }
+    private static func halfPagesChangedByDeleting(elements: Int64, longValues: Int64) -> Int64 { elements + 6 * longValues }
 
     /// Deletes elements as part of a batch's transaction: first those of the small collections that the batch removes. Then it works on
     /// large removed collections, and deletes twice as many bytes as the batch adds. Deleting only between batches would fall behind under
     /// a lasting load.
-    mutating func remove(before changes: RowChanges, _ connection: borrowing Connection) throws(StorageError) {
-        try removeSmallCollections(changes.removedCollections, connection)
-        var owed = 2 * changes.elements.values.reduce(0) { $0 + $1.byteCount + $1.count * Self.rowOverheadBytes }
-        while owed > 0, halfPagesLeft > 0, let collection = try Self.nextRemovedCollection(connection) {
+    mutating func deleteAsPartOfBatch(of changes: RowChanges, _ connection: borrowing Connection) throws(StorageError) {
+        try removeSmallCollections(changes.removedCollectionIDs, connection)
+        var owed = 2 * changes.elementChangesByCollection.values.reduce(0) { $0 + $1.byteCount + $1.count * Self.rowOverheadBytes }
+        while owed > 0, halfPagesLeftToChange > 0, let collection = try Self.nextCollectionToDelete(connection) {
             owed -= try removeFirstElements(of: collection, connection)
         }
     }
 
     /// Deletes a limited number of elements while no batch is being written: part of one large removed collection, or several small ones.
-    mutating func removeStep(_ connection: borrowing Connection) throws(StorageError) {
+    mutating func deleteSomeBetweenBatches(_ connection: borrowing Connection) throws(StorageError) {
         invariant(connection.isInTransaction, "elements and their long values are deleted in one transaction")
         var byteCount = 0
-        for _ in 0..<Self.collectionsPerStep where halfPagesLeft > 0 && byteCount < Self.elementsPerStep * Self.rowOverheadBytes {
-            guard let collection = try Self.nextRemovedCollection(connection) else { return }
+        for _ in 0..<Self.collectionsPerStep where halfPagesLeftToChange > 0 && byteCount < Self.elementsPerStep * Self.rowOverheadBytes {
+            guard let collection = try Self.nextCollectionToDelete(connection) else { return }
             byteCount += try removeFirstElements(of: collection, connection)
         }
     }
 
     /// Returns the id of a removed collection whose elements are still in the file, or nil if there is none.
-    static func nextRemovedCollection(_ connection: borrowing Connection) throws(StorageError) -> UInt64? {
+    static func nextCollectionToDelete(_ connection: borrowing Connection) throws(StorageError) -> UInt64? {
         try connection.integer("SELECT collection FROM removed_collections LIMIT 1").map { UInt64(bitPattern: $0) }
     }
 
@@ -66,12 +66,12 @@ struct ElementRemover {
             _ = try count.step()
             let (elements, longValues) = (count.integer(0), count.integer(1))
             count.reset()
-            let cost = Self.halfPages(elements: elements, longValues: longValues)
-            guard elements <= Self.smallCollectionElementsMax, cost <= halfPagesLeft else {
+            let cost = Self.halfPagesChangedByDeleting(elements: elements, longValues: longValues)
+            guard elements <= Self.smallCollectionElementsMax, cost <= halfPagesLeftToChange else {
                 try later.run(with: collection)
                 continue
             }
-            halfPagesLeft -= cost
+            halfPagesLeftToChange -= cost
             if longValues > 0 { try long.run(with: collection) }
             try rows.run(with: collection)
         }
@@ -88,19 +88,21 @@ struct ElementRemover {
         ) { (place: $0.bytes(0), longBytes: $0.integer(1), inlineBytes: $0.integer(2)) }
         var count = 0
         var byteCount = Int64(0)
-        for (place, longBytes, inlineBytes) in first where halfPagesLeft > 0 && byteCount < Self.bytesPerStep {
+        for (place, longBytes, inlineBytes) in first where halfPagesLeftToChange > 0 && byteCount < Self.bytesPerStep {
             count += 1
             byteCount += longBytes + inlineBytes + Int64(place.count + Self.rowOverheadBytes)
-            halfPagesLeft -= Self.halfPages(elements: 1, longValues: longBytes > 0 ? 1 : 0)
+            halfPagesLeftToChange -= Self.halfPagesChangedByDeleting(elements: 1, longValues: longBytes > 0 ? 1 : 0)
         }
-        if count > 0 { try Self.delete(through: first[count - 1].place, of: collection, connection) }
+        if count > 0 { try Self.deleteElements(through: first[count - 1].place, of: collection, connection) }
         if count == first.count, count < Self.elementsPerStep {
             try connection.execute("DELETE FROM removed_collections WHERE collection = \(collection)")
         }
         return Int(byteCount)
     }
 
-    private static func delete(through place: [UInt8], of collection: UInt64, _ connection: borrowing Connection) throws(StorageError) {
+    private static func deleteElements(through place: [UInt8], of collection: UInt64, _ connection: borrowing Connection)
+        throws(StorageError)
+    {
         let elements = "element_rows WHERE collection = ?1 AND place <= ?2"
         try connection.prepare("DELETE FROM long_values WHERE id IN (SELECT long_value FROM \(elements))").run(with: collection, place)
         try connection.prepare("DELETE FROM \(elements)").run(with: collection, place)

@@ -3,15 +3,15 @@ import DecreeSQLite
 
 /// Writes changes into a table's `element_rows` and `long_values`, inside a transaction of the caller.
 struct ElementWriter: ~Copyable {
-    private let put: Statement
-    private let delete: Statement
+    private let upsertElement: Statement
+    private let deleteElement: Statement
     private let insertLongValue: Statement
     private let deleteLongValue: Statement
     private let selectHasLongValues: Statement
 
     /// The longest value that is stored in the element's own row. A longer one goes into `long_values`, since with its subkey it might
     /// spill onto an overflow page.
-    private static let inlineBytesMax: Int = 768
+    private static let inRowValueBytesMax: Int = 768
 
     init(_ connection: borrowing Connection) throws(StorageError) {
         let put = try connection.prepare(
@@ -24,46 +24,47 @@ struct ElementWriter: ~Copyable {
         let deleteLong = try connection.prepare(
             "DELETE FROM long_values WHERE id = (SELECT long_value FROM element_rows WHERE collection = ?2 AND place = ?1)")
         let findLong = try connection.prepare("SELECT EXISTS (SELECT 1 FROM long_values)")
-        self.put = put
-        self.delete = delete
+        self.upsertElement = put
+        self.deleteElement = delete
         self.insertLongValue = putLong
         self.deleteLongValue = deleteLong
         self.selectHasLongValues = findLong
     }
 
     borrowing func write(_ changes: RowChanges) throws(StorageError) {
-        guard !changes.elements.isEmpty else { return }
+        guard !changes.elementChangesByCollection.isEmpty else { return }
         let hasLongValues = try selectHasLongValues.step() && selectHasLongValues.integer(0) == 1
         selectHasLongValues.reset()
-        for (collection, elements) in changes.elements.sorted(by: { $0.key < $1.key }) {
-            let mayReplaceLong = hasLongValues && collection <= changes.largestIDBefore
+        for (collection, elements) in changes.elementChangesByCollection.sorted(by: { $0.key < $1.key }) {
+            let mayReplaceLong = hasLongValues && collection <= changes.largestRowIDBeforeChanges
             for (place, value) in elements.entries {
-                if mayReplaceLong { try Self.run(deleteLongValue, place, collection) }
-                if let value { try write(value, at: place, of: collection) } else { try Self.run(delete, place, collection) }
+                if mayReplaceLong { try Self.bindAndRun(deleteLongValue, place, collection) }
+                if let value { try write(value, at: place, of: collection) } else { try Self.bindAndRun(deleteElement, place, collection) }
             }
         }
     }
 
     private borrowing func write(_ value: Bytes, at place: Bytes, of collection: UInt64) throws(StorageError) {
-        let isLong = value.count > Self.inlineBytesMax
+        let isLong = value.count > Self.inRowValueBytesMax
         if isLong {
-            try put.bind(insertLongValue.binding(value, at: 1) { () throws(StorageError) in try insertLongValue.runInserting() }, at: 5)
+            try upsertElement.bind(
+                insertLongValue.binding(value, at: 1) { () throws(StorageError) in try insertLongValue.runInserting() }, at: 5)
         }
         let inline: Bytes = isLong ? [] : value
         // Bind the parameters directly, since the generic helper `binding` would reset the statement twice more. That is safe, because
         // `run` resets the statement even if it fails.
         try place.span.withUnsafeBytes { (placeBytes) throws(StorageError) in
             try inline.span.withUnsafeBytes { (valueBytes) throws(StorageError) in
-                try put.bind(placeBytes, at: 1)
-                try put.bind(valueBytes, at: 2)
-                try put.bind(collection, at: 3)
-                try put.bind(Element.checksum(place, value), at: 4)
-                try put.run()
+                try upsertElement.bind(placeBytes, at: 1)
+                try upsertElement.bind(valueBytes, at: 2)
+                try upsertElement.bind(collection, at: 3)
+                try upsertElement.bind(Element.checksum(place, value), at: 4)
+                try upsertElement.run()
             }
         }
     }
 
-    private static func run(_ statement: borrowing Statement, _ place: Bytes, _ collection: UInt64) throws(StorageError) {
+    private static func bindAndRun(_ statement: borrowing Statement, _ place: Bytes, _ collection: UInt64) throws(StorageError) {
         try place.span.withUnsafeBytes { (place) throws(StorageError) in
             try statement.bind(place, at: 1)
             try statement.bind(collection, at: 2)

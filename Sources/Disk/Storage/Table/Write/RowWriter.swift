@@ -10,7 +10,7 @@ struct RowWriter: ~Copyable {
     /// alone.
     private let updateWithoutTTL: Statement
     private let delete: Statement
-    private let elements: ElementWriter
+    private let elementWriter: ElementWriter
 
     init(_ connection: borrowing Connection) throws(StorageError) {
         let insert = try connection.prepare(
@@ -28,7 +28,7 @@ struct RowWriter: ~Copyable {
         self.update = update
         self.updateWithoutTTL = updatePersistent
         self.delete = delete
-        self.elements = elements
+        self.elementWriter = elements
     }
 
     /// Writes the changed rows and elements. Throws if the file lacks a row that the changes update or delete.
@@ -40,7 +40,7 @@ struct RowWriter: ~Copyable {
                 "DELETE FROM key_values; DELETE FROM element_rows; DELETE FROM long_values; DELETE FROM removed_collections")
         }
         // Delete before inserting: a key that was removed and created again has a new id, and the file allows only one row for a key.
-        for id in changes.removedIDs {
+        for id in changes.removedRowIDs {
             try delete.bind(id, at: 1)
             guard try delete.runCounting() == 1 else { throw .missingRow(id: id, of: "key_values", in: delete.path) }
         }
@@ -48,27 +48,27 @@ struct RowWriter: ~Copyable {
             if let insertedKey {
                 try insertedKey.span.withUnsafeBytes { (key) throws(StorageError) in
                     try insert.bind(key, at: 1)
-                    try insert.bind(row.kind.number, at: 7)
+                    try insert.bind(row.kind.kindColumnValue, at: 7)
                     try insert.bind(row.createdSlot, at: 8)
-                    try Self.run(insert, row)
+                    try Self.writeRowOrThrow(insert, row)
                 }
             } else {
-                if row.expiresAt == nil, try Self.tryWriting(row, by: updateWithoutTTL) { return }
-                try Self.run(update, row)
+                if row.expiresAt == nil, try Self.tryWritingRow(row, by: updateWithoutTTL) { return }
+                try Self.writeRowOrThrow(update, row)
             }
         }
         var remover = ElementRemover(pagesMax: removalPagesMax)
-        try remover.remove(before: changes, connection)
-        try elements.write(changes)
+        try remover.deleteAsPartOfBatch(of: changes, connection)
+        try elementWriter.write(changes)
     }
 
-    private static func run(_ statement: borrowing Statement, _ row: ResidentRow) throws(StorageError) {
+    private static func writeRowOrThrow(_ statement: borrowing Statement, _ row: InMemoryRow) throws(StorageError) {
         try statement.bind(row.expiresAt, at: 6)
-        guard try tryWriting(row, by: statement) else { throw .missingRow(id: row.id, of: "key_values", in: statement.path) }
+        guard try tryWritingRow(row, by: statement) else { throw .missingRow(id: row.id, of: "key_values", in: statement.path) }
     }
 
     /// Runs an insert or an update for `row`, and returns whether it has changed a row of the file.
-    private static func tryWriting(_ row: ResidentRow, by statement: borrowing Statement) throws(StorageError) -> Bool {
+    private static func tryWritingRow(_ row: InMemoryRow, by statement: borrowing Statement) throws(StorageError) -> Bool {
         let bytes: Bytes = row.value.bytes
         return try bytes.span.withUnsafeBytes { (value) throws(StorageError) in
             try statement.bind(value, at: 2)

@@ -4,63 +4,63 @@ import DecreeSQLite
 extension TableFile {
     /// How many free pages one step gives back to the file system. That delays a batch no longer than copying the next pages of a snapshot
     /// does.
-    private static let pagesPerStep = 256
+    private static let pagesPerShrinkStep = 256
     /// A file can give back all of its free pages in one step only if at most this many of its pages are in use.
-    private static let singleStepPagesMax: Int64 = 16_384
+    private static let usedPagesForOneStepShrinkMax: Int64 = 16_384
 
-    private static let autoVacuumFull: Int64 = 1
+    private static let fullAutoVacuumMode: Int64 = 1
     private static let incrementalVacuumPragma: String = "PRAGMA auto_vacuum = INCREMENTAL"
 
-    enum ShrinkingStep { case notNeeded, hasMore, last, waitsForReader }
+    enum ShrinkStepResult { case notNeeded, needsMoreSteps, finished, waitsForReader }
 
     /// Performs one step of shrinking the file. It first deletes elements of removed collections, and then gives free pages back to the
     /// file system. With `isLowOnSpace` it goes on until no free page is left. Otherwise it keeps some for new rows.
-    mutating func shrink(isLowOnSpace: Bool) throws(StorageError) -> ShrinkingStep {
+    mutating func shrink(isLowOnSpace: Bool) throws(StorageError) -> ShrinkStepResult {
         guard pendingBatches.isEmpty else { return .notNeeded }
-        if try hasElementsToRemove() {
-            if let step = blockedStepResult { return step }
-            return try removeSomeElements()
+        if try hasOrphanedElements() {
+            if let step = resultIfShrinkingIsBlocked { return step }
+            return try deleteSomeOrphanedElements()
         }
         // Restore incremental auto-vacuum, in case an earlier process ended in the middle of `releaseAllFreePages`.
-        if try connection.integer("PRAGMA auto_vacuum") == Self.autoVacuumFull { try connection.execute(Self.incrementalVacuumPragma) }
+        if try connection.integer("PRAGMA auto_vacuum") == Self.fullAutoVacuumMode { try connection.execute(Self.incrementalVacuumPragma) }
         guard try hasManyFreePages(isLowOnSpace: isLowOnSpace) else { return .notNeeded }
-        if let step = blockedStepResult { return step }
-        try canMoveAllInOneStep() && !isLowOnSpace
-            ? returnAllFreePages() : connection.execute("PRAGMA incremental_vacuum(\(Self.pagesPerStep))")
-        return try hasManyFreePages(isLowOnSpace: isLowOnSpace) ? .hasMore : .last
+        if let step = resultIfShrinkingIsBlocked { return step }
+        try canShrinkInOneStep() && !isLowOnSpace
+            ? releaseAllFreePages() : connection.execute("PRAGMA incremental_vacuum(\(Self.pagesPerShrinkStep))")
+        return try hasManyFreePages(isLowOnSpace: isLowOnSpace) ? .needsMoreSteps : .finished
     }
 
     /// The result that `shrink` returns if the file must not be shrunk right now, or nil if nothing prevents that.
-    private var blockedStepResult: ShrinkingStep? {
+    private var resultIfShrinkingIsBlocked: ShrinkStepResult? {
         // Wait while a snapshot is being copied. Shrinking moves pages, and each moved page would have to be copied again.
-        if backup != nil { return .hasMore }
+        if snapshotCopier != nil { return .needsMoreSteps }
         // While a reader keeps the write-ahead log from being reset, shrinking frees nothing. It only lengthens that log, and uses up
         // scarce disk space that all shards need for their deletes.
-        return isWALPinned && walLimit.isSpaceShort(connection) ? .waitsForReader : nil
+        return isWALPinnedByReader && walLimit.isDiskSpaceLow(connection) ? .waitsForReader : nil
     }
 
-    private mutating func hasElementsToRemove() throws(StorageError) -> Bool {
-        if hasRemovedCollections { hasRemovedCollections = try ElementRemover.nextRemovedCollection(connection) != nil }
-        return hasRemovedCollections
+    private mutating func hasOrphanedElements() throws(StorageError) -> Bool {
+        if mayHaveOrphanedElements { mayHaveOrphanedElements = try ElementRemover.nextCollectionToDelete(connection) != nil }
+        return mayHaveOrphanedElements
     }
 
-    private borrowing func removeSomeElements() throws(StorageError) -> ShrinkingStep {
+    private borrowing func deleteSomeOrphanedElements() throws(StorageError) -> ShrinkStepResult {
         let transaction = try connection.begin()
-        var remover = ElementRemover(pagesMax: walFramesKept)
-        try remover.removeStep(connection)
+        var remover = ElementRemover(pagesMax: walFramesBeforeTruncation)
+        try remover.deleteSomeBetweenBatches(connection)
         try transaction.commit()
-        return .hasMore
+        return .needsMoreSteps
     }
 
-    private borrowing func canMoveAllInOneStep() throws(StorageError) -> Bool {
+    private borrowing func canShrinkInOneStep() throws(StorageError) -> Bool {
         let free = try connection.integer("PRAGMA freelist_count") ?? 0
         let used = try (connection.integer("PRAGMA page_count") ?? 0) - free
-        return used <= min(Self.singleStepPagesMax, free) && walLimit.hasFreeSpace(forFrames: used, connection)
+        return used <= min(Self.usedPagesForOneStepShrinkMax, free) && walLimit.hasFreeSpace(forFrames: used, connection)
     }
 
     /// Gives all free pages back to the file system in one commit, by switching briefly to `auto_vacuum = FULL`, which drops the free list
     /// as a whole. Incremental steps would search that list for each page, which takes quadratic time.
-    private borrowing func returnAllFreePages() throws(StorageError) {
+    private borrowing func releaseAllFreePages() throws(StorageError) {
         do throws(StorageError) {
             try connection.execute("PRAGMA auto_vacuum = FULL")
         } catch {
@@ -75,6 +75,6 @@ extension TableFile {
     private borrowing func hasManyFreePages(isLowOnSpace: Bool) throws(StorageError) -> Bool {
         let free = try connection.integer("PRAGMA freelist_count") ?? 0
         if isLowOnSpace { return free > 0 }
-        return try free > max(Int64(freePagesKept), (connection.integer("PRAGMA page_count") ?? 0) / 4)
+        return try free > max(Int64(freePagesBeforeShrinking), (connection.integer("PRAGMA page_count") ?? 0) / 4)
     }
 }

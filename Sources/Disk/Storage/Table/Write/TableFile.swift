@@ -12,62 +12,62 @@ struct TableFile: ~Copyable {
     /// The contents of the file's `state` row, such as the applied slot, as of the last commit.
     private(set) var state: TableState
     private let rowWriter: RowWriter
-    private let sessions: SessionTable
-    private let updateState: Statement
+    private let sessionTable: SessionTable
+    private let updateStateStatement: Statement
     /// A checkpoint has made the file durable up to this slot.
     private(set) var durableUpTo = Slot.none
     /// Whether the last checkpoint could not copy everything, because the disk is full.
-    private(set) var lacksSpace = false
+    private(set) var didCheckpointHitFullDisk = false
     /// Whether the last checkpoint could not copy everything, because a reader still needs the older pages.
-    private(set) var isWALPinned = false
+    private(set) var isWALPinnedByReader = false
     private var checkpointSchedule: CheckpointSchedule
     /// A checkpoint truncates the write-ahead log only if it has at least this many frames. The disk space that the node keeps in reserve
     /// is enough for a log of that length.
-    let walFramesKept: Int
+    let walFramesBeforeTruncation: Int
     /// The file is shrunk only if it has more free pages than this.
-    let freePagesKept: Int
+    let freePagesBeforeShrinking: Int
     /// The copy of this file into a snapshot, while one is in flight.
-    var backup: TableBackup?
+    var snapshotCopier: SnapshotCopier?
     private var scrub = TableScrub()
     /// How many background checks of all pages (`TableScrub`) have ended in a row without a write since the one before.
-    private var idleScrubPasses = 0
-    private var scrubbedUpTo = Slot.none
+    private var scrubPassesWithoutChange = 0
+    private var committedSlotAtLastScrub = Slot.none
     /// The batches that have yet to be written, in order. They stay here while a file lock, a reader or a full disk blocks the first.
     var pendingBatches: [TableBatch] = []
     let walLimit: WALLimit
     /// Whether the file may still have elements of removed collections. It starts as true, so that the file is checked for them once after
     /// opening.
-    var hasRemovedCollections = true
+    var mayHaveOrphanedElements = true
     private var wasLastBatchFull = false
-    private var fileWatch: FileReplacementDetector
-    private var cacheBytes = DatabaseKind.table.cacheBytes
+    private var replacementDetector: FileReplacementDetector
+    private var pageCacheBytes = DatabaseKind.table.pageCacheBytes
 
     /// Opens the table. Throws `foreign` if it belongs to another replica. Throws `damaged` if it is not the table that the ledger has
     /// recorded (`expected`); the caller can then rebuild it.
     init(path: String, checksums: PageChecksums, environment: StorageEnvironment, expected: TableState) throws(StorageError) {
-        let connection = try Database.open(path, .table, vfs: environment.pacedVFS, checksums: checksums)
-        let state = try Self.state(connection, expected)
+        let connection = try Database.open(path, .table, vfs: environment.throttledWriteVFS, checksums: checksums)
+        let state = try Self.readOrCreateState(connection, expected)
         try self.init(connection, state, checksums, environment: environment)
     }
 
     /// What is needed to reopen the file of an idle table, which stays closed until its next use.
-    struct Closed: Sendable {
+    struct ClosedFileState: Sendable {
         let path: String
         let state: TableState
         let checksums: PageChecksums
     }
 
     /// Reopens the file of an idle table. Throws `damaged` if the file has changed since it was closed.
-    init(_ closed: Closed, environment: StorageEnvironment) throws(StorageError) {
+    init(_ closed: ClosedFileState, environment: StorageEnvironment) throws(StorageError) {
         let changed = StorageError(.damaged, "\(closed.path) was deleted or replaced while its replica was idle")
         guard environment.fileSystem.fileIdentity(of: closed.path) != nil else { throw changed }
-        let connection = try Database.open(closed.path, .table, vfs: environment.pacedVFS, checksums: closed.checksums)
+        let connection = try Database.open(closed.path, .table, vfs: environment.throttledWriteVFS, checksums: closed.checksums)
         guard try TableState.read(connection) == closed.state else { throw changed }
         connection.setBusyTimeout(milliseconds: Int32(Database.busyTimeoutMilliseconds))
         try self.init(connection, closed.state, closed.checksums, environment: environment)
         durableUpTo = closed.state.appliedUpTo
-        scrubbedUpTo = closed.state.appliedUpTo
-        idleScrubPasses = environment.limits.idleScrubPassesMax ?? 0
+        committedSlotAtLastScrub = closed.state.appliedUpTo
+        scrubPassesWithoutChange = environment.limits.idleScrubsBeforeTableCloses ?? 0
     }
 
     private init(_ connection: consuming Connection, _ state: TableState, _ checksums: PageChecksums, environment: StorageEnvironment)
@@ -76,23 +76,23 @@ struct TableFile: ~Copyable {
         let connection = consume connection
         let rows = try RowWriter(connection)
         let sessions = try SessionTable(connection)
-        let updateState = try connection.prepare(TableState.update)
+        let updateState = try connection.prepare(TableState.updateSQL)
         let path = connection.path
         self.path = path
         self.connection = connection
         self.state = state
         self.rowWriter = rows
-        self.sessions = sessions
-        self.updateState = updateState
+        self.sessionTable = sessions
+        self.updateStateStatement = updateState
         self.checksums = checksums
-        checkpointSchedule = CheckpointSchedule(every: environment.limits.tableCheckpointFrames)
-        walFramesKept = environment.limits.tableCheckpointFrames
-        freePagesKept = environment.limits.tableFreePagesKept
-        walLimit = WALLimit(framesMax: environment.limits.tableWALFramesMax, environment)
-        fileWatch = FileReplacementDetector(path: path, environment.fileSystem)
+        checkpointSchedule = CheckpointSchedule(every: environment.limits.tableFramesPerCheckpoint)
+        walFramesBeforeTruncation = environment.limits.tableFramesPerCheckpoint
+        freePagesBeforeShrinking = environment.limits.tableFreePagesKept
+        walLimit = WALLimit(framesMaxOnLowSpace: environment.limits.tableWALFramesMax, environment)
+        replacementDetector = FileReplacementDetector(path: path, environment.fileSystem)
     }
 
-    private static func state(
+    private static func readOrCreateState(
         _ connection: borrowing Connection, _ expected: TableState
     ) throws(StorageError) -> TableState {
         if let found = try TableState.read(connection) {
@@ -108,14 +108,14 @@ struct TableFile: ~Copyable {
     }
 
     /// Reads the state machine from the file: sessions, libraries, transfers and everything else other than the rows.
-    func machine() throws(StorageError) -> StateMachine { try Self.machine(connection) }
+    func readStateMachine() throws(StorageError) -> StateMachine { try Self.readStateMachine(connection) }
 
-    static func machine(_ connection: borrowing Connection) throws(StorageError) -> StateMachine {
+    static func readStateMachine(_ connection: borrowing Connection) throws(StorageError) -> StateMachine {
         let records = try SessionTable.read(connection)
-        let absentKeys = try AbsentKeyTable.read(connection)
-        let deferred = try DeferredCommandTable.read(connection).with(parts: try TransactionPartTable.read(connection))
-        let libraries = FunctionLibraries(try LibraryTable.read(connection))
-        let transfers = try KeyTransfers(TransferTable.read(connection))
+        let absentKeys = try WatchedAbsentKeyTable.read(connection)
+        let deferred = try DeferredCommandTable.read(connection).with(parts: try CrossShardTransactionTable.read(connection))
+        let libraries = FunctionLibraries(try FunctionLibraryTable.read(connection))
+        let transfers = try KeyTransfers(KeyTransferTable.read(connection))
         do throws(CodingError) {
             return StateMachine(
                 sessions: try Sessions(records: records), libraries: libraries, transfers: transfers, absentKeys: absentKeys,
@@ -132,52 +132,52 @@ struct TableFile: ~Copyable {
         return (try pageCount() - Int(free ?? 0)) * DatabaseKind.pageBytes
     }
 
-    mutating func fitCache(byteCount: Int) throws(StorageError) {
-        guard byteCount != cacheBytes else { return }
-        cacheBytes = byteCount
+    mutating func resizePageCache(byteCount: Int) throws(StorageError) {
+        guard byteCount != pageCacheBytes else { return }
+        pageCacheBytes = byteCount
         try connection.limitCache(byteCount: byteCount)
     }
 
     /// Throws if the file or its write-ahead log was deleted or replaced while open. It has to run between transactions, since it may make
     /// a checkpoint.
-    mutating func checkFilesAreInPlace() throws(StorageError) { try fileWatch.checkNotReplaced(connection) }
+    mutating func checkFilesWereNotReplaced() throws(StorageError) { try replacementDetector.checkNotReplaced(connection) }
 
     /// Verifies the checksums of the next few pages. Returns the delay before the next call, in multiples of `scrubIntervalMilliseconds`.
     /// While the table does not change, the delay between two passes over the file grows.
     mutating func scrubSomePages() throws(StorageError) -> Int64 {
-        guard try scrub.step(connection, checksums) else { return 1 }
-        idleScrubPasses = scrubbedUpTo == committedUpTo ? idleScrubPasses + 1 : 0
-        if idleScrubPasses > 0 { connection.releaseCache() }
-        scrubbedUpTo = committedUpTo
-        return [1, 8, 64, 512][min(idleScrubPasses, 3)]
+        guard try scrub.checkNextPages(connection, checksums) else { return 1 }
+        scrubPassesWithoutChange = committedSlotAtLastScrub == committedUpTo ? scrubPassesWithoutChange + 1 : 0
+        if scrubPassesWithoutChange > 0 { connection.releaseCache() }
+        committedSlotAtLastScrub = committedUpTo
+        return [1, 8, 64, 512][min(scrubPassesWithoutChange, 3)]
     }
 
     /// Prepares the file of an idle table for closing, by emptying its write-ahead log. Idle means unchanged during `passes` background
     /// checks of all pages. Returns what is needed to reopen the file, or nil if it has to stay open.
-    mutating func prepareClosing(after passes: Int) throws(StorageError) -> Closed? {
-        guard idleScrubPasses >= passes, pendingBatches.isEmpty, backup == nil else { return nil }
-        try checkFilesAreInPlace()
+    mutating func prepareToCloseIfIdle(forScrubPasses passes: Int) throws(StorageError) -> ClosedFileState? {
+        guard scrubPassesWithoutChange >= passes, pendingBatches.isEmpty, snapshotCopier == nil else { return nil }
+        try checkFilesWereNotReplaced()
         guard try Database.truncateWAL(connection) else { return nil }
-        return Closed(path: path, state: state, checksums: checksums)
+        return ClosedFileState(path: path, state: state, checksums: checksums)
     }
 
     /// Writes the whole batch in one transaction, and returns nil. If a lock, a reader or a full disk prevents that, it writes nothing and
     /// returns the cause.
     mutating func write(_ batch: TableBatch) throws(StorageError) -> StallCause? {
-        invariant(batch.state.generation == state.generation, "a batch is written into the table that it was applied to")
+        invariant(batch.state.fileGeneration == state.fileGeneration, "a batch is written into the table that it was applied to")
         invariant(batch.state.appliedUpTo > committedUpTo, "batches are written in their order, each once")
         do throws(StorageError) {
-            guard try walLimit.admitWrite(connection) else { return .reader([]) }
+            guard try walLimit.truncateWALIfTooLong(connection) else { return .longRunningReader([]) }
             let transaction = try connection.begin()
-            try rowWriter.write(batch.rows, removalPagesMax: batch.removalPagesMax, connection)
-            try sessions.write(batch.machine.sessions)
-            try batch.machine.write(connection)
-            try RefusalTable.write(batch.refusals, at: batch.state.appliedUpTo, connection)
-            try batch.state.update(with: updateState)
+            try rowWriter.write(batch.rowChanges, removalPagesMax: batch.collectionDeletePagesMax, connection)
+            try sessionTable.write(batch.machineChanges.sessions)
+            try batch.machineChanges.write(connection)
+            try RefusedCommandTable.write(batch.refusedCommands, at: batch.state.appliedUpTo, connection)
+            try batch.state.updateRow(with: updateStateStatement)
             try transaction.commit()
             state = batch.state
-            wasLastBatchFull = batch.isFull
-            if !batch.rows.removedCollections.isEmpty { hasRemovedCollections = true }
+            wasLastBatchFull = batch.hasReachedSizeLimit
+            if !batch.rowChanges.removedCollectionIDs.isEmpty { mayHaveOrphanedElements = true }
             return nil
         } catch {
             guard let stallCause = StallCause(error) else { throw error }
@@ -186,29 +186,30 @@ struct TableFile: ~Copyable {
     }
 
     /// Makes a checkpoint if one is due or forced. Returns the slot up to which the table is now durable, or nil if that has not advanced.
-    mutating func checkpoint(isWanted: Bool = false) throws(StorageError) -> Slot? {
+    mutating func checkpoint(isForced isWanted: Bool = false) throws(StorageError) -> Slot? {
         let checkpoint: Checkpoint?
-        lacksSpace = false
+        didCheckpointHitFullDisk = false
         // In a large table, checkpoint right after a batch of the maximum size. One checkpoint for several such batches would take so long
         // that the next batch fills up, and clients' writes stop. Sharing a checkpoint saves work only in a small table, where batches
         // write the same pages.
         let frames = connection.framesInLog
-        let isEarly = exchange(&wasLastBatchFull, with: false) && frames >= walFramesKept / 4 && checksums.pageCount >= 8 * frames
+        let isEarly =
+            exchange(&wasLastBatchFull, with: false) && frames >= walFramesBeforeTruncation / 4 && checksums.pageCount >= 8 * frames
         do throws(StorageError) {
             checkpoint = try isWanted || isEarly ? checkpointSchedule.runNow(connection) : checkpointSchedule.runIfDue(connection)
         } catch {
             // A full disk is not fatal: the write-ahead log keeps the frames, and the next checkpoint copies them.
-            lacksSpace = error.kind == .full
-            if lacksSpace { return nil }
+            didCheckpointHitFullDisk = error.kind == .full
+            if didCheckpointHitFullDisk { return nil }
             throw error
         }
         guard let checkpoint else { return nil }
-        isWALPinned = !checkpoint.isComplete
-        if isWALPinned { return nil }
+        isWALPinnedByReader = !checkpoint.isComplete
+        if isWALPinnedByReader { return nil }
         // Tell the page checksums about the checkpoint. They can't notice it by themselves if another program has copied the frames.
         try checksums.settle()
         // Truncate a long write-ahead log, since the next opening reads all of it. If a reader prevents that, a later checkpoint does it.
-        if checkpoint.frames >= walFramesKept {
+        if checkpoint.frames >= walFramesBeforeTruncation {
             do throws(StorageError) {
                 _ = try connection.checkpoint(.truncate)
             } catch {

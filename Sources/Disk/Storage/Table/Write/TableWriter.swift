@@ -13,41 +13,41 @@ final class TableWriter: Sendable {
     let handlers: StorageHandlers
     let environment: StorageEnvironment
     let file: GuardedFile<TableFile>
-    let share: CacheShare?
-    let snapshotSpace: SnapshotSpace
+    let cacheShare: TableCacheShare?
+    let snapshotSpace: SnapshotSpaceAllocator
     /// The path of the last snapshot for which disk space was reserved. It is kept outside of `file`, so that `close` can release that
     /// space even after the copying has ended or the file has failed.
-    let claimedPath = Mutex<String?>(nil)
+    let snapshotPathWithReservedSpace = Mutex<String?>(nil)
     private let nodeDirectory: String
     /// Called when the file of an idle table has been closed.
     private let didCloseIdleFile: @Sendable (TableState) -> Void
     /// A number from 0 to 999 that spreads the maintenance timers of different tables. If a thousand closed tables reopened at the same
     /// moment, the load would delay heartbeats until leaders lose their leases.
-    private let jitter: Int64
-    private let stallReports = Mutex(StallReportSchedule())
+    private let timerJitterPermille: Int64
+    private let stallReportSchedule = Mutex(StallReportSchedule())
     private let isCheckpointScheduled = Atomic(false)
     private let isShrinkingScheduled = Atomic(false)
-    let usedBytes = Atomic(0)
+    let usedFileBytes = Atomic(0)
     private let hadLargeBatch = Atomic(false)
     /// How many batches have been written since the file was closed for idleness. It is nil once the table counts as active again, or if it
     /// was never closed.
-    private let batchesSinceIdle = Mutex<Int?>(nil)
+    private let batchesSinceIdleClose = Mutex<Int?>(nil)
 
     private static let checkpointInterval = TimeSpan.milliseconds(5000)
     /// The delay between two steps of shrinking the file, which leaves time to write batches.
-    private static let shrinkInterval = TimeSpan.milliseconds(20)
+    private static let shrinkStepInterval = TimeSpan.milliseconds(20)
     /// At startup, a table is closed as idle only if its write-ahead log is at most this long. A longer one shows that the table was in use
     /// when the last process ended.
-    private static let idleWALBytesMax: UInt64 = 256 << 10
+    private static let walBytesToCloseAtStartupMax: UInt64 = 256 << 10
     private static let largeBatchBytes = 16 << 20
     /// The page cache that one change at a random position needs: a page each of the index of keys, the index of expiry times, and the
     /// rows.
-    private static let cacheBytesPerScatteredChange = 3 * DatabaseKind.pageBytes
+    private static let cacheBytesPerRandomPageChange = 3 * DatabaseKind.pageBytes
     /// An idle table that was reopened for a write is closed again if it gets at most `batchCount` batches within `time`. Otherwise one
     /// write to each of a thousand shards would keep all their tables open.
-    private static let shortUseLimit: (batchCount: Int, time: TimeSpan) = (3, .milliseconds(1000))
+    private static let activityToStayIdleMax: (batchCount: Int, time: TimeSpan) = (3, .milliseconds(1000))
     private static let startupMaintenanceDelay = TimeSpan.milliseconds(40_000)
-    static let retryInterval = TimeSpan.milliseconds(Int64(Database.busyTimeoutMilliseconds))
+    static let stalledWriteRetryInterval = TimeSpan.milliseconds(Int64(Database.busyTimeoutMilliseconds))
 
     init(
         _ file: consuming sending TableFile, nodeDirectory: String, environment: StorageEnvironment, executor: any StorageExecutor,
@@ -58,18 +58,19 @@ final class TableWriter: Sendable {
         self.executor = executor
         self.handlers = handlers
         self.environment = environment
-        share = environment.cacheBudget.map(CacheShare.init)
+        cacheShare = environment.cacheBudget.map(TableCacheShare.init)
         self.nodeDirectory = nodeDirectory
-        snapshotSpace = SnapshotSpace(directory: nodeDirectory, environment)
-        jitter = Int64((file.state.incarnation.rawValue ^ UInt64(file.state.owner.shard.rawValue)) % 1000)
+        snapshotSpace = SnapshotSpaceAllocator(nodeDirectory: nodeDirectory, environment)
+        timerJitterPermille = Int64((file.state.incarnation.rawValue ^ UInt64(file.state.owner.shard.rawValue)) % 1000)
         let logPath = file.path + "-wal"
         self.file = GuardedFile(file, onFailure: failed)
         // At startup, close an idle table right away, and put off shrinking and checking its file. The next replica that opens can then
         // reuse its memory, and that maintenance takes no CPU time from the elections.
-        if environment.limits.closesTableAtStart, (try? environment.fileSystem.byteCount(of: logPath)) ?? 0 <= Self.idleWALBytesMax,
-            closeIfIdle(passes: 0)
+        if environment.limits.closesTableFileAfterStartup,
+            (try? environment.fileSystem.byteCount(of: logPath)) ?? 0 <= Self.walBytesToCloseAtStartupMax,
+            closeIfIdle(forScrubPasses: 0)
         {
-            executor.enqueue(after: Self.startupMaintenanceDelay + .milliseconds(60 * jitter)) { [weak self] in
+            executor.enqueue(after: Self.startupMaintenanceDelay + .milliseconds(60 * timerJitterPermille)) { [weak self] in
                 self?.scheduleShrinking()
                 self?.scheduleScrub()
             }
@@ -85,13 +86,13 @@ final class TableWriter: Sendable {
     /// send a last one when it closes.
     func write(_ batch: TableBatch, written: @escaping @Sendable () -> Void) {
         executor.enqueue { [self] in
-            batch.obsoleteChanges.free()
+            batch.previousBatchToFree.free()
             let isFirst = file.perform { (file) throws(StorageError) in
                 file.pendingBatches.append(batch)
                 return file.pendingBatches.count == 1
             }
             if isFirst == true { writeNextBatch(written) }
-            releaseMemory(afterBatchOf: batch.rows.valueBytes)
+            releaseMemory(afterBatchOf: batch.rowChanges.memoryBytes)
         }
     }
 
@@ -110,28 +111,30 @@ final class TableWriter: Sendable {
     }
 
     private func writeNextBatch(_ written: @escaping @Sendable () -> Void) {
-        executor.assertOwnedByCaller()
+        executor.assertCallerIsOnExecutor()
         let attempt: WriteAttempt? = file.perform { (file) throws(StorageError) in
             guard let batch = file.pendingBatches.first else { return .noPendingBatch }
-            try freeSnapshotSpace(to: &file)
-            try fitCache(of: &file, to: batch.rows)
+            try freeSpaceHeldBySnapshots(for: &file)
+            try resizePageCache(of: &file, for: batch.rowChanges)
             if let stallCause = try file.write(batch) { return .stalled(stallCause) }
-            try fitCache(of: &file)
+            try resizePageCacheToShare(of: &file)
             file.pendingBatches.removeFirst()
             return .written
         }
         switch attempt {
         case nil, .noPendingBatch: return
         case .written:
-            stallReports.withLock { $0 = StallReportSchedule() }
+            stallReportSchedule.withLock { $0 = StallReportSchedule() }
             written()
             checkpoint()
             scheduleShrinking()
-            closeAfterShortUse()
+            scheduleClosingIfStillIdle()
         case .stalled(let stallCause):
             reportStall(stallCause)
             let delay: TimeSpan =
-                if case .reader = stallCause { .milliseconds(environment.limits.readerRetryMilliseconds) } else { Self.retryInterval }
+                if case .longRunningReader = stallCause { .milliseconds(environment.limits.blockedBatchRetryMilliseconds) } else {
+                    Self.stalledWriteRetryInterval
+                }
             executor.enqueue(after: delay) { [weak self] in
                 guard let self, !file.isClosing else { return }
                 writeNextBatch(written)
@@ -139,96 +142,98 @@ final class TableWriter: Sendable {
         }
     }
 
-    private func closeAfterShortUse() {
-        let isFirst: Bool = batchesSinceIdle.withLock { count in
+    private func scheduleClosingIfStillIdle() {
+        let isFirst: Bool = batchesSinceIdleClose.withLock { count in
             count? += 1
             return count == 1
         }
         guard isFirst else { return }
-        executor.enqueue(after: Self.shortUseLimit.time) { [weak self] in
+        executor.enqueue(after: Self.activityToStayIdleMax.time) { [weak self] in
             guard let self, !file.isClosing else { return }
-            if batchesSinceIdle.withLock({ $0 ?? .max }) <= Self.shortUseLimit.batchCount { _ = closeIfIdle(passes: 0) }
-            batchesSinceIdle.withLock { $0 = nil }
+            if batchesSinceIdleClose.withLock({ $0 ?? .max }) <= Self.activityToStayIdleMax.batchCount {
+                _ = closeIfIdle(forScrubPasses: 0)
+            }
+            batchesSinceIdleClose.withLock { $0 = nil }
         }
     }
 
-    private func fitCache(of file: inout TableFile) throws(StorageError) {
-        if let share { try file.fitCache(byteCount: share.bytesPerCache) }
+    private func resizePageCacheToShare(of file: inout TableFile) throws(StorageError) {
+        if let cacheShare { try file.resizePageCache(byteCount: cacheShare.bytesPerCache) }
     }
 
     /// Sizes SQLite's page cache for a batch. Pages that the batch changes repeatedly have to stay in the cache, or SQLite would write them
     /// many times. The cache is kept no larger than that. SQLite then writes the other pages early, which spreads the disk writes over the
     /// whole transaction.
-    private func fitCache(of file: inout TableFile, to changes: RowChanges) throws(StorageError) {
-        guard let share else { return }
-        let wanted = environment.limits.batchPageBytesMin + changes.scatteredChangeCount * Self.cacheBytesPerScatteredChange
-        try file.fitCache(byteCount: min(wanted, max(share.bytesPerCache, environment.batchPageBytes)))
+    private func resizePageCache(of file: inout TableFile, for changes: RowChanges) throws(StorageError) {
+        guard let cacheShare else { return }
+        let wanted = environment.limits.batchPageCacheBytesMin + changes.randomPageChangeCount * Self.cacheBytesPerRandomPageChange
+        try file.resizePageCache(byteCount: min(wanted, max(cacheShare.bytesPerCache, environment.batchPageCacheBytesMax)))
     }
 
     private func reportStall(_ stallCause: StallCause) {
         if stallCause == .diskFull { releaseDiskReserve() }
-        if case .reader = stallCause { handlers.onCompletion(.tableWaitsForReader) }
-        guard let milliseconds = stallReports.withLock({ $0.recordFailedAttempt() }),
+        if case .longRunningReader = stallCause { handlers.onCompletion(.tableWriteBlockedByReader) }
+        guard let milliseconds = stallReportSchedule.withLock({ $0.recordFailedAttempt() }),
             let path = file.perform({ (file) throws(StorageError) in file.path })
         else { return }
         let named = stallCause.withLockHolders { environment.fileSystem.lockHolders(of: path) }
         let stall = StorageStall(path: path, waitedMilliseconds: milliseconds, stallCause: named)
-        stallReports.withLock { $0.lastReport = stall }
+        stallReportSchedule.withLock { $0.lastReport = stall }
         handlers.onStall(stall)
     }
 
-    var stall: StorageStall? { stallReports.withLock { $0.lastReport } }
+    var lastReportedStall: StorageStall? { stallReportSchedule.withLock { $0.lastReport } }
 
     private func releaseDiskReserve() {
-        snapshotSpace.deleteIdleSnapshots()
-        var diskSpace = DiskSpace(directory: nodeDirectory, environment)
+        snapshotSpace.deleteSnapshotsNotInTransfer()
+        var diskSpace = FreeSpaceMonitor(nodeDirectory: nodeDirectory, environment)
         _ = diskSpace.recordDiskFull()
     }
 
     /// Makes all committed batches durable although the disk is full. If the checkpoint lacks space, this frees the disk space that the
     /// node keeps in reserve, and tries again.
     func checkpointOnFullDisk() {
-        executor.assertOwnedByCaller()
+        executor.assertCallerIsOnExecutor()
         scheduleShrinking(isLowOnSpace: true)
         guard file.perform({ (file) throws(StorageError) in file.durableUpTo < file.committedUpTo }) == true else { return }
-        checkpoint(isWanted: true)
-        guard file.perform({ (file) throws(StorageError) in file.lacksSpace }) == true else { return }
+        checkpoint(isForced: true)
+        guard file.perform({ (file) throws(StorageError) in file.didCheckpointHitFullDisk }) == true else { return }
         releaseDiskReserve()
-        checkpoint(isWanted: true)
+        checkpoint(isForced: true)
     }
 
     /// Schedules one step of shrinking the file, unless one is scheduled. This happens after each batch. It also happens at startup, since
     /// an earlier process may have ended in the middle of shrinking. `isLowOnSpace` means that the disk is full.
     private func scheduleShrinking(isLowOnSpace: Bool = false) {
         guard !isShrinkingScheduled.exchange(true, ordering: .relaxed) else { return }
-        executor.enqueue(after: Self.shrinkInterval) { [weak self] in
+        executor.enqueue(after: Self.shrinkStepInterval) { [weak self] in
             guard let self, !file.isClosing else { return }
             isShrinkingScheduled.store(false, ordering: .relaxed)
-            let result = file.performAllowingStall { (file) throws(StorageError) in try file.shrink(isLowOnSpace: isLowOnSpace) }
+            let result = file.performReturningTransientError { (file) throws(StorageError) in try file.shrink(isLowOnSpace: isLowOnSpace) }
             // Shrinking needs some free space before it can free any, so free the disk space that the node keeps in reserve. The next batch
             // or `checkpointOnFullDisk` starts shrinking again.
             if case .failure(let error)? = result, error.kind == .full { releaseDiskReserve() }
             guard case .success(let step)? = result, step != .notNeeded else { return }
             // Force a checkpoint after the last step, since the file gets smaller only at a complete checkpoint. Force one while waiting
             // for a reader too, since its success shows that the reader has left.
-            checkpoint(isWanted: step != .hasMore || isLowOnSpace)
-            if step == .last { FreeMemory.giveBackSoon() } else { scheduleShrinking(isLowOnSpace: isLowOnSpace) }
+            checkpoint(isForced: step != .needsMoreSteps || isLowOnSpace)
+            if step == .finished { FreeMemory.giveBackSoon() } else { scheduleShrinking(isLowOnSpace: isLowOnSpace) }
         }
     }
 
     /// Makes a checkpoint if one is due or forced, and reports up to which slot the table is durable. If later commits are not durable yet,
     /// it schedules another checkpoint.
-    func checkpoint(isWanted: Bool = false) {
-        executor.assertOwnedByCaller()
+    func checkpoint(isForced isWanted: Bool = false) {
+        executor.assertCallerIsOnExecutor()
         // On a full disk, checkpoint after every transaction, since the write-ahead logs of all tables have to fit into the disk space that
         // the node had kept in reserve.
-        let isWanted = isWanted || DiskSpace(directory: nodeDirectory, environment).isBelowReserve
+        let isWanted = isWanted || FreeSpaceMonitor(nodeDirectory: nodeDirectory, environment).isTooFullForWrites
         let after: (durable: Slot?, isBehind: Bool)? = file.perform { (file) throws(StorageError) in
-            if isWanted { try file.checkFilesAreInPlace() }
-            usedBytes.store(try file.usedBytes(), ordering: .relaxed)
+            if isWanted { try file.checkFilesWereNotReplaced() }
+            usedFileBytes.store(try file.usedBytes(), ordering: .relaxed)
             // Another checkpoint is also needed if a reader has blocked this one. Comparing slots can miss that, since shrinking the file
             // writes frames without advancing the slot.
-            return (try file.checkpoint(isWanted: isWanted), file.durableUpTo < file.committedUpTo || file.isWALPinned)
+            return (try file.checkpoint(isForced: isWanted), file.durableUpTo < file.committedUpTo || file.isWALPinnedByReader)
         }
         guard let after else { return }
         if let durable = after.durable { handlers.onCompletion(.tableDurable(upTo: durable)) }
@@ -243,7 +248,7 @@ final class TableWriter: Sendable {
             guard let self else { return }
             isCheckpointScheduled.store(false, ordering: .relaxed)
             // Don't reopen an idle file for this: closing has already made it durable.
-            if file.isOpen { checkpoint(isWanted: true) }
+            if file.isOpen { checkpoint(isForced: true) }
         }
     }
 
@@ -251,23 +256,24 @@ final class TableWriter: Sendable {
         executor.enqueue(after: .milliseconds(intervals * environment.limits.scrubIntervalMilliseconds)) { [weak self] in
             guard let self, !file.isClosing else { return }
             let pause = file.perform { (file) throws(StorageError) in
-                try fitCache(of: &file)
+                try resizePageCacheToShare(of: &file)
                 return try file.scrubSomePages()
             }
             guard let pause else { return }
             // If the table is idle and its file gets closed, wait about eight times longer, since the next check of its pages has to open
             // the file again.
             scheduleScrub(
-                after: pause > 1 && closeIfIdle(passes: environment.limits.idleScrubPassesMax) ? 8 * pause * (1000 + jitter) / 1000 : pause)
+                after: pause > 1 && closeIfIdle(forScrubPasses: environment.limits.idleScrubsBeforeTableCloses)
+                    ? 8 * pause * (1000 + timerJitterPermille) / 1000 : pause)
         }
     }
 
     /// Closes the file if it has been unchanged during `passes` background checks of all pages, and returns whether it has done so. The
     /// next use reopens it.
-    private func closeIfIdle(passes: Int?) -> Bool {
-        let diskSpace = DiskSpace(directory: nodeDirectory, environment)
-        guard let passes, !diskSpace.isBelowReserve,
-            let closed = file.perform({ (file) throws(StorageError) in try file.prepareClosing(after: passes) }), let closed
+    private func closeIfIdle(forScrubPasses passes: Int?) -> Bool {
+        let diskSpace = FreeSpaceMonitor(nodeDirectory: nodeDirectory, environment)
+        guard let passes, !diskSpace.isTooFullForWrites,
+            let closed = file.perform({ (file) throws(StorageError) in try file.prepareToCloseIfIdle(forScrubPasses: passes) }), let closed
         else { return false }
         file.close { [environment] (file) throws(StorageError) in
             diskSpace.releaseReserveIfTooFullToOpen()
@@ -275,7 +281,7 @@ final class TableWriter: Sendable {
         }
         handlers.onCompletion(.tableDurable(upTo: closed.state.appliedUpTo))
         didCloseIdleFile(closed.state)
-        batchesSinceIdle.withLock { $0 = 0 }
+        batchesSinceIdleClose.withLock { $0 = 0 }
         return true
     }
 
@@ -286,9 +292,9 @@ final class TableWriter: Sendable {
         executor.enqueue { [self] in
             // Release the disk space that is reserved for a snapshot. The snapshot store can't be relied on for that, since it may have
             // closed before the last reservation was made.
-            if let path = claimedPath.withLock({ $0.take() }) { snapshotSpace.releaseClaim(path) }
+            if let path = snapshotPathWithReservedSpace.withLock({ $0.take() }) { snapshotSpace.releaseClaimedSpace(path) }
             _ = file.perform { (file) throws(StorageError) in
-                file.backup = nil
+                file.snapshotCopier = nil
                 while let batch = file.pendingBatches.first, try file.write(batch) == nil { file.pendingBatches.removeFirst() }
             }
             file.close()

@@ -9,21 +9,21 @@ import NIOCore
 /// and each waits in its slot until all earlier ones are written. The ring grows up to the limit on unanswered commands.
 struct ReplyRing {
     enum Answer: Sendable {
-        case waiting
-        case service(ServiceReply)
-        case reply(Reply)
+        case notYetReceived
+        case fromCommandService(ServiceReply)
+        case readyReply(Reply)
         /// A long reply that the `GatewayWorker` has already encoded as RESP.
         case encoded(ByteBuffer)
         /// The answer to `EXEC`: the outcomes from the shard, and how to build the reply to each queued command.
-        case transaction([Outcome], [TransactionReply])
+        case transaction([Outcome], [QueuedCommandReply])
     }
 
     /// One reply that the connection owes its client. This is a class for speed: it is read and changed many times, and each copy of a
     /// struct would retain all of its references.
     final class Slot {
-        let form: ReplyForm
+        let replyForm: ReplyForm
         /// The protocol version that was in use when the request came.
-        let version: ProtocolVersion
+        let protocolVersion: ProtocolVersion
         fileprivate(set) var answer: Answer
         /// Whether `CLIENT REPLY` suppresses this reply.
         let isSuppressed: Bool
@@ -31,19 +31,20 @@ struct ReplyRing {
         /// command to a shard.
         fileprivate(set) var command: CommandInFlight?
         /// Decides which invalidations follow this reply. Nil unless the client uses `CLIENT TRACKING`.
-        var trackedCommand: TrackedCommand?
+        var trackedCommand: TrackingClientCommand?
 
         init(
-            form: ReplyForm, version: ProtocolVersion, answer: Answer, isSuppressed: Bool = false, command: consuming CommandInFlight? = nil
+            replyForm: ReplyForm, protocolVersion: ProtocolVersion, answer: Answer, isSuppressed: Bool = false,
+            command: consuming CommandInFlight? = nil
         ) {
-            self.form = form
-            self.version = version
+            self.replyForm = replyForm
+            self.protocolVersion = protocolVersion
             self.answer = answer
             self.isSuppressed = isSuppressed
             self.command = command
         }
 
-        fileprivate var isWaiting: Bool { if case .waiting = answer { true } else { false } }
+        fileprivate var awaitsAnswer: Bool { if case .notYetReceived = answer { true } else { false } }
     }
 
     private var slots: [Slot?] = []
@@ -51,7 +52,7 @@ struct ReplyRing {
     private(set) var oldestSequence = 0
     private(set) var count = 0
     /// The approximate size in memory of the answers that have arrived, but can't be written until earlier ones have.
-    private(set) var heldBytes = 0
+    private(set) var storedAnswerBytes = 0
 
     var isEmpty: Bool { count == 0 }
     var nextSequence: Int { oldestSequence + count }
@@ -62,7 +63,7 @@ struct ReplyRing {
         let sequence = nextSequence
         slots[sequence & (slots.count - 1)] = slot
         count += 1
-        if case .reply(let reply) = slot.answer { heldBytes += reply.byteCount }
+        if case .readyReply(let reply) = slot.answer { storedAnswerBytes += reply.byteCount }
         return sequence
     }
 
@@ -71,43 +72,43 @@ struct ReplyRing {
         sequence >= oldestSequence && sequence < oldestSequence + count ? slots[sequence & (slots.count - 1)] : nil
     }
 
-    func track(_ command: TrackedCommand, of sequence: Int) { self[sequence]?.trackedCommand = command }
+    func attachTrackingState(_ command: TrackingClientCommand, of sequence: Int) { self[sequence]?.trackedCommand = command }
 
     /// The `CLIENT TRACKING` state of the oldest command whose reply has not been written, if it has any.
-    var oldestTrackedCommand: TrackedCommand? { self[oldestSequence]?.trackedCommand }
+    var oldestTrackedCommand: TrackingClientCommand? { self[oldestSequence]?.trackedCommand }
 
     /// Returns the slot with this sequence number while it waits for its answer, and nil afterwards.
-    func waitingSlot(_ sequence: Int) -> Slot? { self[sequence].flatMap { $0.isWaiting ? $0 : nil } }
+    func unansweredSlot(_ sequence: Int) -> Slot? { self[sequence].flatMap { $0.awaitsAnswer ? $0 : nil } }
 
     /// Stores an answer in its slot, and returns the record of the command that it answers.
-    mutating func fill(_ sequence: Int, with answer: Answer) -> CommandInFlight? {
-        guard let slot = waitingSlot(sequence) else { violated("a command is answered once") }
+    mutating func storeAnswer(_ sequence: Int, with answer: Answer) -> CommandInFlight? {
+        guard let slot = unansweredSlot(sequence) else { violated("a command is answered once") }
         slot.answer = answer
-        heldBytes += answer.byteCount
+        storedAnswerBytes += answer.byteCount
         return slot.command
     }
 
     /// Records the shard to which a command was sent. Returns the command's cost, which admission control then charges to that shard.
     /// Returns nil if the command has been answered already, or its shard is recorded already.
-    func set(shard: Int?, of sequence: Int) -> Int? {
-        guard let slot = waitingSlot(sequence), slot.command?.shard == nil else { return nil }
-        slot.command?.shard = shard
-        return slot.command?.work
+    func recordShardAndGetWorkUnits(shard: Int?, of sequence: Int) -> Int? {
+        guard let slot = unansweredSlot(sequence), slot.command?.shardIndex == nil else { return nil }
+        slot.command?.shardIndex = shard
+        return slot.command?.estimatedProcessingCost
     }
 
-    var waitingCommands: [CommandInFlight] { (oldestSequence..<oldestSequence + count).compactMap { waitingSlot($0)?.command } }
+    var unansweredCommands: [CommandInFlight] { (oldestSequence..<oldestSequence + count).compactMap { unansweredSlot($0)?.command } }
 
     /// Removes and returns the slot with this sequence number if it is the oldest one and still waits. Its answer can then be written
     /// immediately, and need not be stored.
-    mutating func popWaiting(_ sequence: Int) -> Slot? {
-        sequence == oldestSequence && self[oldestSequence]?.isWaiting == true ? popFirst() : nil
+    mutating func popIfOldestAndUnanswered(_ sequence: Int) -> Slot? {
+        sequence == oldestSequence && self[oldestSequence]?.awaitsAnswer == true ? popFirst() : nil
     }
 
     /// Removes and returns the oldest slot, if its answer has arrived.
-    mutating func popAnswered() -> Slot? {
-        guard self[oldestSequence]?.isWaiting == false, let slot = popFirst() else { return nil }
-        heldBytes -= slot.answer.byteCount
-        invariant(heldBytes >= 0, "an answer is subtracted with the size that was added for it")
+    mutating func popOldestIfAnswered() -> Slot? {
+        guard self[oldestSequence]?.awaitsAnswer == false, let slot = popFirst() else { return nil }
+        storedAnswerBytes -= slot.answer.byteCount
+        invariant(storedAnswerBytes >= 0, "an answer is subtracted with the size that was added for it")
         return slot
     }
 
@@ -131,9 +132,9 @@ struct ReplyRing {
 extension ReplyRing.Answer {
     var byteCount: Int {
         switch self {
-        case .waiting: 0
-        case .service(let reply): reply.byteCount
-        case .reply(let reply): reply.byteCount
+        case .notYetReceived: 0
+        case .fromCommandService(let reply): reply.byteCount
+        case .readyReply(let reply): reply.byteCount
         case .encoded(let bytes): bytes.readableBytes
         case .transaction(let outcomes, _): ServiceReply.outcome(.transaction(outcomes)).byteCount
         }

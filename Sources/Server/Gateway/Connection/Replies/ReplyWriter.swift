@@ -12,114 +12,120 @@ import NIOCore
 final class ReplyWriter {
     /// Whether `CLIENT REPLY OFF` or `SKIP` suppresses the reply to the current request. The decision is remembered while the request
     /// waits, because making it a second time would use up another skipped reply.
-    private enum Suppression {
-        case noAction
-        case dispatching(isSilent: Bool)
+    private enum ReplySuppressionState {
+        case betweenRequests
+        case dispatchingRequest(isSilent: Bool)
         /// The request has to wait for earlier commands. It keeps its decision for when it is dispatched again.
-        case deferred(isSilent: Bool)
+        case requestDeferred(isSilent: Bool)
     }
 
-    var ring = ReplyRing()
+    var owedReplies = ReplyRing()
     /// The client that gets these replies. Nil until the gateway has admitted the connection.
     var client: ClientState?
-    private(set) var output: ReplyOutput
+    private(set) var output: ClientOutputBuffer
     /// The sequence number of the pending reply to an `EXEC` that contains a `SUBSCRIBE`. Pub/Sub messages are held back until that reply
     /// is written, since a RESP2 client would mistake a message for it.
-    private var subscribingSequence: Int?
+    private var pushesHeldUntilReplySequence: Int?
     /// The sequence number of a pending reply that all later requests have to wait for, because its request may change the connection's
     /// state, as a `SELECT` within `MULTI` does.
-    private(set) var barrierSequence: Int?
+    private(set) var requestsHeldUntilReplySequence: Int?
 
     private let gateway: Gateway
-    private var admissionShare = Admission.ConnectionShare()
-    private var suppression: Suppression = .noAction
-    private var holdsPushes: Bool = false
+    private var admissionLoad = AdmissionControl.ConnectionLoad()
+    private var replySuppression: ReplySuppressionState = .betweenRequests
+    private var isHoldingBackPushes: Bool = false
     private var heldPushes = ByteBuffer()
 
     init(_ gateway: Gateway) {
         self.gateway = gateway
-        output = ReplyOutput(chunkBytesMax: gateway.limits.channelBufferBytes)
+        output = ClientOutputBuffer(chunkBytesMax: gateway.limits.channelWriteBufferBytes)
     }
 
     /// The size of the replies and messages that are held in memory for the client.
-    var heldBytes: Int { output.heldBytes + ring.heldBytes + heldPushes.readableBytes }
+    var unsentBytes: Int { output.bytesInMemory + owedReplies.storedAnswerBytes + heldPushes.readableBytes }
 
     /// Whether admission control lets the connection begin another command.
-    var admitsCommand: Bool { gateway.admission.admits(admissionShare) }
+    var passesAdmissionControl: Bool { gateway.admission.admitsNextCommand(admissionLoad) }
 
-    private var isReplySuppressed: Bool { if case .dispatching(let isSilent) = suppression { isSilent } else { false } }
+    private var isReplySuppressed: Bool { if case .dispatchingRequest(let isSilent) = replySuppression { isSilent } else { false } }
 
     // MARK: - Suppressing replies for `CLIENT REPLY`
 
-    func beginAction(of client: ClientState) {
-        let isSilent: Bool = if case .deferred(let isSilent) = suppression { isSilent } else { client.takeReplySuppression() }
-        suppression = .dispatching(isSilent: isSilent)
+    func decideReplySuppression(of client: ClientState) {
+        let isSilent: Bool = if case .requestDeferred(let isSilent) = replySuppression { isSilent } else { client.consumeClientReplyMode() }
+        replySuppression = .dispatchingRequest(isSilent: isSilent)
     }
 
-    func endAction(isDeferred: Bool) { suppression = isDeferred ? .deferred(isSilent: isReplySuppressed) : .noAction }
+    func endReplySuppression(isDeferred: Bool) {
+        replySuppression = isDeferred ? .requestDeferred(isSilent: isReplySuppressed) : .betweenRequests
+    }
 
     // MARK: - Replies that arrive asynchronously
 
     /// Reserves the next position in the order of replies for a command, and returns its sequence number. From now on, the command counts
     /// for admission control.
-    func reserve(for command: consuming CommandInFlight, _ form: ReplyForm, _ version: ProtocolVersion) -> Int {
-        if command.work > 0 { gateway.admission.commandBegan(command.work, &admissionShare) }
-        return ring.append(
-            ReplyRing.Slot(form: form, version: version, answer: .waiting, isSuppressed: isReplySuppressed, command: command))
+    func reserveReplySlot(for command: consuming CommandInFlight, _ form: ReplyForm, _ version: ProtocolVersion) -> Int {
+        if command.estimatedProcessingCost > 0 { gateway.admission.commandBegan(command.estimatedProcessingCost, &admissionLoad) }
+        return owedReplies.append(
+            ReplyRing.Slot(
+                replyForm: form, protocolVersion: version, answer: .notYetReceived, isSuppressed: isReplySuppressed, command: command))
     }
 
     /// Reserves the next position in the order of replies for a reply that the gateway makes itself, and returns its sequence number.
-    func reserve(_ version: ProtocolVersion) -> Int {
-        ring.append(ReplyRing.Slot(form: .value, version: version, answer: .waiting, isSuppressed: isReplySuppressed))
+    func reserveReplySlot(_ version: ProtocolVersion) -> Int {
+        owedReplies.append(
+            ReplyRing.Slot(replyForm: .value, protocolVersion: version, answer: .notYetReceived, isSuppressed: isReplySuppressed))
     }
 
-    func holdRequests(until sequence: Int) { barrierSequence = sequence }
-    func holdPushes(until sequence: Int) { subscribingSequence = sequence }
+    func holdRequests(until sequence: Int) { requestsHeldUntilReplySequence = sequence }
+    func holdPushes(until sequence: Int) { pushesHeldUntilReplySequence = sequence }
 
     func commandRouted(_ sequence: Int, to shard: Int?) {
-        if let work = ring.set(shard: shard, of: sequence) { gateway.admission.commandRouted(work, to: shard, &admissionShare) }
+        if let work = owedReplies.recordShardAndGetWorkUnits(shard: shard, of: sequence) {
+            gateway.admission.commandRouted(work, to: shard, &admissionLoad)
+        }
     }
 
     /// Supplies the answer for a reserved position, and writes all replies that no longer wait for an earlier one.
-    func fill(_ sequence: Int, _ answer: ReplyRing.Answer) {
-        if case .service(.failed(let failure)) = answer { gateway.clock.recordFailure(failure) }
-        if sequence == barrierSequence { barrierSequence = nil }
+    func fillReplySlot(_ sequence: Int, _ answer: ReplyRing.Answer) {
+        if case .fromCommandService(.failed(let failure)) = answer { gateway.clock.recordFailure(failure) }
+        if sequence == requestsHeldUntilReplySequence { requestsHeldUntilReplySequence = nil }
         // Fast path: most answers arrive in order, and can be written immediately instead of being stored in their slot.
-        if let slot = ring.popWaiting(sequence) {
+        if let slot = owedReplies.popIfOldestAndUnanswered(sequence) {
             recordCompletion(of: slot.command)
             write(answer, for: slot)
         } else {
-            recordCompletion(of: ring.fill(sequence, with: answer))
+            recordCompletion(of: owedReplies.storeAnswer(sequence, with: answer))
         }
-        while let slot = ring.popAnswered() { write(slot.answer, for: slot) }
-        if sequence == subscribingSequence {
-            subscribingSequence = nil
-            if !holdsPushes { releasePushes() }
+        while let slot = owedReplies.popOldestIfAnswered() { write(slot.answer, for: slot) }
+        if sequence == pushesHeldUntilReplySequence {
+            pushesHeldUntilReplySequence = nil
+            if !isHoldingBackPushes { releasePushes() }
         }
     }
 
     private func recordCompletion(of command: CommandInFlight?) {
         guard let command else { return }
-        gateway.admission.commandEnded(command, &admissionShare)
-        gateway.clock.recordReply(command, client, isBatchScheduled: gateway.scheduler.isBatchScheduled)
+        gateway.admission.commandEnded(command, &admissionLoad)
+        gateway.clock.recordCompletedCommand(command, client, isBatchScheduled: gateway.scheduler.hasReadyConnections)
     }
 
     private func write(_ answer: ReplyRing.Answer, for slot: ReplyRing.Slot) {
         defer { if let tracked = slot.trackedCommand, let client { writeInvalidations(after: tracked, client) } }
         guard !slot.isSuppressed else { return }
-        let start: Int = output.openChunk.readableBytes
-        output.openChunk.write(answer, in: slot.form, as: slot.version)
-        if let command = slot.command, output.openChunk.getInteger(at: output.openChunk.readerIndex + start) == UInt8(ascii: "-") {
-            gateway.clock.countError(output.openChunk.readableBytesView.dropFirst(start + 1), command: command.commandOrdinal)
+        let start: Int = output.currentChunk.readableBytes
+        output.currentChunk.write(answer, in: slot.replyForm, as: slot.protocolVersion)
+        if let command = slot.command, output.currentChunk.getInteger(at: output.currentChunk.readerIndex + start) == UInt8(ascii: "-") {
+            gateway.clock.countErrorReply(output.currentChunk.readableBytesView.dropFirst(start + 1), command: command.commandTableIndex)
         }
-        output.closeChunkIfFull()
+        output.startNewChunkIfFull()
     }
 
-    private func writeInvalidations(after command: TrackedCommand, _ client: ClientState) {
+    private func writeInvalidations(after command: TrackingClientCommand, _ client: ClientState) {
         for keys in command.invalidationsAfterReply(client, gateway) {
             guard let mode = client.tracking else { return }
-            if mode.redirect == nil, client.protocolVersion == .resp3 {
-                output.openChunk.write(.invalidation(of: keys), as: .resp3)
+            if mode.redirectClientID == nil, client.protocolVersion == .resp3 {
+                output.currentChunk.write(.invalidation(of: keys), as: .resp3)
             } else {
                 gateway.withClientDirectory { $0.invalidate(keys, for: client.id) }
             }
@@ -133,37 +139,37 @@ final class ReplyWriter {
         // `CLIENT REPLY` does not suppress pushes.
         let isPush: Bool = if case .push = reply { true } else { false }
         if isReplySuppressed, !isPush { return }
-        if ring.isEmpty {
-            output.openChunk.write(reply, as: version)
-            output.closeChunkIfFull()
+        if owedReplies.isEmpty {
+            output.currentChunk.write(reply, as: version)
+            output.startNewChunkIfFull()
         } else {
-            _ = ring.append(ReplyRing.Slot(form: .value, version: version, answer: .reply(reply)))
+            _ = owedReplies.append(ReplyRing.Slot(replyForm: .value, protocolVersion: version, answer: .readyReply(reply)))
         }
     }
 
     /// Writes a bulk string, or null, directly to the output.
     func append(string: UnsafeRawBufferPointer?, _ version: ProtocolVersion) {
-        invariant(ring.isEmpty, "an inline reply overtakes no reply that is owed")
-        if let string { output.openChunk.writeBulk(string) } else { output.openChunk.write(.null, as: version) }
-        output.closeChunkIfFull()
+        invariant(owedReplies.isEmpty, "an inline reply overtakes no reply that is owed")
+        if let string { output.currentChunk.writeBulk(string) } else { output.currentChunk.write(.null, as: version) }
+        output.startNewChunkIfFull()
     }
 
     /// Writes an encoded push, such as a Pub/Sub message, without waiting for the replies to commands in flight.
     func push(_ message: ByteBuffer) {
-        if holdsPushes || subscribingSequence != nil {
+        if isHoldingBackPushes || pushesHeldUntilReplySequence != nil {
             heldPushes.writeImmutableBuffer(message)
         } else {
-            output.openChunk.writeImmutableBuffer(message)
-            output.closeChunkIfFull()
+            output.currentChunk.writeImmutableBuffer(message)
+            output.startNewChunkIfFull()
         }
     }
 
     /// Holds Pub/Sub messages back until `releasePushes`, so that a client gets the reply to its `PUBLISH` before its own copy of the
     /// message. Returns true if they were being held back already. The caller must then leave the release to whoever began to hold them.
-    func holdPushes() -> Bool { exchange(&holdsPushes, with: true) }
+    func holdPushes() -> Bool { exchange(&isHoldingBackPushes, with: true) }
 
     func releasePushes() {
-        holdsPushes = false
+        isHoldingBackPushes = false
         if heldPushes.readableBytes > 0 { push(exchange(&heldPushes, with: ByteBuffer())) }
     }
 
@@ -171,9 +177,9 @@ final class ReplyWriter {
 
     /// Tells admission control that all unanswered commands have ended, because the connection is closing. Some of them were never sent,
     /// and so would never end by being answered. It must be called only once, or their load would be subtracted twice.
-    func releaseAdmission() {
-        for command in ring.waitingCommands { gateway.admission.commandEnded(command, &admissionShare) }
+    func releaseAdmissionControlLoad() {
+        for command in owedReplies.unansweredCommands { gateway.admission.commandEnded(command, &admissionLoad) }
     }
 
-    func discardOutput() { output = ReplyOutput(chunkBytesMax: 0) }
+    func discardOutput() { output = ClientOutputBuffer(chunkBytesMax: 0) }
 }

@@ -8,11 +8,11 @@ import NIOCore
 extension ByteBuffer {
     mutating func write(_ answer: ReplyRing.Answer, in form: ReplyForm, as version: ProtocolVersion) {
         switch answer {
-        case .service(let reply): write(reply, in: form, as: version)
-        case .reply(let reply): write(reply, as: version)
+        case .fromCommandService(let reply): write(reply, in: form, as: version)
+        case .readyReply(let reply): write(reply, as: version)
         case .encoded(let bytes): if readableBytes == 0 { self = bytes } else { writeImmutableBuffer(bytes) }
         case .transaction(let outcomes, let replies): write(replies, outcomes, as: version)
-        case .waiting: invariant(false, "a reply that is taken from the ring is there")
+        case .notYetReceived: invariant(false, "a reply that is taken from the ring is there")
         }
     }
 
@@ -23,13 +23,13 @@ extension ByteBuffer {
         }
     }
 
-    mutating func write(_ replies: [TransactionReply], _ outcomes: [Outcome], as version: ProtocolVersion) {
+    mutating func write(_ replies: [QueuedCommandReply], _ outcomes: [Outcome], as version: ProtocolVersion) {
         writeNumber("*", Int64(replies.count))
         var outcomes = outcomes[...]
         for reply in replies {
             switch reply {
             case .gatewayReply(let reply): write(reply, as: version)
-            case .outcome(let form): write(form.reply(to: outcomes.popFirst() ?? .done), as: version)
+            case .nextShardOutcome(let form): write(form.reply(to: outcomes.popFirst() ?? .done), as: version)
             }
         }
     }

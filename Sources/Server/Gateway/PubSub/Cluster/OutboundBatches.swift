@@ -8,103 +8,105 @@ import NIOCore
 struct OutboundBatches {
     private let limits: PubSubLimits
     /// The batches that the peer has not acknowledged, oldest first. The first one has the number `lastRemovedBatchNumber + 1`.
-    private var backlog: Deque<Entry> = []
-    private var backlogBytes: Int = 0
-    private var lastRemoved: UInt64 = 0
-    private var lastRemovedWithCounts: UInt64 = 0
-    private var lostChannels = LostChannels()
+    private var unacknowledgedBatches: Deque<EncodedBatch> = []
+    private var unacknowledgedBytes: Int = 0
+    private var lastRemovedBatchNumber: UInt64 = 0
+    private var lastRemovedSubscriberCountBatch: UInt64 = 0
+    private var channelsWithLostMessages = ChannelsWithLostMessages()
     /// The number of the last batch of the most recent complete list of this node's subscriber counts. Such a list can span several
     /// batches.
-    private var lastBatchOfFullCounts: UInt64 = 0
-    private var lastSent: UInt64 = 0
+    private var lastBatchOfSubscriberCountList: UInt64 = 0
+    private var lastSentBatchNumber: UInt64 = 0
     /// A counter that is sent in each probe (a request for an acknowledgement) and echoed in its answer, so that stale answers can be
     /// ignored. It is incremented when a resend begins, or when the route may have changed or the peer restarted. An older answer then
     /// proves neither a loss nor a delivery.
-    private var probeRound: UInt64 = 0
+    private var deliveryProbeGeneration: UInt64 = 0
     /// The number of the last batch that the peer has acknowledged. It is reset to nil when earlier acknowledgements become stale, as after
     /// a resend or a possible restart of the peer.
-    private var lastConfirmed: UInt64? = 0
+    private var lastAcknowledgedBatchNumber: UInt64? = 0
     /// The total bytes ever sent to the peer. The two values below record this total at the last probe (a request for an acknowledgement),
     /// and at the last probe that was answered. Bytes sent since the latter are in flight.
-    private var sentBytes: UInt64 = 0
-    private var probedBytes: UInt64 = 0
-    private var answeredBytes: UInt64 = 0
+    private var totalSentBytes: UInt64 = 0
+    private var sentBytesAtLastProbe: UInt64 = 0
+    private var sentBytesAtLastAnsweredProbe: UInt64 = 0
 
-    struct Entry {
+    struct EncodedBatch {
         let bytes: Bytes
-        let time: NIODeadline
-        let hasCounts: Bool
+        let createdAt: NIODeadline
+        let hasSubscriberCounts: Bool
         /// How many bytes this batch counts towards the backlog's size limit, `backlogBytesMax`.
-        fileprivate(set) var accountedBytes: Int
+        fileprivate(set) var bytesTowardBacklogLimit: Int
 
         init(_ batch: PubSubBatch, at time: NIODeadline) {
             bytes = batch.bytes
-            self.time = time
-            hasCounts = batch.replacesCounts || !batch.subscriberCounts.isEmpty
-            accountedBytes = bytes.count + OutboundBatches.overheadBytes
+            self.createdAt = time
+            hasSubscriberCounts = batch.replacesAllSubscriberCounts || !batch.subscriberCounts.isEmpty
+            bytesTowardBacklogLimit = bytes.count + OutboundBatches.overheadBytesPerBatch
         }
     }
 
     /// The estimated size of a batch's headers, in memory or on the wire.
-    private static let overheadBytes: Int = 96
+    private static let overheadBytesPerBatch: Int = 96
 
     init(_ limits: PubSubLimits) { self.limits = limits }
 
-    var lastBatchNumber: UInt64 { lastRemoved + UInt64(backlog.count) }
-    var isFullyConfirmed: Bool { lastConfirmed == lastBatchNumber }
+    var lastQueuedBatchNumber: UInt64 { lastRemovedBatchNumber + UInt64(unacknowledgedBatches.count) }
+    var areAllAcknowledged: Bool { lastAcknowledgedBatchNumber == lastQueuedBatchNumber }
     /// Whether to ask the peer for an acknowledgement now, without waiting for the timer. True once an eighth of the send window has been
     /// sent since the last such request, because only the answers free the window.
-    var isProbeDue: Bool { sentBytes - probedBytes > UInt64(limits.windowBytes / 8) }
+    var shouldRequestAcknowledgement: Bool { totalSentBytes - sentBytesAtLastProbe > UInt64(limits.sendWindowBytes / 8) }
 
     // MARK: Adding and removing unacknowledged batches
 
-    mutating func append(_ entry: Entry) {
-        backlog.append(entry)
-        backlogBytes += entry.accountedBytes
-        while backlogBytes > limits.backlogBytesMax, backlog.count > 1 { dropFirst() }
+    mutating func append(_ entry: EncodedBatch) {
+        unacknowledgedBatches.append(entry)
+        unacknowledgedBytes += entry.bytesTowardBacklogLimit
+        while unacknowledgedBytes > limits.backlogBytesMax, unacknowledgedBatches.count > 1 { dropOldestAndRecordLoss() }
     }
 
     /// Whether to send the peer all of this node's subscriber counts. True if the peer asks for them and has received the last such list,
     /// so that the backlog never holds two lists.
-    func shouldSendAllCounts(after receipt: PubSubPacket.Receipt) -> Bool {
-        receipt.needsCounts && receipt.position >= lastBatchOfFullCounts
+    func shouldSendAllSubscriberCounts(after receipt: PubSubPacket.BatchAcknowledgement) -> Bool {
+        receipt.needsAllSubscriberCounts && receipt.lastReceivedBatchNumber >= lastBatchOfSubscriberCountList
     }
 
-    mutating func append(allCounts: [TopicCount], at now: NIODeadline) {
-        for batch in PubSubBatch.split(counts: allCounts, replacesCounts: true) {
-            var entry = Entry(batch, at: now)
+    mutating func append(allSubscriberCounts allCounts: [TopicSubscriberCount], at now: NIODeadline) {
+        for batch in PubSubBatch.makeBatches(subscriberCounts: allCounts, replacesAllCounts: true) {
+            var entry = EncodedBatch(batch, at: now)
             // Exempt the subscriber counts from the backlog's size limit. A list larger than the limit would otherwise evict its own first
             // batch, and the peer would ask for it again forever.
-            entry.accountedBytes = 0
-            backlog.append(entry)
+            entry.bytesTowardBacklogLimit = 0
+            unacknowledgedBatches.append(entry)
         }
-        lastBatchOfFullCounts = lastBatchNumber
+        lastBatchOfSubscriberCountList = lastQueuedBatchNumber
     }
 
     mutating func dropExpiredBatches(at now: NIODeadline) {
-        while let first = backlog.first, now - first.time > limits.backlogTimeMax { dropFirst() }
+        while let first = unacknowledgedBatches.first, now - first.createdAt > limits.backlogAgeMax { dropOldestAndRecordLoss() }
     }
 
-    mutating func remove(through position: UInt64) {
-        guard position <= lastBatchNumber else { return }
-        while lastRemoved < position { removeFirst() }
-        lastSent = max(lastSent, position)
-        lostChannels.confirm(through: position)
+    mutating func remove(throughBatchNumber position: UInt64) {
+        guard position <= lastQueuedBatchNumber else { return }
+        while lastRemovedBatchNumber < position { removeOldestBatch() }
+        lastSentBatchNumber = max(lastSentBatchNumber, position)
+        channelsWithLostMessages.clearIfAcknowledged(throughBatch: position)
     }
 
-    private mutating func dropFirst() {
-        let entry: Entry = removeFirst()
+    private mutating func dropOldestAndRecordLoss() {
+        let entry: EncodedBatch = removeOldestBatch()
         for publication in (try? PubSubBatch(bytes: entry.bytes))?.publications ?? [] {
-            lostChannels.insert(publication.topic, number: lastRemoved, time: entry.time, bytesMax: limits.lostChannelBytesMax)
+            channelsWithLostMessages.recordDroppedMessage(
+                publication.topic, batchNumber: lastRemovedBatchNumber, batchCreatedAt: entry.createdAt, bytesMax: limits.lossReportBytesMax
+            )
         }
     }
 
-    @discardableResult private mutating func removeFirst() -> Entry {
-        let entry: Entry = backlog.removeFirst()
-        backlogBytes -= entry.accountedBytes
-        invariant(backlogBytes >= 0, "the size of the backlog includes each of its batches")
-        lastRemoved += 1
-        if entry.hasCounts { lastRemovedWithCounts = lastRemoved }
+    @discardableResult private mutating func removeOldestBatch() -> EncodedBatch {
+        let entry: EncodedBatch = unacknowledgedBatches.removeFirst()
+        unacknowledgedBytes -= entry.bytesTowardBacklogLimit
+        invariant(unacknowledgedBytes >= 0, "the size of the backlog includes each of its batches")
+        lastRemovedBatchNumber += 1
+        if entry.hasSubscriberCounts { lastRemovedSubscriberCountBatch = lastRemovedBatchNumber }
         return entry
     }
 
@@ -113,38 +115,42 @@ struct OutboundBatches {
     /// Returns the next batch for the peer, and marks it as sent. If that batch was dropped from the backlog, returns a notice of the
     /// dropped batches instead. Returns nil if everything is sent or the send window is full.
     mutating func takeNextToSend(at now: NIODeadline) -> PubSubPacket.Body? {
-        guard lastSent < lastBatchNumber, sentBytes - answeredBytes < UInt64(limits.windowBytes) else { return nil }
-        if lastSent < lastRemoved {
-            lastSent = lastRemoved
-            return .gap(
-                PubSubPacket.Gap(lastBatch: lastRemoved, lastBatchWithCounts: lastRemovedWithCounts, losses: lostChannels.losses(at: now)))
+        guard lastSentBatchNumber < lastQueuedBatchNumber, totalSentBytes - sentBytesAtLastAnsweredProbe < UInt64(limits.sendWindowBytes)
+        else { return nil }
+        if lastSentBatchNumber < lastRemovedBatchNumber {
+            lastSentBatchNumber = lastRemovedBatchNumber
+            return .droppedBatches(
+                PubSubPacket.DroppedBatches(
+                    lastBatchNumber: lastRemovedBatchNumber, lastBatchWithSubscriberCounts: lastRemovedSubscriberCountBatch,
+                    lossesByChannel: channelsWithLostMessages.losses(at: now)))
         }
-        let entry: Entry = backlog[Int(lastSent - lastRemoved)]
-        lastSent += 1
-        sentBytes += UInt64(entry.bytes.count + Self.overheadBytes)
-        return .batch(number: lastSent, ageMilliseconds: entry.time.ageMilliseconds(at: now), bytes: entry.bytes)
+        let entry: EncodedBatch = unacknowledgedBatches[Int(lastSentBatchNumber - lastRemovedBatchNumber)]
+        lastSentBatchNumber += 1
+        totalSentBytes += UInt64(entry.bytes.count + Self.overheadBytesPerBatch)
+        return .batch(number: lastSentBatchNumber, ageMilliseconds: entry.createdAt.ageMilliseconds(at: now), bytes: entry.bytes)
     }
 
-    mutating func makeProbe() -> PubSubPacket.Probe {
-        invariant(lastSent <= lastBatchNumber, "only batches that exist count as sent")
-        invariant(answeredBytes <= sentBytes, "no more bytes are answered than were sent")
-        probedBytes = sentBytes
-        return PubSubPacket.Probe(round: probeRound, lastSent: lastSent, sentBytes: sentBytes)
+    mutating func makeDeliveryProbe() -> PubSubPacket.DeliveryProbe {
+        invariant(lastSentBatchNumber <= lastQueuedBatchNumber, "only batches that exist count as sent")
+        invariant(sentBytesAtLastAnsweredProbe <= totalSentBytes, "no more bytes are answered than were sent")
+        sentBytesAtLastProbe = totalSentBytes
+        return PubSubPacket.DeliveryProbe(
+            probeGeneration: deliveryProbeGeneration, lastSentBatchNumber: lastSentBatchNumber, totalSentBytes: totalSentBytes)
     }
 
     /// Handles the peer's answer to a probe, in which `position` is the last batch that it has received. Any later batch that was sent
     /// before the probe is scheduled for resending. It must be lost and not merely slow, because a route keeps packets in order.
-    mutating func handleProbeAnswer(_ probe: PubSubPacket.Probe, position: UInt64) {
-        answeredBytes = max(answeredBytes, min(probe.sentBytes, sentBytes))
-        guard probe.round == probeRound, position <= lastBatchNumber else { return }
-        lastConfirmed = position
-        guard position < probe.lastSent else { return }
-        lastSent = position
-        beginProbeRound()
+    mutating func handleDeliveryProbeAnswer(_ probe: PubSubPacket.DeliveryProbe, lastReceivedBatch position: UInt64) {
+        sentBytesAtLastAnsweredProbe = max(sentBytesAtLastAnsweredProbe, min(probe.totalSentBytes, totalSentBytes))
+        guard probe.probeGeneration == deliveryProbeGeneration, position <= lastQueuedBatchNumber else { return }
+        lastAcknowledgedBatchNumber = position
+        guard position < probe.lastSentBatchNumber else { return }
+        lastSentBatchNumber = position
+        invalidateEarlierProbes()
     }
 
-    mutating func beginProbeRound() {
-        probeRound += 1
-        lastConfirmed = nil
+    mutating func invalidateEarlierProbes() {
+        deliveryProbeGeneration += 1
+        lastAcknowledgedBatchNumber = nil
     }
 }

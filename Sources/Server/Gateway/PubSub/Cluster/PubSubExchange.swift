@@ -11,20 +11,20 @@ import Synchronization
 /// tells the peer so. This object is used only on the node's first event loop.
 package final class PubSubExchange {
     private unowned let gateway: Gateway
-    private let node: NodeID
-    private let processID: UInt64
+    private let ownNodeID: NodeID
+    private let ownProcessID: UInt64
     private let limits: PubSubLimits
-    private let runsOlderRelease: (NodeID) -> Bool
-    private let transmit: (Broadcast, NodeID) -> Void
+    private let peerRunsOlderRelease: (NodeID) -> Bool
+    private let sendToNode: (Broadcast, NodeID) -> Void
     private var peers: [Peer] = []
     /// The nodes to which this node has direct stream connections. They can relay packets to the peers that it can't reach directly.
-    private var neighbours: [NodeID] = []
+    private var directlyConnectedNodes: [NodeID] = []
     /// The messages published during this iteration of the event loop, which `sendPendingUpdates` has yet to send to the peers.
     private var pendingPublications: [Publication] = []
-    private var isFlushScheduled: Bool = false
-    private var isTickScheduled: Bool = false
+    private var isSendToPeersScheduled: Bool = false
+    private var isProbeTimerScheduled: Bool = false
 
-    static let loopIndex: Int = 0
+    static let owningEventLoopIndex: Int = 0
 
     private final class Peer {
         let id: NodeID
@@ -37,10 +37,12 @@ package final class PubSubExchange {
             outbound = OutboundBatches(limits)
         }
 
-        var isInUse: Bool { outbound.lastBatchNumber > 0 || inbound.processID != nil }
+        var hasHadPubSubTraffic: Bool { outbound.lastQueuedBatchNumber > 0 || inbound.peerProcessID != nil }
         /// Whether to ask the peer for an acknowledgement at the next timer tick. That is unnecessary if it is directly connected and
         /// neither side lacks anything, because the transport would report a disconnection or restart.
-        var needsProbes: Bool { isInUse && (!outbound.isFullyConfirmed || inbound.needsAllCounts || !route.hasStreams) }
+        var needsDeliveryProbes: Bool {
+            hasHadPubSubTraffic && (!outbound.areAllAcknowledged || inbound.needsAllSubscriberCounts || !route.isDirectlyConnected)
+        }
     }
 
     /// - Parameters:
@@ -48,71 +50,71 @@ package final class PubSubExchange {
     ///   - peerRunsOlderRelease: whether a peer is known to run a release that does not understand Pub/Sub batches.
     ///   - send: sends a message to a peer. Delivery is not guaranteed.
     package init(
-        _ gateway: Gateway, node: NodeID, processID: UInt64, limits: PubSubLimits = PubSubLimits(),
-        runsOlderRelease: @escaping (NodeID) -> Bool,
+        _ gateway: Gateway, ownNodeID: NodeID, ownProcessID: UInt64, limits: PubSubLimits = PubSubLimits(),
+        peerRunsOlderRelease: @escaping (NodeID) -> Bool,
         send: @escaping (Broadcast, NodeID) -> Void
     ) {
         self.gateway = gateway
-        self.node = node
-        self.processID = processID
+        self.ownNodeID = ownNodeID
+        self.ownProcessID = ownProcessID
         self.limits = limits
-        self.runsOlderRelease = runsOlderRelease
-        transmit = send
-        gateway.shared.clients.withLock { $0.subscriptions.startRecordingChanges() }
+        self.peerRunsOlderRelease = peerRunsOlderRelease
+        sendToNode = send
+        gateway.shared.clients.withLock { $0.subscriptions.startRecordingCountChanges() }
     }
 
     private var now: NIODeadline { gateway.eventLoop.now }
-    private var localSubscriberCounts: [TopicCount] { gateway.shared.clients.withLock { $0.subscriptions.localSubscriberCounts } }
+    private var localSubscriberCounts: [TopicSubscriberCount] { gateway.shared.clients.withLock { $0.subscriptions.localSubscriberCounts } }
 
     // MARK: Tracking the peers and their connections
 
     package func setPeers(nodes: [NodeID]) {
-        for peer in peers where !nodes.contains(peer.id) { applyRemoteCountChanges(peer.inbound.forgetCounts()) }
+        for peer in peers where !nodes.contains(peer.id) { adjustRemoteSubscriberCounts(peer.inbound.discardPeerSubscriberCounts()) }
         peers.removeAll { !nodes.contains($0.id) }
-        for id in nodes where id != node && !peers.contains(where: { $0.id == id }) {
+        for id in nodes where id != ownNodeID && !peers.contains(where: { $0.id == id }) {
             let peer = Peer(id, limits)
             peers.append(peer)
-            if neighbours.contains(id) { peer.route.streamsChanged(to: true) }
-            let counts: [TopicCount] = localSubscriberCounts
-            if !counts.isEmpty { peer.outbound.append(allCounts: counts, at: now) }
+            if directlyConnectedNodes.contains(id) { peer.route.directConnectionChanged(to: true) }
+            let counts: [TopicSubscriberCount] = localSubscriberCounts
+            if !counts.isEmpty { peer.outbound.append(allSubscriberCounts: counts, at: now) }
             sendBatches(to: peer)
         }
     }
 
-    package func streamsChanged(with nodes: [NodeID]) {
-        neighbours = nodes
-        for peer in peers where peer.route.hasStreams != nodes.contains(peer.id) {
-            peer.route.streamsChanged(to: nodes.contains(peer.id))
-            restartProbing(peer)
+    package func directConnectionsChanged(to nodes: [NodeID]) {
+        directlyConnectedNodes = nodes
+        for peer in peers where peer.route.isDirectlyConnected != nodes.contains(peer.id) {
+            peer.route.directConnectionChanged(to: nodes.contains(peer.id))
+            restartDeliveryProbes(peer)
         }
     }
 
     /// Asks all peers again which batches they have. It is called when some peer has reconnected, since that one may have restarted.
-    package func peerConnected() { for peer in peers { restartProbing(peer) } }
+    package func handlePeerReconnect() { for peer in peers { restartDeliveryProbes(peer) } }
 
-    private func restartProbing(_ peer: Peer) {
-        guard peer.isInUse else { return }
-        peer.outbound.beginProbeRound()
-        sendProbe(peer)
-        scheduleTick()
+    private func restartDeliveryProbes(_ peer: Peer) {
+        guard peer.hasHadPubSubTraffic else { return }
+        peer.outbound.invalidateEarlierProbes()
+        sendDeliveryProbe(peer)
+        scheduleProbeTimer()
     }
 
-    private func scheduleTick() {
-        guard !isTickScheduled else { return }
-        isTickScheduled = true
-        gateway.eventLoop.assumeIsolated().scheduleTask(in: PeerRoute.tickInterval) { [weak self] in self?.tick() }
+    private func scheduleProbeTimer() {
+        guard !isProbeTimerScheduled else { return }
+        isProbeTimerScheduled = true
+        gateway.eventLoop.assumeIsolated().scheduleTask(in: PeerRoute.tickInterval) { [weak self] in self?.handleProbeTimer() }
     }
 
-    private func tick() {
-        isTickScheduled = false
-        for peer in peers where peer.needsProbes {
-            peer.route.tick()
-            if !peer.route.isReachable || runsOlderRelease(peer.id) {
-                applyRemoteCountChanges(peer.inbound.forgetCounts())
+    private func handleProbeTimer() {
+        isProbeTimerScheduled = false
+        for peer in peers where peer.needsDeliveryProbes {
+            peer.route.countTimerTick()
+            if !peer.route.isReachable || peerRunsOlderRelease(peer.id) {
+                adjustRemoteSubscriberCounts(peer.inbound.discardPeerSubscriberCounts())
                 peer.outbound.dropExpiredBatches(at: now)
             }
-            if peer.route.shouldProbeAtThisTick { sendProbe(peer) }
-            scheduleTick()
+            if peer.route.shouldProbeAtThisTick { sendDeliveryProbe(peer) }
+            scheduleProbeTimer()
         }
     }
 
@@ -122,30 +124,30 @@ package final class PubSubExchange {
         gateway.eventLoop.assertInEventLoop()
         guard !peers.isEmpty else { return }
         pendingPublications.append(publication)
-        scheduleFlush()
+        scheduleSendToPeers()
     }
 
     /// Schedules one task on the event loop that sends the pending messages and changed subscriber counts to the peers. The gateway also
     /// calls it after each subscribe and unsubscribe, since the new counts would otherwise stay unsent.
-    func scheduleFlush() {
-        guard !isFlushScheduled else { return }
-        isFlushScheduled = true
-        gateway.eventLoop.assumeIsolated().execute { [weak self] in self?.flush() }
+    func scheduleSendToPeers() {
+        guard !isSendToPeersScheduled else { return }
+        isSendToPeersScheduled = true
+        gateway.eventLoop.assumeIsolated().execute { [weak self] in self?.sendPendingUpdates() }
     }
 
-    private func flush() {
-        isFlushScheduled = false
-        let counts: [TopicCount] = gateway.shared.clients.withLock { $0.subscriptions.takeChangedCounts() }
+    private func sendPendingUpdates() {
+        isSendToPeersScheduled = false
+        let counts: [TopicSubscriberCount] = gateway.shared.clients.withLock { $0.subscriptions.takeChangedSubscriberCounts() }
         guard !peers.isEmpty, !counts.isEmpty || !pendingPublications.isEmpty else { return pendingPublications.removeAll() }
-        for batch in PubSubBatch.split(counts: counts, publications: exchange(&pendingPublications, with: [])) {
-            let entry = OutboundBatches.Entry(batch, at: now)
+        for batch in PubSubBatch.makeBatches(subscriberCounts: counts, publications: exchange(&pendingPublications, with: [])) {
+            let entry = OutboundBatches.EncodedBatch(batch, at: now)
             for peer in peers {
                 peer.outbound.append(entry)
-                if runsOlderRelease(peer.id) {
-                    for publication in batch.publications { transmit(.published(publication), peer.id) }
+                if peerRunsOlderRelease(peer.id) {
+                    for publication in batch.publications { sendToNode(.published(publication), peer.id) }
                     // A peer on an older release never acknowledges batches, so discard them. Once upgraded, it is told that they were
                     // dropped, and asks for all subscriber counts.
-                    peer.outbound.remove(through: peer.outbound.lastBatchNumber)
+                    peer.outbound.remove(throughBatchNumber: peer.outbound.lastQueuedBatchNumber)
                 }
                 sendBatches(to: peer)
             }
@@ -155,20 +157,20 @@ package final class PubSubExchange {
     private func sendBatches(to peer: Peer) {
         let now: NIODeadline = self.now
         while peer.route.isReachable, let body = peer.outbound.takeNextToSend(at: now) {
-            send(body, to: peer, through: peer.route.relay)
-            if peer.outbound.isProbeDue { sendProbe(peer) }
+            send(body, to: peer, through: peer.route.relayNode)
+            if peer.outbound.shouldRequestAcknowledgement { sendDeliveryProbe(peer) }
         }
-        if peer.needsProbes { scheduleTick() }
+        if peer.needsDeliveryProbes { scheduleProbeTimer() }
     }
 
-    private func sendProbe(_ peer: Peer) {
-        let body: PubSubPacket.Body = .probe(peer.outbound.makeProbe(), peer.inbound.receipt)
-        for relay in peer.route.relaysToProbe(among: neighbours) { send(body, to: peer, through: relay) }
+    private func sendDeliveryProbe(_ peer: Peer) {
+        let body: PubSubPacket.Body = .deliveryProbe(peer.outbound.makeDeliveryProbe(), peer.inbound.acknowledgement)
+        for relay in peer.route.relaysToProbe(among: directlyConnectedNodes) { send(body, to: peer, through: relay) }
     }
 
     private func send(_ body: PubSubPacket.Body, to peer: Peer, through relay: NodeID?) {
-        let packet = PubSubPacket(origin: node, destination: peer.id, relay: relay, processID: processID, body: body)
-        transmit(.pubSub(packet.bytes), relay ?? peer.id)
+        let packet = PubSubPacket(origin: ownNodeID, destination: peer.id, relayNode: relay, originProcessID: ownProcessID, body: body)
+        sendToNode(.pubSub(packet.bytes), relay ?? peer.id)
     }
 
     // MARK: Receiving packets from the peers
@@ -178,50 +180,60 @@ package final class PubSubExchange {
     func handlePacket(_ bytes: Bytes) {
         gateway.eventLoop.assertInEventLoop()
         guard let packet = try? PubSubPacket(bytes: bytes), let peer = peers.first(where: { $0.id == packet.origin }) else { return }
-        guard packet.destination == node else {
-            if packet.relay == node, neighbours.contains(packet.destination) { transmit(.pubSub(bytes), packet.destination) }
+        guard packet.destination == ownNodeID else {
+            if packet.relayNode == ownNodeID, directlyConnectedNodes.contains(packet.destination) {
+                sendToNode(.pubSub(bytes), packet.destination)
+            }
             return
         }
-        guard packet.relay == nil || peers.contains(where: { $0.id == packet.relay }) else { return }
+        guard packet.relayNode == nil || peers.contains(where: { $0.id == packet.relayNode }) else { return }
         peer.route.recordPacketReceived()
-        if packet.processID != peer.inbound.processID {
-            applyRemoteCountChanges(peer.inbound.switchToProcess(packet.processID))
-            restartProbing(peer)
+        if packet.originProcessID != peer.inbound.peerProcessID {
+            adjustRemoteSubscriberCounts(peer.inbound.handlePeerRestart(packet.originProcessID))
+            restartDeliveryProbes(peer)
         }
         switch packet.body {
         case .batch(let number, let ageMilliseconds, let bytes):
             // Ignore a batch that is out of order, or that arrives while the event loops are overloaded. It stays unacknowledged, so the
             // peer will resend it.
-            guard peer.inbound.isNext(number), gateway.hasCapacityForPeerMessages, let batch = try? PubSubBatch(bytes: bytes) else { break }
-            applyRemoteCountChanges(peer.inbound.accept(batch))
-            let publishedAt: NIODeadline? = ageMilliseconds == 0 ? nil : time(before: ageMilliseconds)
+            guard peer.inbound.isNextBatch(number), gateway.hasCapacityForPeerMessages, let batch = try? PubSubBatch(bytes: bytes) else {
+                break
+            }
+            adjustRemoteSubscriberCounts(peer.inbound.acceptNextBatch(batch))
+            let publishedAt: NIODeadline? = ageMilliseconds == 0 ? nil : instant(millisecondsAgo: ageMilliseconds)
             gateway.withClientDirectory { for publication in batch.publications { _ = $0.publish(publication, at: publishedAt) } }
-        case .gap(let gap):
-            let losses: [(Topic?, NIODeadline)] = peer.inbound.skip(gap).map { ($0.channel, time(before: $0.ageMilliseconds)) }
-            gateway.withClientDirectory { $0.report(losses: losses) }
-            sendProbe(peer)
-        case .probe(let probe, let receipt):
-            send(.answer(probe, peer.inbound.receipt), to: peer, through: packet.relay)
-            if receipt.process == processID { handleReceipt(receipt, from: peer) }
-        case .answer(let probe, let receipt):
-            guard receipt.process == processID else { break }
-            handleReceipt(receipt, from: peer)
-            if peer.route.recordAnswer(through: packet.relay) { peer.outbound.handleProbeAnswer(probe, position: receipt.position) }
+        case .droppedBatches(let gap):
+            let losses: [(Topic?, NIODeadline)] = peer.inbound.skipDroppedBatches(gap).map {
+                ($0.channel, instant(millisecondsAgo: $0.droppedBatchAgeMilliseconds))
+            }
+            gateway.withClientDirectory { $0.disconnectSubscribers(afterLostMessages: losses) }
+            sendDeliveryProbe(peer)
+        case .deliveryProbe(let probe, let receipt):
+            send(.deliveryProbeAnswer(probe, peer.inbound.acknowledgement), to: peer, through: packet.relayNode)
+            if receipt.senderProcessID == ownProcessID { handleAcknowledgement(receipt, from: peer) }
+        case .deliveryProbeAnswer(let probe, let receipt):
+            guard receipt.senderProcessID == ownProcessID else { break }
+            handleAcknowledgement(receipt, from: peer)
+            if peer.route.recordProbeAnswer(through: packet.relayNode) {
+                peer.outbound.handleDeliveryProbeAnswer(probe, lastReceivedBatch: receipt.lastReceivedBatchNumber)
+            }
         }
         sendBatches(to: peer)
     }
 
-    private func handleReceipt(_ receipt: PubSubPacket.Receipt, from peer: Peer) {
-        peer.outbound.remove(through: receipt.position)
-        if peer.outbound.shouldSendAllCounts(after: receipt) { peer.outbound.append(allCounts: localSubscriberCounts, at: now) }
+    private func handleAcknowledgement(_ receipt: PubSubPacket.BatchAcknowledgement, from peer: Peer) {
+        peer.outbound.remove(throughBatchNumber: receipt.lastReceivedBatchNumber)
+        if peer.outbound.shouldSendAllSubscriberCounts(after: receipt) {
+            peer.outbound.append(allSubscriberCounts: localSubscriberCounts, at: now)
+        }
     }
 
-    private func time(before milliseconds: UInt32) -> NIODeadline {
+    private func instant(millisecondsAgo milliseconds: UInt32) -> NIODeadline {
         let uptime: UInt64 = now.uptimeNanoseconds
         return .uptimeNanoseconds(uptime - min(uptime, UInt64(milliseconds) * 1_000_000))
     }
 
-    private func applyRemoteCountChanges(_ changes: [TopicCount]) {
+    private func adjustRemoteSubscriberCounts(_ changes: [TopicSubscriberCount]) {
         guard !changes.isEmpty else { return }
         gateway.shared.clients.withLock { for (topic, change) in changes { $0.subscriptions.addRemoteSubscribers(change, to: topic) } }
     }

@@ -6,13 +6,13 @@ package struct PubSubLimits: Sendable {
     /// for several peers is stored only once.
     package var backlogBytesMax: Int = 64 << 20
     /// While a peer is unreachable, the batches of messages that have waited for it longer than this are dropped.
-    package var backlogTimeMax: TimeAmount = .seconds(30)
+    package var backlogAgeMax: TimeAmount = .seconds(30)
     /// The most Pub/Sub bytes in flight to one peer. The limit is needed because Paxos messages use the same connection, and would be
     /// delayed behind them.
-    package var windowBytes: Int = 8 << 20
+    package var sendWindowBytes: Int = 8 << 20
     /// The limit on the memory for the names of channels whose messages to a peer were dropped. Beyond it, the peer is told that any
     /// channel may have lost messages.
-    package var lostChannelBytesMax: Int = 256 << 10
+    package var lossReportBytesMax: Int = 256 << 10
 
     package init() {}
 }

@@ -1,0 +1,190 @@
+import DecreeCommands
+import DecreeInvariants
+import DecreePaxos
+import DecreeRows
+import DecreeShardState
+
+/// Runs procedures while this node leads the shard (docs/internals/scripts.md). A procedure is a script or transaction that only the leader
+/// runs. The log gets its effects: its writes, its reply, and the condition that the rows which it has read are unchanged.
+///
+/// A procedure waits in the queue of proposals like any command. A `ProcedureJob` runs it on the table's thread, within a budget of Lua
+/// steps, and shows it the rows as the unapplied commands before it will leave them (`LogTail`). Its effects then take its position in the
+/// queue, so nothing conflicts, and many procedures share a commit. A procedure that exceeds the budget, or meets locked keys, moves to the
+/// `ProposalWaitQueue`.
+final class ProcedureScheduler {
+    /// Says who holds the `LogTail`, the forecast of what the unapplied commands will write. It passes from one `ProcedureJob` to the next.
+    private enum LogTailOwnership {
+        /// There is no forecast: it was wrong, or all its commands have gone to the table. The next job builds a new one from all pending
+        /// proposals.
+        case discarded
+        /// The running `ProcedureJob` has the `LogTail`, and returns it with its result.
+        case lentToJob
+        /// No `ProcedureJob` runs. The next one continues with this state of the `LogTail`.
+        case stored(LogTail.SavedState)
+
+        var isDiscarded: Bool { if case .discarded = self { true } else { false } }
+
+        /// Moves the stored `LogTail` state out, so that the job can change it without a copy. Returns an empty state if none is stored.
+        mutating func lendToJob() -> LogTail.SavedState {
+            guard case .stored(let memory) = exchange(&self, with: .lentToJob) else { return .empty }
+            return memory
+        }
+    }
+
+    private static let conflictedCommandsMax: Int = 8192
+    /// If the quorum is far away, a job runs only some of the queued procedures, so that their effects replicate while the next ones run.
+    /// It takes at least this many, and at least a quarter of the queue, since each job costs a pass over the queue.
+    private static let jobSizeMinIfQuorumIsFar: Int = 8
+
+    private let scriptEngine: any ProcedurePort
+    private let replica: Replica
+    private let table: any TablePort
+    private let luaStepBudget: Int
+    private let slowProcedures: SlowProcedureRunner
+
+    private var leaderBallot: Ballot?
+    private var logTail: LogTailOwnership = .discarded
+    /// The job that is running on the table's thread. `isVoid` says that its results have to be ignored, because the leader has changed, or
+    /// another entry has been queued ahead of its procedures.
+    private var jobInFlight: (job: ProcedureJob, isVoid: Bool)?
+    /// Set when locks may have been released, so that the scripts which wait for locks get another try.
+    private var shouldRetryLockedScripts: Bool = false
+    /// The commands whose last attempt failed with `outOfOrder`: the rows that they had read had changed, or their predecessor in the
+    /// session had failed. Each stays here until a retry is applied.
+    private var conflictedCommands: Set<CommandID> = []
+
+    init(scriptEngine: any ProcedurePort, replica: Replica, table: any TablePort, requestTimeout: TimeSpan) {
+        self.scriptEngine = scriptEngine
+        self.replica = replica
+        self.table = table
+        luaStepBudget = replica.limits.procedureInstructionsMax
+        slowProcedures = SlowProcedureRunner(scriptEngine: scriptEngine, replica: replica, requestTimeout: requestTimeout)
+        slowProcedures.onRunFinished = { [unowned self] in runNextProcedures() }
+        slowProcedures.didLastAttemptConflict = { [unowned self] in conflictedCommands.contains($0) }
+        slowProcedures.onProposalsReordered = { [unowned self] in
+            logTail = .discarded
+            jobInFlight?.isVoid = true
+        }
+    }
+
+    /// Queues a procedure that the node `origin` has sent. Refuses it if this replica does not lead, lacks the text of a script, or is not
+    /// ready for scripts yet (`isHeld`). The node then has to send it again.
+    func enqueue(from origin: NodeID, previous: UInt64, _ bytes: [UInt8], isHeld: Bool) {
+        guard let command = try? SessionCommand(bytes: bytes), case .procedure(let sent) = command.mutation else { return }
+        let session = command.session
+        let sequence = command.sequence
+        guard let procedure = scriptEngine.addingScriptTexts(to: sent), replica.status.leads != nil, !isHeld else {
+            return replica.onAnswer(.proposalRefused(origin, session, sequence, replica.notLeaderRefusal))
+        }
+        let call = ProcedureCall(procedure, of: command, from: origin, applyWorkPerEntryMax: replica.limits.workUnitsPerLogEntryMax)
+        replica.propose(from: origin, session: session, sequence: sequence, previous: previous, command: bytes, call: call)
+    }
+
+    func checkDeadlines() {
+        shouldRetryLockedScripts = true
+        slowProcedures.endOverdueWaits()
+    }
+
+    func locksWereReleased() { shouldRetryLockedScripts = true }
+
+    func restartScriptWithoutTableView() { slowProcedures.restartScriptWithoutTableView() }
+
+    func commandWasApplied(_ command: AppliedCommand) {
+        guard command.kind == .ordinaryCommand else { return locksWereReleased() }
+        guard replica.status.leads != nil, resetIfLeaderChanged() else { return }
+        let id = CommandID(session: command.session, sequence: command.sequence)
+        if case .failed(let failure) = command.outcome {
+            // Retry the scripts that wait for locks. The failed command may be a two-phase prepare, whose locks they were expecting.
+            locksWereReleased()
+            if failure == .outOfOrder { return recordConflict(of: id) }
+        }
+        if !conflictedCommands.isEmpty { conflictedCommands.remove(id) }
+    }
+
+    /// Records that a command has failed with `outOfOrder` when it was applied. Discards the forecast of the unapplied writes, which
+    /// assumed that this command and the later ones of its session would succeed.
+    private func recordConflict(of id: CommandID) {
+        logTail = .discarded
+        if conflictedCommands.count >= Self.conflictedCommandsMax { conflictedCommands = [] }
+        conflictedCommands.insert(id)
+    }
+
+    /// If the leader's ballot has changed, discards the forecast of the unapplied writes, the running job's results and the recorded
+    /// conflicts. Returns whether this replica leads.
+    @discardableResult private func resetIfLeaderChanged() -> Bool {
+        if leaderBallot != replica.status.leads {
+            leaderBallot = replica.status.leads
+            logTail = .discarded
+            jobInFlight?.isVoid = true
+            conflictedCommands = []
+        }
+        return leaderBallot != nil
+    }
+
+    func runNextProcedures() {
+        resetIfLeaderChanged()
+        if jobInFlight == nil {
+            if replica.proposals.firstLogTailNumber == nil { logTail = .discarded }
+            if replica.proposals.waiting.procedureCount > 0, exchange(&shouldRetryLockedScripts, with: false) {
+                replica.proposals.retryScriptsBlockedByLocks()
+            }
+            if replica.proposals.queuedProcedureCount > 0 { startJob() }
+        }
+        slowProcedures.startOrResumeRun()
+    }
+
+    private func startJob() {
+        invariant(jobInFlight == nil, "at most one job is in flight")
+        // Send all procedures to the slow scripts' thread if the engine can't run them on the table's thread, the time is unknown, or the
+        // feature level is below 3. Below that level a script's writes are not applied as of the time that it saw, and its log entry can't
+        // refer to a collection that an unapplied command creates.
+        guard let budgeted = scriptEngine.tableThreadEngine, replica.status.level >= .v3, let time = replica.expiry.groupClockTime else {
+            logTail = .discarded
+            return replica.proposals.applyProcedureResults(processedUpTo: 0) { _, _ in .mustWait(.awaitsSlowScriptThread) }
+        }
+        // Wait until the table has applied what earlier leaders have left in the log. A script would miss those writes.
+        guard replica.status.isReadable else { return }
+        let countMax: Int =
+            replica.isQuorumLatencyLow ? .max : max(Self.jobSizeMinIfQuorumIsFar, replica.proposals.queuedProcedureCount / 4)
+        let proposals = replica.proposals.assignLogTailNumbers(renumberingAll: logTail.isDiscarded, proceduresMax: countMax)
+        guard let first = replica.proposals.firstLogTailNumber, !proposals.isEmpty else { return }
+        let moment = ProcedureJob.LeaderState(
+            groupClockMilliseconds: time, featureLevel: replica.status.level, firstUnappliedProposalNumber: first,
+            refusesWritesForFullDisk: replica.status.refusesWrites,
+            conflictedCommands: conflictedCommands)
+        let next = ProcedureJob(proposals, over: logTail.lendToJob(), at: moment, scriptEngine: budgeted, luaStepBudget: luaStepBudget)
+        jobInFlight = (next, false)
+        table.run(next)
+    }
+
+    func handleFinishedJob() {
+        resetIfLeaderChanged()
+        guard let (job, isVoid) = jobInFlight.take(), !isVoid else { return }
+        let result: ProcedureJob.Result = job.takeResult()
+        if !logTail.isDiscarded { logTail = .stored(result.logTailState) }
+        var isForecastWrong: Bool = false
+        replica.proposals.applyProcedureResults(processedUpTo: result.lastProcessedProposalNumber) { proposal, call in
+            switch isForecastWrong ? nil : result.verdictsByProposalNumber[proposal.logTailNumber] {
+            case nil: return .notRunYet
+            case .completedAsLogEntry(let entry):
+                guard let resolution = resolutionIfNotProposable(to: entry, of: call) else { return .producedLogEntry(entry) }
+                isForecastWrong = true
+                return resolution
+            case .needsOwnThread: return .mustWait(.awaitsSlowScriptThread)
+            case .awaitsLockedKeys(let keys): return .mustWait(.awaitsKeyUnlock, met: keys)
+            }
+        }
+        if isForecastWrong { logTail = .discarded }
+    }
+
+    /// Checks whether a finished procedure's log entry can be proposed, and returns nil if so. Otherwise returns what happens instead: the
+    /// client gets an error, or the procedure waits for the running slow script, with whose keys it conflicts.
+    private func resolutionIfNotProposable(to entry: [UInt8], of call: ProcedureCall) -> ProposalQueue.ProcedureRunResult? {
+        if let refusal = replica.refusal(of: entry) {
+            return .producedLogEntry(call.logCommand(answeringWithError: replica.errorText(of: refusal), at: replica.status.level).bytes)
+        }
+        return replica.proposals.waiting.keysConflictingWithRunningScript(of: entry).map {
+            .mustWait(.blocked(.scriptUsingSameKeys), met: $0)
+        }
+    }
+}

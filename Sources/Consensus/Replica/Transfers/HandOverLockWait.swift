@@ -1,0 +1,31 @@
+import DecreePaxos
+
+/// The last stage of a split or merge has to wait while long commands or transactions have locked the moving keys. This type decides when
+/// the leader then refuses new locks, and when it delays new writes. One long command is no reason to delay writes, but a series of them
+/// might never end.
+struct HandOverLockWait {
+    private static let newLockRefusalDuration: TimeSpan = .milliseconds(1000)
+
+    private let waitBeganAt: Instant
+    private var refusingNewLocksSince: Instant
+    /// Whether a long command has ended during this wait, and the keys are still locked.
+    var didLongCommandEndDuringWait: Bool = false
+
+    init(since: Instant) { (self.waitBeganAt, refusingNewLocksSince) = (since, since) }
+
+    /// Whether the wait for the locks has lasted so long that the leader has to delay new writes. `holdMax` is the longest delay of one
+    /// write. The limit is reached sooner if one long command has followed another.
+    func shouldDelayClientWrites(at now: Instant, holdMax: TimeSpan) -> Bool {
+        now - waitBeganAt >= holdMax * (didLongCommandEndDuringWait ? 4 : 16)
+    }
+
+    /// Whether the leader refuses new locks on the moving keys now. It alternates between refusing and allowing them, since a long command
+    /// may keep the keys from moving for minutes, and transactions must not starve meanwhile.
+    func refusesNewLocks(at now: Instant) -> Bool {
+        ((now - refusingNewLocksSince).nanoseconds / Self.newLockRefusalDuration.nanoseconds).isMultiple(of: 2)
+    }
+
+    /// Restarts the period in which new locks are refused. The refusal has to last until the transactions' earlier locks are released.
+    /// Otherwise new locks would be taken between two periods, and the keys might never be free.
+    mutating func keepRefusingNewLocks(at now: Instant) { refusingNewLocksSince = now }
+}

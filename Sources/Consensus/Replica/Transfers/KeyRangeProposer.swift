@@ -1,0 +1,142 @@
+import DecreePaxos
+package import DecreeShardState
+package import DecreeSharding
+
+/// Has a shard's leader write the shard's key range into the log, unless the log has it already (docs/internals/moving-keys.md, "A shard's
+/// range").
+final class KeyRangeProposer {
+    private static let retryDelay: TimeSpan = .milliseconds(500)
+
+    private let configuredRange: KeyRange
+    private var configuredBounds: KeyBounds { KeyBounds(configuredRange) }
+    /// Whether the shard comes from a split, so that its keys have to come from another shard.
+    private let awaitsKeysFromSplit: Bool
+    private var settings: ShardServer.Settings
+    private let replica: Replica
+    private let scriptEngine: (any ProcedurePort)?
+    private let readTransfers: (@escaping (ServiceReply) -> Void) -> Void
+    var connectedNodes: [NodeID] = []
+    /// Returns the connection for sending commands to another shard. It is used to ask the shards that get keys from this one.
+    var executorOfShard: (ShardID) -> (any CommandExecutor)? = { _ in nil }
+    private var knowsAgreedShardMap = false
+    private var movedKeysInquiry: MovedKeysInquiry?
+    private var leaderBallot: Ballot?
+    private var leaderBallotSince: Instant = .zero
+    /// Whether the log has recorded the shard's current key range. Once true, that does not change while this process runs.
+    private var isCurrentRangeInLog: Bool = false
+    /// Whether the log has recorded any key range, even an outdated one. From then on the table itself refuses keys that have not moved
+    /// here yet.
+    private var hasAnyRangeInLog: Bool = false
+    /// Whether scripts must not use the keys that a merge is to bring to this shard. Until its log has a key range, the table can't tell
+    /// whether those keys have arrived, and might report them as absent.
+    private var hidesMergedKeysFromScripts: Bool = false
+    private(set) var deadline: Instant = .distantFuture
+
+    init(
+        _ range: KeyRange, _ settings: ShardServer.Settings, _ replica: Replica, scriptEngine: (any ProcedurePort)?,
+        readTransfers: @escaping (@escaping (ServiceReply) -> Void) -> Void
+    ) {
+        (self.configuredRange, self.settings, awaitsKeysFromSplit) = (range, settings, settings.shard.source != nil)
+        self.replica = replica
+        self.scriptEngine = scriptEngine
+        self.readTransfers = readTransfers
+        applySettings(settings)
+    }
+
+    /// Whether scripts have to wait until this replica has read the shard's key range from the log, which it is about to do. A script that
+    /// used a key from a merge before that would be wrongly remembered as needing several shards.
+    var delaysScriptsUntilRangeIsRead: Bool { hidesMergedKeysFromScripts && replica.status.level >= .v3 }
+
+    /// How long this replica has led a shard whose log has no key range yet; zero if it does not lead. Nil unless the shard began empty,
+    /// and still awaits its range.
+    var timeSpentAwaitingRange: TimeSpan? {
+        guard replica.hasTable, replica.isServedKeyRangeUnknown else { return nil }
+        return leaderBallot == nil ? .zero : replica.timing.now - leaderBallotSince
+    }
+
+    func applySettings(_ next: ShardServer.Settings) {
+        settings = next
+        hidesMergedKeysFromScripts = !hasAnyRangeInLog && next.shard.keys.lower.lexicographicallyPrecedes(configuredRange.lower)
+        scriptEngine?.setServedRanges(keys: hidesMergedKeysFromScripts ? [configuredRange] : next.possiblyServedKeyRanges)
+        if hidesMergedKeysFromScripts, leaderBallot != nil { retry(after: .zero) }
+    }
+
+    func shardMapBecameKnown() {
+        knowsAgreedShardMap = true
+        retryNowIfAwaitingRange()
+    }
+
+    func tick() {
+        guard !isCurrentRangeInLog else { return }
+        // A follower with a read lease runs read-only scripts, so it too has to find out whether the log has a key range.
+        let readLeaseBallot: Ballot? = hidesMergedKeysFromScripts ? replica.status.readsUnder : nil
+        let current: Ballot? = replica.status.level >= .v3 ? replica.status.leads ?? readLeaseBallot : nil
+        if current != leaderBallot {
+            leaderBallot = current
+            leaderBallotSince = replica.timing.now
+            deadline = current == nil ? .distantFuture : replica.timing.now
+        }
+        guard replica.timing.now >= deadline else { return }
+        deadline = .distantFuture
+        if replica.isServedKeyRangeUnknown, !proposeInitialRange() { return retry() }
+        readTransfers { [weak self] reply in
+            if let self, !isCurrentRangeInLog, leaderBallot == current { proposeRangeUnlessLogged(reply.decodedKeyTransfers) }
+        }
+    }
+
+    private func retryNowIfAwaitingRange() { if leaderBallot != nil, replica.isServedKeyRangeUnknown { retry(after: .zero) } }
+
+    /// Proposes the initial key range of a shard that has begun empty. Returns false if that has to wait.
+    private func proposeInitialRange() -> Bool {
+        // Wait for the shard map that the cluster has agreed on. This shard may be empty because it has lost all its replicas, and this
+        // node's own cluster file may be too old to list the shards to which those replicas had moved keys.
+        guard knowsAgreedShardMap, replica.status.leads != nil else { return false }
+        guard let command = initialRangeCommand() else { return false }
+        replica.proposeInternalCommand(.transfer(command))
+        return true
+    }
+
+    private func initialRangeCommand() -> TransferCommand? {
+        func command(_ departures: [KeyTransfer]) -> TransferCommand {
+            awaitsKeysFromSplit
+                ? .claim(configuredBounds, isAwaited: true) : .establish(KeyTransfers(first: configuredBounds, departures: departures))
+        }
+        guard let history = settings.splitAndMergeHistory, !awaitsKeysFromSplit || settings.shard.target != nil else { return command([]) }
+        let now = replica.timing.now
+        if movedKeysInquiry?.history != history { movedKeysInquiry = MovedKeysInquiry(of: settings.shard, in: history, at: now) }
+        movedKeysInquiry?.askReceiversForProgress(executorOfShard) { [weak self] in self?.retryNowIfAwaitingRange() }
+        // Receivers ignore a transfer whose attempt number is below one that they have seen. Those numbers were log slots of the lost
+        // replicas, so use the wall clock's milliseconds, which exceed any slot.
+        guard let departures = movedKeysInquiry?.outgoingTransfers(attemptNumber: replica.timing.wallClockStamp.rawValue, at: now) else {
+            return nil
+        }
+        return movedKeysInquiry?.haveAllKeysMovedAway == true
+            ? .establish(KeyTransfers(finished: settings.shard, in: history)) : command(departures)
+    }
+
+    private func proposeRangeUnlessLogged(_ transfers: KeyTransfers?) {
+        guard let transfers else { return retry() }
+        if let own = transfers.incoming {
+            hasAnyRangeInLog = true
+            applySettings(settings)
+            isCurrentRangeInLog = awaitsKeysFromSplit || !own.isFirstRange || own.keys == configuredBounds && own.stage == .finished
+            guard !isCurrentRangeInLog else { return deadline = .distantFuture }
+            // Change the logged range only once all peers are connected. A peer connects only if it has the same configured ranges, and has
+            // checked at its start that none of its stored keys falls outside them.
+            guard settings.peers.allSatisfy(connectedNodes.contains) else { return retry() }
+        }
+        if replica.status.leads != nil {
+            replica.proposeInternalCommand(.transfer(.claim(configuredBounds, isAwaited: awaitsKeysFromSplit)))
+        }
+        if hidesMergedKeysFromScripts { retry() }
+    }
+
+    private func retry(after delay: TimeSpan = KeyRangeProposer.retryDelay) {
+        deadline = replica.timing.now + delay
+        replica.timing.scheduleEndOfIteration()
+    }
+}
+
+extension KeyBounds {
+    package init(_ range: KeyRange) { self.init(lower: range.lower, upper: range.upper) }
+}

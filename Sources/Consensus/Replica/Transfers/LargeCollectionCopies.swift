@@ -1,0 +1,171 @@
+import DecreeRows
+import DequeModule
+
+/// Tracks the collections that are too large for a split or merge to copy in one batch: how far each has been copied, and which copied
+/// elements have changed since.
+struct LargeCollectionCopies {
+    private struct Progress {
+        let key: [UInt8]
+        /// The subkey from which elements have not been copied yet. Nil once all have been.
+        var nextSubkeyToCopy: [UInt8]?
+        /// An upper bound for the number of elements that the collection had when its copy began.
+        let elementCountAtStart: Int
+        /// How many entries of `elementsToRecopy` belong to this collection.
+        var elementsToRecopyCount: Int = 0
+        /// An upper bound for how many of the collection's initial elements, those from when its copy began, are not copied yet.
+        var initialElementsLeftToCopy: Int
+        /// An estimate of all elements left to copy: `initialElementsLeftToCopy`, plus those written since in the part not yet copied.
+        var allElementsLeftToCopy: Int
+        /// What the checksums of the unread elements have to add up to. A remainder at the end reveals lost elements. Nil once the
+        /// collection has changed.
+        var unreadElementsChecksum: UInt64?
+
+        func hasCopied(_ subkey: [UInt8]) -> Bool { nextSubkeyToCopy.map(subkey.precedes) ?? true }
+    }
+
+    typealias ElementRangeToCopy = (id: UInt64, key: [UInt8], next: [UInt8], limit: Int)
+
+    /// What a write to an element means for the copy: nothing, more to copy in the part not yet reached, or copying the element again.
+    enum ElementChangeEffect { case none, notCopiedYet, needsRecopy }
+
+    private var progressByCollectionID: [UInt64: Progress] = [:]
+    private var collectionIDsByKey: [[UInt8]: UInt64] = [:]
+    /// The IDs of the collections that still have elements to copy from when their copy began. Entries are removed lazily, so some may be
+    /// finished or no longer tracked.
+    private var idsWithInitialElementsLeft: Deque<UInt64> = []
+    /// The IDs of the collections of which only the elements are left to copy that clients have added since the copy began.
+    private var idsWithOnlyAddedElementsLeft: Deque<UInt64> = []
+    private var elementsToRecopy = UniqueQueue<ElementChange>()
+
+    var elementsToRecopyCount: Int { elementsToRecopy.count }
+
+    /// An estimate of the elements that have yet to be copied, or copied again.
+    var changedOrAddedElementCount: Int {
+        idsWithOnlyAddedElementsLeft.reduce(elementsToRecopy.count) { sum, id in
+            sum + (progressByCollectionID[id].map { $0.nextSubkeyToCopy == nil ? 0 : max($0.allElementsLeftToCopy, 0) } ?? 0)
+        }
+    }
+
+    /// An upper bound for the number of rows that store a collection's elements. A list has one row for each element. The other kinds also
+    /// have index rows, and take up to four.
+    static func elementRowCountUpperBound(of collection: Collection) -> Int {
+        Int(min(collection.count, 1 << 48)) * (collection.kind == .list ? 1 : 4)
+    }
+
+    /// Starts to track a collection whose elements below the subkey `next` have been read for the receiver.
+    mutating func startTracking(_ collection: Collection, key: [UInt8], next: [UInt8], unreadHash: UInt64?) {
+        let id = collection.id
+        let count = Self.elementRowCountUpperBound(of: collection)
+        // A collection that is tracked already has been renamed, so forget its former key.
+        if let former = progressByCollectionID[id] { collectionIDsByKey[former.key] = nil }
+        progressByCollectionID[id] = Progress(
+            key: key, nextSubkeyToCopy: next, elementCountAtStart: count, initialElementsLeftToCopy: count, allElementsLeftToCopy: count,
+            unreadElementsChecksum: unreadHash)
+        collectionIDsByKey[key] = id
+        idsWithInitialElementsLeft.append(id)
+    }
+
+    /// Checks that a key which has just been read again still holds the collection that is being copied for it, and returns true if so.
+    /// `id` is the ID of the key's collection now, or nil if it has none.
+    ///
+    /// Otherwise it stops tracking the former collection. Its remaining elements must not be copied into the key: they are waiting to be
+    /// deleted, or belong to another key after a rename.
+    mutating func keepTrackingIfSame(_ key: [UInt8], collectionID id: UInt64?) -> Bool {
+        guard let known = collectionIDsByKey[key] else { return false }
+        if known != id {
+            collectionIDsByKey[key] = nil
+            progressByCollectionID[known] = nil
+        }
+        return known == id
+    }
+
+    /// Returns whether any collection still has elements to copy from when its copy began. On the way, it drops finished collections from
+    /// the front of `idsWithInitialElementsLeft`, and moves those with only newer elements left to `idsWithOnlyAddedElementsLeft`.
+    mutating func findInitialElementsLeft() -> Bool {
+        while let id = idsWithInitialElementsLeft.first {
+            if let copied = progressByCollectionID[id], copied.nextSubkeyToCopy != nil {
+                guard copied.initialElementsLeftToCopy <= 0 else { return true }
+                idsWithOnlyAddedElementsLeft.append(id)
+            }
+            idsWithInitialElementsLeft.removeFirst()
+        }
+        return false
+    }
+
+    /// Returns the next ranges of elements to copy for the first time, with up to `elementCount` elements in all. Several small collections
+    /// share a batch, since each batch costs a round trip.
+    func nextRangesOfInitialElements(elementCount: Int) -> [ElementRangeToCopy] {
+        var found = [ElementRangeToCopy]()
+        var ids = Set<UInt64>()
+        var remaining = elementCount
+        for id in idsWithInitialElementsLeft {
+            guard remaining > 0 else { break }
+            guard let copied = progressByCollectionID[id], let next = copied.nextSubkeyToCopy, copied.initialElementsLeftToCopy > 0,
+                ids.insert(id).inserted
+            else {
+                continue
+            }
+            let limit = min(remaining, copied.initialElementsLeftToCopy)
+            found.append((id, copied.key, next, limit))
+            remaining -= limit
+        }
+        return found
+    }
+
+    mutating func nextRangeOfAddedElements(elementCount: Int) -> ElementRangeToCopy? {
+        while let id = idsWithOnlyAddedElementsLeft.first {
+            if let copied = progressByCollectionID[id], let next = copied.nextSubkeyToCopy { return (id, copied.key, next, elementCount) }
+            idsWithOnlyAddedElementsLeft.removeFirst()
+        }
+        return nil
+    }
+
+    /// Records that `elements` of the collection `id` have been read for the receiver. `next` is the subkey at which to continue, or nil at
+    /// the end of the collection.
+    mutating func recordCopied(_ id: UInt64, elements: [Element], nextSubkey next: [UInt8]?) {
+        progressByCollectionID[id]?.nextSubkeyToCopy = next
+        progressByCollectionID[id]?.initialElementsLeftToCopy -= elements.count
+        progressByCollectionID[id]?.allElementsLeftToCopy -= elements.count
+        progressByCollectionID[id]?.unreadElementsChecksum? &-= elements.checksumSum
+    }
+
+    /// Whether elements are missing: the collection is unchanged and fully read, but their checksums do not add up to the hash in its row.
+    func hasChecksumMismatch(_ id: UInt64) -> Bool {
+        progressByCollectionID[id].map { $0.nextSubkeyToCopy == nil && $0.unreadElementsChecksum ?? 0 != 0 } ?? false
+    }
+
+    mutating func recordChange(_ change: ElementChange) -> ElementChangeEffect {
+        guard let copied = progressByCollectionID[change.collection] else { return .none }
+        progressByCollectionID[change.collection]?.unreadElementsChecksum = nil
+        guard copied.hasCopied(change.subkey) else {
+            progressByCollectionID[change.collection]?.allElementsLeftToCopy += 1
+            return .notCopiedYet
+        }
+        guard elementsToRecopy.append(change) else { return .none }
+        progressByCollectionID[change.collection]?.elementsToRecopyCount += 1
+        return .needsRecopy
+    }
+
+    /// Stops tracking a collection whose changed elements far outnumber its elements, as in a list that serves as a busy queue. Copying it
+    /// anew is then cheaper. Returns its key in that case, and nil otherwise.
+    mutating func dropIfTooManyChanges(_ id: UInt64, slack: Int) -> [UInt8]? {
+        guard let copied = progressByCollectionID[id], copied.elementsToRecopyCount > 2 * copied.elementCountAtStart + slack else {
+            return nil
+        }
+        collectionIDsByKey[copied.key] = nil
+        progressByCollectionID[id] = nil
+        elementsToRecopy.removeAll { $0.collection == id }
+        return copied.key
+    }
+
+    /// Removes and returns changed elements, with the keys of their collections, ascending by collection and subkey.
+    mutating func takeElementsToRecopy(atMost limit: Int) -> [(key: [UInt8], change: ElementChange)] {
+        let taken = elementsToRecopy.removeFirst(atMost: limit).sorted {
+            $0.collection == $1.collection ? $0.subkey.precedes($1.subkey) : $0.collection < $1.collection
+        }
+        for change in taken { progressByCollectionID[change.collection]?.elementsToRecopyCount -= 1 }
+        return taken.compactMap { change in
+            progressByCollectionID[change.collection].flatMap { $0.hasCopied(change.subkey) ? ($0.key, change) : nil }
+        }
+    }
+}

@@ -1,0 +1,195 @@
+import DecreeCommands
+import DecreePaxos
+import DecreeRows
+import DecreeShardState
+
+/// Reads the rows that a split or merge has yet to copy from this node's table into the outbox. It also slows down clients that write
+/// faster than it copies.
+final class TransferRowReader {
+    private typealias CollectionNewToReceiver = (key: [UInt8], row: TransferredRow, collection: Collection)
+
+    private static let rowsPerScan: Int = 1024
+
+    var outbox = TransferOutbox()
+    var sizes: TransferBatchSizes
+    var throttle: WriteThrottle
+    private(set) var backlog = CopyBacklog()
+    /// How many keys have been read, including those that were read again after the transfer started over.
+    private(set) var readKeyCount: Int = 0
+    /// How many elements have been read from collections that are too large for one batch, including those that were read again.
+    private(set) var readElementCount: Int = 0
+
+    private let movingKeys: KeyBounds
+    private let requests: TransferRequests
+    private let rowScanLimit: RowScanLimit
+    /// The scan's latest page: its cursor, and those of its keys that have been neither read nor changed since. If one of those has no row,
+    /// the table may have lost it.
+    private var latestScanPage: (after: UInt64, keys: Set<Key>) = (0, [])
+    /// The rows that the latest read expected and has not found, although no applied command has removed them.
+    private var missingRows: [MissingRows] = []
+
+    init(_ keys: KeyBounds, _ requests: TransferRequests, _ pass: RowScanLimit, sizes: TransferBatchSizes, throttle: WriteThrottle) {
+        self.movingKeys = keys
+        self.requests = requests
+        self.rowScanLimit = pass
+        self.sizes = sizes
+        self.throttle = throttle
+    }
+
+    /// Forgets what has been copied, so that the transfer can start over.
+    func reset() {
+        backlog = CopyBacklog()
+        outbox = TransferOutbox()
+        latestScanPage = (0, [])
+        missingRows = []
+        sizes.stepSize.reset()
+    }
+
+    func add(_ changes: KeyChanges) {
+        for change in changes.changes where !latestScanPage.keys.isEmpty { latestScanPage.keys.remove(change.key) }
+        backlog.add(changes, in: movingKeys, sizes, charging: &throttle)
+    }
+
+    /// Decides whether the leader delays the clients' writes while the next batch is copied.
+    func updateThrottle(at now: Instant) {
+        let changedRowCount: Int? = backlog.countRowsToRecopy()
+        throttle.beginCopyStep(backlog: changedRowCount, at: now)
+    }
+
+    func takeNextStep(isHandedOver: Bool) -> CopyBacklog.Step {
+        backlog.takeNextStep(sizes, isStalled: throttle.isDelayingIneffective, isHandedOver: isHandedOver)
+    }
+
+    /// Reads the rows that `read` names into the outbox, and then calls `then`. A failure goes to `TransferRequests.onFailure` instead.
+    func perform(_ read: CopyBacklog.Read, then: @escaping () -> Void) {
+        switch read {
+        case .scanKeyNames(let id): scan(after: id, then: then)
+        case .rowsOfKeys(let names): readKeys(names) { [self] in checkMissingRowsForDamage(then: then) }
+        case .collectionRanges(let parts): readCollectionRanges(parts) { [self] in checkMissingRowsForDamage(then: then) }
+        case .changedElements(let changes): readChangedElements(changes, then: then)
+        }
+    }
+
+    /// Before the outbox is sent, has the table check whether the rows that were not found are lost through damage. The receiver would take
+    /// a lost row for a deleted one, and the intact replicas would then delete their copies too. The check itself gives no answer, so
+    /// `then` waits for an empty read behind it, which a damaged table never answers.
+    private func checkMissingRowsForDamage(then: @escaping () -> Void) {
+        guard !missingRows.isEmpty else { return then() }
+        for rows in exchange(&missingRows, with: []) { requests.endpoints.checkMissingRowsForDamage(rows) }
+        requests.readOwnTable(.movingRows(keys: [])) { _ in then() }
+    }
+
+    private func scan(after id: UInt64, then: @escaping () -> Void) {
+        let cursor: UInt64 = rowScanLimit.limitedCursor(after: id, requests.endpoints.readOwnTable)
+        requests.readOwnTable(.scan(after: cursor, count: Self.rowsPerScan, pattern: nil, in: nil)) { [self] outcome in
+            guard case .page(let next, let found) = outcome else { return requests.onFailure(.transient) }
+            let moving = found.filter { movingKeys.contains($0) }
+            latestScanPage = (cursor, Set(moving))
+            backlog.add(scanned: moving, next: next)
+            then()
+        }
+    }
+
+    private func readKeys(_ names: [[UInt8]], then: @escaping () -> Void) {
+        requests.readOwnTable(.movingRows(keys: names)) { [self] outcome in
+            guard case .items(let answers) = outcome, case .items(let items) = answers.first, case .integers(let slots) = answers.last,
+                items.count == names.count, slots.count == names.count
+            else { return requests.onFailure(.transient) }
+            var new: [CollectionNewToReceiver] = []
+            var absent: Set<Key> = []
+            for (key, (row, number)) in zip(names, zip(items.map(FoundRow.init), slots)) {
+                let slot: UInt64? = number.map { UInt64(clamping: $0) }
+                let id: UInt64? = if case .collection(let collection)? = row?.content { collection.id } else { nil }
+                let isNew: Bool = !backlog.largeCollections.keepTrackingIfSame(key, collectionID: id)
+                if latestScanPage.keys.remove(key) != nil, row == nil { absent.insert(key) }
+                switch row?.content {
+                case nil: outbox.append(.removed(key: key))
+                case .string(let value): outbox.append(.string(key: key, value: value.bytes, expiresAt: row?.expiresAt, modifiedSlot: slot))
+                case .collection(let collection):
+                    let part: TransferredRow = .collection(
+                        key: key, collection, expiresAt: row?.expiresAt, isNew: isNew, modifiedSlot: slot)
+                    if isNew { new.append((key, part, collection)) } else { outbox.append(part) }
+                }
+            }
+            if !absent.isEmpty { missingRows.append(.scannedKeysNotFound(absent, after: latestScanPage.after, count: Self.rowsPerScan)) }
+            readKeyCount += names.count
+            readFirstElements(of: new) { [self] in
+                sizes.adaptToRead(keyCount: names.count, byteCount: outbox.byteCount)
+                then()
+            }
+        }
+    }
+
+    /// Reads the first elements of collections that the receiver does not have yet. For a small collection, those are all. The rest of a
+    /// larger one joins the backlog, to be copied in later batches.
+    private func readFirstElements(of new: [CollectionNewToReceiver], then: @escaping () -> Void) {
+        guard !new.isEmpty else { return then() }
+        readElements(new.map { ($0.collection.id, .all, sizes.elementsReadWithKey) }) { [self] found in
+            var unreadCount: Int = 0
+            for ((key, row, collection), elements) in zip(new, found) {
+                outbox.append(row)
+                appendToOutbox(elements, of: key)
+                let unreadHash: UInt64? = backlog.hasChangedSinceRead(key) ? nil : collection.hash &- elements.checksumSum
+                guard elements.count == sizes.elementsReadWithKey, let last = elements.last else {
+                    if let unreadHash, unreadHash != 0 { missingRows.append(.collectionElements(of: key)) }
+                    continue
+                }
+                backlog.largeCollections.startTracking(collection, key: key, next: last.subkey + [0], unreadHash: unreadHash)
+                unreadCount += LargeCollectionCopies.elementRowCountUpperBound(of: collection)
+            }
+            // Count these new collections against the writers: their unread elements, plus two full batches for the current batch and the
+            // last, partly filled one. With less, a client that replaces one collection again and again could keep the copy busy without
+            // being throttled.
+            if !backlog.isInFirstPass, unreadCount > 0 {
+                throttle.recordRowsToCopy(
+                    unreadCount + 2 * sizes.elementsPerStep.itemsPerBatch, perStep: sizes.elementsPerStep.itemsPerBatch)
+            }
+            then()
+        }
+    }
+
+    private func readCollectionRanges(_ parts: [LargeCollectionCopies.ElementRangeToCopy], then: @escaping () -> Void) {
+        readElements(parts.map { ($0.id, ElementRange(from: $0.next, to: ElementRange.all.upper), $0.limit) }) { [self] found in
+            for (part, elements) in zip(parts, found) {
+                readElementCount += elements.count
+                let next: [UInt8]? = elements.count == part.limit ? elements.last.map { $0.subkey + [0] } : nil
+                backlog.largeCollections.recordCopied(part.id, elements: elements, nextSubkey: next)
+                if backlog.largeCollections.hasChecksumMismatch(part.id) { missingRows.append(.collectionElements(of: part.key)) }
+                appendToOutbox(elements, of: part.key)
+            }
+            sizes.adaptToRead(elementCount: found.reduce(0) { $0 + $1.count }, byteCount: outbox.byteCount)
+            then()
+        }
+    }
+
+    private func readChangedElements(_ changes: [(key: [UInt8], change: ElementChange)], then: @escaping () -> Void) {
+        readElements(changes.map { ($1.collection, ElementRange(from: $1.subkey, to: $1.subkey + [0]), 1) }) { [self] found in
+            var start: Int = 0
+            for end in changes.indices where end + 1 == changes.count || changes[end + 1].key != changes[end].key {
+                let elements: [TransferredRow.ChangedElement] = (start...end).map {
+                    TransferredRow.ChangedElement(subkey: changes[$0].change.subkey, value: found[$0].first?.value)
+                }
+                outbox.append(elements, of: changes[end].key, partBytesMax: sizes.bytesPerStep)
+                start = end + 1
+            }
+            sizes.adaptToRead(elementCount: changes.count, byteCount: outbox.byteCount)
+            then()
+        }
+    }
+
+    /// Reads parts of collections, all as of one slot.
+    private func readElements(_ parts: [(collection: UInt64, range: ElementRange, limit: Int)], then: @escaping ([[Element]]) -> Void) {
+        let queries: [Command] = parts.map { .query(.elements(of: $0.collection, $0.range, limit: $0.limit)) }
+        requests.readOwnTable(.transaction(Transaction(conditions: [], commands: queries))) { [self] outcome in
+            guard case .transaction(let outcomes?) = outcome else { return requests.onFailure(.transient) }
+            // Retry if any of the reads has failed. It must not be taken for an empty range.
+            let found: [[Element]] = outcomes.compactMap { [Element]($0) }
+            guard found.count == parts.count else { return requests.onFailure(.transient) }
+            then(found)
+        }
+    }
+
+    private func appendToOutbox(_ elements: [Element], of key: [UInt8]) {
+        outbox.append(elements.map { .init(subkey: $0.subkey, value: $0.value) }, of: key, partBytesMax: sizes.bytesPerStep)
+    }
+}

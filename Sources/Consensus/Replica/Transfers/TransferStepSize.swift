@@ -1,0 +1,92 @@
+import DecreePaxos
+import DecreeShardState
+
+/// Adapts how many bytes and elements a split or merge sends to the receiving shard in one write, called a step. A single larger row is
+/// sent alone.
+///
+/// Small steps leave capacity for clients, but each costs a round trip. So steps grow with the latency to the receiver, and further while
+/// clients wait for the copy. They grow only while sending one takes well under an election timeout, since heartbeats may queue behind it.
+struct TransferStepSize {
+    /// The current size of a step, as a multiple of `limits.keyMoveBytesPerEntryMax` and `limits.keyMoveElementsPerReadMax`.
+    private var multipleOfBaseSize: Int = 1
+    private let limits: ShardLimits
+    /// The most by which a write's round trip may exceed the fastest one before writes are made smaller. Only that excess can delay
+    /// heartbeats on the same link, since the fastest round trip is pure network latency.
+    private let timeBeyondLatencyMax: TimeSpan
+    private var fastestRoundTrip: TimeSpan?
+    /// Each such span of network latency allows a write to grow by one base size. With 80 ms, for example, it gets four times that size.
+    private static let latencyPerSizeMultiple: TimeSpan = .milliseconds(20)
+    private static let multipleOfBaseSizeMax: Int = 16
+    /// How many round trips `recentRoundTrips` holds. Writes also grow if the best of these was barely slower than the network latency,
+    /// which shows that the receiver applies elements quickly. The best one counts, since queues and jitter only add time.
+    private static let roundTripSampleCount: Int = 16
+    /// The round trips of the latest writes that carried a full batch of elements. Emptied when the size changes.
+    private var recentRoundTrips: [TimeSpan] = []
+    /// How many writes in a row have taken much longer than the fastest round trip.
+    private var consecutiveSlowSteps: Int = 0
+    /// The round trip of the last empty write that was sent to measure the latency again. `fastestRoundTrip` is raised only after a second
+    /// such probe, since a single one may have been delayed by a queue.
+    private var lastLatencyProbeRoundTrip: TimeSpan?
+
+    init(_ limits: ShardLimits, electionTimeout: TimeSpan) {
+        self.limits = limits
+        timeBeyondLatencyMax = electionTimeout / 2
+    }
+
+    var byteCount: Int {
+        max(limits.keyMoveBytesPerEntryMax, min(multipleOfBaseSize * limits.keyMoveBytesPerEntryMax, limits.encodedCommandBytesMax / 4))
+    }
+    var elementCount: Int { multipleOfBaseSize * limits.keyMoveElementsPerReadMax }
+    /// Whether to send an empty write that measures the latency again, since the receiver's leader may have moved farther away. That
+    /// happens after 8, 16, 32, … slow writes in a row, so that a link that is just slow gets few probes.
+    var needsLatencyProbe: Bool { consecutiveSlowSteps >= 8 && consecutiveSlowSteps.nonzeroBitCount == 1 }
+
+    /// Adapts the size to a write whose round trip took `time`. `rows` is empty for a write that copies nothing.
+    mutating func adaptToWrite(_ rows: [TransferredRow], roundTrip time: TimeSpan, clientsWait: Bool) {
+        if rows.isEmpty, needsLatencyProbe {
+            fastestRoundTrip = lastLatencyProbeRoundTrip ?? fastestRoundTrip
+            lastLatencyProbeRoundTrip = time
+            consecutiveSlowSteps = consecutiveSlowSteps + 1
+        }
+        let base = min(fastestRoundTrip ?? time, time)
+        fastestRoundTrip = base
+        if !rows.isEmpty {
+            (consecutiveSlowSteps, lastLatencyProbeRoundTrip) =
+                time < base + Self.latencyPerSizeMultiple ? (0, nil) : (consecutiveSlowSteps + 1, lastLatencyProbeRoundTrip)
+        }
+        let isSmallForDistance: Bool = Int64(2 * multipleOfBaseSize) <= base.nanoseconds / Self.latencyPerSizeMultiple.nanoseconds
+        // Grow only after a write that was full, since only its round trip shows whether a larger one would delay heartbeats. A quarter of
+        // the element limit counts as full, since batches are planned by an estimate that can be four times the real number.
+        var count: Int = 0
+        for case .elements(_, let elements) in rows { count += elements.count }
+        let isFullOfElements: Bool = 4 * count >= elementCount
+        let isFull: Bool = isFullOfElements || 2 * rows.reduce(0) { $0 + $1.byteCount } >= byteCount
+        if isFullOfElements { recentRoundTrips = recentRoundTrips.suffix(Self.roundTripSampleCount - 1) + [time] }
+        let isCheap: Bool =
+            recentRoundTrips.count == Self.roundTripSampleCount && recentRoundTrips.contains { $0 < base + Self.latencyPerSizeMultiple / 2 }
+        if time > base + timeBeyondLatencyMax {
+            multipleOfBaseSize = max(multipleOfBaseSize / 2, 1)
+            recentRoundTrips = []
+        } else if clientsWait || isSmallForDistance || isCheap, time < base + timeBeyondLatencyMax / 2, isFull {
+            multipleOfBaseSize = min(2 * multipleOfBaseSize, Self.multipleOfBaseSizeMax)
+            recentRoundTrips = []
+        }
+    }
+
+    mutating func reset() {
+        multipleOfBaseSize = 1
+        recentRoundTrips = []
+        consecutiveSlowSteps = 0
+    }
+}
+
+/// How many keys or elements a split or merge reads at a time. The number adapts, so that a batch has about `bytesPerBatch` bytes.
+struct BatchSize {
+    private(set) var itemsPerBatch: Int
+    var itemsPerBatchMax: Int { didSet { itemsPerBatch = min(itemsPerBatch, itemsPerBatchMax) } }
+
+    mutating func adapt(to itemCount: Int, of byteCount: Int, bytesPerBatch: Int) {
+        guard itemCount > 0 else { return }
+        itemsPerBatch = min(Swift.max(itemCount * bytesPerBatch / Swift.max(byteCount, 1), 1), 2 * itemsPerBatch, itemsPerBatchMax)
+    }
+}

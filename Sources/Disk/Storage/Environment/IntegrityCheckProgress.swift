@@ -1,0 +1,66 @@
+import DecreeSQLite
+
+/// The progress of a table's integrity check, which runs while the table is opened and before it answers requests.
+package struct IntegrityCheckProgress: Sendable, CustomStringConvertible {
+    package enum Step: Int, Sendable, CaseIterable {
+        case structure = 1, keys, elements, sums
+    }
+
+    package let tablePath: String
+    package let tableBytes: Int
+    package fileprivate(set) var step = Step.structure
+    /// The bytes that the check has read so far. They can exceed `tableBytes`: each step of the check reads up to the whole table, and the
+    /// first step reads some pages several times.
+    package fileprivate(set) var bytesReadSoFar = 0
+
+    package var description: String {
+        "step \(step.rawValue) of \(Step.allCases.count) (\(step)) in a table of \(tableBytes >> 20) MiB, \(bytesReadSoFar >> 20) MiB read so far"
+    }
+}
+
+/// Reports the progress of a table's integrity check to a callback, and aborts the check if the callback returns false. It measures
+/// progress by counting the bytes read from the file, since older versions of SQLite call no progress handler during `PRAGMA
+/// integrity_check`.
+final class IntegrityCheckReporter {
+    private static let bytesPerReport = 256 << 10
+
+    private let progressHandler: StorageEnvironment.IntegrityCheckHandler?
+    private var progress: IntegrityCheckProgress
+    private var bytesReadAtLastReport = 0
+    private var isInterrupted = false
+
+    init(ofTable path: String, byteCount: Int, progressHandler: StorageEnvironment.IntegrityCheckHandler?) {
+        self.progressHandler = progressHandler
+        progress = IntegrityCheckProgress(tablePath: path, tableBytes: byteCount)
+    }
+
+    /// Runs the integrity check `check`, which reads through `connection`. Throws `interrupted` if the progress handler returns false,
+    /// before or during the check.
+    func runCheck<Value>(_ connection: borrowing Connection, _ check: () throws(StorageError) -> Value) throws(StorageError) -> Value {
+        guard progressHandler != nil else { return try check() }
+        let interruption = StorageError(.interrupted, "\(progress.tablePath) has yet to be checked")
+        report()
+        if isInterrupted { throw interruption }
+        connection.admitReads(by: countReadUnlessAborted)
+        let result = Result(catching: check)
+        // If the check was aborted, discard its result: we abort it by failing a read, which SQLite misreports as damage to the table.
+        if isInterrupted { throw interruption }
+        return try result.get()
+    }
+
+    func begin(_ step: IntegrityCheckProgress.Step) {
+        progress.step = step
+        report()
+    }
+
+    private func countReadUnlessAborted(ofBytes byteCount: Int) -> Bool {
+        progress.bytesReadSoFar += byteCount
+        if progress.bytesReadSoFar - bytesReadAtLastReport >= Self.bytesPerReport { report() }
+        return !isInterrupted
+    }
+
+    private func report() {
+        bytesReadAtLastReport = progress.bytesReadSoFar
+        isInterrupted = isInterrupted || progressHandler?(progress) == false
+    }
+}

@@ -1,0 +1,81 @@
+import DecreeInvariants
+import DecreePaxos
+import Synchronization
+
+/// The cache memory that all tables of a node share. Because the total is fixed, splitting a shard into two does not increase the node's
+/// memory use.
+package final class CacheBudget: Sendable {
+    /// The bytes that all tables together get for each of the four kinds of cache: keys' rows, collection elements, SQLite's pages for
+    /// writing, and SQLite's pages for reading.
+    let bytesPerCacheKind: Int
+    fileprivate let totalRequestedBytes = Atomic(0)
+
+    package init(byteCount: Int) { self.bytesPerCacheKind = max(byteCount / 4, 1) }
+}
+
+/// One table's share of the node's `CacheBudget`. Each table in use requests memory according to its file size, and the budget is divided
+/// in proportion to these requests. A periodic `rebalance` updates the share.
+final class TableCacheShare: Sendable {
+    private struct State {
+        var requestedBytesPerCache = 0
+        var rebalancesSinceLastUse = 0
+        var grantedBytesPerCache = 0
+        var isReleased = false
+    }
+
+    private let budget: CacheBudget
+    private let state = Mutex(State())
+    /// Whether the table was read or written since the last `rebalance`.
+    private let wasUsedSinceRebalance = Atomic(false)
+    private let isRebalanceScheduled = Atomic(false)
+
+    static let rebalanceInterval = TimeSpan.milliseconds(1000)
+    /// A table that was not accessed for this many calls of `rebalance` gives up its cache memory. A small table does so after one call,
+    /// since a node may have a thousand others that need the memory.
+    private static let idleRebalancesToLoseShare = 120
+
+    init(of budget: CacheBudget) { self.budget = budget }
+
+    /// The size limit of each of the table's caches. An idle table that has given up its share of the budget still gets a small minimum.
+    var bytesPerCache: Int { max(state.withLock { $0.grantedBytesPerCache }, budget.bytesPerCacheKind / 1024) }
+
+    /// Records that the table is in use. Returns true if the caller has to start the periodic calls of `rebalance`.
+    func recordTableAccess() -> Bool {
+        // Write the flag only if it changes. A write for each read would move its cache line between the cores of all event loops.
+        if !wasUsedSinceRebalance.load(ordering: .relaxed) { wasUsedSinceRebalance.store(true, ordering: .relaxed) }
+        return !isRebalanceScheduled.load(ordering: .relaxed) && !isRebalanceScheduled.exchange(true, ordering: .relaxed)
+    }
+
+    /// Recomputes this table's cache memory from the size of its files and from what the other tables request. Returns false if the table
+    /// has given up its share. The periodic calls can then stop until the table is accessed again.
+    func rebalance(fileBytes: Int) -> Bool {
+        state.withLock { state in
+            let small = max(budget.bytesPerCacheKind / 64, 1)
+            state.rebalancesSinceLastUse = wasUsedSinceRebalance.exchange(false, ordering: .relaxed) ? 0 : state.rebalancesSinceLastUse + 1
+            // Let a large table keep its caches even while it is idle, unless other tables need the memory. They would take long to refill.
+            let isUncontested: Bool =
+                fileBytes > 4 * budget.bytesPerCacheKind
+                && budget.totalRequestedBytes.load(ordering: .relaxed) <= state.requestedBytesPerCache + 4 * small
+            let goesOn =
+                !state.isReleased
+                && (isUncontested || state.rebalancesSinceLastUse < (fileBytes < small ? 1 : Self.idleRebalancesToLoseShare))
+            setRequestedBytes(goesOn ? min(max(fileBytes, small), budget.bytesPerCacheKind) : 0, &state)
+            isRebalanceScheduled.store(goesOn, ordering: .relaxed)
+            return goesOn
+        }
+    }
+
+    func release() {
+        state.withLock { state in
+            state.isReleased = true
+            setRequestedBytes(0, &state)
+        }
+    }
+
+    private func setRequestedBytes(_ weight: Int, _ state: inout State) {
+        let all = budget.totalRequestedBytes.add(weight - state.requestedBytesPerCache, ordering: .relaxed).newValue
+        invariant(all >= weight, "the total weight includes this table's weight")
+        state.requestedBytesPerCache = weight
+        state.grantedBytesPerCache = Int(Double(weight) / Double(max(all, 1)) * Double(budget.bytesPerCacheKind))
+    }
+}

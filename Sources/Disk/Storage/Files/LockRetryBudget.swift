@@ -1,0 +1,20 @@
+/// Limits how often an event loop spins on a table's mutex in order to answer a read itself. Spinning lets reads of cached keys overtake
+/// reads that wait for the disk. But if nearly all reads need the disk, it only keeps the loop from serving its sockets. So each read adds
+/// one retry to a budget, and unsuccessful retries are subtracted from it.
+package struct LockRetryBudget {
+    package static let lockRetriesPerReadMax = 200
+    private static let savedRetriesMax = 64 * lockRetriesPerReadMax
+
+    private var remainingRetries = savedRetriesMax
+
+    package init() {}
+
+    /// Returns how often the next read may retry the table's mutex: `lockRetriesPerReadMax`, or 0 if the budget is too low.
+    package mutating func grantRetries() -> Int {
+        remainingRetries = min(remainingRetries + 1, Self.savedRetriesMax)
+        return remainingRetries >= Self.lockRetriesPerReadMax ? Self.lockRetriesPerReadMax : 0
+    }
+
+    /// Charges the budget for a read that retried the table's mutex `count` times and still could not be answered.
+    package mutating func chargeFailedRetries(_ count: Int) { remainingRetries -= count }
+}

@@ -1,9 +1,0 @@
-/// The calls that the ledger's periodic maintenance makes to the replica's table. The table's code already depends on the ledger's, so this
-/// protocol avoids a dependency cycle.
-protocol LedgerDependent: AnyObject, Sendable {
-    /// Writes the table's pending changes and syncs them. The ledger calls this on a full disk, since it can delete log entries only once
-    /// the table holds them durably.
-    func makeDurable()
-    /// Starts an integrity check of the table if `decree verify` has left a marker file to say that it may be damaged.
-    func checkIfMarkedSuspect()
-}

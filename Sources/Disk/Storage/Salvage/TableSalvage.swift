@@ -1,0 +1,191 @@
+import DecreeInvariants
+import DecreeMigrations
+package import DecreePaxos
+import DecreeRows
+package import DecreeSQLite
+import DecreeShardState
+
+/// Salvages a damaged table that has no other copy: it reads the pages without SQLite, and inserts every intact row into a fresh table
+/// (docs/internals/salvage.md). A record is *doubtful* if it comes from a malformed page or one that may be free, since it may have been
+/// deleted or overwritten. The hashes in the table's state row then show what is missing or outdated.
+package struct TableSalvage: ~Copyable {
+    package struct Outcome {
+        package let losses: TableLosses
+        /// The ACL users as JSON, not validated. Only a single-file backup stores them in its table.
+        package let aclUsersJSON: String?
+    }
+
+    /// What other files, such as a ledger or a backup's manifest, say about the slot that the table has applied.
+    package enum AppliedSlotHint {
+        case exactly(Slot)
+        /// A lower bound, which is used only if the table's own state row can't be trusted.
+        case atLeast(Slot)
+    }
+
+    private let source: DamagedTable
+    private var keys: SalvagedKeys
+    private let elements: SalvagedElements
+    private var damagedAuxiliaryTables: Set<AuxiliaryTable> = []
+    private var aclUsersJSON: String?
+
+    package static func run(from source: DamagedTable, to path: String, as owner: ReplicaOwner, slot: AppliedSlotHint) throws(StorageError)
+        -> Outcome
+    {
+        // Temporary lists of keys go into a scratch database, since they may be larger than memory.
+        let notes = (path.hasPrefix("/") ? "" : "./") + path + "-notes"
+        try FileSystem().delete(notes)
+        defer { try? FileSystem().delete(notes) }
+        try SnapshotFile.replaceWithEmptyTable(path, for: owner, .onRealFileSystem())
+        let connection = try Database.connect(path, .readWrite, vfs: nil)
+        try connection.prepare("ATTACH ?1 AS notes").run(with: notes)
+        try connection.execute("PRAGMA synchronous = OFF; PRAGMA notes.synchronous = OFF")
+        try connection.limitCache(byteCount: DatabaseKind.table.pageCacheBytes)
+        let transaction = try connection.begin()
+        var repair = try TableSalvage(source, connection)
+        let outcome = try repair.copyAllRows(slot: slot, connection)
+        try transaction.commit()
+        try connection.execute("DETACH notes")
+        if let problem = try TableCheck.problems(of: connection).first { throw .damaged(source.path, problem) }
+        return outcome
+    }
+
+    private init(_ source: DamagedTable, _ connection: borrowing Connection) throws(StorageError) {
+        let keys = try SalvagedKeys(connection)
+        let elements = try SalvagedElements(connection)
+        self.source = source
+        self.keys = keys
+        self.elements = elements
+    }
+
+    /// The damaged table's state row. Nil if it is damaged, or outdated: a salvaged key was written at a later slot.
+    private var stateRowIfCurrent: TableState? {
+        source.state.flatMap { $0.appliedUpTo.rawValue >= keys.highestKeyModifiedSlot ? $0 : nil }
+    }
+
+    private mutating func copyAllRows(slot: AppliedSlotHint, _ connection: borrowing Connection) throws(StorageError) -> Outcome {
+        invariant(connection.isInTransaction, "a salvage fills its table in one transaction")
+        var scan = try RecordScan(source.pages)
+        try scan.visitUsedPages { (record, tree) throws(StorageError) in try copyRecord(record, in: tree, connection) }
+        damagedAuxiliaryTables.formUnion(AuxiliaryTable.allCases.filter { scan.isTreeDamaged($0.rawValue) })
+        try scan.visitPossiblyDeletedRecords { (record) throws(StorageError) in try copyRecord(possiblyDeleted: record, connection) }
+        // If the file has a write-ahead log, a damaged b-tree does not prove that rows were destroyed. The file may just be too old for
+        // that log, which also breaks b-trees, but leaves outdated rows.
+        let hasDestroyedRows = scan.isTreeDamaged("key_values") && !source.pages.hasWALPages
+        let statedCount = stateRowIfCurrent.map { Int($0.keyCount) }
+        var losses = try keys.reconcileWithStateRowAndIndex(
+            statedHash: source.recordedKeyRowsHash, statedCount: statedCount, hasDestroyedRows: hasDestroyedRows, connection)
+        try verifyAuxiliaryTablesHash(mayHaveStaleKeys: losses.mayHaveOutdatedValues, connection)
+        let drafts = try salvageUnfinishedCommands(connection)
+        let lastCollection = try elements.dropIncompleteCollections(keepingUnfinished: drafts, lostKeys: &losses.lostKeys, connection)
+        // If the record of moved key ranges is damaged, drop all of it. With a partial record the shard could refuse keys that it holds.
+        // With an empty one it serves them all.
+        if damagedAuxiliaryTables.contains(.keyTransfer) { try KeyTransferTable.write([], connection) }
+        losses.warnings = AuxiliaryTable.allCases.filter(damagedAuxiliaryTables.contains).map(\.damageWarning)
+        if try writeStateRow(slot: slot, lastCollection: lastCollection, connection) != stateRowIfCurrent?.appliedUpTo {
+            losses.warnings.append("its state row is damaged or of another time, so its last writes MAY BE MISSING")
+        }
+        return Outcome(losses: losses, aclUsersJSON: aclUsersJSON)
+    }
+
+    private mutating func copyRecord(_ record: RawRecord, in tree: String?, _ connection: borrowing Connection) throws(StorageError) {
+        let kind = RecordKind(record)
+        if let expected = tree.flatMap(AuxiliaryTable.init), kind != .auxiliaryTableRow(expected) {
+            damagedAuxiliaryTables.insert(expected)
+        }
+        switch kind {
+        case .keyRow: try keys.add(record, isDoubtful: false, connection)
+        case .damagedKeyRow: try keys.record(damagedRow: record, connection)
+        // Skip the index of function library names, whose entries have the same column types as those of the keys' index.
+        case .keyIndexEntry: if tree != "sqlite_autoindex_function_libraries_1" { try keys.record(indexEntry: record) }
+        case .collectionElement: try elements.add(record, isDoubtful: false, connection)
+        case .longValue: try elements.add(longValue: record)
+        case .auxiliaryTableRow(let row): try Self.insert(record, as: row, connection)
+        case .migrationRow: try throwIfFromNewerRelease(ifNewer: record)
+        case .aclUsersRow: if tree == "saved_users" || aclUsersJSON == nil { aclUsersJSON = record.text(0) }
+        case .stateRow, nil: break
+        }
+    }
+
+    private mutating func copyRecord(possiblyDeleted record: RawRecord, _ connection: borrowing Connection) throws(StorageError) {
+        switch RecordKind(record) {
+        case .keyRow: if keys.copiedRowsHash != source.recordedKeyRowsHash { try keys.add(record, isDoubtful: true, connection) }
+        case .collectionElement: try elements.add(record, isDoubtful: true, connection)
+        case .longValue: try elements.add(longValue: record)
+        case .auxiliaryTableRow(let row):
+            // Accept possibly deleted rows only for sessions and function libraries. Reviving the row of a finished command or transaction
+            // would apply it twice.
+            if damagedAuxiliaryTables.contains(row), row == .session || row == .functionLibrary {
+                try Self.insert(record, as: row, connection)
+            }
+        case .aclUsersRow: if aclUsersJSON == nil, record.text(0).hasPrefix("{") { aclUsersJSON = record.text(0) }
+        case .damagedKeyRow, .keyIndexEntry, .migrationRow, .stateRow, nil: break
+        }
+    }
+
+    private static func insert(_ record: RawRecord, as row: AuxiliaryTable, _ connection: borrowing Connection) throws(StorageError) {
+        let parameters = try connection.rows("PRAGMA table_info(\(row.rawValue))") { _ in "?" }
+        let insert = try connection.prepare("INSERT OR IGNORE INTO \(row.rawValue) VALUES (\(parameters.joined(separator: ", ")))")
+        try record.bind(to: insert, hasText: row == .transactionParticipant)
+        try insert.run()
+    }
+
+    /// Throws if this row of `migrations` is from a newer release, whose rows a salvage would mistake for damage. The number in the
+    /// migration's name has to match its id, so that one flipped bit does not look like a newer release.
+    private func throwIfFromNewerRelease(ifNewer migration: RawRecord) throws(StorageError) {
+        guard migration.unsignedRowID > Migration.table.count, UInt64(migration.text(1).dropFirst().prefix(4)) == migration.unsignedRowID
+        else { return }
+        throw StorageError(.newerVersion, "\(source.path) is of a newer release: salvage it with decree \(migration.text(4)) or newer")
+    }
+
+    /// Checks the SQL tables of sessions, function libraries and other bookkeeping against their common hash in the state row. A match
+    /// proves all of them intact. On a mismatch with no damage found so far, any of them may have an outdated page, so all count as
+    /// damaged.
+    private mutating func verifyAuxiliaryTablesHash(mayHaveStaleKeys hasOlderKeys: Bool, _ connection: borrowing Connection)
+        throws(StorageError)
+    {
+        guard stateRowIfCurrent != nil, let expected = source.recordedAuxiliaryTablesHash else {
+            // There is no hash to check against. If some keys are outdated, assume that the function libraries may be too.
+            if hasOlderKeys { damagedAuxiliaryTables.insert(.functionLibrary) }
+            return
+        }
+        if try connection.integer("SELECT " + AuxiliaryStateTables.combinedChecksumSQL) == expected {
+            damagedAuxiliaryTables = []
+        } else if damagedAuxiliaryTables.isEmpty {
+            damagedAuxiliaryTables = Set(AuxiliaryTable.allCases)
+        }
+    }
+
+    /// Keeps the partly applied commands if all of them can be resumed, and returns the collections that they are building. Otherwise it
+    /// drops all of them, since each may depend on those before it.
+    private mutating func salvageUnfinishedCommands(_ connection: borrowing Connection) throws(StorageError) -> [Collection] {
+        if let drafts = try DeferredCommandTable.readIfIntact(connection)?.drafts {
+            var wholeCount = 0
+            for draft in drafts where try elements.removeStrayElements(draft, connection) { wholeCount += 1 }
+            if wholeCount == drafts.count { return drafts }
+        }
+        damagedAuxiliaryTables.insert(.deferred)
+        // `id % 4` is the row's type. Delete the commands (0) and their progress (1), but keep stored results (2) and the expiry clock's
+        // offset (3).
+        try connection.execute("DELETE FROM deferred WHERE id % 4 < 2")
+        return []
+    }
+
+    /// Writes the fresh table's state row, and returns its applied slot. If that slot has to be guessed, it may be too low but never too
+    /// high. Too low is safe, because the sessions' duplicate detection skips the entries that are replayed a second time.
+    private func writeStateRow(slot: AppliedSlotHint, lastCollection: UInt64, _ connection: borrowing Connection) throws(StorageError)
+        -> Slot
+    {
+        guard var state = try TableState.read(connection) else { throw .missingRow(id: 1, of: "state", in: connection.path) }
+        switch slot {
+        case .exactly(let slot): state.appliedUpTo = slot
+        case .atLeast(let slot): state.appliedUpTo = stateRowIfCurrent?.appliedUpTo ?? max(slot, Slot(max(keys.highestKeyModifiedSlot, 1)))
+        }
+        let lastStamp = try SessionTable.read(connection).map(\.lastStamp).max()
+        state.lastAppliedStamp = stateRowIfCurrent?.lastAppliedStamp ?? Stamp(rawValue: lastStamp ?? 0)
+        state.expiryClockMilliseconds = source.state?.expiryClockMilliseconds ?? 0
+        state.largestRowID = max(source.state?.largestRowID ?? 0, lastCollection)
+        try TableCheck.recountRows(connection, state).state.updateRow(with: try connection.prepare(TableState.updateSQL))
+        try connection.execute("INSERT OR REPLACE INTO refusals SELECT applied_up_to, 'unknown' FROM state")
+        return state.appliedUpTo
+    }
+}

@@ -1,0 +1,87 @@
+import DecreeCommands
+import DecreePaxos
+import DecreeReplica
+import DecreeRows
+import DecreeShardState
+
+/// Collects the side results of applying an entry: the outcomes of earlier commands that finish only now, long reads to start, refused
+/// commands, and changes to the records of cross-shard transactions. Confined to the table's thread.
+final class ApplyEventRecorder {
+    private let localNode: NodeID
+    let longReadViews = LongReadViews()
+    /// Whether clients wait for the outcomes of the entries that are being applied. It is false while the log is replayed.
+    var areClientsWaiting: Bool = false
+    var didApplyLongRead = false
+    /// The outcomes and key changes of deferred commands. Such a command runs in steps or waits for locked keys, so it finishes at a later
+    /// entry than its own.
+    private var deferredCommandOutcomes: [AppliedCommand] = []
+    /// For each write that is applied in several steps, by the slot of its entry: the last key for which it has sent keyspace
+    /// notifications. This keeps a later step from sending them again.
+    private var lastKeyspaceEventKeyBySlot: [UInt64: Key] = [:]
+
+    private var operatorNotices: [String] = []
+    private var changedTransactionRecords: [TransactionID: OpenTransaction?] = [:]
+    /// Set when the next report to the replica has to list all open cross-shard transactions, and not only the changes. That is needed
+    /// after the table was opened or replaced.
+    var mustReportAllOpenTransactions: Bool = false
+    /// The commands that were refused, and so had no effect, since the last batch. The next batch stores them, so that `decree sql` can
+    /// show them.
+    var refusedCommands: [RefusedCommandTable.Row] = []
+
+    /// Only offline tools that replay a log set these two: to trace one key's changes, and to learn of refused commands.
+    var keyChangeTracer: KeyChangeTracer?
+    var onRefusedCommands: ((Slot, RefusedCommands) -> Void)?
+
+    init(localNode: NodeID) { self.localNode = localNode }
+
+    func record(_ event: ApplyEvent, _ rows: inout OverlaidRows) throws {
+        switch event {
+        case .wrote(let mutation, let slot, let isLast):
+            try keyChangeTracer?.didWrite(mutation, at: Slot(slot), isLast: isLast, &rows)
+            let changes = rows.takeTrackedChanges(of: mutation, notified: lastKeyspaceEventKeyBySlot[slot])
+            lastKeyspaceEventKeyBySlot[slot] = isLast ? nil : changes?.changes.last?.key ?? lastKeyspaceEventKeyBySlot[slot]
+            if let changes { deferredCommandOutcomes.append(AppliedCommand(changes)) }
+        case .refused(let refusal, let slot):
+            refusedCommands.append((Slot(slot), refusal))
+            onRefusedCommands?(Slot(slot), refusal)
+        case .part(let id, let open): changedTransactionRecords[id] = .some(open)
+        case .finished(let id, let outcome): deferredCommandOutcomes.append(AppliedCommand(id, late: outcome))
+        case .read(let read):
+            didApplyLongRead = areClientsWaiting
+            guard areClientsWaiting, mustAnswerOnThisReplica(read.command), try !longReadViews.assignView(read, over: rows) else { return }
+            deferredCommandOutcomes.append(AppliedCommand(read.command.id, late: try read.outcome(from: rows)))
+        }
+    }
+
+    /// Whether this replica has to compute the answer to a long read-only transaction in the log. It has to for a read from its own node.
+    /// It also has to for a read from a node that has no table of this shard: the leader answers such a read, and this replica may be the
+    /// leader. Such a read is recognized by its smaller `answerBytesMax`.
+    private func mustAnswerOnThisReplica(_ read: SessionCommand) -> Bool {
+        read.session.node == localNode.rawValue || read.answerBytesMax ?? 0 < Outcome.bytesMax + Outcome.excessBytes
+    }
+
+    func takeTransactionRecordChanges(all: @autoclosure () -> [OpenTransaction]) -> TransactionRecordChanges? {
+        guard mustReportAllOpenTransactions || !changedTransactionRecords.isEmpty else { return nil }
+        let changed: [TransactionID: OpenTransaction?] = exchange(&changedTransactionRecords, with: [:])
+        return exchange(&mustReportAllOpenTransactions, with: false)
+            ? TransactionRecordChanges(all: all()) : TransactionRecordChanges(changed)
+    }
+
+    /// Queues a message for the operator with the slot of a `FLUSHALL` or `FLUSHDB`, which is needed to restore the keys. The message tells
+    /// the operator to act fast: a node's own directory can't be restored to that slot once its log is compacted beyond its snapshots.
+    func queueNoticeOfFlushCommand(in shard: String, at slot: Slot, _ outcome: Outcome) {
+        if case .failed(let failure) = outcome, failure != .deferred { return }
+        guard areClientsWaiting else { return }
+        operatorNotices.append(
+            "FLUSHALL or FLUSHDB at slot \(slot): if decree backup --follow has covered it, decree restore --from ITS-DIRECTORY "
+                + "--before \(shard):\(slot) --out NEW-DIRECTORY has the keys; otherwise stop one node at once, before it "
+                + "compacts its log, and try its directory as --from. Failing that, they may be only in earlier backups")
+    }
+
+    /// Removes and returns the queued messages for the operator, which go to the node's log output.
+    func takeOperatorNotices() -> [String] { exchange(&operatorNotices, with: []) }
+
+    func moveDeferredCommandOutcomes(to outcomes: inout [AppliedCommand]) {
+        if !deferredCommandOutcomes.isEmpty { outcomes += exchange(&deferredCommandOutcomes, with: []) }
+    }
+}

@@ -1,0 +1,37 @@
+/// Detects short pauses in the writes. The table writes a batch to its file at such a pause, so that a person's SQL query sees the
+/// preceding write. But a busy shard that is far from its peers pauses in each round trip. So only `pauseTriggeredBatchesMax` pauses
+/// trigger a batch, until a whole interval of the batch timer has passed without a write.
+struct WritePauseDetector {
+    private static let pauseTriggeredBatchesMax = 4
+
+    private(set) var haveWritesPaused = false
+    private var pauseTriggeredBatchCount = 0
+    private var hasWriteSincePauseCheck = false
+    private(set) var hasWriteInTimerInterval = false
+
+    /// Whether the batch timer has to keep running although nothing is written. Only a timer interval without writes resets
+    /// `pauseTriggeredBatchCount`.
+    var needsTimerWhileIdle: Bool { pauseTriggeredBatchCount > 0 }
+
+    mutating func recordWrite() {
+        haveWritesPaused = false
+        hasWriteSincePauseCheck = true
+        hasWriteInTimerInterval = true
+    }
+
+    mutating func recordBatchWrite() { if exchange(&haveWritesPaused, with: false) { pauseTriggeredBatchCount += 1 } }
+
+    mutating func checkForPause() {
+        haveWritesPaused = !exchange(&hasWriteSincePauseCheck, with: false) && pauseTriggeredBatchCount < Self.pauseTriggeredBatchesMax
+    }
+
+    mutating func beginTimerInterval() {
+        hasWriteSincePauseCheck = false
+        hasWriteInTimerInterval = false
+    }
+
+    mutating func endTimerInterval() {
+        if !hasWriteInTimerInterval { pauseTriggeredBatchCount = 0 }
+        checkForPause()
+    }
+}

@@ -1,0 +1,85 @@
+import DecreeInvariants
+import DecreeRESP
+
+/// Admission control: slows pipelines down before a shard's queues are full (docs/limits.md, "Load"). It counts the work that the
+/// connections of one event loop have in flight at each shard. One unit of work is about one short `SET`.
+///
+/// A connection is always allowed one command in flight. So any connection that has to wait has a reply coming, and that reply wakes it. No
+/// queue of waiting connections is needed.
+final class AdmissionControl {
+    fileprivate struct Load {
+        var workUnits: Int = 0
+        var commandCount: Int = 0
+
+        /// Adds a command that costs `change` work units, or removes one if `change` is negative.
+        mutating func addOrRemoveCommand(_ change: Int) {
+            workUnits = workUnits + change
+            commandCount = commandCount + change.signum()
+        }
+    }
+
+    /// The load that one connection's unanswered commands put on the shards.
+    struct ConnectionLoad {
+        fileprivate var workUnitsInFlight: Int = 0
+        /// The load of the commands whose shard is not known yet, or that went to several shards or to none.
+        fileprivate var loadWithoutKnownShard = Load()
+        /// The shard of the connection's last command. Admission of the next command depends on this shard's load, since that command will
+        /// probably go there too.
+        fileprivate var shardOfLastCommand: Int?
+    }
+
+    /// The extra cost of a script, in work units (a short `SET` is 1). A script costs as much as several commands, because a leader runs
+    /// scripts one at a time.
+    static let extraWorkUnitsPerScript: Int = 8
+    private static let bytesPerWorkUnit: Int = 2048
+
+    private let workUnitsPerShardMax: Int
+    private var loadByShard: [Load] = []
+    private var totalLoad = Load()
+    /// How many connections have commands in flight.
+    private var busyConnectionCount: Int = 0
+
+    /// Divides the node's limit on work in flight among its event loops. Each loop gets at least enough for one connection's full pipeline
+    /// of short commands.
+    init(_ limits: GatewayLimits, loopCount: Int) {
+        workUnitsPerShardMax = max(limits.workUnitsPerShardMax / loopCount, min(limits.workUnitsPerShardMax, limits.unansweredPerClientMax))
+    }
+
+    /// Estimates a request's cost in work units. A short `SET` costs 1. Every two further arguments add about 1, and so does every 2 KiB.
+    static func workUnits(of arguments: Arguments, byteCount: Int) -> Int { max(1, arguments.count / 2) + byteCount / bytesPerWorkUnit }
+
+    /// Whether the connection may begin another command. While the shard's load is below half of the limit, every connection may. Above
+    /// that, a connection may only if its own load is below the limit divided by the number of busy connections.
+    func admitsNextCommand(_ share: ConnectionLoad) -> Bool {
+        guard share.workUnitsInFlight > 0 else { return true }
+        let (shard, own) = share.shardOfLastCommand.map { (loadByShard[$0], share.loadWithoutKnownShard) } ?? (totalLoad, Load())
+        // A hard limit on the number of commands protects the shard's queues. The fair-share rule below does not bound the total by itself,
+        // since connections that started when there were fewer may still hold more than their share.
+        guard shard.commandCount + own.commandCount < workUnitsPerShardMax / 2 * 3 else { return false }
+        return shard.workUnits + own.workUnits < workUnitsPerShardMax / 2
+            || share.workUnitsInFlight * busyConnectionCount < workUnitsPerShardMax
+    }
+
+    func commandBegan(_ work: Int, _ share: inout ConnectionLoad) { adjustWorkUnits(work, at: nil, &share) }
+
+    func commandRouted(_ work: Int, to shard: Int?, _ share: inout ConnectionLoad) {
+        share.shardOfLastCommand = shard
+        guard let shard else { return }
+        while loadByShard.count <= shard { loadByShard.append(Load()) }
+        share.loadWithoutKnownShard.addOrRemoveCommand(-work)
+        loadByShard[shard].addOrRemoveCommand(work)
+    }
+
+    func commandEnded(_ command: CommandInFlight, _ share: inout ConnectionLoad) {
+        if command.estimatedProcessingCost > 0 { adjustWorkUnits(-command.estimatedProcessingCost, at: command.shardIndex, &share) }
+    }
+
+    private func adjustWorkUnits(_ change: Int, at shard: Int?, _ share: inout ConnectionLoad) {
+        if share.workUnitsInFlight > 0 { busyConnectionCount -= 1 }
+        share.workUnitsInFlight += change
+        invariant(share.workUnitsInFlight >= 0, "a command's work is released once")
+        if share.workUnitsInFlight > 0 { busyConnectionCount += 1 }
+        totalLoad.addOrRemoveCommand(change)
+        if let shard { loadByShard[shard].addOrRemoveCommand(change) } else { share.loadWithoutKnownShard.addOrRemoveCommand(change) }
+    }
+}

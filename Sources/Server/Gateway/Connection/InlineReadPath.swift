@@ -1,0 +1,104 @@
+import DecreeCommands
+import DecreeRESP
+import DecreeReplica
+import DecreeRouting
+import DecreeRows
+import DecreeShardState
+import NIOCore
+
+/// The fast path for short reads: answers them synchronously from the local SQLite file of a shard that this node leads, even if another
+/// event loop runs that shard (docs/internals/reads.md). The reply goes straight to the output buffer, bypassing the `ActionDispatcher`.
+///
+/// A method that returns false has done nothing, and the read is then dispatched like any other command.
+final class InlineReadPath {
+    /// The longest key for the `GET` fast path, which copies it into `keyBuffer`. The limit keeps that per-connection buffer small.
+    private static let keyBytesMax: Int = 256
+
+    private let gateway: Gateway
+    private let replies: ReplyWriter
+    private var checkedLeaderLease: CachedLeaseCheck?
+    /// Holds the key of the current `GET`. It is reused, so that a `GET` allocates nothing.
+    private var keyBuffer: [UInt8] = []
+    /// Returns whether the node's memory limit allows a reply of this size. It is not called while the client's buffered replies are too
+    /// small to count against that limit.
+    private let hasMemoryForReply: (_ byteCount: Int) -> Bool
+    /// The approximate size of the last reply.
+    private(set) var lastReplyByteCount: Int = 0
+
+    init(_ gateway: Gateway, replies: ReplyWriter, hasMemoryForReply: @escaping (_ byteCount: Int) -> Bool) {
+        self.hasMemoryForReply = hasMemoryForReply
+        self.gateway = gateway
+        self.replies = replies
+    }
+
+    /// The index of the shard that answered the last inline read.
+    var shardOfLastRead: Int? { checkedLeaderLease?.shardOrdinal }
+
+    /// Makes the next read check the leader's lease again. One check covers only the reads that had arrived before it. So it is discarded
+    /// before each batch of requests, and before each command that takes the normal path.
+    func discardLeaseCheck() { checkedLeaderLease = nil }
+
+    /// Answers `GET` by writing the value straight from storage to the output buffer, without an intermediate copy.
+    func answerGet(key argument: UnsafeRawBufferPointer, _ client: ClientState) -> Bool {
+        guard argument.count <= min(Self.keyBytesMax, gateway.parser.keyBytesMax), canAnswerInline(for: client),
+            fitsInOutput(InlineReadRequirements.borrowedValueBytesMax)
+        else { return false }
+        if keyBuffer.count != argument.count {
+            keyBuffer = [UInt8](argument)
+        } else {
+            keyBuffer.withUnsafeMutableBytes { $0.copyMemory(from: argument) }
+        }
+        let key: Key = client.database.stored(keyBuffer)
+        gateway.service.checkReadLease(of: key, &checkedLeaderLease)
+        guard let table = checkedLeaderLease?.readableTable else { return false }
+        let version: ProtocolVersion = client.protocolVersion
+        return table.lendString(of: key) { value in
+            gateway.counters.countKeyspaceLookup(isHit: value != nil)
+            lastReplyByteCount = value?.count ?? 0
+            replies.append(string: value, version)
+        }
+    }
+
+    func answer(_ parsed: ParsedCommand, _ client: ClientState) -> Bool {
+        switch parsed {
+        case .get(let key): return canAnswerInline(for: client) && answer(.get(key: key), of: key, .value, client)
+        case .read(let read, let form):
+            guard canAnswerInline(for: client), !read.hasProcedureFallback, let key = firstKey(ifAllInOneShard: read.routedKeys) else {
+                return false
+            }
+            return answer(.read(read), of: key, form, client)
+        case .write, .blocking, .keyspace, .reply: return false
+        }
+    }
+
+    private func answer(_ query: Query, of key: Key, _ form: ReplyForm, _ client: ClientState) -> Bool {
+        gateway.service.checkReadLease(of: key, &checkedLeaderLease)
+        guard let outcome = checkedLeaderLease?.readableTable?.answer(query) else { return false }
+        lastReplyByteCount = ServiceReply.outcome(outcome).byteCount
+        guard fitsInOutput(lastReplyByteCount) else { return false }
+        gateway.counters.countHitOrMiss(of: outcome)
+        let reply: Reply = form.reply(to: outcome)
+        if case .error(let text) = reply { gateway.clock.countErrorReply(text.utf8, command: client.lastCommand?.statisticsIndex) }
+        replies.append(reply, client.protocolVersion)
+        return true
+    }
+
+    /// Whether the client's next read may take the inline fast path. No earlier command may be unanswered, since the read would overtake
+    /// it. The other conditions rule out features that only the normal path implements, such as `CLIENT TRACKING`.
+    private func canAnswerInline(for client: ClientState) -> Bool {
+        replies.owedReplies.isEmpty && client.replyMode == .on && client.tracking == nil && !client.readsFromLocalReplica
+            && !gateway.mayPauseOrRefuseCommands
+    }
+
+    private func fitsInOutput(_ byteCount: Int) -> Bool {
+        replies.unsentBytes + byteCount <= NodeWideMemoryLimit.exemptBytesPerClient || hasMemoryForReply(byteCount)
+    }
+
+    private func firstKey(ifAllInOneShard keys: CommandKeys) -> Key? {
+        switch keys {
+        case .one(let key): key
+        case .several(let keys): gateway.service.shardPlacement(of: keys) == .oneShard ? keys.first : nil
+        case .none: nil
+        }
+    }
+}

@@ -1,0 +1,55 @@
+import DecreePaxos
+import DecreeSharding
+
+/// Which nodes can serve clients, as one node sees it.
+struct SentinelClusterView: Hashable, Sendable {
+    let clusterName: String
+    let ownNode: NodeDescription
+    /// All nodes of the cluster, including this one, in the order of the cluster's configuration file.
+    let nodes: [NodeDescription]
+    let reachablePeers: Set<NodeID>
+    /// The peers that ran an older release when they were last reached. Such a peer tells every client that it is the primary.
+    let peersOnOlderRelease: Set<NodeID>
+    /// The nodes that are fit to serve clients. This includes nodes that this one can't reach itself, if a peer reports them as fit.
+    let servingNodes: Set<NodeID>
+    /// Whether this node may give a client host a new primary. That requires current health reports from a majority of the nodes.
+    let canReassignPrimaries: Bool
+    /// Whether this process has just started, and so may not know yet which primaries the client hosts were assigned.
+    let isOwnNodeStarting: Bool
+    let isOwnNodeStopping: Bool
+    /// The nodes to send clients to when this node knows of no healthy one: those most likely to be in a majority beyond a network
+    /// partition, best guess first. Empty at all other times.
+    let likelyMajorityPartitionNodes: [NodeDescription]
+
+    var canOwnNodeServeClients: Bool { servingNodes.contains(ownNode.id) }
+    var isCutOffFromServingNodes: Bool { servingNodes.isEmpty && !isOwnNodeStarting }
+    var redirectsClientsToOtherNodes: Bool { !isOwnNodeStarting && primary(for: nil) != ownNode }
+
+    func node(_ id: NodeID) -> NodeDescription? { nodes.first { $0.id == id } }
+
+    /// Returns the node to name as the primary to a client host with this assignment. A host without one gets this node, if it is fit to
+    /// serve.
+    func primary(for assignment: PrimaryAssignment?) -> NodeDescription {
+        if let assignment, let node = node(assignment.primaryNode) {
+            if servingNodes.isEmpty ? likelyMajorityPartitionNodes.contains(node) : canReassignPrimaries || servingNodes.contains(node.id) {
+                return node
+            }
+        }
+        return nearestServingNode(to: assignment?.preferredNode ?? ownNode.id) ?? likelyMajorityPartitionNodes.first ?? ownNode
+    }
+
+    /// Returns the healthy node nearest to `home`: that node itself, else one in its datacenter, else any. The choice is deterministic, so
+    /// all nodes that agree on `servingNodes` pick the same one.
+    func nearestServingNode(to home: NodeID) -> NodeDescription? {
+        nodes.sortedByDistance(from: node(home)).first { servingNodes.contains($0.id) }
+    }
+}
+
+extension [NodeDescription] {
+    /// Returns the nodes ordered by distance from the node `home`: that node, then the rest of its datacenter, then all others.
+    func sortedByDistance(from home: NodeDescription?) -> [NodeDescription] {
+        let near: [NodeDescription] = filter { $0.datacenter == home?.datacenter }
+        let far: [NodeDescription] = filter { $0.datacenter != home?.datacenter }
+        return near.filter { $0 == home } + near.filter { $0 != home } + far
+    }
+}

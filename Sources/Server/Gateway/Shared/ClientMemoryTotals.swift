@@ -1,0 +1,52 @@
+import Synchronization
+
+/// The total memory that a node uses to buffer the requests and replies of all its clients, in bytes. A client's buffers count only above a
+/// small size.
+final class ClientMemoryTotals: Sendable {
+    /// The limit on replies that clients have not read yet, together with the estimated replies to commands in flight.
+    let replyLimit: NodeWideMemoryLimit
+    /// The limit on requests that have been received, but can't be started yet.
+    let requestLimit: NodeWideMemoryLimit
+    private let totalUnsentReplyBytesMax: Int
+    private let incompleteRequestByteTotal = Atomic<Int>(0)
+    private let unsentReplyByteTotal = Atomic<Int>(0)
+
+    init(_ limits: GatewayLimits) {
+        totalUnsentReplyBytesMax = limits.totalUnsentReplyBytesMax
+        replyLimit = NodeWideMemoryLimit(limits.totalUnsentReplyBytesMax / 3 * 2)
+        requestLimit = NodeWideMemoryLimit(limits.totalBufferedRequestBytesMax)
+    }
+
+    var incompleteRequestBytes: Int { incompleteRequestByteTotal.load(ordering: .relaxed) }
+    var unsentReplyBytes: Int { unsentReplyByteTotal.load(ordering: .relaxed) }
+
+    /// Whether another reply of `byteCount` bytes can be buffered for a client that already has `own` bytes buffered. Once two thirds of
+    /// the node's limit are used, that is allowed only within the client's equal share of the limit.
+    func hasCapacityForReply(of byteCount: Int, besides own: Int, clientCount clients: Int) -> Bool {
+        let bytes = unsentReplyBytes + byteCount
+        return bytes <= replyLimit.bytesMax
+            || bytes <= totalUnsentReplyBytesMax && own + byteCount <= totalUnsentReplyBytesMax / max(clients, 1)
+    }
+
+    /// Updates the totals when a client's usage changes from `earlier` to `held`. Returns true if that has freed enough memory to wake the
+    /// clients that wait for it.
+    func replaceClientUsage(_ held: ClientMemoryUsage, insteadOf earlier: ClientMemoryUsage) -> Bool {
+        incompleteRequestByteTotal.add(held.incompleteRequestBytes - earlier.incompleteRequestBytes, ordering: .relaxed)
+        unsentReplyByteTotal.add(held.unsentReplyBytes - earlier.unsentReplyBytes, ordering: .relaxed)
+        let hasReplyCapacity = replyLimit.replaceClientBytes(
+            held.unsentReplyBytes + held.expectedReplyBytes, insteadOf: earlier.unsentReplyBytes + earlier.expectedReplyBytes)
+        return requestLimit.replaceClientBytes(held.bufferedRequestBytes, insteadOf: earlier.bufferedRequestBytes) || hasReplyCapacity
+    }
+}
+
+/// How much memory one client's buffers use, in bytes. It counts against the node-wide limits.
+struct ClientMemoryUsage: Hashable {
+    /// The size of the replies that the client has not read yet.
+    var unsentReplyBytes = 0
+    /// The estimated size of the replies to the commands in flight.
+    var expectedReplyBytes = 0
+    /// The size of the received requests that can't be started yet.
+    var bufferedRequestBytes = 0
+    /// The size of a request that has arrived only in part.
+    var incompleteRequestBytes = 0
+}

@@ -1,0 +1,102 @@
+import DecreeRESP
+import DecreeReplica
+import NIOCore
+import Synchronization
+
+/// What is kept about a command until its reply is ready, in order to record its latency.
+struct CommandInFlight {
+    let startedAt: NIODeadline
+    let kind: CommandLatencyClass
+    /// The number that identifies the command, such as `GET`, in the per-command statistics (`CommandSpecification.statisticsIndex`).
+    let commandTableIndex: Int
+    /// The index of the command's shard among the cluster's shards. Nil if the command concerns several shards or none.
+    var shardIndex: Int?
+    /// The command's estimated processing cost, which counts towards the overload limit (`Admission`) until the reply. It is 0 for blocking
+    /// commands.
+    let estimatedProcessingCost: Int
+    /// The copy of the command's arguments for the slow log. Nil while the slow log is off.
+    let requestCopyForSlowLog: SlowLogRequestBuffer.RequestHandle?
+}
+
+/// Measures how long the commands of one event loop take. Each command is timed once, and that duration feeds `/metrics`
+/// (`CommandLatencyMetrics`), `INFO` (`PerCommandStatistics`), `SLOWLOG` and `LATENCY`.
+final class CommandLatencyRecorder {
+    private let eventLoop: any EventLoop
+    private let shared: SharedGatewayState
+    private let wallClockMicroseconds: @Sendable () -> UInt64
+    /// The cluster's number of shards. A change resets the latency histograms, because they are kept by shard index, and adding or removing
+    /// a shard shifts those indexes.
+    var shardCount: Int { didSet { if shardCount != oldValue { latencyMetrics = CommandLatencyMetrics(shardCount: shardCount) } } }
+    private(set) var latencyMetrics: CommandLatencyMetrics
+    private(set) var commandStatistics = PerCommandStatistics()
+    var slowLogSettings = SlowLog.Settings()
+    /// The last reading of the monotonic clock. Replies that are flushed together reuse it, so that the clock is read only once for all of
+    /// them.
+    private var cachedClockReading: NIODeadline?
+
+    init(eventLoop: any EventLoop, shared: SharedGatewayState, shardCount: Int, wallClockMicroseconds: @escaping @Sendable () -> UInt64) {
+        self.eventLoop = eventLoop
+        self.shared = shared
+        self.wallClockMicroseconds = wallClockMicroseconds
+        self.shardCount = shardCount
+        latencyMetrics = CommandLatencyMetrics(shardCount: shardCount)
+    }
+
+    func resetStatistics() {
+        latencyMetrics = CommandLatencyMetrics(shardCount: shardCount)
+        commandStatistics = PerCommandStatistics()
+    }
+
+    /// Discards the cached clock reading. It is called just before a batch of replies is flushed, so that later replies are timed with a
+    /// new reading.
+    func discardCachedClockReading() { cachedClockReading = nil }
+
+    /// Records the latency of a command whose reply is ready. `isBatchScheduled` says that a flush of replies will run before the event
+    /// loop sleeps. One clock reading is then reused for all replies until that flush.
+    func recordCompletedCommand(_ command: CommandInFlight, _ client: ClientState?, isBatchScheduled: Bool) {
+        let now = isBatchScheduled ? cachedClockReading ?? eventLoop.now : eventLoop.now
+        if isBatchScheduled { cachedClockReading = now }
+        let nanoseconds = (now - command.startedAt).nanoseconds
+        latencyMetrics.add(nanoseconds: nanoseconds, command.kind, shard: command.shardIndex)
+        commandStatistics.add(nanoseconds: nanoseconds, command: command.commandTableIndex)
+        // Leave blocking commands such as `BLPOP`, whose cost is 0, out of `LATENCY`, because their clients have asked to wait.
+        if command.estimatedProcessingCost > 0 { recordLatencySample(nanoseconds) }
+        if slowLogSettings.isSlow(nanoseconds: nanoseconds), let client, let request = command.requestCopyForSlowLog {
+            addToSlowLog(request.arguments, nanoseconds, client)
+        }
+    }
+
+    private func recordLatencySample(_ nanoseconds: Int64) {
+        guard slowLogSettings.latencyMonitorMilliseconds > 0, nanoseconds / 1_000_000 >= slowLogSettings.latencyMonitorMilliseconds
+        else { return }
+        let second = Int64(wallClockMicroseconds() / 1_000_000)
+        shared.latencyEvents.withLock { $0.add(second: second, milliseconds: nanoseconds / 1_000_000) }
+    }
+
+    func countErrorReply(_ text: some Swift.Collection<UInt8>, command: Int?) { commandStatistics.add(error: text, command: command) }
+
+    func recordFailure(_ failure: ServiceFailure) { latencyMetrics.addFailure(failure) }
+
+    /// Records the latency of a request that was answered as soon as it was parsed, without waiting for anything. Returns the current time,
+    /// so that the caller need not read the clock again for the next request.
+    func recordImmediateReply(_ arguments: Arguments, since start: NIODeadline, _ client: ClientState, readFromShard shard: Int? = nil)
+        -> NIODeadline
+    {
+        let now = eventLoop.now
+        let nanoseconds = (now - start).nanoseconds
+        latencyMetrics.add(nanoseconds: nanoseconds, shard == nil ? .other : .read, shard: shard)
+        if shard != nil { recordLatencySample(nanoseconds) }
+        if let command = client.lastCommand { commandStatistics.add(nanoseconds: nanoseconds, command: command.statisticsIndex) }
+        if slowLogSettings.isSlow(nanoseconds: nanoseconds) {
+            addToSlowLog(SlowLogRequestBuffer().copy(arguments).arguments, nanoseconds, client)
+        }
+        return now
+    }
+
+    private func addToSlowLog(_ arguments: [[UInt8]], _ nanoseconds: Int64, _ client: ClientState) {
+        let seconds = Int64(wallClockMicroseconds() / 1_000_000)
+        shared.slowLog.withLock {
+            $0.add(seconds: seconds, nanoseconds: nanoseconds, arguments, client, length: slowLogSettings.entriesMax)
+        }
+    }
+}

@@ -1,0 +1,30 @@
+import NIOCore
+
+/// Estimates the current number of commands per second, with a sliding window of one second.
+struct CommandRateEstimator {
+    private static let windowDuration: TimeAmount = .seconds(1)
+
+    private var windowStart: NIODeadline = .uptimeNanoseconds(0)
+    private var commandsInCurrentWindow: Int = 0
+    /// The number of commands in the previous window.
+    private var commandsInPreviousWindow: Int = 0
+
+    mutating func countCommand(at now: NIODeadline) {
+        if now - windowStart >= Self.windowDuration {
+            let isNext: Bool = now - windowStart < Self.windowDuration * 2
+            windowStart = isNext ? windowStart + Self.windowDuration : now
+            commandsInPreviousWindow = isNext ? commandsInCurrentWindow : 0
+            commandsInCurrentWindow = 0
+        }
+        commandsInCurrentWindow += 1
+    }
+
+    /// Returns the estimated number of commands in the second before `now`. The count of a one-second window is weighted by how much of
+    /// that window overlaps this second.
+    func commandsPerSecond(at now: NIODeadline) -> Int {
+        let age = Double((now - windowStart).nanoseconds) / Double(Self.windowDuration.nanoseconds)
+        return age < 1
+            ? commandsInCurrentWindow + Int(Double(commandsInPreviousWindow) * (1 - age))
+            : Int(Double(commandsInCurrentWindow) * max(2 - age, 0))
+    }
+}

@@ -1,0 +1,98 @@
+import DecreeCommands
+import DecreePaxos
+import DecreeReplica
+import DecreeShardState
+
+/// Sends a coordinator's requests to shards by name, and tracks which shards are *silent*: they have had requests in flight for a while,
+/// and have answered none. It never redirects a request after keys have moved, since the recovery of a transaction has to ask the same
+/// shard that got the prepare.
+final class CoordinatorShardLinks {
+    private struct LinkState {
+        var supportsTransactions: Bool = false
+        var requestsInFlight: Int = 0
+        /// Since when the shard has had requests in flight without answering any. Nil once it has answered the last one.
+        var silentSince: Instant?
+        var lastReadDuration: TimeSpan = .zero
+        var renewalsInFlight: Int = 0
+    }
+
+    /// After this time without an answer, a shard counts as unresponsive, and has to answer a test read before it is sent a prepare. A
+    /// prepare for a shard that is down would keep the transaction's keys in the other shards locked until it is back.
+    static let unresponsiveThreshold: TimeSpan = .milliseconds(500)
+
+    let clock: RouterClock
+    private let executorForShardName: (String) -> (any CommandExecutor)?
+    private var stateByShardName: [String: LinkState] = [:]
+
+    init(clock: RouterClock, executorForShardName: @escaping (String) -> (any CommandExecutor)?) {
+        self.clock = clock
+        self.executorForShardName = executorForShardName
+    }
+
+    /// Returns how long the last read of this shard took, or zero before the first.
+    func lastReadDuration(of shard: String) -> TimeSpan { stateByShardName[shard]?.lastReadDuration ?? .zero }
+
+    func isSilent(_ shard: String) -> Bool {
+        stateByShardName[shard]?.silentSince.map { clock.now() - $0 > Self.unresponsiveThreshold } ?? false
+    }
+
+    func supportsLockRenewals(_ shard: String) -> Bool { executorForShardName(shard)?.featureLevel ?? 0 >= FeatureLevel.v4.rawValue }
+
+    /// Renews the transaction's locks or prepare in this shard, by sending an empty read that carries the transaction's id. The answer also
+    /// shows that the shard is responsive while another request is still waiting there.
+    func renewLocksOrPrepare(_ id: TransactionID, at shard: String) {
+        guard !isSilent(shard) || stateByShardName[shard]?.renewalsInFlight == 0 else { return }
+        var renewal = PartRead()
+        renewal.holder = id
+        stateByShardName[shard, default: LinkState()].renewalsInFlight += 1
+        read(renewal, at: shard) { [self] _ in stateByShardName[shard]?.renewalsInFlight -= 1 }
+    }
+
+    func sendTwoPhaseCommand(_ command: TwoPhaseCommand, to shard: String, completion: @escaping (ServiceReply) -> Void) {
+        send(.mutation(.twoPhase(command)), to: shard, completion: completion)
+    }
+
+    func read(_ read: PartRead, at shard: String, completion: @escaping (ServiceReply) -> Void) {
+        let sentAt: Instant = clock.now()
+        send(.query(.part(read)), to: shard) { [self] reply in
+            stateByShardName[shard]?.lastReadDuration = clock.now() - sentAt
+            if case .outcome(.integer) = reply { return completion(.crossShardUnsupported) }
+            if case .outcome = reply { stateByShardName[shard]?.supportsTransactions = true }
+            completion(reply)
+        }
+    }
+
+    /// Checks that the shards support two-phase commit and are responsive. `completion` gets nil, or the first failure. A test read goes
+    /// only to shards that have stopped answering or whose support is unknown, or to all shards with `asksAll`.
+    func checkAvailability(_ shards: [String], asksAll: Bool = false, completion: @escaping (ServiceReply?) -> Void) {
+        let doubted: [String] = shards.filter { shard in
+            let takesPart: Bool =
+                stateByShardName[shard]?.supportsTransactions == true
+                || executorForShardName(shard)?.featureLevel ?? 0 >= FeatureLevel.v3.rawValue
+            return asksAll || !takesPart || isSilent(shard)
+        }
+        gatherReplies(doubted.count) { index, done in
+            read(PartRead(), at: doubted[index], completion: done)
+        } then: { replies in
+            completion(replies.first { if case .failed = $0 { true } else { false } })
+        }
+    }
+
+    private func send(_ command: Command, to shard: String, completion: @escaping (ServiceReply) -> Void) {
+        guard let executor = executorForShardName(shard) else {
+            return completion(.failed(.unavailable("this node is stopping: nothing happened")))
+        }
+        var link: LinkState = stateByShardName[shard] ?? LinkState()
+        link.requestsInFlight = link.requestsInFlight + 1
+        link.silentSince = link.silentSince ?? clock.now()
+        stateByShardName[shard] = link
+        executor.execute(command, isLocal: false) { [self] reply in
+            stateByShardName[shard]?.requestsInFlight -= 1
+            if case .outcome = reply {
+                let since: Instant? = stateByShardName[shard]?.requestsInFlight == 0 ? nil : clock.now()
+                stateByShardName[shard]?.silentSince = since
+            }
+            completion(reply)
+        }
+    }
+}

@@ -1,0 +1,466 @@
+import DecreeCommands
+import DecreePaxos
+import DecreeReplica
+import DecreeRows
+import DecreeShardState
+import DecreeSharding
+
+/// Gives a command that runs at the coordinator access to the rows of all shards, for one attempt. The view records what it has read, so
+/// that the prepares, or a final read, can check that nothing has changed.
+///
+/// A script may use keys that it has not declared, and fetching each would cost a round trip. So after a few such fetches, the view reports
+/// unfetched keys as absent, and collects them. The result of such a *dry run* is discarded: the collected keys are fetched together, and
+/// the script runs again. A dry run may take branches that no real run takes. So its reads never fail the command, and the commit does not
+/// depend on them.
+final class CrossShardRowView: ProcedureRows {
+    private struct FetchedKey {
+        let key: Key
+        /// The row as its shard stores it. Nil if the key is absent.
+        let storedRow: FoundRow?
+        let versionStamp: Int64?
+        /// The row as the command sees it. A collection's id is unique only within its shard, so it is replaced by one that is unique in
+        /// this view.
+        let rowForCommand: FetchedRow
+    }
+
+    private struct ShardReadRecord {
+        /// The shard's clock, against which keys expire, and the largest id that it had assigned, when the view first read it.
+        let stateAtFirstRead: PartRead.Moment
+        /// The interval from the sending of the first read to its answer, on this node's monotonic clock.
+        let firstReadInterval: ClosedRange<Instant>
+        var preconditions: Preconditions
+        var fetchedKeys: [FetchedKey] = []
+    }
+
+    /// The most bytes that one command may fetch from all shards together.
+    private static let fetchedBytesMax: Int = 128 << 20
+    /// How often a script may wait for a round trip to fetch a missing key. After that, missing keys are assumed absent and collected, and
+    /// the script is run again. Most scripts need few such fetches, and should run only once.
+    private static let rowMissesBeforeDryRun: Int = 2
+    /// The limit on dry runs, which execute a script only to collect the keys that it needs. They do not help if each key's name depends on
+    /// the previous key's value.
+    private static let dryRunsMax: Int = 6
+    private static let keysAssumedAbsentMax: Int = 65_536
+    private static let keysPerPrefetchMax: Int = 4096
+    /// How many of the view's prefetch requests may be refused before it stops prefetching. One locked key makes a shard refuse a whole
+    /// request, which the view then halves repeatedly to get the other keys.
+    private static let prefetchRefusalsMax: Int = 24
+
+    private(set) var readFailure: AttemptSetback?
+    /// Whether `readFailure` ends the command. If not, a failure during a prefetch or a dry run (whose result is discarded) is cleared.
+    private var isFailureFinal: Bool = false
+    /// The keys that the command has asked for, even if the read failed. Requests are not recorded once the execution has become a dry run,
+    /// whose result is discarded.
+    private(set) var keysRequestedByCommand: Set<Key> = []
+    /// The keys that the present execution was told are absent, although they were never fetched. They are fetched together afterwards, and
+    /// the script runs again.
+    private var keysAssumedAbsent: [Key] = []
+    private var prefetchRefusalsLeft: Int = prefetchRefusalsMax
+    private var rowCacheMissCount: Int = 0
+    private var dryRunsLeft: Int
+    /// The answers to earlier queries, so that a script which is run again on this view need not ask the shards again.
+    private var cachedAnswers: [Query: Outcome] = [:]
+    /// The read that is in flight: the shards that it asks, when it was sent, and the closure to call if it fails or is abandoned.
+    private var readInFlight: (shards: [String], since: Instant, orElse: () -> Void)?
+    private(set) var hasQueriedWholeKeyspace: Bool = false
+    private let transactionAttempt: TransactionAttempt
+    private let shardLinks: CoordinatorShardLinks
+    /// A key that selects the shard from which `FCALL` reads the function libraries. If nil, the shard with the lowest key range is used.
+    private let keyOfFunctionLibraryShard: Key?
+    private let commandMayWrite: Bool
+    private var readRecordByShard: [String: ShardReadRecord] = [:]
+    private var fetchedKeys: [Key: FetchedKey] = [:]
+    /// The collections that have been read. Their ids are unique only within a shard, so the command identifies each by its index in this
+    /// array, plus 1.
+    private var fetchedCollections: [(shard: String, id: UInt64, key: Key)] = []
+    private var elementReadAhead = ElementReadAhead()
+    private var shardReadCount: Int = 0
+    private var fetchedByteCount: Int = 0
+    /// The size of the rows that were fetched speculatively. The command may never use them, so they do not count in `fetchedByteCount`,
+    /// which fails the command at its limit.
+    private var prefetchedByteCount: Int = 0
+
+    init(_ attempt: TransactionAttempt, _ links: CoordinatorShardLinks, firstKey: Key?, mayGuess: Bool, commandMayWrite: Bool) {
+        self.commandMayWrite = commandMayWrite
+        self.transactionAttempt = attempt
+        self.shardLinks = links
+        keyOfFunctionLibraryShard = firstKey
+        dryRunsLeft = mayGuess ? Self.dryRunsMax : 0
+    }
+
+    /// Commands at the coordinator always behave as at feature level 3, whatever the shards' levels are. That is safe, since the shards get
+    /// the resulting rows instead of the commands, and each accepts only what its own level allows.
+    var featureLevel: UInt16 { FeatureLevel.v3.rawValue }
+
+    private var shardLayout: ShardLayout { transactionAttempt.shardLayout }
+
+    /// Whether the present execution was told that an unfetched key is absent. Its result is then discarded, and it only collects keys.
+    var isDryRun: Bool { !keysAssumedAbsent.isEmpty }
+
+    /// Returns the unresponsive shards of the read in flight, if that read has lasted for at least `time`.
+    func silentShards(ifReadOlderThan time: TimeSpan) -> [String] {
+        guard let pendingRead = readInFlight, shardLinks.clock.now() - pendingRead.since >= time else { return [] }
+        return pendingRead.shards.filter(shardLinks.isSilent)
+    }
+
+    /// Fails the read that is in flight, and all later reads of this view, with `setback` as the reason.
+    func failAllReads(_ setback: AttemptSetback) {
+        guard !isFailureFinal else { return }
+        if case .finalReply = setback { isFailureFinal = true }
+        readFailure = setback
+        readInFlight.take()?.orElse()
+    }
+
+    // MARK: Reading rows
+
+    func fetchRows(_ keys: [Key], completion: @escaping ([FetchedRow]?) -> Void) {
+        guard readFailure == nil else { return completion(nil) }
+        if !isDryRun { keysRequestedByCommand.formUnion(keys) }
+        let missing: [Key] = keys.filter { fetchedKeys[$0] == nil }
+        if !missing.isEmpty { rowCacheMissCount += 1 }
+        guard !missing.isEmpty, rowCacheMissCount > Self.rowMissesBeforeDryRun, dryRunsLeft > 0 else {
+            return fetch(keys) { [self] in completion(readFailure == nil ? keys.compactMap { fetchedKeys[$0]?.rowForCommand } : nil) }
+        }
+        keysAssumedAbsent += missing
+        guard keysAssumedAbsent.count <= Self.keysAssumedAbsentMax else { return completion(nil) }
+        let time: UInt64 = readRecordByShard.values.map(\.stateAtFirstRead.time).max() ?? 0
+        completion(
+            keys.map {
+                fetchedKeys[$0]?.rowForCommand
+                    ?? FetchedRow(row: nil, expiryClockMilliseconds: time, prefetchedElements: nil, isDryRunPlaceholder: true)
+            })
+    }
+
+    /// Fetches rows before the command executes. `keys` are required. `probable` are prefetched, and are skipped if they can't be read.
+    func fetchInitialRows(_ keys: [Key], prefetching probable: [Key], then: @escaping () -> Void) {
+        keysRequestedByCommand.formUnion(keys)
+        fetch(keys) { [self] in readFailure == nil ? prefetch(probable, then: then) : then() }
+    }
+
+    /// Fetches the keys that the last execution was told are absent without a look-up, so that the script can run again on real data.
+    func fetchKeysAssumedAbsent(then: @escaping () -> Void) {
+        if !isFailureFinal { readFailure = nil }
+        let keys: [Key] = exchange(&keysAssumedAbsent, with: [])
+        prefetch(keys) { [self] in
+            // A dry run was useful if it collected several keys and all could be fetched. Otherwise cut the remaining dry runs to a
+            // quarter. Once none is left, the script fetches each key on demand, and so fails if it needs one that can't be read.
+            dryRunsLeft = keys.count > 1 && keys.allSatisfy { fetchedKeys[$0] != nil } ? dryRunsLeft - 1 : dryRunsLeft / 4
+            then()
+        }
+    }
+
+    /// Fetches as many of the keys as possible. A key that is locked or can't be reached is skipped, and does not fail the command.
+    private func prefetch(_ keys: [Key], then: @escaping () -> Void) {
+        let wanted: [Key] = keys.filter { fetchedKeys[$0] == nil && shardLayout.servingShard(of: $0).map(shardLinks.isSilent) == false }
+        guard !wanted.isEmpty, readFailure == nil, prefetchRefusalsLeft > 0, prefetchedByteCount <= Self.fetchedBytesMax / 2 else {
+            return then()
+        }
+        let inHalves: () -> Void = { [self] in
+            prefetch(Array(wanted.prefix(wanted.count / 2))) { [self] in prefetch(Array(wanted.dropFirst(wanted.count / 2)), then: then) }
+        }
+        guard wanted.count <= Self.keysPerPrefetchMax else { return inHalves() }
+        let byteCountBefore: Int = fetchedByteCount
+        fetch(wanted) { [self] in
+            prefetchedByteCount += exchange(&fetchedByteCount, with: byteCountBefore) - byteCountBefore
+            guard readFailure != nil, !isFailureFinal else { return then() }
+            readFailure = nil
+            prefetchRefusalsLeft -= 1
+            if wanted.count > 1 { inHalves() } else { then() }
+        }
+    }
+
+    /// Drops the prefetched keys that the command has not used, so that a change to them can't make the commit fail. A shard of which
+    /// nothing else was read is dropped too, and takes no part in the commit.
+    func dropUnusedPrefetchedKeys() {
+        guard !fetchedKeys.keys.allSatisfy(keysRequestedByCommand.contains) else { return }
+        for (name, shard) in readRecordByShard {
+            let used: [FetchedKey] = shard.fetchedKeys.filter { keysRequestedByCommand.contains($0.key) }
+            let isNeeded: Bool =
+                !used.isEmpty || shard.fetchedKeys.isEmpty || shard.preconditions != Preconditions(time: shard.stateAtFirstRead.time)
+            if isNeeded { readRecordByShard[name]?.fetchedKeys = used } else { readRecordByShard[name] = nil }
+        }
+    }
+
+    private func fetch(_ keys: [Key], then: @escaping () -> Void) {
+        var seen: Set<Key> = []
+        let missing: [Key] = keys.filter { fetchedKeys[$0] == nil && seen.insert($0).inserted }
+        guard let grouped = groupByShard(missing), readFailure == nil else { return then() }
+        let inHalves: () -> Void = { [self] in
+            guard case .finalReply(let reply)? = readFailure, reply.isTooLarge, missing.count > 1, fetchedByteCount <= Self.fetchedBytesMax
+            else { return then() }
+            readFailure = nil
+            fetch(Array(missing.prefix(missing.count / 2))) { [self] in fetch(keys, then: then) }
+        }
+        sendReads(grouped.mapValues { makeRead(of: $0, wantsRows: true) }, orElse: inHalves) { [self] answers in
+            for (shard, answer) in answers.sorted(by: { $0.key < $1.key }) {
+                for (index, key) in (grouped[shard] ?? []).enumerated() { recordFetchedKey(key, at: index, of: answer, shard) }
+            }
+            then()
+        }
+    }
+
+    private func recordFetchedKey(_ key: Key, at index: Int, of answer: PartAnswer, _ shard: String) {
+        let row: FoundRow? = FoundRow(answer.rows[index].row)
+        var shown: FoundRow? = row
+        if case .collection(var collection)? = row?.content {
+            fetchedCollections.append((shard, collection.id, key))
+            collection.id = UInt64(fetchedCollections.count)
+            collection.order = answer.order(at: index)
+            shown = FoundRow(content: .collection(collection), expiresAt: row?.expiresAt)
+        }
+        let time: UInt64 = (readRecordByShard[shard]?.stateAtFirstRead ?? answer.moment).time
+        let found = FetchedKey(
+            key: key, storedRow: row, versionStamp: answer.stamps[index],
+            rowForCommand: FetchedRow(row: shown, expiryClockMilliseconds: time, prefetchedElements: [Element](answer.rows[index].elements))
+        )
+        fetchedKeys[key] = found
+        readRecordByShard[shard]?.fetchedKeys.append(found)
+    }
+
+    // MARK: Queries for collection elements, key versions, libraries and key listings
+
+    func answer(_ query: Query, completion: @escaping (Outcome?) -> Void) {
+        if let known = cachedAnswers[query] { return completion(readFailure == nil ? known : nil) }
+        switch query {
+        case .elements: break
+        // Once keys have been assumed absent, the execution will be discarded, so it may only read collection elements or continue a scan.
+        // The scan is allowed because the command began listing keys before any such assumption.
+        case .scan where hasQueriedWholeKeyspace: break
+        default: guard !isDryRun else { return completion(nil) }
+        }
+        fetchAnswer(query) { [self] outcome in
+            if dryRunsLeft > 0 { cachedAnswers[query] = outcome }
+            completion(outcome)
+        }
+    }
+
+    private func fetchAnswer(_ query: Query, completion: @escaping (Outcome?) -> Void) {
+        switch query {
+        case .elements(let number, let range, let limit):
+            guard fetchedCollections.indices.contains(Int(clamping: number) - 1) else { return completion(.values([])) }
+            if let known = elementReadAhead.cachedAnswer(in: range, ofCollection: number, limit: limit) { return completion(known) }
+            let (shard, id, key) = fetchedCollections[Int(number) - 1]
+            var read: PartRead = makeRead(of: [key], .elements(of: id, range, limit: limit))
+            read.pages = elementReadAhead.pagesToPrefetch(around: range, ofCollection: number, idInShard: id, limit: limit)
+            sendReads([shard: read], orElse: { completion(nil) }) { [self, read] answers in
+                guard answers[shard]?.stamps == [fetchedKeys[key]?.versionStamp] else {
+                    return recordReadFailure(.conflict) { completion(nil) }
+                }
+                elementReadAhead.cacheFetchedPages(answers[shard]?.pages ?? [], requested: read.pages, ofCollection: number)
+                completion(answers[shard]?.outcomes.first)
+            }
+        case .modifiedSlots(let keys): fetchWatchVersions(of: keys, completion)
+        case .libraries:
+            let shard: String =
+                keyOfFunctionLibraryShard.flatMap(shardLayout.servingShard) ?? shardLayout.servingShard(of: shardLayout.lowestOwnedKey)
+                ?? ""
+            sendReads([shard: makeRead(of: [], .libraries)], orElse: { completion(nil) }) { [self] answers in
+                let outcome: Outcome? = answers[shard]?.outcomes.first
+                recordPreconditionDigest(of: outcome, \.libraries, in: shard)
+                    ? completion(outcome) : recordReadFailure(.conflict) { completion(nil) }
+            }
+        case .scan(let cursor, let count, let pattern, let kind, let database):
+            scan(
+                from: ScanCursor(rawValue: cursor), count: count,
+                { .scan(after: $0, count: $1, pattern: pattern, kind: kind, in: database) },
+                completion)
+        case .randomKey(let seed, _):
+            queryWholeKeyspace(query, in: shardLayout.rangesByShard) { outcomes in
+                let found: [Outcome]? = outcomes?.filter { $0 != .value(nil) }
+                completion(found.map { $0.isEmpty ? .value(nil) : $0[Int(seed % UInt64($0.count))] })
+            }
+        default: queryWholeKeyspace(.databaseSizes, in: shardLayout.rangesByShard) { completion($0.map(Self.summedDatabaseSizes)) }
+        }
+    }
+
+    private func fetchWatchVersions(of keys: [Key], _ completion: @escaping (Outcome?) -> Void) {
+        keysRequestedByCommand.formUnion(keys)
+        guard let grouped = groupByShard(keys) else { return completion(nil) }
+        sendReads(grouped.mapValues { makeRead(of: [], .modifiedSlots(keys: $0)) }, orElse: { completion(nil) }) { answers in
+            var versions: [Key: Int64?] = [:]
+            for (shard, answer) in answers {
+                if case .integers(let own)? = answer.outcomes.first { versions.merge(zip(grouped[shard] ?? [], own)) { $1 } }
+            }
+            completion(.integers(keys.map { versions[$0] ?? nil }))
+        }
+    }
+
+    /// Reads a page of `SCAN`, continuing into the next shard until the page is full. A new shard that has not received its keys yet is
+    /// skipped, since the shard from which they come still lists them.
+    private func scan(
+        from start: ScanCursor, count: Int, found: [Key] = [], _ page: @escaping (_ after: UInt64, _ count: Int) -> Query,
+        _ completion: @escaping (Outcome?) -> Void
+    ) {
+        guard let step = ScanPosition(at: start, in: shardLayout.cluster) else { return completion(.page(next: 0, keys: found)) }
+        let name: String = shardLayout.cluster.shards[step.shardOrdinal].name
+        queryWholeKeyspace(page(step.afterRowID, count - found.count), in: shardLayout.rangesByShard.filter { $0.key == name }) {
+            [self] outcomes in
+            guard let outcomes else { return completion(nil) }
+            var next: UInt64 = 0
+            var keys: [Key] = found
+            if case .page(let own, let more)? = outcomes.first {
+                next = own
+                keys = found + more
+            }
+            let cursor: UInt64 = step.nextCursor(nextRowID: next) ?? 0
+            guard next == 0, cursor != 0, keys.count < count else { return completion(.page(next: cursor, keys: keys)) }
+            scan(from: ScanCursor(rawValue: cursor), count: count, found: keys, page, completion)
+        }
+    }
+
+    /// Runs a query over all keys in each shard of `ranges`. It also records a digest of each shard's set of keys, so that the commit fails
+    /// if keys have been created or deleted since. The outcomes come in the order of the shards' names.
+    private func queryWholeKeyspace(_ query: Query, in ranges: [String: [KeyBounds]], _ completion: @escaping ([Outcome]?) -> Void) {
+        hasQueriedWholeKeyspace = true
+        let reads: [String: PartRead] = ranges.mapValues { own in
+            var read: PartRead = makeRead(of: [], .keySet, query)
+            read.ranges = own
+            return read
+        }
+        sendReads(reads, orElse: { completion(nil) }) { [self] answers in
+            guard answers.allSatisfy({ recordPreconditionDigest(of: $0.value.outcomes[0], \.keySet, in: $0.key) }) else {
+                return recordReadFailure(.conflict) { completion(nil) }
+            }
+            completion(answers.sorted { $0.key < $1.key }.map { $0.value.outcomes[1] })
+        }
+    }
+
+    private static func summedDatabaseSizes(_ sizes: [Outcome]) -> Outcome {
+        var sums: [Int64] = Array(repeating: 0, count: Database.count)
+        for case .integers(let own) in sizes { for (index, size) in zip(sums.indices, own) { sums[index] &+= size ?? 0 } }
+        return .integers(sums)
+    }
+
+    /// Records the outcome's digest, which the shard checks again at the commit. Returns false if an earlier read has recorded a different
+    /// digest, because the data has changed in between.
+    private func recordPreconditionDigest(of outcome: Outcome?, _ precondition: WritableKeyPath<Preconditions, UInt64?>, in shard: String)
+        -> Bool
+    {
+        let digest: UInt64? = outcome.map(Preconditions.digest)
+        guard readRecordByShard[shard]?.preconditions[keyPath: precondition] ?? digest == digest else { return false }
+        readRecordByShard[shard]?.preconditions[keyPath: precondition] = digest
+        return true
+    }
+
+    private func groupByShard(_ keys: [Key]) -> [String: [Key]]? {
+        guard let unowned = keys.first(where: { shardLayout.servingShard(of: $0) == nil }) else {
+            return Dictionary(grouping: keys) { shardLayout.servingShard(of: $0) ?? "" }
+        }
+        readFailure = .finalReply(.failed(.noShard(unowned, in: shardLayout.cluster)))
+        return nil
+    }
+
+    private func makeRead(of keys: [Key], wantsRows: Bool = false, _ queries: Query...) -> PartRead {
+        var read = PartRead()
+        read.holder = transactionAttempt.hasLocks ? transactionAttempt.id : nil
+        read.keys = keys
+        read.wantsRows = wantsRows
+        read.isForWrite = commandMayWrite
+        read.transaction = Transaction(conditions: [], commands: queries.map(Command.query))
+        return read
+    }
+
+    private func sendReads(
+        _ reads: [String: PartRead], orElse: @escaping () -> Void, then: @escaping (ConsistentRead.AnswersByShard) -> Void
+    ) {
+        guard readFailure == nil else { return orElse() }
+        let silent: [String] = reads.keys.filter(shardLinks.isSilent).sorted()
+        guard silent.isEmpty else { return recordReadFailure(.silentShards(silent), orElse) }
+        shardReadCount += reads.count
+        let askedAt: Instant = shardLinks.clock.now()
+        readInFlight = (reads.keys.sorted(), askedAt, orElse)
+        ConsistentRead(shardLinks: shardLinks) { [self] in if readInFlight.take() != nil { recordReadFailure($0, orElse) } }.sendReads(
+            reads
+        ) { [self] answers in
+            guard readInFlight.take() != nil else { return }
+            for (shard, answer) in answers {
+                if readRecordByShard[shard] == nil {
+                    readRecordByShard[shard] = ShardReadRecord(
+                        stateAtFirstRead: answer.moment, firstReadInterval: askedAt...max(askedAt, shardLinks.clock.now()),
+                        preconditions: Preconditions(time: answer.moment.time))
+                }
+                fetchedByteCount += (answer.outcomes + answer.rows.flatMap { [$0.row, $0.elements] }).reduce(0) { $0 + $1.byteCount }
+            }
+            let text: String =
+                "a command across shards may read \(Self.fetchedBytesMax >> 20) MiB, and this one needs more: nothing happened"
+            fetchedByteCount <= Self.fetchedBytesMax ? then(answers) : recordReadFailure(.finalReply(.failed(.tooLarge(text))), orElse)
+        }
+    }
+
+    private func recordReadFailure(_ setback: AttemptSetback, _ then: () -> Void) {
+        readFailure = readFailure ?? setback
+        then()
+    }
+
+    // MARK: Validating the reads and building the prepares
+
+    var readsNeedValidation: Bool { shardReadCount > 1 }
+
+    /// For a command that has written nothing, asks the shards whether the data that it read has changed since. If nothing has changed, all
+    /// values existed together at one instant, and `completion` gets nil.
+    func validateReads(completion: @escaping (AttemptSetback?) -> Void) {
+        guard readsNeedValidation else { return completion(nil) }
+        let ranges: [String: [KeyBounds]] = hasQueriedWholeKeyspace ? shardLayout.rangesByShard : [:]
+        var checks: [String: PartRead] = [:]
+        for (name, shard) in readRecordByShard {
+            var check: PartRead = shard.preconditions.keySet == nil ? makeRead(of: []) : makeRead(of: [], .keySet)
+            check.keys = shard.fetchedKeys.map(\.key)
+            check.since = shard.stateAtFirstRead
+            check.ranges = shard.preconditions.keySet == nil ? [] : ranges[name] ?? []
+            checks[name] = check
+        }
+        ConsistentRead(shardLinks: shardLinks, onSetback: completion).sendReads(checks) { [self] answers in
+            let isUnchanged: Bool = answers.allSatisfy { name, answer in
+                answer.stamps == readRecordByShard[name]?.fetchedKeys.map(\.versionStamp)
+                    && answer.outcomes.first.map(Preconditions.digest) == readRecordByShard[name]?.preconditions.keySet
+            }
+            completion(isUnchanged ? nil : .conflict)
+        }
+    }
+
+    /// Returns an error text if the writes set a TTL while one shard's clock is too far ahead of another's, and otherwise nil. A command
+    /// may copy an expiry time between shards, and the shard that is ahead would then expire the key immediately. A clock that is behind
+    /// this node's wall clock is treated as equal to it, since `DECREE RESETCLOCK` could not cure that difference.
+    func clockSkewError(forWrites writes: [AnyWrite]) -> String? {
+        guard readRecordByShard.count > 1, writes.contains(where: { ($0.operation as? PutRow)?.hasExpiry == true }) else { return nil }
+        func lead(of time: UInt64, over instant: Instant) -> Double { Double(time) - Double(instant.nanoseconds) / 1e6 }
+        let all: [(name: String, least: Double, most: Double)] = readRecordByShard.sorted { $0.key < $1.key }.map {
+            (
+                $0, lead(of: $1.stateAtFirstRead.time, over: $1.firstReadInterval.upperBound),
+                lead(of: $1.stateAtFirstRead.time, over: $1.firstReadInterval.lowerBound)
+            )
+        }
+        let wall: Double = lead(of: shardLinks.clock.wallMilliseconds(), over: shardLinks.clock.now())
+        guard let ahead = all.max(by: { $0.least < $1.least }), let behind = all.min(by: { $0.most < $1.most }),
+            ahead.least - max(behind.most, wall) > Double(ClockReset.toleratedMilliseconds)
+        else { return nil }
+        return
+            "the time of \(ahead.name) is ahead of that of \(behind.name), so a TTL would be wrong: nothing happened; see DECREE RESETCLOCK"
+    }
+
+    /// Returns the transaction that each shard has to prepare, by shard name. It applies the shard's writes only if the rows that were read
+    /// are unchanged. That covers every written key, since the command has read each one first.
+    func transactionsToPrepare(writing writes: [AnyWrite], watched: [WatchedKey]) -> [String: TransactionAttempt.ShardTransaction] {
+        let ranges: [String: [KeyBounds]] = hasQueriedWholeKeyspace || writes.contains(where: \.isFlush) ? shardLayout.rangesByShard : [:]
+        var commands: [String: [Command]] = [:]
+        for write in writes {
+            for name in write.isFlush ? Array(ranges.keys) : [shardLayout.servingShard(of: write.firstKey) ?? ""] {
+                commands[name, default: []].append(.mutation(.write(write)))
+            }
+        }
+        let conditions: [String: [WatchedKey]] = Dictionary(grouping: watched) { shardLayout.servingShard(of: $0.key) ?? "" }
+        var parts: [String: TransactionAttempt.ShardTransaction] = [:]
+        for name in Set(readRecordByShard.keys).union(commands.keys) {
+            let expected: [ExpectedRow] =
+                readRecordByShard[name]?.fetchedKeys.map {
+                    ExpectedRow(key: $0.key, content: $0.storedRow?.content, expiresAt: $0.storedRow?.expiresAt)
+                } ?? []
+            let effects = Transaction(
+                conditions: conditions[name] ?? [], expected: expected, commands: commands[name] ?? [], reply: [])
+            parts[name] = (
+                effects.with(preconditions: readRecordByShard[name]?.preconditions ?? Preconditions(time: 0)), ranges[name] ?? []
+            )
+        }
+        return parts
+    }
+}

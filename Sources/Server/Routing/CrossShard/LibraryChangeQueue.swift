@@ -1,0 +1,152 @@
+import DecreeCommands
+import DecreePaxos
+import DecreeReplica
+import DecreeRows
+import DecreeShardState
+
+/// Carries out changes of the function libraries (`FUNCTION LOAD` and the like), so that concurrent changes reach all shards in the same
+/// order. A lock on the cluster's lowest key serves as the cluster-wide mutex.
+///
+/// An application's clients often load their libraries at the same moment. So changes of different libraries run together while the lock is
+/// held once, and identical changes are made only once.
+final class LibraryChangeQueue: CoordinatorTask {
+    typealias Completion = (ServiceReply) -> Void
+
+    struct Request {
+        let change: LibraryChange
+        let connection: ConnectionID
+        let arrivedAt: Instant
+        let applyInAllShards: (@escaping Completion) -> Void
+        let completion: Completion
+    }
+
+    private unowned let coordinator: Coordinator
+    private var waitingRequests: [Request] = []
+    /// The number under which this queue is registered for the coordinator's timer ticks. Nil while no change is waiting or running.
+    private var taskNumber: UInt64?
+    private var lockingAttempt: TransactionAttempt?
+    private(set) var startedAt: Instant = .zero
+
+    init(_ coordinator: Coordinator) { self.coordinator = coordinator }
+
+    var waitDescription: WaitingCommand {
+        let reason: WaitingCommand.Reason = lockingAttempt?.hasSentPrepares == false ? .lockedKeys : .answersFromShards
+        return WaitingCommand(
+            .coordinator, for: reason, timeWaited: coordinator.clock.now() - startedAt, firstKey: nil,
+            connection: waitingRequests.first?.connection)
+    }
+
+    func tick() { lockingAttempt?.renewLocksAndPrepares() }
+
+    func add(_ request: Request) {
+        waitingRequests.append(request)
+        guard taskNumber == nil else { return }
+        taskNumber = coordinator.registerTask(self)
+        lockForNextBatch()
+    }
+
+    private func lockForNextBatch() {
+        guard let first = waitingRequests.first else {
+            lockingAttempt = nil
+            return taskNumber.take().map(coordinator.unregister) ?? ()
+        }
+        startedAt = first.arrivedAt
+        let attempt = TransactionAttempt(coordinator)
+        self.lockingAttempt = attempt
+        let key: Key = attempt.shardLayout.lowestOwnedKey
+        attempt.shardLayout.locateMovingKeys([key]) { [self] failure in
+            if let failure { return failWaitingRequests(failure) }
+            let shard: String = attempt.shardLayout.servingShard(of: key) ?? ""
+            coordinator.shardLinks.checkAvailability([shard]) { [self] failure in
+                // A shard below feature level 3 has no locks, so the changes run without one.
+                if let failure { return failure == .crossShardUnsupported ? applyNextBatch { $0(true) } : failWaitingRequests(failure) }
+                attempt.acquireLocks([shard: ReadWriteSet([key], isExclusive: true)], expectedRunTime: coordinator.keyHandOverTimeout) {
+                    [self] setback in
+                    guard let setback else { return applyNextBatch { Self.unlock(attempt, in: shard, then: $0) } }
+                    attempt.releaseLocks()
+                    retry(after: setback)
+                }
+            }
+        }
+    }
+
+    private func retry(after setback: AttemptSetback) {
+        if case .finalReply(let reply) = setback { return failWaitingRequests(reply) }
+        guard coordinator.clock.now() - startedAt < coordinator.queueAndScriptTimeout else {
+            return failWaitingRequests(.outcome(.failed(.conflict)))
+        }
+        coordinator.clock.runAfter(RouterClock.keyHandOverRetryDelay * 4) { [self] in lockForNextBatch() }
+    }
+
+    private func failWaitingRequests(_ reply: ServiceReply) {
+        for request in exchange(&waitingRequests, with: []) { request.completion(reply) }
+        lockForNextBatch()
+    }
+
+    /// Applies the next batch of library changes, releases the lock, and answers the clients. `unlock` reports whether the lock was still
+    /// held. If it had expired, another node's change may have come in between, so a success is reported as indeterminate.
+    private func applyNextBatch(unlock: @escaping (@escaping (Bool) -> Void) -> Void) {
+        let round: [[Request]] = takeCompatibleRequests()
+        gatherReplies(round.count) { index, done in
+            round[index][0].applyInAllShards(done)
+        } then: { [self] replies in
+            unlock { [self] hasLasted in
+                for (equals, reply) in zip(round, replies) {
+                    let isDone: Bool = reply == .outcome(.done)
+                    for (index, request) in equals.enumerated() {
+                        request.completion(
+                            !isDone ? reply : !hasLasted ? .failed(.partlyApplied) : index == 0 ? reply : request.change.replyIfAppliedTwice
+                        )
+                    }
+                }
+                lockForNextBatch()
+            }
+        }
+    }
+
+    /// Takes the waiting requests that can run together, and returns them in groups of identical changes. No two groups concern the same
+    /// library.
+    private func takeCompatibleRequests() -> [[Request]] {
+        var round: [[Request]] = []
+        var taken: Set<Bytes> = []
+        for request in exchange(&waitingRequests, with: []) {
+            let names: [Bytes]? = request.change.libraryNames
+            if let index = round.firstIndex(where: { $0[0].change == request.change }) {
+                round[index].append(request)
+            } else if round.isEmpty || names.map(taken.isDisjoint) == true && round[0][0].change.libraryNames != nil {
+                round.append([request])
+                taken.formUnion(names ?? [])
+            } else {
+                waitingRequests.append(request)
+            }
+        }
+        return round
+    }
+
+    /// Releases the lock by committing an empty transaction, and tells `then` whether the lock was still held. The commit shows that, since
+    /// a shard refuses the prepare of a transaction whose lock has expired.
+    private static func unlock(_ attempt: TransactionAttempt, in shard: String, then: @escaping (Bool) -> Void) {
+        let nothing: TransactionAttempt.ShardTransaction = (Transaction(conditions: [], commands: []), [])
+        attempt.prepareAndCommit([shard: nothing], mayWait: false, committed: { _ in then(true) }, failed: { _ in then(false) })
+    }
+}
+
+extension LibraryChange {
+    /// The names of the libraries that the change affects. Nil if it affects all libraries.
+    fileprivate var libraryNames: [Bytes]? {
+        switch self {
+        case .load(_, .flush): nil
+        case .load(let libraries, _): libraries.map(\.name)
+        case .delete(let name): [name]
+        }
+    }
+
+    /// The reply that this change would get if it were repeated right after it has succeeded.
+    fileprivate var replyIfAppliedTwice: ServiceReply {
+        switch self {
+        case .load(let libraries, .append) where !libraries.isEmpty: .outcome(.failed(.libraryExists))
+        case .load: .outcome(.done)
+        case .delete: .outcome(.failed(.noLibrary))
+        }
+    }
+}

@@ -1,0 +1,43 @@
+import DecreePaxos
+import DecreeReplica
+
+/// Holds back a write of which one shard does not answer, until all its shards do. Only then does the write join the coordinator's per-key
+/// queues.
+final class UnresponsiveShardWait: CoordinatorTask {
+    private let waitingWrite: PerKeyWriteQueues.Write
+    private let coordinator: Coordinator
+    /// Called with nil once the shards answer, or with the reply with which the write fails.
+    private let completion: (ServiceReply?) -> Void
+
+    init(_ write: PerKeyWriteQueues.Write, _ coordinator: Coordinator, completion: @escaping (ServiceReply?) -> Void) {
+        self.waitingWrite = write
+        self.coordinator = coordinator
+        self.completion = completion
+    }
+
+    var startedAt: Instant { waitingWrite.arrivedAt }
+
+    var waitDescription: WaitingCommand {
+        var wait = WaitingCommand(
+            .coordinator, for: .unresponsiveShard, timeWaited: coordinator.clock.now() - startedAt, firstKey: waitingWrite.keys.first,
+            connection: waitingWrite.connection)
+        wait.shardName = waitingWrite.shardNames.filter(coordinator.shardLinks.isSilent).min()
+        return wait
+    }
+
+    func tick() {}
+
+    func begin() {
+        let number: UInt64 = coordinator.registerTask(self)
+        let finish: (ServiceReply?) -> Void = { [self] failure in
+            coordinator.unregister(task: number)
+            completion(failure)
+        }
+        // Locate the keys again, since they may have moved away from the shard that does not answer.
+        let layout: ShardLayout = coordinator.currentShardLayout()
+        layout.locateMovingKeys(Set(waitingWrite.keys)) { [self] failure in
+            guard failure == nil else { return finish(failure) }
+            coordinator.shardLinks.checkAvailability(Set(waitingWrite.keys.compactMap(layout.servingShard)).sorted(), completion: finish)
+        }
+    }
+}

@@ -1,0 +1,99 @@
+import DecreeCommands
+import DecreeInvariants
+import DecreePaxos
+import DecreeReplica
+import DecreeShardState
+
+/// The executor for a range of keys that a split or a merge is moving to a destination shard (docs/internals/moving-keys.md). Another shard
+/// serves the keys until they arrive. This node is not told when that happens, so commands go through a `MovingKeysRoute`, which asks the
+/// shards which one has the keys.
+final class MovingKeysExecutor: CommandExecutor {
+    private let destinationExecutor: () -> any CommandExecutor
+    /// The names of the shards through which the keys move, in reverse order: the destination, the shard that sends the keys to it, and so
+    /// on.
+    private let shardNamesFromDestination: [String]
+    private let leaderRoute: MovingKeysRoute
+    /// The route for reads from this node's own replicas. It asks those replicas where the keys are, since they can lag behind the leaders.
+    /// If it went by the leaders' answers, a local read could return older data than the one before it.
+    private let localReadRoute: MovingKeysRoute
+
+    /// `holders` has one closure for each shard name, which returns that shard's executor. `earlier` are the executors that served these
+    /// keys under the previous cluster map. Their commands in flight finish before any new one is sent.
+    init(
+        firstKey: [UInt8], shardNamesFromDestination: [String], holders: [() -> any CommandExecutor], earlier: [MovingKeysExecutor],
+        timeMax: TimeSpan,
+        clock: RouterClock
+    ) {
+        invariant(
+            !holders.isEmpty && shardNamesFromDestination.count == holders.count, "every shard on the keys' way has a name and an executor")
+        func makeRoute(isLocal: Bool) -> MovingKeysRoute {
+            MovingKeysRoute(
+                destinationShardName: shardNamesFromDestination[0], firstKey: firstKey, isForLocalReads: isLocal,
+                keyHandOverTimeout: timeMax, clock: clock, candidateShards: holders)
+        }
+        destinationExecutor = holders[0]
+        self.shardNamesFromDestination = shardNamesFromDestination
+        leaderRoute = makeRoute(isLocal: false)
+        localReadRoute = makeRoute(isLocal: true)
+        for other in earlier { leaderRoute.queueBehind(other.leaderRoute) }
+    }
+
+    var haveKeysArrived: Bool { leaderRoute.haveKeysArrived }
+    var isIdle: Bool { leaderRoute.isIdle }
+
+    func canBypassRoute(forLocalRead isLocal: Bool) -> Bool { (isLocal ? localReadRoute : leaderRoute).canBeBypassed }
+
+    /// The name of the shard that was last known to serve the keys.
+    var servingShardName: String { shardNamesFromDestination[leaderRoute.candidateExecutors.count - 1] }
+
+    func locateKeys(forLocalRead isLocal: Bool = false, completion: @escaping (ServiceReply) -> Void) {
+        (isLocal ? localReadRoute : leaderRoute).locateKeys(completion: completion)
+    }
+
+    var featureLevel: UInt16 { min(destinationExecutor().featureLevel, leaderRoute.servingShardExecutor.featureLevel) }
+    var hasLocalTable: Bool { destinationExecutor().hasLocalTable && leaderRoute.servingShardExecutor.hasLocalTable }
+    // Empty, since each underlying shard lists its own waiting commands for `DECREE WAITS`.
+    var waitingCommands: [WaitingCommand] { [] }
+
+    func execute(_ command: Command, isLocal: Bool, connection: ConnectionID, completion: @escaping (ServiceReply) -> Void) {
+        switch command {
+        // Commands on all keys go straight to the destination shard. No key appears twice: the destination hides the moving keys until it
+        // serves them, and the old shard hides them once it has handed them over. For a moment both local replicas can hide them, so a
+        // local read first waits until one of the two serves them.
+        case .query(.count), .query(.scan), .query(.randomKey):
+            guard isLocal, !localReadRoute.haveKeysArrived else {
+                return destinationExecutor().execute(command, isLocal: isLocal, connection: connection, completion: completion)
+            }
+            localReadRoute.locateKeys { [owner = destinationExecutor] reply in
+                if case .failed = reply { completion(reply) } else { owner().execute(command, isLocal: true, completion: completion) }
+            }
+        case .query(.databaseSizes), .query(.keyCounts), .query(.libraries), .query(.transfers):
+            destinationExecutor().execute(command, isLocal: isLocal, connection: connection, completion: completion)
+        case .query(.read(is StopAwaiting)):
+            for former in leaderRoute.candidateExecutors.dropFirst() { former.execute(command, isLocal: isLocal) { _ in } }
+            destinationExecutor().execute(command, isLocal: isLocal, completion: completion)
+        // The long poll of a blocking command can take seconds, and would hold up other commands on the route. So use the route only to
+        // find the keys' shard, and send the poll there directly.
+        case .query(.read(is AwaitElements)) where !leaderRoute.haveKeysArrived:
+            leaderRoute.locateKeys { [leaderRoute] reply in
+                if case .failed = reply {
+                    completion(reply)
+                } else {
+                    leaderRoute.servingShardExecutor.execute(command, isLocal: isLocal, completion: completion)
+                }
+            }
+        default: (isLocal ? localReadRoute : leaderRoute).execute(command, of: connection, completion: completion)
+        }
+    }
+
+    func tableForLeaseReads() -> LeasedTable? { leaderRoute.canBeBypassed ? destinationExecutor().tableForLeaseReads() : nil }
+    func answerInline(_ procedure: Procedure) -> Outcome? {
+        leaderRoute.canBeBypassed ? destinationExecutor().answerInline(procedure) : nil
+    }
+
+    func setKeyChangeReporting(_ isWanted: Bool) { destinationExecutor().setKeyChangeReporting(isWanted) }
+
+    func administer(_ task: ShardOperatorTask, completion: @escaping (AdministrationReply) -> Void) {
+        destinationExecutor().administer(task, completion: completion)
+    }
+}

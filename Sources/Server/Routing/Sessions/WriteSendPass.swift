@@ -1,0 +1,76 @@
+import DecreeInvariants
+import DecreePaxos
+import DecreeReplica
+import DecreeShardState
+
+/// One pass of sending a session's unanswered writes to the leader. Order is enforced twice. Each message names the message sent before it,
+/// and a leader refuses it unless it has accepted that one. Each logged command also names an earlier write, and replicas apply the command
+/// only after that write.
+struct WriteSendPass {
+    private static let connectionsBeforePruningMin: Int = 1024
+
+    /// The sequence number of the first write that this pass has not sent.
+    var nextSequenceToSend: UInt64
+    /// The leader accepted the writes below this sequence number before it refused one as busy, so this pass skips them. Sending them twice
+    /// would do harm if the session then expired: the client could no longer tell whether they were applied.
+    var leaderAcceptedBelowSequence: UInt64
+    /// The sequence number from which writes count against the limit on writes in flight. All earlier writes are answered, or the leader
+    /// has reported them as queued.
+    private(set) var sendWindowStartSequence: UInt64
+    /// The sequence number of the write that was sent last, or 0.
+    private var lastSentSequence: UInt64 = 0
+    /// The sequence number of the last sent write whose outcome the shard stores for retries. It stores none for the commands that open and
+    /// renew the session.
+    private var lastSequenceWithStoredOutcome: UInt64 = 0
+    private var lastSequenceByConnection: [ConnectionID: UInt64] = [:]
+    /// When `lastSequenceByConnection` has this many entries, those whose write has been answered are removed.
+    private var connectionsBeforePruning: Int = connectionsBeforePruningMin
+
+    init(from first: UInt64, leaderAcceptedBelowSequence: UInt64 = 0) {
+        nextSequenceToSend = first
+        sendWindowStartSequence = first
+        self.leaderAcceptedBelowSequence = leaderAcceptedBelowSequence
+    }
+
+    mutating func advanceSendWindowStart(in writes: PendingRequestRing<PendingWrite>) {
+        sendWindowStartSequence = max(sendWindowStartSequence, writes.lowestUnansweredNumber)
+        while sendWindowStartSequence < writes.nextNumber, writes[sendWindowStartSequence]?.isQueuedAtLeader != false {
+            sendWindowStartSequence += 1
+        }
+        nextSequenceToSend = max(nextSequenceToSend, writes.lowestUnansweredNumber)
+    }
+
+    /// Records the write at `nextSequenceToSend` as sent. Returns two sequence numbers, each 0 if there is none. `message` is that of the
+    /// write sent just before. `command` is that of the write which replicas have to apply before this one.
+    ///
+    /// From feature level 4 on, writes of different connections can overtake each other, so `command` is the previous write of the same
+    /// connection. For the steps of a two-phase commit it is always 0, since their coordinator awaits each answer.
+    ///
+    /// `lastDeferred` is the connection's last write that is in the log but not executed yet, or 0. It is no longer in `writes`, but this
+    /// write still must not overtake it.
+    mutating func recordSend(
+        _ write: PendingWrite, in writes: PendingRequestRing<PendingWrite>, lastDeferred: UInt64, at level: FeatureLevel
+    ) -> (
+        message: UInt64, command: UInt64
+    ) {
+        let number: UInt64 = nextSequenceToSend
+        invariant(writes[number] === write, "a run sends writes in the order of their sequence numbers")
+        nextSequenceToSend += 1
+        write.predecessorSequence = nil
+        let message: UInt64 = exchange(&lastSentSequence, with: number)
+        guard write.completion != nil else { return (message, level >= .v4 ? 0 : lastSequenceWithStoredOutcome) }
+        if case .twoPhase = write.mutation {
+            write.predecessorSequence = 0
+            return (message, 0)
+        }
+        if lastSequenceByConnection.count >= connectionsBeforePruning {
+            lastSequenceByConnection = lastSequenceByConnection.filter { writes[$0.value] != nil }
+            connectionsBeforePruning = max(2 * lastSequenceByConnection.count, Self.connectionsBeforePruningMin)
+        }
+        let ofSession: UInt64 = exchange(&lastSequenceWithStoredOutcome, with: number)
+        let ofConnection: UInt64 = lastSequenceByConnection.updateValue(number, forKey: write.connection) ?? 0
+        guard level >= .v4 else { return (message, ofSession) }
+        write.predecessorSequence = max(writes[ofConnection] == nil ? 0 : ofConnection, lastDeferred < number ? lastDeferred : 0)
+        return (message, write.predecessorSequence ?? 0)
+    }
+}
