@@ -39,7 +39,9 @@ private func measure(_ name: String, _ text: String, writeCount: Int, _ results:
         func run(_ job: ScriptJob) -> Int? {
             replica.table.run(job)
             guard let result = job.result.withLock({ $0.take() }) else { return nil }
-            if !result.writesAndReply.isReadOnly { replica.table.apply(replica.entries(1) { _ in .transaction(result.transactionForLog) }) }
+            if !result.writesAndReply.isReadOnly {
+                replica.table.apply(replica.entries(1) { _ in .transaction(result.transactionWithReadChecks) })
+            }
             return result.writesAndReply.commands.count
         }
         // The first runs compile the script, and fill the queue.

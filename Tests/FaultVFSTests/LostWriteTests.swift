@@ -64,7 +64,7 @@ import Testing
             try write("b", from: 22, at: source)
             try transfer(from: source, to: receiver)
             for node in [source, receiver] {
-                try node.run { if $0.slotAfterBackgroundReplay == Self.last { $0.table.read(Self.keys.map { .get(key: bytes($0)) }) } }
+                try node.run { if $0.backgroundReplayLastSlot == Self.last { $0.table.read(Self.keys.map { .get(key: bytes($0)) }) } }
                 let seen = node.reports.seen
                 #expect(seen.answers.allSatisfy { $0 == .value(bytes(Self.value("b"))) }, "write \(number)")
                 #expect(seen.failures.count == seen.damages.count, "write \(number): \(seen.failures)")

@@ -65,7 +65,7 @@ struct ReplicaRun {
         isStalled = false
         do throws(StorageError) {
             var replica = try open(reports)
-            var appliedUpTo = replica.slotAfterBackgroundReplay
+            var appliedUpTo = replica.backgroundReplayLastSlot
             while nextStep < script.steps.count {
                 let step = script.steps[nextStep]
                 nextStep += 1
@@ -90,7 +90,7 @@ struct ReplicaRun {
                     if isTableDurable { durableUpTo = max(durableUpTo, appliedUpTo) }
                     reports = Recorder()
                     replica = try open(reports)
-                    appliedUpTo = replica.slotAfterBackgroundReplay
+                    appliedUpTo = replica.backgroundReplayLastSlot
                 }
                 if let failure = reports.seen.failures.first {
                     try checkSilence(replica, reports, failure)
@@ -180,12 +180,12 @@ struct ReplicaRun {
         issued = found
         nextStep = script.steps.firstIndex { if case .write(let write) = $0 { write.number > found } else { false } } ?? script.steps.count
         let ledger = script.ledgers[found]
-        guard replica.ledgerState.chosenUpTo >= ledger.chosenUpTo, replica.slotAfterBackgroundReplay == replica.ledgerState.chosenUpTo,
-            Int(replica.slotAfterBackgroundReplay.rawValue) <= ledger.entries.count
+        guard replica.ledgerState.chosenUpTo >= ledger.chosenUpTo, replica.backgroundReplayLastSlot == replica.ledgerState.chosenUpTo,
+            Int(replica.backgroundReplayLastSlot.rawValue) <= ledger.entries.count
         else {
-            return "chosen \(replica.ledgerState.chosenUpTo) and applied \(replica.slotAfterBackgroundReplay) do not fit write \(found)"
+            return "chosen \(replica.ledgerState.chosenUpTo) and applied \(replica.backgroundReplayLastSlot) do not fit write \(found)"
         }
-        guard replica.ledgerState.entries == Array(ledger.entries[Int(replica.slotAfterBackgroundReplay.rawValue)...]) else {
+        guard replica.ledgerState.entries == Array(ledger.entries[Int(replica.backgroundReplayLastSlot.rawValue)...]) else {
             return "the core would not start from write \(found)"
         }
         return nil
@@ -195,9 +195,9 @@ struct ReplicaRun {
         let queries = [Query.count] + script.keys.map { Query.get(key: $0) }
         replica.table.read(queries)
         do {
-            let reference = try script.ledgers[acknowledged].reference(through: replica.slotAfterBackgroundReplay)
+            let reference = try script.ledgers[acknowledged].reference(through: replica.backgroundReplayLastSlot)
             let expected = try queries.map { try reference.answer($0) }
-            return reports.seen.answers == expected ? nil : "the table is not the reference's at slot \(replica.slotAfterBackgroundReplay)"
+            return reports.seen.answers == expected ? nil : "the table is not the reference's at slot \(replica.backgroundReplayLastSlot)"
         } catch {
             return "\(error)"
         }

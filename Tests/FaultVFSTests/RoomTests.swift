@@ -111,7 +111,7 @@ import Testing
         replica.ledger.read(LedgerReadRequest(requestID: 1, from: Slot(1), through: Slot(9), byteLimit: .max))
         for _ in 1...3 { executor.runDelayed() }
         #expect(reports.seen.receipts == [1])
-        #expect(reports.seen.stalls.map(\.stallCause) == [.diskFull, .diskFull, .diskFull], "after 250, 500 and 1,000 milliseconds")
+        #expect(reports.seen.stalls.map(\.cause) == [.diskFull, .diskFull, .diskFull], "after 250, 500 and 1,000 milliseconds")
         #expect(reports.seen.failures.isEmpty)
         setFree(500_000)
         executor.runDelayed()

@@ -227,7 +227,7 @@ struct SnapshotRoomTests {
         replica.close()
         try machine.vfs.process.delete("/node/a/table-000001.sqlite")
         replica = try open()
-        try #require(replica.slotAfterBackgroundReplay == .none)
+        try #require(replica.backgroundReplayLastSlot == .none)
         setFree(0)
         runTimers(40)
         #expect(files() == ["4.sqlite"])

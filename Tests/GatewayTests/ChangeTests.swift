@@ -137,7 +137,7 @@ import Testing
             return
         }
 
-        let effects = try ScriptShard().run(sent).transactionForLog
+        let effects = try ScriptShard().run(sent).transactionWithReadChecks
         client.gateway.keysChanged(change("a", .string("set")))
         let own = KeyChanges(change("a").changes + change("c").changes, cause: KeyChanges.Cause(Mutation.transaction(effects)))
         client.gateway.keysChanged(own)

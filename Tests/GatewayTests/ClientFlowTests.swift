@@ -43,7 +43,7 @@ import Testing
         flow.inputReceived()
         flow.countRequest()
         flow.countBusyReply()
-        let waits = [flow.throttleIfAllCommandsRefused(), flow.throttleIfAllCommandsRefused()]
+        let waits = [flow.throttleIfAllRepliesWereBusy(), flow.throttleIfAllRepliesWereBusy()]
         #expect(waits == [true, false])
         #expect(!flow.mayReadFromSocket(bufferedBytes: 0) { true })
         flow.endThrottling()

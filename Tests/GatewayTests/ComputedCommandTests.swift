@@ -162,7 +162,7 @@ import Testing
         let script = "for i = 1, 100 do redis.call('PFADD', 'h', string.rep('x', 100000) .. i) end return redis.call('PFADD', 'h', 'short')"
         let (reply, result) = try ScriptShard().evaluate(script)
         #expect(reply == ":1\r\n")
-        let writes = result.transactionForLog.writes
+        let writes = result.transactionWithReadChecks.writes
         #expect(writes.count > 90 && writes.dropLast().allSatisfy { $0 is SetString })
         #expect(writes.last?.name == "hyper log log add")
     }
@@ -173,9 +173,9 @@ import Testing
             for i = 1, 4000 do redis.call('PFADD', 'h', i) end
             """
         let result = try ScriptShard(requestTimeout: 600_000).evaluate(script).result
-        #expect(Command.mutation(.transaction(result.transactionForLog)).byteCount < 500_000)
+        #expect(Command.mutation(.transaction(result.transactionWithReadChecks)).byteCount < 500_000)
         var rows = MemoryRows()
-        for write in result.transactionForLog.writes { _ = try Interpreter().perform(write.erased, slot: 1, on: &rows) }
+        for write in result.transactionWithReadChecks.writes { _ = try Interpreter().perform(write.erased, slot: 1, on: &rows) }
         let logged = try #require(try rows.value(of: Array("h".utf8)))
         #expect(try logged == result.writtenRows.first?.row?.string().bytes)
     }

@@ -76,7 +76,7 @@ import Testing
         let before = client.gateway.counters.commandsProcessed
         #expect(before < 4000)
         client.setWritable(true)
-        #expect(client.gateway.counters.commandsProcessed <= before + UInt64(limits.unansweredPerClientMax), "others have their turn")
+        #expect(client.gateway.counters.commandsProcessed <= before + UInt64(limits.inFlightCommandsPerClientMax), "others have their turn")
         client.channel.embeddedEventLoop.advanceTime(by: .milliseconds(20))
         #expect(client.gateway.counters.commandsProcessed == 20_000)
         #expect(try client.receivedBytes().count == 20_000 * 7)

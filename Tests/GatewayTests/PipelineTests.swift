@@ -56,7 +56,7 @@ import Testing
 
     @Test func outstandingCommandsHaveABoundAndTheRestIsTakenLater() throws {
         var limits = GatewayLimits()
-        limits.unansweredPerClientMax = 10
+        limits.inFlightCommandsPerClientMax = 10
         let client = try TestClient(limits: limits)
         client.service.answersAtOnce = false
         try client.send((0..<25).flatMap { request("SET", "k\($0)", "v") })
@@ -124,7 +124,7 @@ import Testing
         client.channel.read()
         #expect(try client.received() == "-BUSY full\r\n-BUSY full\r\n")
         #expect(reads.count == 0, "held back")
-        client.channel.embeddedEventLoop.advanceTime(by: client.gateway.limits.throttleTimeAfterBusyReplies)
+        client.channel.embeddedEventLoop.advanceTime(by: client.gateway.limits.busyReplyBackoff)
         #expect(reads.count == 1, "and asked for again, once")
     }
 

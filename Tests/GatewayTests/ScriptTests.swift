@@ -133,7 +133,7 @@ struct ScriptShard {
 
     func reply(_ result: ProcedureResult) throws -> String {
         // Without messages, the reply follows after one byte.
-        String(decoding: try #require(result.transactionForLog.reply).dropFirst(), as: UTF8.self)
+        String(decoding: try #require(result.transactionWithReadChecks.reply).dropFirst(), as: UTF8.self)
     }
 }
 
@@ -165,7 +165,7 @@ struct ScriptShard {
         let (reply, result) = try shard.evaluate("redis.call('GET', 'job') return redis.call('DEL', 'logs', 'job', 'job')")
         #expect(reply == ":1\r\n")
         #expect(Set(result.writesAndReply.commands.flatMap(\.keys.all)) == [Array("job".utf8)])
-        #expect(result.transactionForLog.expected.map(\.key) == [Array("job".utf8), Array("logs".utf8)])
+        #expect(result.transactionWithReadChecks.expected.map(\.key) == [Array("job".utf8), Array("logs".utf8)])
     }
 
     /// As Redis 7 answers.
@@ -286,9 +286,9 @@ struct ScriptShard {
         let row = { (key: String, value: String?, expiry: UInt64?) in
             ExpectedRow(key: Array(key.utf8), content: value.map { .string(Array($0.utf8)) }, expiresAt: expiry)
         }
-        #expect(result.transactionForLog.expected == [row("a", "5", nil), row("b", nil, nil), row("text", "words", 3_000)])
+        #expect(result.transactionWithReadChecks.expected == [row("a", "5", nil), row("b", nil, nil), row("text", "words", 3_000)])
         #expect(
-            result.transactionForLog.commands == [
+            result.transactionWithReadChecks.commands == [
                 .mutation(
                     .write(
                         SetString(
@@ -306,7 +306,7 @@ struct ScriptShard {
         let shard = try ScriptShard(requestTimeout: timeout)
         let (reply, result) = try shard.evaluate("redis.call('SET', 'a', 1) " + script)
         #expect(reply.hasPrefix("-ERR \(reason)") && reply.hasSuffix("nothing was written\r\n"), "\(reply)")
-        #expect(result.transactionForLog.commands.isEmpty && result.writtenRows.isEmpty)
+        #expect(result.transactionWithReadChecks.commands.isEmpty && result.writtenRows.isEmpty)
         #expect(try shard.evaluate("return 1").reply == ":1\r\n")
     }
 
@@ -411,7 +411,7 @@ struct ScriptShard {
         }
         let done = try result(watched: 7)
         #expect(try shard.reply(done) == "*5\r\n+OK\r\n:2\r\n-NOSCRIPT No matching script. Please use EVAL.\r\n$1\r\n2\r\n+PONG\r\n")
-        #expect(done.transactionForLog.commands.count == 2)
+        #expect(done.transactionWithReadChecks.commands.count == 2)
         #expect(try shard.reply(try result(watched: 6)) == "*-1\r\n")
     }
 }
@@ -437,7 +437,7 @@ struct ScriptShard {
         client.service.answersAtOnce = false
         try client.send(pipeline.split(separator: ";").flatMap { request($0.split(separator: " ").map(String.init)) })
         _ = try client.received()
-        client.service.replies = [.outcome(.value(try ScriptShard().run(try procedure(client)).transactionForLog.reply))]
+        client.service.replies = [.outcome(.value(try ScriptShard().run(try procedure(client)).transactionWithReadChecks.reply))]
         client.service.answer()
         return try client.received()
     }

@@ -38,12 +38,12 @@ final class ScriptedService: CommandService, InlineTable {
     private(set) var leaseCheckCount = 0
     private(set) var lentCount = 0
 
-    func checkReadLease(of key: Key, _ checked: inout CachedLeaseCheck?) {
+    func updateCachedLeaseCheck(of key: Key, _ checked: inout CachedLeaseCheck?) {
         guard checked == nil else { return }
         leaseCheckCount += 1
         checked = CachedLeaseCheck(
             routerExecutorIndex: 0, shardOrdinal: 0,
-            readableTable: hasLease ? LeasedTable(table: self, readPoint: InlineReadRequirements(), featureLevel: .newest) : nil)
+            readableTable: hasLease ? LeasedTable(table: self, readRequirements: InlineReadRequirements(), featureLevel: .newest) : nil)
     }
 
     func answerInline(_ query: Query, at point: InlineReadRequirements) -> Outcome? { outcome(of: query) }
@@ -89,7 +89,7 @@ final class ScriptedService: CommandService, InlineTable {
     var isWitness = false
     func hasLocalTable(for key: [UInt8]) -> Bool { !isWitness }
     var shardCount = 1
-    let followersWithEachWriteMin = 1
+    let guaranteedFollowerAckCount = 1
 
     private(set) var reportsChanges = false
     func setKeyChangeReporting(_ isWanted: Bool) { reportsChanges = isWanted }

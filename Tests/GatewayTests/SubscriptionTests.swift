@@ -136,7 +136,7 @@ import Testing
         #expect(received.hasPrefix(message("message", "a", payload)))
         #expect(received.hasSuffix("-ERR more than 100000 bytes of messages were waiting for this client: it has missed some\r\n"))
         #expect(!client.isConnected)
-        #expect(publisher.gateway.counters.droppedSlowSubscribers == 1)
+        #expect(publisher.gateway.counters.disconnectsForUnreadMessages == 1)
     }
 
     @Test func aClientMayDoWithoutReplies() throws {

@@ -26,7 +26,7 @@ import Testing
     @Test(arguments: [("-decree|relay", true), ("+sentinel|reset", true), ("-xdelex", false), ("+cluster|slots", false)])
     func aNewSubcommandNeedsNewNodes(rule: String, isNew: Bool) throws {
         var changes = UserChanges()
-        _ = try changes.apply(.set(name: "u", rules: [rule]), files: .unrestricted)
+        _ = try changes.apply(.set(name: "u", rules: [rule]), usersFromFiles: .unrestricted)
         #expect(changes.ruleUnknownToOlderNodes(for: "u") == (isNew ? rule : nil))
     }
 
@@ -37,7 +37,8 @@ import Testing
     ])
     func aRuleMayAllowOneFirstArgument(rules: String, allowed: String) throws {
         var changes = UserChanges()
-        _ = try changes.apply(.set(name: "default", rules: ["-@all"] + rules.split(separator: " ").map(String.init)), files: .unrestricted)
+        _ = try changes.apply(
+            .set(name: "default", rules: ["-@all"] + rules.split(separator: " ").map(String.init)), usersFromFiles: .unrestricted)
         #expect((changes.ruleUnknownToOlderNodes(for: "default") == nil) == allowed.isEmpty)
         for users in [changes.applied(to: .unrestricted), try Users(text: "user default on nopass \(rules)")] {
             let client = try TestClient()
@@ -61,14 +62,14 @@ import Testing
     ])
     func aWrongFirstArgumentIsRefused(rule: String) {
         var changes = UserChanges()
-        #expect(throws: RequestError.self) { try changes.apply(.set(name: "a", rules: [rule]), files: .unrestricted) }
+        #expect(throws: RequestError.self) { try changes.apply(.set(name: "a", rules: [rule]), usersFromFiles: .unrestricted) }
     }
 
     @Test func changesOverrideTheFilesUntilTheyAreLoadedAgain() throws {
         let (client, files) = (try TestClient(), try Users(text: "user default on nopass ~* &* +@all\nuser old on >p ~a* +get"))
         var changes = UserChanges()
         func listed(after request: UsersRequest) throws -> String {
-            _ = try changes.apply(request, files: files)
+            _ = try changes.apply(request, usersFromFiles: files)
             client.gateway.setUsers(changes.applied(to: files))
             return try client.ask("ACL", "LIST")
         }
@@ -80,7 +81,7 @@ import Testing
             .set(name: "a", rules: ["~x\nuser"]),
             .set(name: "a", rules: ["on", "+nothing"]),
         ]
-        for request in refused { #expect(throws: RequestError.self) { try changes.apply(request, files: files) } }
+        for request in refused { #expect(throws: RequestError.self) { try changes.apply(request, usersFromFiles: files) } }
         #expect(changes.version == 3)
     }
 
@@ -88,9 +89,9 @@ import Testing
         let files = try Users(text: "user app on >right <wrong")
         var changes = UserChanges()
         for rules in [["<wrong"], ["!" + String(repeating: "a", count: 64)], ["<right", "<right"], ["nopass", "<right"]] {
-            #expect(throws: RequestError.self) { try changes.apply(.set(name: "app", rules: rules), files: files) }
+            #expect(throws: RequestError.self) { try changes.apply(.set(name: "app", rules: rules), usersFromFiles: files) }
         }
-        #expect(try changes.apply(.set(name: "app", rules: [">new", "<right"]), files: files) == .ok)
+        #expect(try changes.apply(.set(name: "app", rules: [">new", "<right"]), usersFromFiles: files) == .ok)
         #expect(changes.version == 1)
     }
 

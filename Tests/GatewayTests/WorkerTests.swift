@@ -16,7 +16,7 @@ import Testing
 
     init() throws {
         var limits = GatewayLimits()
-        (limits.workerParsingBytesMin, limits.workerEncodingItemsMin) = (200, 10)
+        (limits.requestBytesMinForOffload, limits.replyItemsMinForOffload) = (200, 10)
         client = try TestClient(limits: limits, worker: GatewayWorker { [jobs] _, work in jobs.all.withLock { $0.append(work) } })
         other = try TestClient(beside: client)
     }
@@ -48,7 +48,7 @@ import Testing
 
     @Test func aReplyThatCanNeverFitIsNotEncoded() throws {
         var limits = GatewayLimits()
-        (limits.totalUnsentReplyBytesMax, limits.workerEncodingItemsMin) = (1 << 20, 2)
+        (limits.totalUnsentReplyBytesMax, limits.replyItemsMinForOffload) = (1 << 20, 2)
         let client = try TestClient(limits: limits, worker: GatewayWorker { _, _ in Issue.record("the reply is encoded") })
         _ = try client.ask("SETRANGE", "a", "400000", "v")
         #expect(try client.ask("MGET", "a", "a", "a").hasPrefix("-ERR a reply of 1200"))

@@ -251,7 +251,7 @@ import Testing
         try handOver(from: "m", to: "t", low, middle)()
         // A script names its first key, and then reads another one.
         let script = Transaction(conditions: [], commands: [.query(.get(key: bytes("n")))])
-        router.nonRedirectingExecutor(low.id)?.execute(.query(.transaction(script)), isLocal: false) { [world] in world.replies.append($0) }
+        router.directShardExecutor(low.id)?.execute(.query(.transaction(script)), isLocal: false) { [world] in world.replies.append($0) }
         try run()
         #expect(world.replies == [.outcome(.failed(.keysElsewhere))])
         let finish = try handOver(from: "a", to: "b", low, Shard("other"))

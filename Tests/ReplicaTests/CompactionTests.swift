@@ -40,14 +40,14 @@ struct CompactionTests {
         func choice(_ lacked: UInt64, from slot: UInt64 = 1) -> CatchUpCostModel.Method {
             cost.cheaperMethod(from: Slot(slot), through: Slot(slot + lacked - 1))
         }
-        #expect(choice(1 << 60) == .log, "nothing is known of the rows")
+        #expect(choice(1 << 60) == .sendLog, "nothing is known of the rows")
         cost.recordEntrySizes([row(bytes: 1_000), row(bytes: 1_000)])
-        #expect(choice(1_000) == .log, "little is always sent as it is")
-        #expect(choice(1_000_000) == .logUntilSnapshotSizeIsKnown)
+        #expect(choice(1_000) == .sendLog, "little is always sent as it is")
+        #expect(choice(1_000_000) == .sendLogUntilSnapshotSizeIsKnown)
         cost.recordSnapshot(SnapshotOffer(slot: Slot(9), byteCount: 100 << 20, fileHash: 1))
-        #expect(choice(1_000_000) == .snapshot)
-        #expect(choice(150_000) == .log, "twice as much as a snapshot is still worth the log")
-        #expect(choice(1 << 60) == .snapshot)
-        #expect(choice(1_000_000, from: 10) == .logUntilSnapshotSizeIsKnown, "that snapshot ends before what is lacked")
+        #expect(choice(1_000_000) == .sendSnapshot)
+        #expect(choice(150_000) == .sendLog, "twice as much as a snapshot is still worth the log")
+        #expect(choice(1 << 60) == .sendSnapshot)
+        #expect(choice(1_000_000, from: 10) == .sendLogUntilSnapshotSizeIsKnown, "that snapshot ends before what is lacked")
     }
 }

@@ -58,20 +58,20 @@ import Testing
     @Test(arguments: [16, 17]) func onlyANodeWithManyGroupsBacksOff(groupCount: Int) throws {
         let clock = try LoneShard()
         let leases = SharedLeases(process: 1)
-        for ordinal in 0..<groupCount { _ = leases.heartbeatTicket(ofShard: ordinal) }
+        for ordinal in 0..<groupCount { _ = leases.registerForSharedHeartbeats(ofShard: ordinal) }
         for _ in 0..<5 {
             clock.now = clock.now + .milliseconds(1000)
             _ = leases.tick(clock)
         }
         #expect(leases.timeoutBackoffFactor == (groupCount > 16 ? 8 : 1))
-        #expect(leases.processorStarvationFactor == (groupCount > 16 ? 8 : 1))
+        #expect(leases.starvationBackoffFactor == (groupCount > 16 ? 8 : 1))
     }
 
     /// A node that a quota stops for 90 ms at a time starves. One that takes a step every 10 ms is only busy.
     @Test(arguments: [(10, 1), (90, 8)] as [(Int64, Int64)]) func aLateNodeStarvesOnlyIfItDoesNotRun(gap: Int64, starvation: Int64) throws {
         let clock = try LoneShard()
-        let leases = SharedLeases(process: 1, groupCountWithoutBackoffMax: 0)
-        _ = leases.heartbeatTicket(ofShard: 0)
+        let leases = SharedLeases(process: 1, backoffGroupCountThreshold: 0)
+        _ = leases.registerForSharedHeartbeats(ofShard: 0)
         for _ in 0..<6 {
             for _ in 0..<900 / gap {
                 clock.now = clock.now + .milliseconds(gap)
@@ -80,7 +80,7 @@ import Testing
             _ = leases.tick(clock)
         }
         #expect(leases.timeoutBackoffFactor == 8)
-        #expect(leases.processorStarvationFactor == starvation)
+        #expect(leases.starvationBackoffFactor == starvation)
     }
 
     @Test func distanceIsNoDelay() {

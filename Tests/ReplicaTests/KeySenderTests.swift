@@ -25,7 +25,7 @@ struct KeySenderTests {
         let elements = try move.source.elements(of: Self.key)
         let keys = [Self.key] + (0..<otherKeys).map { Array("m\($0)".utf8) }
         move.sender.keysChanged(KeyChanges(keys.map { KeyChange(key: $0, events: []) }))
-        #expect(move.run { move.sender.stage == .finished })
+        #expect(move.run { move.sender.replicatedStage == .finished })
         #expect(try move.target.elements(of: Self.key) == elements)
     }
 
@@ -37,7 +37,7 @@ struct KeySenderTests {
         let order = try #require(try move.source.table.rows.collection(of: Self.key)?.order)
         let elements = try move.source.elements(of: Self.key)
         move.sender.start()
-        #expect(move.run { move.sender.stage == .finished })
+        #expect(move.run { move.sender.replicatedStage == .finished })
         #expect(try move.target.elements(of: Self.key) == elements)
         #expect(try move.target.table.rows.collection(of: Self.key)?.order == (level == .v4 ? order : nil))
     }
@@ -48,10 +48,10 @@ struct KeySenderTests {
         let isFinished = try move.run(steps: 60) {
             let first = move.source.table.rows.largestID
             // A page has 1,024 rows while keys are copied, and 500 while they are deleted.
-            let count: UInt64 = move.sender.stage == .handedOver ? 510 : 1_030
+            let count: UInt64 = move.sender.replicatedStage == .handedOver ? 510 : 1_030
             let pairs = (first..<first + count).map { SetStrings.Pair(key: Array("a\($0)".utf8), value: []) }
             try move.source.run(.write(SetStrings(pairs: pairs)))
-            return move.sender.stage == .finished
+            return move.sender.replicatedStage == .finished
         }
         #expect(isFinished)
     }
@@ -60,9 +60,9 @@ struct KeySenderTests {
         let move = try Move()
         move.hasLongScript = true
         move.sender.start()
-        #expect(!move.run(steps: 100) { move.sender.stage == .handingOver })
+        #expect(!move.run(steps: 100) { move.sender.replicatedStage == .handingOver })
         move.hasLongScript = false
-        #expect(move.run { move.sender.stage == .finished })
+        #expect(move.run { move.sender.replicatedStage == .finished })
     }
 
     /// From then on nobody can write the keys until the rest is copied.
@@ -70,7 +70,7 @@ struct KeySenderTests {
         let move = try Move()
         try move.source.run(.request("SADD ? ?", [Self.key], (0..<40).map { Array("member \($0)".utf8) }))
         move.sender.start()
-        #expect(move.run { move.sender.stage == .handingOver })
+        #expect(move.run { move.sender.replicatedStage == .handingOver })
         #expect(try move.target.elements(of: Self.key).count == 40)
     }
 
@@ -87,10 +87,10 @@ struct KeySenderTests {
         move.sender.start()
         let isFinished = move.run {
             let element = ElementChange(collection: collection.id, subkey: subkey)
-            if move.sender.stage != .handingOver {
+            if move.sender.replicatedStage != .handingOver {
                 move.sender.keysChanged(KeyChanges([KeyChange(key: hot, events: [])], elements: [element]))
             }
-            return move.sender.stage == .finished
+            return move.sender.replicatedStage == .finished
         }
         #expect(isFinished)
         #expect(try move.target.table.answer(.count) == .integer(2_001))
@@ -111,7 +111,7 @@ struct KeySenderTests {
             seen.append(try move.source.table.answer(watch))
         }
         move.sender.start()
-        #expect(move.run { move.sender.stage == .finished })
+        #expect(move.run { move.sender.replicatedStage == .finished })
         #expect(try move.target.table.answer(watch) == seen.last)
         for number in 30..<60 {
             try move.target.run(write(number))
@@ -137,7 +137,7 @@ struct KeySenderTests {
         let after = try move.source.elements(of: Self.key)
         let changes = (before + after).map { ElementChange(collection: id, subkey: $0.subkey) }
         move.sender.keysChanged(KeyChanges([KeyChange(key: Self.key, events: [])], elements: changes))
-        #expect(move.run { move.sender.stage == .finished })
+        #expect(move.run { move.sender.replicatedStage == .finished })
         #expect(try move.target.elements(of: Self.key) == after)
     }
 
@@ -172,7 +172,7 @@ struct KeySenderTests {
         let changes = before.map { ElementChange(collection: id, subkey: $0.subkey) }
         move.sender.keysChanged(KeyChanges([Self.key, other].map { KeyChange(key: $0, events: []) }, elements: changes))
         let expected = try [Self.key, other].map(move.source.elements)
-        #expect(move.run { move.sender.stage == .finished })
+        #expect(move.run { move.sender.replicatedStage == .finished })
         #expect(try [Self.key, other].map(move.target.elements) == expected)
     }
 
@@ -185,7 +185,7 @@ struct KeySenderTests {
         move.sender.start()
         #expect(move.run { move.target.table.machine.libraries.all.count == 2 })
         try move.source.run(.changeLibraries(.load([library("a", "new")], .flush)))
-        #expect(move.run { move.sender.stage == .finished })
+        #expect(move.run { move.sender.replicatedStage == .finished })
         #expect(move.target.table.machine.libraries.all == [library("a", "new")])
         let attempt = try #require(move.target.table.machine.transfers.incoming).attempt
         #expect(
@@ -214,7 +214,7 @@ struct KeySenderTests {
         move.sender.start()
         let isFinished = try move.run(steps: 3_000) {
             if !move.sender.delaysClientWrites, move.source.table.machine.transfers.serves(Self.key) { try write() }
-            return move.sender.stage == .finished
+            return move.sender.replicatedStage == .finished
         }
         #expect(isFinished)
         let count = try move.target.table.rows.collection(of: Self.key)?.count ?? move.target.table.rows.count
@@ -230,7 +230,7 @@ struct KeySenderTests {
         let seen = try move.source.table.answer(.modifiedSlots(keys: keys))
         try #require(seen != .integers([0, 0]))
         move.sender.start()
-        #expect(move.run { move.sender.stage == .finished })
+        #expect(move.run { move.sender.replicatedStage == .finished })
         #expect(try move.target.table.answer(.modifiedSlots(keys: keys)) == seen)
     }
 
@@ -248,7 +248,7 @@ struct KeySenderTests {
             if !move.sender.delaysClientWrites, move.source.table.machine.transfers.serves(Self.key) {
                 move.sender.keysChanged(KeyChanges(pairs.map { KeyChange(key: $0.key, events: []) }))
             }
-            return move.sender.stage == .finished
+            return move.sender.replicatedStage == .finished
         }
         #expect(isFinished)
         #expect(move.target.table.rows.count == 30)
@@ -267,7 +267,7 @@ struct KeySenderTests {
             move.now = move.now + .milliseconds(100)
             hasHeld = hasHeld || move.sender.delaysClientWrites
             move.sender.keysChanged(KeyChanges(keys.map { KeyChange(key: $0, events: []) }))
-            return move.sender.stage == .handingOver
+            return move.sender.replicatedStage == .handingOver
         }
         try #require(isHandedOver && !hasHeld)
         for key in keys {
@@ -287,7 +287,7 @@ struct KeySenderTests {
         try #require(move.run { move.target.table.rows.count == 100 })
         move.sender.keysChanged(KeyChanges(pairs.map { KeyChange(key: $0.key, events: []) }))
         let before = move.target.table.appliedUpTo
-        try #require(move.run { move.sender.stage == .finished })
+        try #require(move.run { move.sender.replicatedStage == .finished })
         #expect(steps.contains(move.target.table.appliedUpTo - before))
     }
 
@@ -298,7 +298,7 @@ struct KeySenderTests {
         move.bytesPerMillisecond = bytesPerMillisecond
         try move.source.run(.request("RPUSH ? ?", [Self.key], Array(repeating: [1], count: 2_000)))
         move.sender.start()
-        try #require(move.run { move.sender.stage == .finished })
+        try #require(move.run { move.sender.replicatedStage == .finished })
         #expect(steps.contains(move.target.table.appliedUpTo))
         #expect(move.target.table.rows.allElements.count == 2_000)
     }
@@ -309,7 +309,7 @@ struct KeySenderTests {
         move.sender.start()
         try #require(move.run { move.target.table.rows.allElements.count > 0 })
         move.bytesPerMillisecond = 100_000
-        try #require(move.run { move.sender.stage == .finished })
+        try #require(move.run { move.sender.replicatedStage == .finished })
         #expect(move.target.table.appliedUpTo < 70)
         #expect(move.target.table.rows.allElements.count == 2_000)
     }
@@ -331,7 +331,7 @@ struct KeySenderTests {
             let isSent = move.target.table.appliedUpTo > seen
             seen = move.target.table.appliedUpTo
             if isSent, !move.sender.delaysClientWrites, move.source.table.machine.transfers.serves(Self.key) { try replace() }
-            return move.sender.stage == .finished
+            return move.sender.replicatedStage == .finished
         }
         #expect(isFinished)
         let list = try #require(try move.target.table.rows.collection(of: Self.key))
@@ -346,7 +346,7 @@ struct KeySenderTests {
             try move.source.run(.request("RPUSH ? ?", [key], Array(repeating: [1], count: 300)))
         }
         move.sender.start()
-        try #require(move.run { move.sender.stage == .finished })
+        try #require(move.run { move.sender.replicatedStage == .finished })
         #expect(move.target.table.appliedUpTo < 40)
         for key in keys {
             let list = try #require(try move.target.table.rows.collection(of: key))
@@ -368,7 +368,7 @@ struct KeySenderTests {
         let id = try #require(try move.source.table.rows.collection(of: Self.key)).id
         let passed = (0..<5_000).map { ElementChange(collection: id, subkey: [0, UInt8($0 / 256), UInt8($0 % 256)]) }
         move.sender.keysChanged(KeyChanges([KeyChange(key: Self.key, events: [])], elements: passed))
-        try #require(move.run(steps: 50) { move.sender.stage == .finished })
+        try #require(move.run(steps: 50) { move.sender.replicatedStage == .finished })
         let list = try #require(try move.target.table.rows.collection(of: Self.key))
         let elements = move.target.table.rows.elements(in: ElementRange(from: [0], to: [255]), of: list.id, limit: 1_000)
         #expect(elements.map(\.value) == Array(repeating: [2], count: 30))
@@ -398,7 +398,7 @@ struct KeySenderTests {
             move.now = move.now + .milliseconds(100)
             if move.sender.hasClientWriteDelayExpired { move.sender.endClientWriteDelay() }
             if !move.sender.delaysClientWrites, move.source.table.machine.transfers.serves(Self.key) { try write() }
-            return move.sender.stage == .finished
+            return move.sender.replicatedStage == .finished
         }
         #expect(isFinished)
         let list = try #require(try move.target.table.rows.collection(of: Self.key))
@@ -414,7 +414,7 @@ struct KeySenderTests {
         move.sender.start()
         #expect(move.run { move.sender.delaysClientWrites })
         #expect(move.now > Instant.zero + .milliseconds(10_000), "one long command is no reason to hold writes back")
-        #expect(move.run { move.sender.stage == .finished } && !move.sender.delaysClientWrites)
+        #expect(move.run { move.sender.replicatedStage == .finished } && !move.sender.delaysClientWrites)
     }
 
     @Test func writesAreHeldSoonerOnceALongCommandHasEndedInVain() throws {
@@ -433,7 +433,7 @@ struct KeySenderTests {
         move.sender.start()
         let hasFinished = move.run {
             if !move.sender.refusesLocksOnMovingKeys { move.transactionsEndAt = move.now + .milliseconds(3_000) }
-            return move.sender.stage == .finished
+            return move.sender.replicatedStage == .finished
         }
         #expect(hasFinished && !move.sender.refusesLocksOnMovingKeys)
     }
@@ -467,7 +467,7 @@ struct KeySenderTests {
         move.sender.start()
         #expect(move.run { !move.checked.isEmpty })
         #expect(move.checked == [.scannedKeysNotFound([Self.key], after: 0, count: 1024)])
-        #expect(move.sender.stage == .copying)
+        #expect(move.sender.replicatedStage == .copying)
     }
 
     @Test(arguments: [1, 45], [false, true]) func onlyACollectionThatLacksAnElementIsChecked(count: Int, isDamaged: Bool) throws {
@@ -479,7 +479,7 @@ struct KeySenderTests {
             return .transaction([.values(found.dropLast(2))])
         }
         move.sender.start()
-        #expect(move.run { move.sender.stage == .handingOver })
+        #expect(move.run { move.sender.replicatedStage == .handingOver })
         #expect(move.checked == (isDamaged ? [.collectionElements(of: Self.key)] : []))
     }
 
@@ -488,6 +488,6 @@ struct KeySenderTests {
         try move.source.run(.request("SADD m a"))
         move.distort = { if case .transaction = $0 { .transaction([.failed(.answersTooLarge)]) } else { $1 } }
         move.sender.start()
-        #expect(!move.run(steps: 100) { move.sender.stage == .handingOver })
+        #expect(!move.run(steps: 100) { move.sender.replicatedStage == .handingOver })
     }
 }

@@ -8,7 +8,7 @@ import Testing
         let shard = try LoneShard()
         shard.run()
         var report = KeyExpiryReport(newestAppliedEntryTime: 0, nextKeyExpiryTime: nil, expiredKeys: nil)
-        report.clockResetOffset = ClockOffset(milliseconds: 1500)
+        report.totalClockSetback = ClockOffset(milliseconds: 1500)
         shard.tell(.keyExpiryReported(report))
         #expect(abs(try #require(shard.server.report.millisecondsAheadOfWallClock)) < 10)
     }

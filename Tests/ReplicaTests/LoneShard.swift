@@ -295,7 +295,7 @@ final class LoneShard: ProcedurePort, LedgerPort, TablePort, SnapshotPort, Netwo
     /// While this is not nil, it collects the searches for expired keys, and the test answers them.
     var heldSearches: [(time: UInt64, fromStart: Bool)]?
 
-    func findExpiredKeys(at time: UInt64, includingReported fromStart: Bool, onlyToKeepUp onlyDebt: Bool) {
+    func findExpiredKeys(at time: UInt64, includingReported fromStart: Bool, onlyToOffsetTTLWrites onlyDebt: Bool) {
         guard heldSearches?.append((time: time, fromStart: fromStart)) == nil else { return }
         pending.append { [unowned self] in
             server.handleStorageEvent(
@@ -303,7 +303,9 @@ final class LoneShard: ProcedurePort, LedgerPort, TablePort, SnapshotPort, Netwo
         }
     }
     func checkForDamage(_ missing: MissingRows) {}
-    func hashRows(at slot: Slot) { pending.append { [unowned self] in server.handleStorageEvent(.requestedTableHashReady(rowsHash)) } }
+    func requestTableHash(at slot: Slot) {
+        pending.append { [unowned self] in server.handleStorageEvent(.requestedTableHashReady(rowsHash)) }
+    }
 
     func findOrMakeSnapshot(atLeast: Slot, mustBeNew isFresh: Bool) { snapshotCalls.append("offer \(atLeast)\(isFresh ? " fresh" : "")") }
     func read(_ request: SnapshotChunkRequest) {

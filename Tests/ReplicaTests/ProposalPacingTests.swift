@@ -10,30 +10,30 @@ struct ProposalPacingTests {
     private let far = NodeID(rawValue: 3)
 
     @Test func aPeerWithoutARoundTripIsNotNear() {
-        #expect(!ProposalPacing().haveShortRoundTrips([near, far], atLeast: 1))
+        #expect(!ProposalPacing().hasNearbyPeers([near, far], atLeast: 1))
     }
 
     @Test func aQuorumIsNearWithTheNearestOfItsPeers() {
         var pacing = ProposalPacing()
         pacing.recordRoundTrip(.milliseconds(1), to: near)
         pacing.recordRoundTrip(.milliseconds(60), to: far)
-        #expect(pacing.haveShortRoundTrips([near, far], atLeast: 1))
-        #expect(!pacing.haveShortRoundTrips([near, far], atLeast: 2))
-        #expect(!pacing.haveShortRoundTrips([far], atLeast: 1), "the near one has not answered lately")
+        #expect(pacing.hasNearbyPeers([near, far], atLeast: 1))
+        #expect(!pacing.hasNearbyPeers([near, far], atLeast: 2))
+        #expect(!pacing.hasNearbyPeers([far], atLeast: 1), "the near one has not answered lately")
     }
 
     @Test func waitingIsNotDistance() {
         var pacing = ProposalPacing()
         pacing.recordRoundTrip(.milliseconds(1), to: near)
         for _ in 0..<100 { pacing.recordRoundTrip(.milliseconds(20), to: near) }
-        #expect(pacing.haveShortRoundTrips([near], atLeast: 1))
+        #expect(pacing.hasNearbyPeers([near], atLeast: 1))
     }
 
     @Test func aPeerThatMovesAwayIsFoundOut() {
         var pacing = ProposalPacing()
         pacing.recordRoundTrip(.milliseconds(1), to: near)
         for _ in 0...200 { pacing.recordRoundTrip(.milliseconds(20), to: near) }
-        #expect(!pacing.haveShortRoundTrips([near], atLeast: 1))
+        #expect(!pacing.hasNearbyPeers([near], atLeast: 1))
     }
 
     @Test func aBatchIsNoLongerThanOthersCanWaitFor() throws {
@@ -46,6 +46,6 @@ struct ProposalPacingTests {
         }
         shard.run()
         #expect(answered == 1500)
-        #expect(shard.applied.max() == ProposalPacing.batchCommandsMaxIfQuorumIsNearby)
+        #expect(shard.applied.max() == ProposalPacing.nearbyQuorumBatchSizeMax)
     }
 }

@@ -216,7 +216,7 @@ private final class Leader: ProcedurePort {
         let leader = try Leader()
         leader.shard.areViewsReadable = false
         leader.sendScript("script", key: "k")
-        #expect(leader.current?.rows.readsBeforeOpeningTableView == ShardLimits().scriptReadsBeforeOpeningView)
+        #expect(leader.current?.rows.readsBeforeOpeningTableView == ShardLimits().scriptReadCountToOpenRowsView)
         _ = try? leader.openView().row(of: bytes("k"))
         leader.giveUp()
         #expect(leader.current?.rows.readsBeforeOpeningTableView == .max)

@@ -6,7 +6,8 @@ import Testing
 struct SnapshotComparisonTests {
     private let nodes = [1, 2, 3].map { NodeID(rawValue: $0) }
     private var comparison = SnapshotComparison(
-        SnapshotOffer(slot: Slot(9), byteCount: 7, fileHash: 3), ownRowsHash: TableHash(slot: Slot(9), value: 5), of: NodeID(rawValue: 1),
+        SnapshotOffer(slot: Slot(9), byteCount: 7, fileHash: 3), localSnapshotHash: TableHash(slot: Slot(9), value: 5),
+        of: NodeID(rawValue: 1),
         at: .zero)
 
     private mutating func step(at milliseconds: Int64 = 0) -> SnapshotComparison.NextAction? {
@@ -14,7 +15,7 @@ struct SnapshotComparisonTests {
     }
 
     private mutating func hear(_ hash: UInt64, from node: UInt16, isCopy: Bool = false) {
-        comparison.add(TableHash(slot: Slot(9), value: hash, isOfUnverifiedPeerCopy: isCopy), from: NodeID(rawValue: node))
+        comparison.add(TableHash(slot: Slot(9), value: hash, isFromUnverifiedSnapshot: isCopy), from: NodeID(rawValue: node))
     }
 
     @Test mutating func othersAreAskedUntilAQuorumHasTheSame() {

@@ -69,7 +69,7 @@ struct SnapshotFetchTests {
         _ = stored(1)
         _ = fetch.received(chunk(1), from: follower, at: now)
         now = fetch.deadline
-        #expect(now == Instant.zero + SnapshotFetch.chunkTimeout)
+        #expect(now == Instant.zero + SnapshotFetch.initialChunkGapTimeout)
         #expect(fetch.tick(at: now) == (2...4).map { .sendRequest(leader, request($0)) })
         #expect(fetch.received(chunk(2), from: follower, at: now) == [], "it was left")
         #expect(fetch.received(chunk(2), from: leader, at: now) == [.store(chunk(2))])

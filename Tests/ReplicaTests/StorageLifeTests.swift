@@ -159,7 +159,7 @@ struct StorageLifeTests {
                     configurations: [ChosenConfiguration(slot: .none, configuration: Configuration(number: 1, members: members))],
                     settings: [ChosenSettings(slot: Slot(1), settings: ReplicatedSettings(level: .newest, alpha: 64))],
                     membership: Membership(stage: .bootstrapped, genesis: members))))
-        shard.tell(.snapshotSlotFixed(Slot(9)))
+        shard.tell(.snapshotSlotDetermined(Slot(9)))
         #expect(shard.sent.filter { $0.message == .rowsHashWanted(slot: 9) }.map(\.to.rawValue) == [2, 3])
     }
 

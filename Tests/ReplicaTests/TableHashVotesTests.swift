@@ -11,7 +11,7 @@ struct TableHashVotesTests {
         _ node: UInt16, _ slot: UInt64, _ hash: UInt64, isCopy: Bool = false, at milliseconds: Int64 = 0
     ) -> TableHashVotes.VoteResult {
         votes.add(
-            TableHash(slot: Slot(slot), value: hash, isOfUnverifiedPeerCopy: isCopy), from: NodeID(rawValue: node),
+            TableHash(slot: Slot(slot), value: hash, isFromUnverifiedSnapshot: isCopy), from: NodeID(rawValue: node),
             TableHashVoters(voters: nodes, quorumSize: 2),
             at: Self.instant(milliseconds))
     }
@@ -21,38 +21,38 @@ struct TableHashVotesTests {
     @Test mutating func aQuorumsHashIsToldToAllOnce() {
         #expect(vote(1, 8, 5) == .init())
         #expect(vote(1, 8, 5) == .init(), "nobody votes twice")
-        #expect(vote(2, 8, 5).agreedHashToLog == TableHash(slot: Slot(8), value: 5))
+        #expect(vote(2, 8, 5).agreedHashToPropose == TableHash(slot: Slot(8), value: 5))
         #expect(vote(3, 8, 5) == .init())
     }
 
     @Test mutating func aDifferingNodeIsNamedWheneverItVotes() {
         #expect(vote(1, 8, 6) == .init())
         #expect(vote(2, 8, 5) == .init())
-        #expect(vote(3, 8, 5) == .init(agreedHashToLog: TableHash(slot: Slot(8), value: 5), nodesWithWrongHash: [nodes[0]]))
+        #expect(vote(3, 8, 5) == .init(agreedHashToPropose: TableHash(slot: Slot(8), value: 5), nodesWithWrongHash: [nodes[0]]))
         #expect(vote(1, 16, 5, at: 2_000) == .init())
-        #expect(vote(2, 16, 5, at: 2_000).agreedHashToLog != nil)
-        #expect(vote(3, 16, 7, at: 2_000) == .init(agreedHashToLog: nil, nodesWithWrongHash: [nodes[2]]))
+        #expect(vote(2, 16, 5, at: 2_000).agreedHashToPropose != nil)
+        #expect(vote(3, 16, 7, at: 2_000) == .init(agreedHashToPropose: nil, nodesWithWrongHash: [nodes[2]]))
     }
 
     @Test mutating func atMostOneASecondUnlessATableDiffers() {
         _ = vote(1, 8, 5)
-        #expect(vote(2, 8, 5).agreedHashToLog != nil)
+        #expect(vote(2, 8, 5).agreedHashToPropose != nil)
         _ = vote(1, 16, 5, at: 10)
-        #expect(vote(2, 16, 5, at: 10).agreedHashToLog == nil)
-        #expect(vote(3, 16, 9, at: 20) == .init(agreedHashToLog: TableHash(slot: Slot(16), value: 5), nodesWithWrongHash: [nodes[2]]))
+        #expect(vote(2, 16, 5, at: 10).agreedHashToPropose == nil)
+        #expect(vote(3, 16, 9, at: 20) == .init(agreedHashToPropose: TableHash(slot: Slot(16), value: 5), nodesWithWrongHash: [nodes[2]]))
     }
 
     @Test mutating func aWrongTableAndItsCopyDoNotOutvoteTheRightOne() {
         _ = vote(1, 8, 9)
         #expect(vote(3, 8, 9, isCopy: true) == .init(), "a copy says nothing by itself")
-        #expect(vote(2, 8, 5).agreedHashToLog == nil)
+        #expect(vote(2, 8, 5).agreedHashToPropose == nil)
         #expect(votes.tick(at: Self.instant(2_000))?.reportedHashes.map(\.hash) == [9, 5, 9])
     }
 
     @Test mutating func whereAllAreTheSameCopiesCountToo() {
         _ = vote(1, 8, 5)
         _ = vote(2, 8, 5, isCopy: true)
-        #expect(vote(3, 8, 5, isCopy: true).agreedHashToLog == TableHash(slot: Slot(8), value: 5))
+        #expect(vote(3, 8, 5, isCopy: true).agreedHashToPropose == TableHash(slot: Slot(8), value: 5))
     }
 
     @Test mutating func whereNoQuorumIsTheSameAPersonIsAskedOnce() {
@@ -78,6 +78,6 @@ struct TableHashVotesTests {
     @Test mutating func oldSlotsAreForgotten() {
         for slot in 1...UInt64(TableHashVotes.trackedSlotsMax) + 4 { _ = vote(1, slot * 8, 1) }
         #expect(vote(2, 8, 1) == .init(), "too old to be kept")
-        #expect(vote(2, 20 * 8, 1).agreedHashToLog != nil)
+        #expect(vote(2, 20 * 8, 1).agreedHashToPropose != nil)
     }
 }

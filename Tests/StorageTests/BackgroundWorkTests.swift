@@ -19,8 +19,8 @@ import Testing
         for round in 0..<8 {
             table.time += 10
             table.write(hasFields ? "HSETEX h\(round) PX 5 FIELDS 400 \(pairs(400, "f"))" : "MSETEX 400 \(pairs(400, "k\(round):")) PX 5")
-            guard table.recorder.seen.expiries.last?.areRemovalsBehindWrites == true else { continue }
-            table.replica.table.findExpiredKeys(at: table.time, includingReported: false, onlyToKeepUp: true)
+            guard table.recorder.seen.expiries.last?.removalsLagBehindTTLWrites == true else { continue }
+            table.replica.table.findExpiredKeys(at: table.time, includingReported: false, onlyToOffsetTTLWrites: true)
             let found = try #require(table.recorder.seen.expiries.last)
             #expect(Array(found.expiredHashFieldCounts.values) == (hasFields ? [400] : []))
             table.apply(.removeExpired(keys: found.expiredKeys ?? []), session: .none)
@@ -93,7 +93,7 @@ import Testing
 
     @Test(arguments: [(100, true), (2000, false)]) func aShortPauseWritesOnlyASmallBatch(count: UInt64, isWritten: Bool) throws {
         var replicas = Replicas()
-        replicas.limits.idleChecksPerBatchInterval = 5
+        replicas.limits.writePauseChecksPerBatchDelay = 5
         let replica = try replicas.open()
         let entries = [opening] + (2...count).map { set($0, "a", "\($0)") }
         replica.ledger.commit(LedgerWrite(number: 1, entries: entries, chosenUpTo: Slot(count)))
@@ -175,7 +175,7 @@ import Testing
         var refusals = RefusedCommandTable()
         var observer = BackupTable.ReplayObserver()
         observer.onCommandsRefused = { refusals.add($1, at: $0) }
-        try copies[1].applyResolutionEntries(copies[0].resolveOpenWork(committing: [:]), observer)
+        try copies[1].replaySettlementEntries(copies[0].settleUnfinishedWrites(committing: [:]), observer)
         #expect(refusals[Slot(table.slot)] == .commands([1, 2]))
     }
 

@@ -4,9 +4,9 @@ import Testing
 @Suite struct BatchPaceTests {
     @Test func tablesWaitLongerOnlyWhileManyWait() {
         let pace = BatchWritePacer()
-        var waits = (0..<1000).map { _ in pace.registerWaitingTable() }
+        var waits = (0..<1000).map { _ in pace.registerPendingBatch() }
         #expect([0, 3, 4, 63, 999].map { waits[$0].batchDelayFactor } == [1, 1, 2, 16, 20])
         waits.removeAll()
-        #expect(pace.registerWaitingTable().batchDelayFactor == 1)
+        #expect(pace.registerPendingBatch().batchDelayFactor == 1)
     }
 }

@@ -47,7 +47,7 @@ import Testing
         let good = Recorder()
         let replica = try changed(by: "UPDATE sessions SET \(assignment)").open(good)
         #expect(good.seen.notices.count == 1 && good.seen.notices[0].contains("does not match its checksum"), "\(good.seen.notices)")
-        #expect(replica.slotAfterBackgroundReplay == Slot(4))
+        #expect(replica.backgroundReplayLastSlot == Slot(4))
         replica.close()
         #expect(try shell(replicas.tablePath(2), "SELECT answered_below > 0, checksum <> 0 FROM sessions") == "1|1")
     }

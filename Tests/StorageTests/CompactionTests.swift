@@ -87,7 +87,7 @@ import Testing
         replica.ledger.commit(LedgerWrite(number: 1, entries: [opening] + (2...40).map { set($0, "a", value) }, chosenUpTo: Slot(35)))
         replica.ledger.compact(upTo: Slot(2), durableUpTo: Slot(30))
         for extraBytes in [1_000_000, 0] {
-            replica.ledger.raiseLogSizeLimit(byBytes: extraBytes)
+            replica.ledger.setExtraLogAllowance(bytes: extraBytes)
             for _ in 1...20 { replicas.executor.runDelayed() }
             #expect(try shell(replicas.ledgerPath, "SELECT compacted_up_to > 2 FROM acceptor") == (extraBytes == 0 ? "1" : "0"))
         }
@@ -132,7 +132,7 @@ import Testing
         #expect(try rows(replicas) == "||0\n20")
         #expect(second.ledgerState.compactedUpTo == Slot(20))
         #expect(second.ledgerState.stampAtChosen == log(through: 20)[19].entry.stamp, "a leader's stamps never go back")
-        #expect(second.slotAfterBackgroundReplay == Slot(20))
+        #expect(second.backgroundReplayLastSlot == Slot(20))
     }
 
     /// Writes a hundred times as much as the log keeps, and has to reuse the same pages.

@@ -10,7 +10,7 @@ import Testing
         let all = ElementRange(from: [2], to: [3])
         var looks = 0
         for number in 0..<100 {
-            guard let part = ends.recordRemoval(place(number), of: 7) else { continue }
+            guard let part = ends.countRemovalTowardRefresh(place(number), of: 7) else { continue }
             looks += 1
             ends.setBounds((place(number + 1), place(200)), in: part)
         }
@@ -25,7 +25,7 @@ import Testing
         ends.widenBoundsToInclude(place(3), of: 7)
         ends.widenBoundsToInclude(place(201), of: 7)
         #expect(ends.narrowedToBounds(all, of: 7) == ElementRange(from: place(3), to: place(201) + [0]))
-        ends.keepCollections { $0 != 7 }
+        ends.keepOnlyCollections { $0 != 7 }
         #expect(ends.narrowedToBounds(all, of: 7) == all)
     }
 }

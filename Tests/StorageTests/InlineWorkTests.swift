@@ -175,13 +175,13 @@ import Testing
         #expect(
             table.answerInline(
                 .request(line),
-                at: InlineReadRequirements(readTime: ReadTime(groupClockMilliseconds: 4999, failsIfExpiryIsNotYetInLog: true)))
+                at: InlineReadRequirements(readTime: ReadTime(groupClockMilliseconds: 4999, failsOnUnloggedExpiry: true)))
                 == recorder.lastAnswer
         )
         #expect(
             table.answerInline(
                 .request(line),
-                at: InlineReadRequirements(readTime: ReadTime(groupClockMilliseconds: 5000, failsIfExpiryIsNotYetInLog: true))) == nil)
+                at: InlineReadRequirements(readTime: ReadTime(groupClockMilliseconds: 5000, failsOnUnloggedExpiry: true))) == nil)
     }
 
     @Test func aTableThatLacksAChosenSlotDoesNotAnswer() throws {

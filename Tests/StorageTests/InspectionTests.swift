@@ -73,7 +73,7 @@ import Testing
         #expect(before.contains("ledger.sqlite-wal"))
         try check(crashed)
         #expect(try contents(crashed) == before)
-        #expect(try crashed.open().slotAfterBackgroundReplay == Slot(18))
+        #expect(try crashed.open().backgroundReplayLastSlot == Slot(18))
         replica.close()
     }
 

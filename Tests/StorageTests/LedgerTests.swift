@@ -45,7 +45,7 @@ import Testing
         #expect(second.ledgerState.configurations == configurations)
         #expect(second.ledgerState.entries == [noOperation], "with the gap at slot 4")
         #expect(second.ledgerState.chosenUpTo == Slot(3))
-        #expect(second.slotAfterBackgroundReplay == Slot(3))
+        #expect(second.backgroundReplayLastSlot == Slot(3))
     }
 
     @Test func aLaterEntryReplacesAnEarlierOne() throws {

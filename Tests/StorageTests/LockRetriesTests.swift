@@ -8,7 +8,7 @@ import Testing
         return (0..<100_000).count { read in
             let granted = retries.grantRetries()
             if read.isMultiple(of: period) { retries.chargeFailedRetries(granted) }
-            return granted == LockRetryBudget.lockRetriesPerReadMax
+            return granted == LockRetryBudget.retriesPerReadMax
         }
     }
 

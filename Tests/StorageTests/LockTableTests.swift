@@ -16,13 +16,13 @@ import Testing
             9: POSIX  ADVISORY  READ what 08:01:131090 123 123
             """
         let file = FileIdentity(device: FileIdentity.device(major: 8, minor: 1), inode: 131_090)
-        #expect(ProcLocksParser.lockHolderProcessIDs(of: file, in: table, excluding: 99) == [4711, 4712, 4717])
+        #expect(ProcLocksParser.lockHolderProcessIDs(of: file, inProcLocks: table, excluding: 99) == [4711, 4712, 4717])
     }
 
     /// In a layered file system, a file's device number may differ from the one in the lock table.
     @Test func aDeviceThatNoLockHasIsNotLookedFor() {
         let table = "1: POSIX  ADVISORY  READ 4711 00:30:77 123 123\n"
-        #expect(ProcLocksParser.lockHolderProcessIDs(of: FileIdentity(device: 5, inode: 77), in: table, excluding: 1) == [4711])
-        #expect(ProcLocksParser.lockHolderProcessIDs(of: FileIdentity(device: 5, inode: 78), in: table, excluding: 1) == [])
+        #expect(ProcLocksParser.lockHolderProcessIDs(of: FileIdentity(device: 5, inode: 77), inProcLocks: table, excluding: 1) == [4711])
+        #expect(ProcLocksParser.lockHolderProcessIDs(of: FileIdentity(device: 5, inode: 78), inProcLocks: table, excluding: 1) == [])
     }
 }

@@ -76,7 +76,7 @@ import Testing
         replicas.executor.runDelayed()
         #expect(recorder.seen.receipts.count == Int(answered), "it is still there")
         #expect(recorder.seen.entries.isEmpty, "answered in order")
-        guard case .longRunningReader = try #require(recorder.seen.stalls.first).stallCause else {
+        guard case .longRunningReader = try #require(recorder.seen.stalls.first).cause else {
             Issue.record("\(recorder.seen.stalls)")
             return
         }
@@ -114,7 +114,7 @@ import Testing
         #expect(String(decoding: output.fileHandleForReading.availableData, as: UTF8.self).hasPrefix("reading"))
         #expect(fillTheLog(replica) < 50)
         let stall = try #require(recorder.seen.stalls.first)
-        #expect(stall.stallCause == .longRunningReader([LockHolder(processID: shell.processIdentifier, programName: "sqlite3")]))
+        #expect(stall.cause == .longRunningReader([LockHolder(processID: shell.processIdentifier, programName: "sqlite3")]))
         #expect(stall.description.contains("process \(shell.processIdentifier) (sqlite3) reads from it"))
         try input.fileHandleForWriting.close()
         shell.waitUntilExit()

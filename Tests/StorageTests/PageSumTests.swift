@@ -25,7 +25,7 @@ import Testing
     private var table: String { replicas.tablePath() }
 
     private func apply(_ mutations: [Mutation], to replica: OpenReplica) {
-        let last = max(replica.slotAfterBackgroundReplay, recorder.seen.appliedUpTo.last ?? .none).rawValue
+        let last = max(replica.backgroundReplayLastSlot, recorder.seen.appliedUpTo.last ?? .none).rawValue
         let entries = (last == 0 ? [opening] : []) + zip((max(last, 1) + 1)..., mutations).map { entry($0, $1, answeredBelow: $0) }
         replica.ledger.commit(LedgerWrite(number: last + 1, entries: entries, chosenUpTo: entries[entries.count - 1].slot))
         replica.table.apply(entries)

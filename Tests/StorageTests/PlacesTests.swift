@@ -257,7 +257,7 @@ import Testing
         var other = replicas
         other.limits.slotsPerLogSegment = 1024
         let replica = try other.open()
-        #expect(replica.ledgerState.entries.isEmpty && replica.slotAfterBackgroundReplay == Slot(9))
+        #expect(replica.ledgerState.entries.isEmpty && replica.backgroundReplayLastSlot == Slot(9))
         replica.ledger.commit(LedgerWrite(number: 2, entries: [set(12, "a", "b")]))
         #expect(try sql("SELECT * FROM log_segments") == "0|0\n1|1\n2|2\n3|3")
     }

@@ -38,7 +38,7 @@ struct RandomReads {
             let query = query()
             let later = ReadTime(
                 groupClockMilliseconds: slot * 10 + UInt64(random.number(below: 500)),
-                failsIfExpiryIsNotYetInLog: random.number(below: 2) == 0)
+                failsOnUnloggedExpiry: random.number(below: 2) == 0)
             for time in [later, ReadTime()] {
                 executor.allowsReads.store(true, ordering: .relaxed)
                 let brief = table.answerInline(query, at: InlineReadRequirements(readTime: time))

@@ -34,7 +34,7 @@ import Testing
         var replicas = replicas
         replicas.limits.logReplayChunkEntriesMax = entriesMax
         let replica = try replicas.open(recorder)
-        #expect(replica.slotAfterBackgroundReplay == Slot(9000))
+        #expect(replica.backgroundReplayLastSlot == Slot(9000))
         #expect(replica.appliedUpToAtOpen == Slot(UInt64(max(50, 9000 - entriesMax))))
         #expect(replica.ledgerState.entries == [])
         #expect(count(replica, recorder) == .integer(8999))
@@ -112,7 +112,7 @@ import Testing
         first.ledger.commit(LedgerWrite(number: 1, entries: log(through: 10), chosenUpTo: Slot(4)))
         first.close()
         let second = try replicas.open()
-        #expect(second.slotAfterBackgroundReplay == Slot(4))
+        #expect(second.backgroundReplayLastSlot == Slot(4))
         #expect(second.ledgerState.entries == Array(log(through: 10)[4...]))
     }
 
@@ -122,7 +122,7 @@ import Testing
         first.table.apply(Array(log(through: 7)))
         first.close()
         let second = try replicas.open()
-        #expect(second.slotAfterBackgroundReplay == Slot(7))
+        #expect(second.backgroundReplayLastSlot == Slot(7))
         #expect(second.ledgerState.chosenUpTo == Slot(7))
         #expect(second.ledgerState.entries == Array(log(through: 10)[7...]))
     }
@@ -132,7 +132,7 @@ import Testing
         try FileManager.default.removeItem(atPath: replicas.tablePath())
         let recorder = Recorder()
         let replica = try replicas.open(recorder)
-        #expect(replica.slotAfterBackgroundReplay == Slot(30))
+        #expect(replica.backgroundReplayLastSlot == Slot(30))
         #expect(count(replica, recorder) == .integer(29))
         #expect(FileManager.default.fileExists(atPath: replicas.tablePath(2)))
         #expect(!FileManager.default.fileExists(atPath: replicas.tablePath(1)))
@@ -148,7 +148,7 @@ import Testing
         try FileManager.default.removeItem(atPath: replicas.tablePath())
         let recorder = Recorder()
         let second = try replicas.open(recorder)
-        #expect(second.slotAfterBackgroundReplay == .none)
+        #expect(second.backgroundReplayLastSlot == .none)
         #expect(second.ledgerState.chosenUpTo == Slot(30))
         #expect(second.ledgerState.compactedUpTo >= Slot(10))
         #expect(second.ledgerState.entries.isEmpty)
@@ -213,7 +213,7 @@ import Testing
         let recorder = Recorder()
         let replica = try replicas.open(recorder)
         #expect(recorder.seen.notices.count == 1 && recorder.seen.notices[0].contains(said), "\(change): \(recorder.seen.notices)")
-        #expect(replica.slotAfterBackgroundReplay == Slot(30))
+        #expect(replica.backgroundReplayLastSlot == Slot(30))
         #expect(count(replica, recorder) == .integer(29))
     }
 
@@ -223,7 +223,7 @@ import Testing
         _ = try shell(replicas.ledgerPath, "DELETE FROM log_rows WHERE slot = 20")
         let recorder = Recorder()
         let replica = try replicas.open(recorder)
-        #expect(replica.slotAfterBackgroundReplay == Slot(19))
+        #expect(replica.backgroundReplayLastSlot == Slot(19))
         #expect(replica.ledgerState.chosenUpTo == Slot(30))
         #expect(replica.ledgerState.compactedUpTo == Slot(20))
         #expect(replica.ledgerState.entries.isEmpty)

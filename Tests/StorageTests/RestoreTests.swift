@@ -41,7 +41,7 @@ import Testing
         #expect(replica.ledgerState.origin == origin && replica.ledgerState.membership.stage == .bootstrapping)
         #expect(replica.ledgerState.identity.incarnation == Incarnation(rawValue: 0xFEE) && replica.ledgerState.promise == .zero)
         #expect(
-            replica.slotAfterBackgroundReplay == Slot(20) && replica.ledgerState.chosenUpTo == Slot(20)
+            replica.backgroundReplayLastSlot == Slot(20) && replica.ledgerState.chosenUpTo == Slot(20)
                 && replica.ledgerState.compactedUpTo == Slot(20))
         #expect(replica.ledgerState.stampAtChosen == Stamp(rawValue: 1_700_000_000_020), "stamps go on from there")
         replica.table.read([.count])
@@ -120,13 +120,13 @@ import Testing
 
     @Test func aWitnessHasNoRowsAndItsTableIsNoSnapshot() throws {
         let (file, witness, full, other) = (try backup(), Replicas(), Replicas(), Replicas())
-        let place = try ReplicaDirectory(nodeDirectory: witness.directory.path, owner: witness.owner, isNewReplicaWitness: true)
+        let place = try ReplicaDirectory(nodeDirectory: witness.directory.path, owner: witness.owner, createsReplicaAsWitness: true)
         let origin = try ReplicaRestore.restore(file, to: place, random: { 1 })
         #expect(try ReplicaRestore.restore(file, to: directory(full), random: { 2 }) == origin)
         // This opens it as a node does whose cluster file names no witness.
         let recorder = Recorder()
         let replica = try witness.open(recorder)
-        #expect(replica.ledgerState.identity.incarnation.isWitness && replica.slotAfterBackgroundReplay == Slot(20))
+        #expect(replica.ledgerState.identity.incarnation.isWitness && replica.backgroundReplayLastSlot == Slot(20))
         let later = Array(log(through: 30).dropFirst(20))
         replica.ledger.commit(LedgerWrite(number: 1, promise: ballot(3), entries: later, chosenUpTo: Slot(30)))
         replica.table.apply(later)

@@ -29,7 +29,7 @@ import Testing
         let crashed = try replicas.crashed()
         replica.close()
         let afterCrash = try crashed.open()
-        #expect(afterCrash.slotAfterBackgroundReplay == Slot(100))
+        #expect(afterCrash.backgroundReplayLastSlot == Slot(100))
         #expect(recorder.seen.failures.isEmpty)
     }
 

@@ -14,7 +14,7 @@ import Testing
 
     private func makeReplicas(freePagesKept: Int) -> Replicas {
         var replicas = Replicas()
-        replicas.limits.tableFreePagesKept = freePagesKept
+        replicas.limits.tableFreePagesBeforeVacuum = freePagesKept
         return replicas
     }
 
@@ -84,7 +84,7 @@ import Testing
         deleteMost(replicas, replica)
         replica.close()
         let full = try size(replicas)
-        replicas.limits.tableFreePagesKept = 16
+        replicas.limits.tableFreePagesBeforeVacuum = 16
         let next = try replicas.open()
         for _ in 1...10 { replicas.executor.runDelayed() }
         #expect(try size(replicas) < full / 10)

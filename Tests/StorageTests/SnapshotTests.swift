@@ -132,7 +132,7 @@ import Testing
         #expect(try shell(receiver.linkPath, "SELECT slot FROM freshness") == "40")
         let again = try receiver.open(incarnation: 0xDEF)
         #expect(
-            again.slotAfterBackgroundReplay == Slot(40) && again.ledgerState.chosenUpTo == Slot(40)
+            again.backgroundReplayLastSlot == Slot(40) && again.ledgerState.chosenUpTo == Slot(40)
                 && again.ledgerState.compactedUpTo == Slot(40))
         #expect(again.ledgerState.promise == ballot(9) && again.ledgerState.entries.map(\.slot) == [Slot(41)])
         again.close()

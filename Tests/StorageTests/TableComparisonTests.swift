@@ -61,7 +61,7 @@ struct TableComparisonTests {
         let replica = try filled { $0 }
         replica.snapshots.findOrMakeSnapshot(atLeast: Slot(1), mustBeNew: true)
         let rows = try #require(recorder.seen.offers.last.flatMap { $0 }?.rowsHashAwaitingQuorum)
-        for slot: UInt64 in [rows.slot.rawValue, 1, 500, 501, 1026] { replica.table.hashRows(at: Slot(slot)) }
+        for slot: UInt64 in [rows.slot.rawValue, 1, 500, 501, 1026] { replica.table.requestTableHash(at: Slot(slot)) }
         let hashes = recorder.seen.rowsHashes
         #expect(hashes[0] == rows)
         #expect(hashes[1]?.value == 0 && hashes[2]?.value != hashes[3]?.value)
@@ -73,7 +73,7 @@ struct TableComparisonTests {
         let replica = try filled { $0 }
         replica.snapshots.findOrMakeSnapshot(atLeast: Slot(1), mustBeNew: true)
         let offer = try #require(recorder.seen.offers.last.flatMap { $0 })
-        #expect(offer.rowsHashAwaitingQuorum?.isOfUnverifiedPeerCopy == false)
+        #expect(offer.rowsHashAwaitingQuorum?.isFromUnverifiedSnapshot == false)
         let (receiver, received) = (Replicas(owner: Replicas.owner(node: "dc2", id: 2)), Recorder())
         let copy = try receiver.open(received)
         for offset in stride(from: 0, to: offer.byteCount, by: SnapshotChunk.bytesMax) {
@@ -81,17 +81,17 @@ struct TableComparisonTests {
             copy.snapshots.store(try #require(recorder.seen.chunks.last.flatMap { $0 }))
         }
         copy.snapshots.install(slot: offer.slot, replayThrough: offer.slot)
-        copy.table.hashRows(at: offer.slot)
+        copy.table.requestTableHash(at: offer.slot)
         #expect(
             received.seen.rowsHashes.last
-                == TableHash(slot: offer.slot, value: try #require(offer.rowsHashAwaitingQuorum?.value), isOfUnverifiedPeerCopy: true))
+                == TableHash(slot: offer.slot, value: try #require(offer.rowsHashAwaitingQuorum?.value), isFromUnverifiedSnapshot: true))
         let first = offer.slot.rawValue + 1
         copy.table.apply((first...2048).map { set($0, "more", "\($0)") })
         let hash = try #require(received.seen.hashes.last)
-        #expect(hash.slot == Slot(2048) && hash.isOfUnverifiedPeerCopy)
+        #expect(hash.slot == Slot(2048) && hash.isFromUnverifiedSnapshot)
         copy.table.apply([entry(2049, .compareTables(slot: 2048, hash: hash.value), answeredBelow: 1)])
-        copy.table.hashRows(at: Slot(2049))
-        #expect(received.seen.rowsHashes.last.flatMap { $0 }?.isOfUnverifiedPeerCopy == false)
+        copy.table.requestTableHash(at: Slot(2049))
+        #expect(received.seen.rowsHashes.last.flatMap { $0 }?.isFromUnverifiedSnapshot == false)
         copy.close()
         replica.close()
     }

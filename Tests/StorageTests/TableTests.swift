@@ -74,7 +74,7 @@ import Testing
         first.ledger.commit(LedgerWrite(number: 1, entries: log(through: 30), chosenUpTo: Slot(30)))
         let copy = try replicas.crashed()
         let replica = try copy.open()
-        #expect(replica.slotAfterBackgroundReplay == Slot(30))
+        #expect(replica.backgroundReplayLastSlot == Slot(30))
         for _ in 1..<20 { copy.executor.runDelayed() }
         #expect(try shell(copy.tablePath(), "SELECT applied_up_to FROM state") == "0")
         copy.executor.runDelayed()
@@ -281,7 +281,7 @@ import Testing
             if random.number(below: 2) == 0 { directories = try directories.crashed() } else { replica.close() }
             recorder = Recorder()
             replica = try directories.open(recorder)
-            #expect(replica.slotAfterBackgroundReplay == Slot(slot))
+            #expect(replica.backgroundReplayLastSlot == Slot(slot))
             try compare(replica, recorder, reference, "seed \(seed), slot \(slot)")
         }
         replica.close()
@@ -381,7 +381,7 @@ import Testing
         #expect(answer(.count, replica, recorder) == .integer(2))
         // The entry that deletes the key is still on its way.
         #expect(allExpired(at: 7070) == [bytes("sooner")])
-        replica.table.read([.get(key: bytes("sooner"))], at: ReadTime(groupClockMilliseconds: 7070, failsIfExpiryIsNotYetInLog: true))
+        replica.table.read([.get(key: bytes("sooner"))], at: ReadTime(groupClockMilliseconds: 7070, failsOnUnloggedExpiry: true))
         #expect(recorder.seen.answers.last == .failed(.expiryPending))
     }
 
@@ -437,14 +437,14 @@ import Testing
                 key: bytes("a"), value: bytes("1"), timeToLive: .milliseconds(50)))
         replica.table.apply([opening, entry(2, expiring), set(3, "b", "value")])
         let queries = [Query.get(key: bytes("a")), .get(key: bytes("b"))]
-        replica.table.read(queries, at: ReadTime(groupClockMilliseconds: 69, failsIfExpiryIsNotYetInLog: true))
+        replica.table.read(queries, at: ReadTime(groupClockMilliseconds: 69, failsOnUnloggedExpiry: true))
         #expect(recorder.seen.answers == [.value(bytes("1")), .value(bytes("value"))])
-        replica.table.read(queries, at: ReadTime(groupClockMilliseconds: 70, failsIfExpiryIsNotYetInLog: true))
+        replica.table.read(queries, at: ReadTime(groupClockMilliseconds: 70, failsOnUnloggedExpiry: true))
         #expect(recorder.seen.answers.suffix(2) == [.failed(.expiryPending), .value(bytes("value"))])
         replica.table.read(queries, at: ReadTime(groupClockMilliseconds: 70))
         #expect(recorder.seen.answers.suffix(2) == [.value(nil), .value(bytes("value"))])
         replica.table.apply([entry(7, .removeExpired(keys: []))].map { SlottedEntry(slot: Slot(4), entry: $0.entry) })
-        replica.table.read(queries, at: ReadTime(groupClockMilliseconds: 70, failsIfExpiryIsNotYetInLog: true))
+        replica.table.read(queries, at: ReadTime(groupClockMilliseconds: 70, failsOnUnloggedExpiry: true))
         #expect(recorder.seen.answers.suffix(2) == [.value(nil), .value(bytes("value"))])
     }
 

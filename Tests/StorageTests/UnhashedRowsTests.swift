@@ -59,11 +59,11 @@ struct UnhashedRowsTests {
             _ = try reference.apply(try SessionCommand(bytes: bytes), slot: number, stamp: slotted.entry.stamp.rawValue)
             expected.append(hash(of: reference.rows))
             if number % 4 == 1 { replica.snapshots.findOrMakeSnapshot(atLeast: slotted.slot, mustBeNew: true) }
-            if number == 5 { replica.table.hashRows(at: Slot(3)) }
+            if number == 5 { replica.table.requestTableHash(at: Slot(3)) }
             // A replica that lags is asked before it has the slot.
-            if number == 5 { replica.table.hashRows(at: Slot(7)) }
+            if number == 5 { replica.table.requestTableHash(at: Slot(7)) }
         }
-        for number in UInt64(1)...41 { replica.table.hashRows(at: Slot(number)) }
+        for number in UInt64(1)...41 { replica.table.requestTableHash(at: Slot(number)) }
         let found = recorder.seen.rowsHashes.suffix(41).map { $0?.value }
         #expect(found[3] == nil, "the memory for strings has a bound")
         for number in [3, 5, 7, 9, 39, 40] { #expect(found[number - 1] == expected[number - 1], "slot \(number)") }
@@ -86,7 +86,7 @@ struct UnhashedRowsTests {
                 guard case .command(let bytes) = slotted.entry.content else { continue }
                 _ = try reference.apply(try SessionCommand(bytes: bytes), slot: slotted.slot.rawValue, stamp: slotted.entry.stamp.rawValue)
                 expected.append(hash(of: reference.rows))
-                if slotted.slot == Slot(1024) { tableHash = RowChecksum.of(reference.machine, over: hash(of: reference.rows)) }
+                if slotted.slot == Slot(1024) { tableHash = RowChecksum.of(reference.machine, addedTo: hash(of: reference.rows)) }
             }
         }
         func compareReads(at replica: OpenReplica) throws {
@@ -101,14 +101,14 @@ struct UnhashedRowsTests {
             try compareReads(at: replica)
             if start.isMultiple(of: 80) { replica.snapshots.findOrMakeSnapshot(atLeast: Slot(start), mustBeNew: true) }
         }
-        for slot in UInt64(900)..<1100 { replica.table.hashRows(at: Slot(slot)) }
+        for slot in UInt64(900)..<1100 { replica.table.requestTableHash(at: Slot(slot)) }
         #expect(recorder.seen.rowsHashes.map { $0?.value } == Array(expected.suffix(200)))
         #expect(recorder.seen.hashes.last?.value == tableHash)
         replica.close()
         let again = try replicas.open(recorder)
         defer { again.close() }
         try compareReads(at: again)
-        again.table.hashRows(at: Slot(1099))
+        again.table.requestTableHash(at: Slot(1099))
         #expect(recorder.seen.rowsHashes.last??.value == expected.last)
         #expect(recorder.seen.failures.isEmpty)
     }

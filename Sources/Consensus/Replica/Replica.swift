@@ -25,7 +25,7 @@ final class Replica {
     /// A copy of the Paxos group's status, refreshed after each input. Reading it from `group` each time would copy the whole group.
     private(set) var status: GroupStatus
     /// Caches `Group.readStatus`. Each input to the group clears it, and the next read computes it again.
-    private var cachedReadStatus: ReadStatus?
+    private var cachedGroupReadStatus: ReadStatus?
     /// Whether this replica only votes and keeps the log, without a table of keys. The role is stored in the ledger, which overrides the
     /// cluster file.
     let isWitness: Bool
@@ -88,7 +88,7 @@ final class Replica {
         localReadStalenessMax = settings.cluster.stalenessMax
         readWaitMax = settings.cluster.requestTimeout / 10 * 9
         limits = settings.limits
-        proposals = ProposalQueue(waiting: ProposalWaitQueue(timing: timing, requestTimeout: settings.cluster.requestTimeout))
+        proposals = ProposalQueue(waitQueue: ProposalWaitQueue(timing: timing, requestTimeout: settings.cluster.requestTimeout))
         longCommandPacing = LongCommandPacing(usualWork: limits.longCommandStepWorkUnitsMax)
         log = ReplicaLog(
             ledger, recovered: recovered, tailSlots: limits.logSlotsKeptForCatchUp, bytesPerLedgerReadMax: group.settings.messageBytesMax)
@@ -96,7 +96,7 @@ final class Replica {
         expiry = KeyExpiry(
             node: group.identity.node, limits: limits, proposals: proposals, table: table, timing: timing, readLease: readLease)
         proposals.refreshTimeInCommand = { [unowned expiry] in expiry.refreshGroupClockTime(of: &$0) }
-        proposals.waiting.onWaitBegan = { [unowned self] id in
+        proposals.waitQueue.onWaitBegan = { [unowned self] id in
             sessionOrder.recordEnteredWaitQueue(id)
             expiry.forgetProposedClockTime()
         }
@@ -151,7 +151,7 @@ final class Replica {
     /// heartbeats may be the load that delays them. The delay then counts as overload, which makes the node send heartbeats less often.
     private func record(roundTrip: TimeSpan, to node: NodeID) {
         proposalPacing.recordRoundTrip(roundTrip, to: node)
-        guard nodeHasManyHeartbeatingLeaders, status.isReadable, !readStatus.leaseHolds(at: timing.now) else { return }
+        guard nodeHasManyHeartbeatingLeaders, status.isReadable, !groupReadStatus.leaseHolds(at: timing.now) else { return }
         leases.recordOverloadDelay(proposalPacing.queueingDelay(inRoundTrip: roundTrip, to: node) / 2)
     }
 
@@ -168,7 +168,7 @@ final class Replica {
     func refreshLeaseIfQuiescent() {
         guard status.isQuiescent else { return }
         leases.copyRenewedLeaseToGroup(&group)
-        cachedReadStatus = nil
+        cachedGroupReadStatus = nil
         publishLeaseToOtherEventLoops()
     }
 
@@ -177,7 +177,7 @@ final class Replica {
     private func publishLeaseToOtherEventLoops() {
         var terms: ReadLease.Terms?
         let hasTime: Bool = status.leads == nil ? expiry.clockOffsetFromMonotonic != nil : expiry.canJudgeExpiryForReads(at: status.level)
-        if !isClosed, status.readsUnder != nil, hasTime, !isServedKeyRangeUnknown, let endsAt = readStatus.leaseEnd {
+        if !isClosed, status.readsUnder != nil, hasTime, !isServedKeyRangeUnknown, let endsAt = groupReadStatus.leaseEnd {
             terms = ReadLease.Terms(
                 endsAt: endsAt, chosenUpTo: status.chosenUpTo, lastPossiblyChosenSlot: status.horizon, featureLevel: status.level,
                 groupClockOffset: status.level >= .v2 ? expiry.clockOffsetFromMonotonic : nil,
@@ -208,11 +208,11 @@ final class Replica {
         guard sessionOrder.mayPropose(after: previous, in: session), !isServedKeyRangeUnknown else { return refuse(.notLeader(nil)) }
         guard hasProposalCapacity else { return refuse(.busy) }
         if let refusal = refusal(of: command, isProcedure: call != nil) { return refuse(refusal) }
-        extendLeaseForLargeCommand(commandByteCount: command.count)
+        extendLeaseForLargeCommand(byteCount: command.count)
         if status.isQuiescent, SessionCommand.isClockReset(command) { step(.wakeWanted) }
         var command = command
         if call == nil {
-            guard expiry.addGroupClockTime(to: &command, at: status.level) else { return refuse(.notLeader(nil)) }
+            guard expiry.tryAddGroupClockTime(to: &command, at: status.level) else { return refuse(.notLeader(nil)) }
             if status.level >= .v3, SessionCommand.needsLimits(command) {
                 limits.addAnswerAndWorkLimits(to: &command, of: origin, in: group.configuration, at: status.level)
             }
@@ -223,7 +223,7 @@ final class Replica {
     }
 
     /// Asks the followers for a longer lease if the command is so large that replicating it could outlast the usual lease.
-    func extendLeaseForLargeCommand(commandByteCount byteCount: Int) {
+    func extendLeaseForLargeCommand(byteCount: Int) {
         guard byteCount >= Settings.longEntryBytes else { return }
         step(.longCommandComes(byteCount: byteCount))
         network.flush()
@@ -257,7 +257,7 @@ final class Replica {
         let isNear = isQuorumLatencyLow
         guard !status.hasOpenProposals || !isNear else { return }
         let commands = proposals.takeBatch(
-            atMost: status.proposalCapacity, commandCapacity: isNear ? ProposalPacing.batchCommandsMaxIfQuorumIsNearby : .max,
+            atMost: status.proposalCapacity, commandCapacity: isNear ? ProposalPacing.nearbyQuorumBatchSizeMax : .max,
             byteCapacity: status.proposalByteCapacity)
         guard !commands.isEmpty else { return }
         // `origins` are the nodes that count the votes for these slots themselves, instead of waiting for the leader's answer
@@ -273,8 +273,8 @@ final class Replica {
             ($0.followers(heardSince: now - $0.settings.electionTimeout * 2), $0.otherVotesNeeded)
         }
         let holders: [NodeID] = group.accessWithoutCopying { $0.holders }
-        return proposalPacing.haveShortRoundTrips(heard, atLeast: needed)
-            && proposalPacing.haveShortRoundTrips(holders, atLeast: holders.count)
+        return proposalPacing.hasNearbyPeers(heard, atLeast: needed)
+            && proposalPacing.hasNearbyPeers(holders, atLeast: holders.count)
     }
 
     /// The round trip to the nearest peer, or nil if the quorum is nearby (`isQuorumLatencyLow`).
@@ -301,7 +301,7 @@ final class Replica {
         }
         var read = Read(
             query: query, requester: .client(id), arrivedAt: timing.now, ballotAtArrival: ballot,
-            expiryClockMillisecondsMin: readHorizon.latestEntryTimeMilliseconds)
+            earliestReadTimeMilliseconds: readHorizon.latestEntryTimeMilliseconds)
         read.slotToAwait =
             isScanContinuationOnSameTable(query) ? readHorizon.slotToAwait(for: EmptyCollection()) : readHorizon.slotToAwait(for: query)
         expiry.recordClientRequest(at: read.arrivedAt)
@@ -325,8 +325,8 @@ final class Replica {
         checkForMachinePause()
         let now = timing.now
         // Refresh the lease only if it seems to have run out. Refreshing costs more than a read, and can't shorten the lease.
-        if !readStatus.leaseHolds(at: now) { refreshLeaseIfQuiescent() }
-        return readStatus.leaseHolds(at: now) && expiry.clockOffsetFromMonotonic != nil
+        if !groupReadStatus.leaseHolds(at: now) { refreshLeaseIfQuiescent() }
+        return groupReadStatus.leaseHolds(at: now) && expiry.clockOffsetFromMonotonic != nil
     }
 
     /// Reads this replica's table with bounded staleness. Unless `waitsForLocks` is set, a read of locked keys fails with `locked`.
@@ -339,7 +339,7 @@ final class Replica {
         enqueueRead(
             Read(
                 query: query, requester: .localCaller(completion), arrivedAt: timing.now,
-                expiryClockOverride: ReadTime(deferredCommandsToAwait: wait)), to: nil)
+                pinnedReadTime: ReadTime(deferredCommandsToAwait: wait)), to: nil)
     }
 
     /// Opens a read-only view of the table for another thread. The view includes all entries that the table has been given so far.
@@ -356,7 +356,7 @@ final class Replica {
         guard id != nil, pipeline.reads.count == 1, let outcome = answerInlineIfTableIsBusy(read) else {
             return advanceReadPipeline(pipeline)
         }
-        withReadBookkeeping { recordReadResult(.outcome(outcome), for: pipeline.startNext()) }
+        withLeaseAndTimeoutChecks { recordReadResult(.outcome(outcome), for: pipeline.startNext()) }
     }
 
     /// If the table's thread is busy with other reads, which may be waiting for the disk, tries to answer this read on the current thread.
@@ -365,15 +365,15 @@ final class Replica {
         guard reads.tableBusySince != nil, read.query.isOfClient, status.level >= .v4 else { return nil }
         return table.answerInline(
             read.query,
-            at: InlineReadRequirements(requiredAppliedSlot: chosenEntryBuffer.givenToTableUpTo, readTime: expiryTimeAtArrival(of: read)))
+            at: InlineReadRequirements(requiredAppliedSlot: chosenEntryBuffer.givenToTableUpTo, readTime: expiryClockAtArrival(of: read)))
     }
 
     /// The time as of which keys expire for this read: the group clock at the read's arrival. If an entry that may already be chosen
     /// carries a later time, that one is used.
-    private func expiryTimeAtArrival(of read: Read) -> ReadTime {
+    private func expiryClockAtArrival(of read: Read) -> ReadTime {
         ReadTime(
-            groupClockMilliseconds: max(expiry.groupClockTime(at: read.arrivedAt) ?? 0, read.expiryClockMillisecondsMin),
-            failsIfExpiryIsNotYetInLog: true)
+            groupClockMilliseconds: max(expiry.groupClockTime(at: read.arrivedAt) ?? 0, read.earliestReadTimeMilliseconds),
+            failsOnUnloggedExpiry: true)
     }
 
     /// Starts the pipeline's reads whose required slot the table has been given, and sends the finished answers in the order of the reads.
@@ -391,7 +391,7 @@ final class Replica {
             reads.removeFirst(of: pipeline)
             switch result {
             case .outcome(.failed(.expiryPending)): refuse(read, notLeaderRefusal)
-            case .outcome(let outcome): deliverOutcomeIfFresh(read, outcome)
+            case .outcome(let outcome): deliverAfterFreshnessCheck(read, outcome)
             case .refusal(let refusal): refuse(read, refusal)
             }
         }
@@ -407,7 +407,7 @@ final class Replica {
             resumeReadPipelines([pipeline]) { _ in ReadTime(groupClockMilliseconds: expiry.groupClockTime ?? 0) }
         case .expiryPending where status.leads != nil:
             pipeline.pause()
-            reads.pipelinesAwaitingExpiryEntry.append(pipeline)
+            reads.pipelinesAwaitingExpiryInLog.append(pipeline)
             expiry.proposeClockTimeForWaitingRead()
         case .locked where read.waitsForLocks && isWithinStalenessBound:
             pipeline.pause()
@@ -425,9 +425,9 @@ final class Replica {
     }
 
     private func addToTableReadBatch(_ read: Read, as ticket: ReadPipeline.StartedRead) {
-        if read.expiryClockOverride != nil { sendReadsToTable() }
+        if read.pinnedReadTime != nil { sendReadsToTable() }
         reads.addToBatch(read, as: ticket)
-        if let time = read.expiryClockOverride { reads.sendBatch(to: table, at: time, now: timing.now) }
+        if let time = read.pinnedReadTime { reads.sendBatch(to: table, at: time, now: timing.now) }
         // Send a full batch now, so that the table's thread reads while the event loop goes on taking requests.
         if reads.queriesForNextBatch.count >= ReadQueue.queriesPerTableBatch { sendReadsToTable() }
     }
@@ -436,13 +436,13 @@ final class Replica {
         guard !reads.queriesForNextBatch.isEmpty else { return }
         giveChosenEntriesToTable()
         let now: Instant = timing.now
-        reads.sendBatch(to: table, at: expiryTimeForUnsentReads(at: now), now: now)
+        reads.sendBatch(to: table, at: expiryClockForNextBatch(at: now), now: now)
     }
 
-    private func expiryTimeForUnsentReads(at now: Instant) -> ReadTime {
-        let time: UInt64 = max(expiry.groupClockTime(at: now) ?? 0, reads.batchExpiryClockMin ?? 0)
+    private func expiryClockForNextBatch(at now: Instant) -> ReadTime {
+        let time: UInt64 = max(expiry.groupClockTime(at: now) ?? 0, reads.earliestReadTimeOfBatch ?? 0)
         guard status.level >= .v2, time > 0 else { return ReadTime() }
-        return ReadTime(groupClockMilliseconds: time, failsIfExpiryIsNotYetInLog: status.leads != nil || reads.batchExpiryClockMin != nil)
+        return ReadTime(groupClockMilliseconds: time, failsOnUnloggedExpiry: status.leads != nil || reads.earliestReadTimeOfBatch != nil)
     }
 
     private func deliver(_ outcome: Outcome, to reader: ReadRequester) {
@@ -463,7 +463,7 @@ final class Replica {
     /// Delivers a read's outcome if it is fresh enough. A read that may be stale needs a table within the staleness bound. A linearizable
     /// read at the leader needs the lease, or else waits until a quorum has confirmed the ballot after the read's arrival. A linearizable
     /// read at a follower needs no further check, since its read lease was checked when it arrived.
-    private func deliverOutcomeIfFresh(_ read: Read, _ outcome: Outcome) {
+    private func deliverAfterFreshnessCheck(_ read: Read, _ outcome: Outcome) {
         guard let ballot = read.ballotAtArrival else {
             if isWithinStalenessBound {
                 deliver(outcome, to: read.requester)
@@ -472,34 +472,34 @@ final class Replica {
             }
             return
         }
-        if ballot.node != group.identity.node || (status.leads == ballot && readStatus.leaseHolds(at: timing.now)) {
+        if ballot.node != group.identity.node || (status.leads == ballot && groupReadStatus.leaseHolds(at: timing.now)) {
             deliver(outcome, to: read.requester)
         } else {
-            reads.awaitingLeadershipCheck.append((read, outcome))
+            reads.readsAwaitingLeadershipCheck.append((read, outcome))
             reads.needsLeadershipCheck = true
         }
     }
 
     private func deliverQuorumConfirmedReads() {
-        while let (read, outcome) = reads.awaitingLeadershipCheck.first {
+        while let (read, outcome) = reads.readsAwaitingLeadershipCheck.first {
             let leads = status.leads == read.ballotAtArrival
             guard !leads || group.confirmedAt.map({ $0 >= read.arrivedAt }) == true else { return }
-            reads.awaitingLeadershipCheck.removeFirst()
+            reads.readsAwaitingLeadershipCheck.removeFirst()
             if leads { deliver(outcome, to: read.requester) } else { refuse(read, notLeaderRefusal) }
         }
     }
 
-    private var readStatus: ReadStatus {
-        if let cachedReadStatus { return cachedReadStatus }
+    private var groupReadStatus: ReadStatus {
+        if let cachedGroupReadStatus { return cachedGroupReadStatus }
         let status: ReadStatus = group.accessWithoutCopying { $0.readStatus }
-        cachedReadStatus = status
+        cachedGroupReadStatus = status
         return status
     }
 
     /// Retries the reads that have waited for a key's expiry to reach the log. Each one expires keys as of its own arrival, and not as of
     /// now. Otherwise a pipeline would wait again for each key that has expired meanwhile.
-    private func retryReadsAwaitingKeyExpiry() {
-        resumeReadPipelines(exchange(&reads.pipelinesAwaitingExpiryEntry, with: []), at: expiryTimeAtArrival)
+    private func retryReadsAwaitingExpiryEntry() {
+        resumeReadPipelines(exchange(&reads.pipelinesAwaitingExpiryInLog, with: []), at: expiryClockAtArrival)
     }
 
     /// Retries the reads that have found their keys locked, since the locks may have ended. These reads may be stale, so they wait only for
@@ -518,12 +518,12 @@ final class Replica {
 
     /// Whether the table is within the staleness bound for local reads.
     var isWithinStalenessBound: Bool {
-        !isServedKeyRangeUnknown && readStatus.staleness(at: timing.now).map { $0 <= localReadStalenessMax } ?? false
+        !isServedKeyRangeUnknown && groupReadStatus.staleness(at: timing.now).map { $0 <= localReadStalenessMax } ?? false
     }
 
     /// Runs `body`, which records the results of reads, with an up-to-date lease. Afterwards it asks a quorum to confirm leadership if one
     /// of those reads needs that, and drops the reads that are about to time out.
-    private func withReadBookkeeping(_ body: () -> Void) {
+    private func withLeaseAndTimeoutChecks(_ body: () -> Void) {
         refreshLeaseIfQuiescent()
         checkForMachinePause()
         body()
@@ -562,8 +562,8 @@ final class Replica {
             step(.snapshotInstalled(snapshot))
             retryReadsOfLockedKeys()
         case .readsDropped(let count):
-            withReadBookkeeping {
-                for _ in 0..<count { recordReadResult(.refusal(.busy), for: reads.takeNextAnsweredRead(at: timing.now)) }
+            withLeaseAndTimeoutChecks {
+                for _ in 0..<count { recordReadResult(.refusal(.busy), for: reads.takeOldestReadSentToTable(at: timing.now)) }
             }
         case .keyExpiryReported(let report):
             expiry.received(report, isLeader: status.leads != nil)
@@ -571,17 +571,17 @@ final class Replica {
             timing.scheduleEndOfIteration()
         case .readsAnswered(let outcomes):
             let now: Instant = timing.now
-            withReadBookkeeping {
-                for outcome in outcomes { recordReadResult(.outcome(outcome), for: reads.takeNextAnsweredRead(at: now)) }
+            withLeaseAndTimeoutChecks {
+                for outcome in outcomes { recordReadResult(.outcome(outcome), for: reads.takeOldestReadSentToTable(at: now)) }
             }
-        case .longReadAnswered(let number, let outcome): withReadBookkeeping { recordLongReadAnswer(number, outcome) }
+        case .longReadAnswered(let number, let outcome): withLeaseAndTimeoutChecks { recordLongReadAnswer(number, outcome) }
         case .readThroughLogAnswered(let command): onAnswer(.commandApplied(command, isLeader: status.leads != nil))
         case .longCommandNeedsStep(let isWanted):
             longCommandPacing.tableNeedsNextStep = isWanted
             timing.scheduleEndOfIteration()
         case .transactionRecordsChanged: retryReadsOfLockedKeys()
         case .rowsViewOpened(let view, let machine): rowsViewCompletions.removeFirst()(view, machine)
-        case .periodicTableHashReady, .requestedTableHashReady, .tableDurable, .snapshotSlotFixed, .noDiskSpaceForSnapshot,
+        case .periodicTableHashReady, .requestedTableHashReady, .tableDurable, .snapshotSlotDetermined, .noDiskSpaceForSnapshot,
             .snapshotReadyToSend, .snapshotChunkRead,
             .snapshotBytesStored,
             .snapshotRefused, .tableJobDone, .tableWriteBlockedByReader, .tableDamaged:
@@ -609,7 +609,7 @@ final class Replica {
                 // An entry without a session comes from the leader itself, and carries a newer time. So it may have expired a key that a
                 // read waits for.
                 if command.outcome != .done { expiry.recordKeyRemovalApplied() }
-                retryReadsAwaitingKeyExpiry()
+                retryReadsAwaitingExpiryEntry()
                 timing.scheduleEndOfIteration()
             case .ordinaryCommand:
                 sessionOrder.recordApplied(command)
@@ -631,7 +631,7 @@ final class Replica {
     }
 
     func endEventLoopIteration() {
-        if status.leads == nil { retryReadsAwaitingKeyExpiry() }
+        if status.leads == nil { retryReadsAwaitingExpiryEntry() }
         if !reads.pipelinesAwaitingLocks.isEmpty {
             refreshLeaseIfQuiescent()
             if !isWithinStalenessBound { retryReadsOfLockedKeys() }
@@ -671,7 +671,7 @@ final class Replica {
     /// Tells the group if the machine has been paused since the last check. The monotonic clock stands still during a pause, so leases and
     /// the table's staleness can be trusted only after this check.
     private func checkForMachinePause() {
-        let count = leases.countMachinePauses(timing)
+        let count = leases.pollMachinePauseCount(timing)
         guard count != handledMachinePauseCount else { return }
         handledMachinePauseCount = count
         expiry.handleMachinePause()
@@ -684,13 +684,13 @@ final class Replica {
         if status.isQuiescent { leases.removeQuiescentGroup(&group) }
         let now = timing.now
         leases.nodeStallMeter.recordActivity(at: now)
-        let output = group.step(input, at: now, nodeBackoff: leases.timeoutBackoffFactor, nodeStarvation: leases.processorStarvationFactor)
+        let output = group.step(input, at: now, nodeBackoff: leases.timeoutBackoffFactor, nodeStarvation: leases.starvationBackoffFactor)
         if output.status.isQuiescent { leases.addQuiescentGroup(group) }
         electionGate.recordStatusChange(from: status, to: output.status, timing)
         let hasLostBallot = status.leads != nil && status.leads != output.status.leads
         status = output.status
         readHorizon.update(status) { slot in group.accessWithoutCopying { $0.openEntries(after: slot) } }
-        cachedReadStatus = nil
+        cachedGroupReadStatus = nil
         publishLeaseToOtherEventLoops()
         if hasLostBallot { refuse(proposals.removeAll()) }
         if let write = output.write {
@@ -703,17 +703,17 @@ final class Replica {
         if status.isTableAwaited { giveChosenEntriesToTable() }
         for request in output.reads { serveLogRequest(request) }
         if let need = output.snapshotWanted { requestsForShardServer.append(.fetchSnapshot(need)) }
-        for notice in output.notices { report(notice) }
+        for notice in output.notices { handleNotice(notice) }
         if proposals.hasProposableCommand || reads.hasReadsAwaitingSlot { timing.scheduleEndOfIteration() }
         deliverQuorumConfirmedReads()
         return output.notices
     }
 
-    private func report(_ notice: Notice) {
+    private func handleNotice(_ notice: Notice) {
         switch notice {
         case .handsOver:
             electionGate.limiter.recordHandover(
-                at: timing.now, backoff: leases.timeoutBackoffFactor, isStarving: leases.processorStarvationFactor > 1)
+                at: timing.now, backoff: leases.timeoutBackoffFactor, isStarving: leases.starvationBackoffFactor > 1)
         case .leads(let ballot), .follows(_, let ballot):
             recentElections.record(ballot, configuration: group.configuration?.number, at: timing.now)
         default: break
@@ -724,7 +724,7 @@ final class Replica {
     private func giveChosenEntriesToTable() {
         let entries = chosenEntryBuffer.takeEntries()
         guard !entries.isEmpty else { return }
-        proposals.removeProposed(upTo: chosenEntryBuffer.givenToTableUpTo)
+        proposals.removeProposalsWithSlots(upTo: chosenEntryBuffer.givenToTableUpTo)
         longCommandPacing.recordEntriesGivenToTable(timing)
         table.apply(entries)
     }
@@ -740,11 +740,11 @@ final class Replica {
         // with only a witness, which has the log but no snapshot. A peer that waits for a snapshot would then be stuck.
         guard !group.hasWitnesses else { return log.readForPeer(request) }
         switch log.catchUpCost.cheaperMethod(from: request.from, through: status.chosenUpTo, tableBytes: table.byteCount) {
-        case .log: log.readForPeer(request)
-        case .logUntilSnapshotSizeIsKnown:
+        case .sendLog: log.readForPeer(request)
+        case .sendLogUntilSnapshotSizeIsKnown:
             requestsForShardServer.append(.determineSnapshotSize(atLeast: request.from))
             log.readForPeer(request)
-        case .snapshot: step(.ledgerRead(request, LogRows(entries: [], compactedUpTo: request.from)))
+        case .sendSnapshot: step(.ledgerRead(request, LogRows(entries: [], compactedUpTo: request.from)))
         }
     }
 }

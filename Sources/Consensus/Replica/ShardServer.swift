@@ -9,7 +9,7 @@ import DecreeSharding
 package final class ShardServer: CommandExecutor {
     /// An idle leader sends fewer heartbeats only if the configured staleness bound for reads is at least this. With a tighter bound,
     /// followers need the full rate of heartbeats to stay within it.
-    private static let stalenessBoundForFewerHeartbeats = TimeSpan.milliseconds(1000)
+    private static let idleModeStalenessBoundMin = TimeSpan.milliseconds(1000)
     /// The limit on a script's Lua instructions, roughly counted, while it runs on the event loop. This many take about 50 µs. The limit is
     /// low because the event loop serves nobody else meanwhile.
     private static let inlineScriptInstructionsMax = 5000
@@ -24,17 +24,17 @@ package final class ShardServer: CommandExecutor {
     /// callbacks, so it must not deliver queued messages to them.
     private var isHandlingInput: Bool = false
     private let procedurePort: (any ProcedurePort)?
-    private let proposals: ClientProposals
-    private let queries: ClientQueries
-    private let scriptReadMeter = ReadOnlyScriptWaitLimiter()
+    private let clientProposals: ClientProposals
+    private let clientQueries: ClientQueries
+    private let scriptWaitLimiter = ReadOnlyScriptWaitLimiter()
     private let keyChangeReporting: KeyChangeReporting
     private let operatorTasks: OperatorTasks
     private var lostMemberReplacement = LostMemberReplacement()
     private lazy var keySenders: KeySenders = makeKeySenders()
-    private var rangeClaim: KeyRangeProposer?
-    private let snapshots: SnapshotExchange
-    private let backups: BackupRequests
-    private let tableHashes: TableHashExchange
+    private var keyRangeProposer: KeyRangeProposer?
+    private let snapshotExchange: SnapshotExchange
+    private let backupRequests: BackupRequests
+    private let tableHashExchange: TableHashExchange
     private let transactionRecovery: TransactionRecovery
 
     /// Called with what the Paxos group has to tell an operator, such as an election or the reason why the replica can't proceed.
@@ -80,12 +80,12 @@ package final class ShardServer: CommandExecutor {
         self.loopback = loopback
         var groupSettings = settings.paxosSettings
         groupSettings.reads = settings.cluster.reads
-        if settings.cluster.stalenessMax < Self.stalenessBoundForFewerHeartbeats { groupSettings.idleAfter = TimeSpan(nanoseconds: .max) }
+        if settings.cluster.stalenessMax < Self.idleModeStalenessBoundMin { groupSettings.idleAfter = TimeSpan(nanoseconds: .max) }
         replica = Replica(
             Group(
                 state: recovered, appliedUpTo: appliedUpTo, rolledUpTo: rolledUpTo, firstMembers: settings.bootstrapMembers,
                 otherNodes: settings.nodesWithoutReplica, preferredLeader: settings.shard.preferredLeader, settings: groupSettings,
-                ticket: leases?.heartbeatTicket(ofShard: ordinal), random: timing.random(), aloneSince: aloneSince,
+                ticket: leases?.registerForSharedHeartbeats(ofShard: ordinal), random: timing.random(), aloneSince: aloneSince,
                 at: timing.now),
             settings: settings, recovered: recovered, ledger: ledger, table: table, network: network, timing: timing,
             elections: elections, leases: leases ?? SharedLeases(process: 0))
@@ -93,39 +93,41 @@ package final class ShardServer: CommandExecutor {
         let publisher = KeyChangePublisher(
             replica, stalenessMax: settings.cluster.stalenessMax, table: table, loopback: loopback)
         keyChangeReporting = KeyChangeReporting(publisher, replica, shardClient: shardClient, timing: timing)
-        tableHashes = TableHashExchange(replica, table: table, localClientPort: shardClient, messageTransport: loopback)
-        self.snapshots = SnapshotExchange(replica, peers: settings.peers, snapshotStorage: snapshots, messageTransport: loopback)
-        backups = BackupRequests(shardName: settings.shard.name, replica, self.snapshots)
+        tableHashExchange = TableHashExchange(replica, table: table, localClientPort: shardClient, messageTransport: loopback)
+        self.snapshotExchange = SnapshotExchange(replica, peers: settings.peers, snapshotStorage: snapshots, messageTransport: loopback)
+        backupRequests = BackupRequests(shardName: settings.shard.name, replica, self.snapshotExchange)
         transactionRecovery = TransactionRecovery(
             ownShardName: settings.shard.name, timing: timing, requestTimeout: settings.cluster.requestTimeout)
-        proposals = ClientProposals(settings, replica, transactionRecovery, procedures: procedures, table: table, loopback: loopback)
-        queries = ClientQueries(
-            settings, replica, transactionRecovery, backups, keyChangeReporting, localClientPort: shardClient, messageTransport: loopback)
+        clientProposals = ClientProposals(settings, replica, transactionRecovery, procedures: procedures, table: table, loopback: loopback)
+        clientQueries = ClientQueries(
+            settings, replica, transactionRecovery, backupRequests, keyChangeReporting, localClientPort: shardClient,
+            messageTransport: loopback)
         operatorTasks = OperatorTasks(
-            shard: settings.shard.name, replica, tableHashes, backups, transactionRecovery, keyChangeReporting, shardClient: shardClient,
+            shard: settings.shard.name, replica, tableHashExchange, backupRequests, transactionRecovery, keyChangeReporting,
+            shardClient: shardClient,
             timing: timing)
         connectComponents()
         shardClient.learnLeaderFromStatus(replica.status)
         if let range = settings.initialKeyRange {
-            rangeClaim = KeyRangeProposer(range, settings, replica, scriptEngine: procedurePort) { [weak self] in
+            keyRangeProposer = KeyRangeProposer(range, settings, replica, scriptEngine: procedurePort) { [weak self] in
                 self?.execute(.query(.transfers), isLocal: false, completion: $0)
             }
-            rangeClaim?.executorOfShard = { [weak self] in self?.executorOfOtherShard($0) }
+            keyRangeProposer?.executorOfShard = { [weak self] in self?.executorOfOtherShard($0) }
         }
         timing.scheduleEndOfIteration()
     }
 
     private func connectComponents() {
-        snapshots.onProblem = { [unowned self] in onProblem($0) }
-        if settings.shard.id != ClusterDescription.mapID { replica.expiry.onProblem = snapshots.onProblem }
-        replica.onAnswer = { [unowned self] in if !queries.offerAnswerToHelpers($0) { sendReplicaAnswer($0) } }
-        replica.proposals.waiting.transactionHoldsLocks = { [unowned self] in transactionRecovery.state(of: $0) != nil }
+        snapshotExchange.onProblem = { [unowned self] in onProblem($0) }
+        if settings.shard.id != ClusterDescription.mapID { replica.expiry.onProblem = snapshotExchange.onProblem }
+        replica.onAnswer = { [unowned self] in if !clientQueries.interceptAnswer($0) { sendReplicaAnswer($0) } }
+        replica.proposals.waitQueue.transactionHoldsLocks = { [unowned self] in transactionRecovery.state(of: $0) != nil }
         shardClient.onKeysChanged = { [unowned self] in onKeysChanged($0) }
         keyChangeReporting.shardNeedsKeyChanges = { [unowned self] in
-            queries.blockedClients?.needsKeyChangeReports ?? false || keySenders.needsKeyChangeReports
+            clientQueries.blockedClients?.needsKeyChangeReports ?? false || keySenders.needsKeyChangeReports
         }
         transactionRecovery.executorOfShard = { [weak self] id in id == self?.settings.shard.id ? self : self?.executorOfOtherShard(id) }
-        queries.executor = self
+        clientQueries.executor = self
         operatorTasks.onPaxosInputHandled = { [unowned self] in handleReplicaRequests() }
     }
 
@@ -143,13 +145,13 @@ package final class ShardServer: CommandExecutor {
             || next.shardsReceivingKeys.map(\.keys) != settings.shardsReceivingKeys.map(\.keys)
             || next.mergeTarget?.id != settings.mergeTarget?.id
         settings = next
-        if let existing = rangeClaim {
+        if let existing = keyRangeProposer {
             existing.applySettings(next)
         } else {
             procedurePort?.setServedRanges(keys: next.possiblyServedKeyRanges)
         }
         shardClient.updateSettings(next)
-        snapshots.peers = next.peers
+        snapshotExchange.peers = next.peers
         replica.updateSettings(
             firstMembers: next.bootstrapMembers, otherNodes: next.nodesWithoutReplica, preferredLeader: next.shard.preferredLeader,
             reads: next.cluster.reads)
@@ -172,23 +174,23 @@ package final class ShardServer: CommandExecutor {
         handleReplicaRequests()
         if needsIteration { timing.scheduleEndOfIteration() }
         guard settings.cluster.replacement == .automatic, case .introduction(let message) = envelope.message else { return }
-        switch LostMemberReplacement.action(after: message, in: envelope, replica.group) {
+        switch LostMemberReplacement.requiredAction(after: message, in: envelope, replica.group) {
         case .replaceLostMember(let node)?: step(.replacementWanted(node))
-        case .recreateInOtherRole(let isWitness)?: onWitnessRoleMismatch(isWitness)
-        case .setDirectoryAside?: onReplicaReplaced()
+        case .recreateInLostMembersRole(let isWitness)?: onWitnessRoleMismatch(isWitness)
+        case .retireOwnDataDirectory?: onReplicaReplaced()
         case nil: break
         }
     }
 
     /// Tells the replica which nodes are now connected to this one in both directions. The node calls this at each change.
     package func connectedPeersChanged(with nodes: [NodeID]) {
-        rangeClaim?.connectedNodes = nodes
+        keyRangeProposer?.connectedNodes = nodes
         step(.streamsChanged(with: nodes))
     }
 
     /// Tells the server that its settings now come from the configuration that the whole cluster has agreed on (the *map*), and no longer
     /// only from this node's cluster file.
-    package func clusterMapBecameKnown() { rangeClaim?.shardMapBecameKnown() }
+    package func clusterMapBecameKnown() { keyRangeProposer?.shardMapBecameKnown() }
 
     package func peerConnectionClosed(to node: NodeID) { if replica.status.leader == node { step(.streamClosed(node)) } }
 
@@ -207,24 +209,25 @@ package final class ShardServer: CommandExecutor {
         defer { isHandlingInput = wasHandlingInput }
         switch message {
         case .propose(let session, let sequence, let previous, let command):
-            proposals.receiveProposal(
+            clientProposals.receiveProposal(
                 from: node, session: session, sequence: sequence, previous: previous, command: command,
-                refusesScripts: rangeClaim?.delaysScriptsUntilRangeIsRead == true, keysAboutToMove: keySenders.rangesClosedToNewLocks)
+                refusesScripts: keyRangeProposer?.mustScriptsAwaitKeyRange == true, keysAboutToMove: keySenders.rangesClosedToNewLocks)
         case .query(let token, var query, let connection):
             if case .script(let sent) = query, let procedure = procedurePort?.addingScriptTexts(to: sent.procedure) {
-                query = .script(scriptReadMeter.addingWaitLimit(makeScriptRead(of: procedure, stepsMax: .max)))
+                query = .script(scriptWaitLimiter.addingWaitLimit(makeScriptRead(of: procedure, stepsMax: .max)))
             }
-            if settings.nodesWithoutReplica.contains(node) { queries.sendFeatureLevel(to: node) }
-            queries.handleQuery(query, token: token, from: node, connection: connection)
+            if settings.nodesWithoutReplica.contains(node) { clientQueries.sendFeatureLevel(to: node) }
+            clientQueries.handleQuery(query, token: token, from: node, connection: connection)
         case .outcome, .refused, .waiting, .level, .answer, .queryRefused, .answerTooLarge, .changes:
             shardClient.received(message, from: node)
         case .noReplica: replica.step(.hasNoReplica(node))
         case .leads: break
         case .changesWanted: keyChangeReporting.subscribe(node, readingFrom: self)
-        case .snapshotWanted, .snapshotChunk, .snapshotUnavailable, .rowsHash: snapshots.received(message, from: node)
+        case .snapshotWanted, .snapshotChunk, .snapshotUnavailable, .rowsHash: snapshotExchange.received(message, from: node)
         case .tableHash(let slot, let hash, let isCopy):
-            tableHashes.received(TableHash(slot: Slot(slot), value: hash, isOfUnverifiedPeerCopy: isCopy), from: node, report: onProblem)
-        case .rowsHashWanted(let slot): tableHashes.hashRows(at: Slot(slot), for: node)
+            tableHashExchange.received(
+                TableHash(slot: Slot(slot), value: hash, isFromUnverifiedSnapshot: isCopy), from: node, report: onProblem)
+        case .rowsHashWanted(let slot): tableHashExchange.hashRows(at: Slot(slot), for: node)
         }
     }
 
@@ -233,24 +236,25 @@ package final class ShardServer: CommandExecutor {
         defer { isHandlingInput = false }
         // End the snapshot's download before the Paxos group learns that it is installed, since the group may immediately ask for another
         // one.
-        if case .snapshotInstalled = event { snapshots.endFetch() }
+        if case .snapshotInstalled = event { snapshotExchange.endFetch() }
         replica.handleStorageEvent(event)
         handleReplicaRequests()
         switch event {
-        case .snapshotSlotFixed, .noDiskSpaceForSnapshot, .snapshotReadyToSend, .snapshotChunkRead, .snapshotBytesStored, .snapshotRefused:
-            snapshots.handleStorageEvent(event)
+        case .snapshotSlotDetermined, .noDiskSpaceForSnapshot, .snapshotReadyToSend, .snapshotChunkRead, .snapshotBytesStored,
+            .snapshotRefused:
+            snapshotExchange.handleStorageEvent(event)
         case .tableJobDone:
-            proposals.procedures?.handleFinishedJob()
+            clientProposals.procedureScheduler?.handleFinishedJob()
             handleReplicaRequests()
         case .transactionRecordsChanged(let changes):
             transactionRecovery.applyChanges(changes)
-            queries.openTransactionsChanged()
-            proposals.procedures?.locksWereReleased()
-        case .tableWriteBlockedByReader: proposals.procedures?.restartScriptWithoutTableView()
+            clientQueries.openTransactionsChanged()
+            clientProposals.procedureScheduler?.locksWereReleased()
+        case .tableWriteBlockedByReader: clientProposals.procedureScheduler?.restartScriptWithoutTableView()
         case .tableDamaged(let reason): onTableDamaged(reason)
         case .entriesApplied(let slot, _): keyChangeReporting.recordApplied(upTo: slot)
-        case .periodicTableHashReady(let hash): tableHashes.tableWasHashed(hash)
-        case .requestedTableHashReady(let hash): tableHashes.sendRowsHash(hash)
+        case .periodicTableHashReady(let hash): tableHashExchange.tableWasHashed(hash)
+        case .requestedTableHashReady(let hash): tableHashExchange.answerOldestHashRequest(hash)
         case .tableDurable(let slot): compactLog(durable: slot)
         // Compact as soon as the disk is full. An idle table sends no further `tableDurable`, so the log would otherwise keep the entries
         // that it holds for lagging peers.
@@ -266,7 +270,8 @@ package final class ShardServer: CommandExecutor {
 
     private func compactLog(durable slot: Slot) {
         replica.log.compact(
-            durable: slot, tableBytes: replica.table.byteCount, neededSlots: snapshots.retainedLogStarts + backups.retainedLogStarts,
+            durable: slot, tableBytes: replica.table.byteCount,
+            neededSlots: snapshotExchange.retainedLogStarts + backupRequests.retainedLogStarts,
             of: replica.group, at: timing.now)
     }
 
@@ -274,10 +279,10 @@ package final class ShardServer: CommandExecutor {
         timer.recordFired()
         isHandlingInput = true
         shardClient.tick()
-        queries.blockedClients?.tick()
+        clientQueries.blockedClients?.tick()
         keySenders.tick()
-        snapshots.tick()
-        tableHashes.tick(report: onProblem)
+        snapshotExchange.tick()
+        tableHashExchange.tick(report: onProblem)
         endEventLoopIteration()
     }
 
@@ -287,15 +292,15 @@ package final class ShardServer: CommandExecutor {
         publishFeatureLevel()
         shardClient.learnLeaderFromStatus(replica.status)
         keySenders.updateLeadership(replica.status.leads)
-        replica.proposals.waiting.pauseWritesToRanges(keySenders.rangesWithDelayedWrites)
-        queries.blockedClients?.refuseAllUnlessLeader()
-        rangeClaim?.tick()
+        replica.proposals.waitQueue.pauseWritesToRanges(keySenders.rangesWithDelayedWrites)
+        clientQueries.blockedClients?.refuseAllUnlessLeader()
+        keyRangeProposer?.tick()
         transactionRecovery.tick(isLeader: replica.status.leads != nil)
         keyChangeReporting.tick()
-        snapshots.setIsLeader(replica.status.leads != nil)
+        snapshotExchange.setIsLeader(replica.status.leads != nil)
         shardClient.flushBatchedWrites()
         deliverLocalMessages()
-        proposals.advanceWaitingCommands()
+        clientProposals.advanceWaitingCommands()
         replica.endEventLoopIteration()
         handleReplicaRequests()
         deliverLocalMessages()
@@ -317,12 +322,12 @@ package final class ShardServer: CommandExecutor {
             switch request {
             case .reportNotice(let notice):
                 if case .leads = notice { for node in settings.nodesWithoutReplica { loopback.send(.leads, to: node) } }
-                if case .logTooLarge(let node, _) = notice { snapshots.recordPeerBehindTruncatedLog(node) }
+                if case .logTooLarge(let node, _) = notice { snapshotExchange.recordPeerBehindTruncatedLog(node) }
                 if !lostMemberReplacement.suppressIfRepeated(notice) { onNotice(notice) }
-            case .fetchSnapshot(let need): snapshots.startFetch(need)
-            case .determineSnapshotSize(let slot): snapshots.requestSnapshotToLearnSize(atLeast: slot)
+            case .fetchSnapshot(let need): snapshotExchange.startFetch(need)
+            case .determineSnapshotSize(let slot): snapshotExchange.requestSnapshotToLearnSize(atLeast: slot)
             case .keysChanged(let keys):
-                queries.blockedClients?.keysChanged(keys)
+                clientQueries.blockedClients?.keysChanged(keys)
                 keySenders.keysChanged(keys)
                 keyChangeReporting.publish(keys)
             }
@@ -340,14 +345,14 @@ package final class ShardServer: CommandExecutor {
         var deadline: Instant = replica.status.deadline
         func include(_ other: Instant?) { if let other, other < deadline { deadline = other } }
         include(replica.expiry.nextTickAt(under: replica.status.leads))
-        include(replica.proposals.waiting.nextTimeoutCheckAt)
+        include(replica.proposals.waitQueue.nextTimeoutCheckAt)
         include(shardClient.nextTickAt)
-        include(queries.blockedClients?.deadline)
+        include(clientQueries.blockedClients?.deadline)
         include(keyChangeReporting.nextCacheInvalidationAt)
         include(keySenders.deadline)
-        include(rangeClaim?.deadline)
-        include(snapshots.deadline)
-        include(tableHashes.deadline)
+        include(keyRangeProposer?.deadline)
+        include(snapshotExchange.deadline)
+        include(tableHashExchange.deadline)
         include(operatorTasks.nextHandoverDeadline)
         include(transactionRecovery.deadline)
         timer.arm(at: deadline, timing)
@@ -359,7 +364,8 @@ package final class ShardServer: CommandExecutor {
     /// table, a replica that fetches a snapshot has an outdated one, and a non-member gets no heartbeats that bound its staleness. The
     /// leader's answer is always fresh enough.
     package var forwardsLocalReadsToLeader: Bool {
-        replica.isWitness || snapshots.isFetching || !replica.status.isMember && [.notMember, .bootstrapped].contains(replica.status.stage)
+        replica.isWitness || snapshotExchange.isFetching
+            || !replica.status.isMember && [.notMember, .bootstrapped].contains(replica.status.stage)
     }
 
     /// Whether the table is known to be within the staleness bound, so that it can answer reads after `READONLY`.
@@ -411,7 +417,8 @@ package final class ShardServer: CommandExecutor {
     package func tableForLeaseReads() -> LeasedTable? { replica.tableForLeaseReads }
 
     package func answerInline(_ procedure: Procedure) -> Outcome? {
-        guard replica.status.level >= .v4, let point = replica.tableForLeaseReads?.readPoint, point.readTime.groupClockMilliseconds > 0
+        guard replica.status.level >= .v4, let point = replica.tableForLeaseReads?.readRequirements,
+            point.readTime.groupClockMilliseconds > 0
         else { return nil }
         let read = makeScriptRead(of: procedure, stepsMax: Self.inlineScriptInstructionsMax)
         let needed = InlineReadRequirements(
@@ -425,7 +432,7 @@ package final class ShardServer: CommandExecutor {
     }
 
     private func makeScriptRead(of procedure: Procedure, stepsMax: Int) -> ScriptRead {
-        guard let port = procedurePort?.tableThreadEngine, rangeClaim?.delaysScriptsUntilRangeIsRead != true,
+        guard let port = procedurePort?.tableThreadEngine, keyRangeProposer?.mustScriptsAwaitKeyRange != true,
             replica.expiry.clockOffsetFromMonotonic != nil
         else {
             return ScriptRead(procedure)
@@ -438,11 +445,11 @@ package final class ShardServer: CommandExecutor {
         switch answer {
         case .commandApplied(let command, let isLeader):
             if command.kind == .deferredCommandFinished { keySenders.longCommandHasEnded() }
-            proposals.sendOutcome(command, isLeader: isLeader)
+            clientProposals.sendOutcome(command, isLeader: isLeader)
         case .proposalRefused(let origin, let session, let sequence, let refusal):
-            proposals.refuse(session: session, sequence: sequence, refusal, to: origin)
-        case .readAnswered(let id, let outcome): queries.answer(id, with: outcome)
-        case .readRefused(let id, let refusal): queries.refuse(id, refusal)
+            clientProposals.refuse(session: session, sequence: sequence, refusal, to: origin)
+        case .readAnswered(let id, let outcome): clientQueries.answer(id, with: outcome)
+        case .readRefused(let id, let refusal): clientQueries.refuse(id, refusal)
         }
     }
 
@@ -468,16 +475,17 @@ package final class ShardServer: CommandExecutor {
             execute: { [unowned self] command, isLocal, completion in
                 // Turn on the table's reports of changed keys before the first read of keys to copy. Otherwise the copy would miss writes
                 // that follow that read.
-                if isLocal { keyChangeReporting.switchReportingAsNeeded() }
+                if isLocal { keyChangeReporting.turnReportingOnOrOff() }
                 execute(command, isLocal: isLocal, completion: completion)
             }, executorOfShard: { [unowned self] in executorOfOtherShard($0) },
-            groupClockMilliseconds: { [unowned self] in replica.expiry.groupTimeLessClockResets ?? 0 },
+            groupClockMilliseconds: { [unowned self] in replica.expiry.groupTimeMinusSetback ?? 0 },
             // Once keys have moved, wake all clients in commands such as `BLPOP`, so that they retry at the new shard. No write to those
             // keys will wake them here.
-            onKeysHandedOver: { [weak self] in self?.queries.blockedClients?.keysChanged(nil) }, transactionRecovery: transactionRecovery,
+            onKeysHandedOver: { [weak self] in self?.clientQueries.blockedClients?.keysChanged(nil) },
+            transactionRecovery: transactionRecovery,
             checkMissingRowsForDamage: { [unowned self] in replica.table.checkForDamage($0) },
             isScriptWithExtraTimeRunning: { [unowned self] in
-                replica.proposals.waiting.runningScript?.timeLimitExtension?.isAtLeastOneSecond == true
+                replica.proposals.waitQueue.runningScript?.timeLimitExtension?.isAtLeastOneSecond == true
             })
         return KeySenders(settings, host, timing)
     }
@@ -510,12 +518,12 @@ package final class ShardServer: CommandExecutor {
 
     package var report: ShardReport {
         ShardReport(
-            replica, snapshots, tableHashes, keySenders.progress, transactionRecovery.overdueTransactions,
+            replica, snapshotExchange, tableHashExchange, keySenders.progress, transactionRecovery.overdueTransactions,
             forwardedReadCount: shardClient.forwardedReadCount,
-            timeWaitingToLearnKeyRange: rangeClaim?.timeSpentAwaitingRange, at: timing.now)
+            timeWaitingToLearnKeyRange: keyRangeProposer?.timeSpentAwaitingRange, at: timing.now)
     }
 
-    package var waitingCommands: [WaitingCommand] { replica.proposals.waiting.waitingCommands + shardClient.waitingCommands }
+    package var waitingCommands: [WaitingCommand] { replica.proposals.waitQueue.waitingCommands + shardClient.waitingCommands }
 
     package var queueLengths: ShardQueueLengths {
         ShardQueueLengths(
@@ -523,10 +531,10 @@ package final class ShardServer: CommandExecutor {
             readsWaitingAtReplica: replica.reads.count,
             ledgerReadsForPeers: replica.log.pendingPeerReadCount, unansweredClientWrites: shardClient.unansweredWriteCount,
             unansweredClientReads: shardClient.unansweredQueryCount,
-            readsFromLocalTable: replica.reads.localCallerCompletions.count,
+            pendingLocalReads: replica.reads.localCallerCompletions.count,
             commandsAwaitingFeatureLevel: shardClient.commandsAwaitingFeatureLevel,
-            leaderHandoverWaiters: operatorTasks.handoverWaiterCount, snapshotRequests: snapshots.pendingRequestCount,
+            leaderHandoverWaiters: operatorTasks.handoverWaiterCount, snapshotRequests: snapshotExchange.pendingRequestCount,
             loopbackMessages: loopback.queuedMessageCount,
-            paxosGroupLoad: replica.group.load)
+            paxosQueueLengths: replica.group.load)
     }
 }

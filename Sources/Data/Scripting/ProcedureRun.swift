@@ -123,7 +123,7 @@ final class ProcedureRun {
         answer.reply = reply
         let effects = Transaction(conditions: procedure.watched, commands: writes, reply: answer.bytes)
         let result = ProcedureResult(
-            transaction: effects, foundRows: (found.all, source.featureLevel),
+            transaction: effects, readSet: (found.all, source.featureLevel),
             writtenRows: isBudgeted || deletesAll ? [] : rows.changedRows,
             stagedChanges: isBudgeted && !writes.isEmpty ? rows.changes : nil)
         let bound = engine.parser.commandBytesMax
@@ -131,7 +131,7 @@ final class ProcedureRun {
         let roughCount = found.all.reduce(Command.mutation(.transaction(effects)).byteCount) {
             $0 + $1.key.count + Self.expectedRowBytesMax
         }
-        let byteCount = roughCount <= bound ? roughCount : Command.mutation(.transaction(result.transactionForLog)).byteCount
+        let byteCount = roughCount <= bound ? roughCount : Command.mutation(.transaction(result.transactionWithReadChecks)).byteCount
         guard byteCount > bound else { return result }
         return stopped(because: "what the script reads, writes and answers takes \(byteCount) bytes, over the limit of \(bound)")
     }

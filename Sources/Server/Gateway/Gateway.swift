@@ -43,11 +43,11 @@ package final class Gateway: LoopMember {
     /// The address of the client port. If port 0 was configured, this has the assigned port once the server is bound.
     package internal(set) var clientPortAddress: Address
     package internal(set) var counters = GatewayCounters()
-    let clock: CommandLatencyRecorder
+    let latencyRecorder: CommandLatencyRecorder
     let scheduler: ConnectionScheduler
     let info: ServerInfo
     /// The estimated size of a reply, over all connections of this event loop. It is the initial estimate for a new connection.
-    var replyEstimate: ReplySizeEstimate
+    var replySizeEstimate: ReplySizeEstimate
     let admission: AdmissionControl
     package internal(set) var users = Users.unrestricted
     /// The text of the cluster's configuration file, as this node runs it. Nodes that join the cluster fetch it from here.
@@ -59,7 +59,7 @@ package final class Gateway: LoopMember {
     var reusablePushArray: [ClientPush] = []
     /// Limits how often all tracking clients' caches are flushed. For 50 ms after such a flush, it counts the further requests for one,
     /// which are then combined into one flush. Nil at other times.
-    var deferredClientCacheFlushCount: Int?
+    var postponedInvalidateAllCount: Int?
     package let scripts: ScriptRegistry
     /// Sends a message to the gateways of all other nodes.
     let broadcast: (Broadcast) -> Void
@@ -71,7 +71,7 @@ package final class Gateway: LoopMember {
     private var completeShutdownIfIdle: (() -> Void)?
     let parser: CommandParser
     let wallClockMicroseconds: @Sendable () -> UInt64
-    private(set) var handlers: [UInt64: ClientHandler] = [:]
+    private(set) var handlersByClientID: [UInt64: ClientHandler] = [:]
 
     /// `version` is the version of Decree, not of Redis. `wallClockMicroseconds` returns the Unix time in microseconds, as `TIME` reports
     /// it.
@@ -90,11 +90,11 @@ package final class Gateway: LoopMember {
         limits = shared.limits
         options = shared.options.withLock { $0 }
         parser = CommandParser(settings, limits, wallClockMicroseconds: wallClockMicroseconds, random: random)
-        replyEstimate = ReplySizeEstimate(valueBytesMax: min(settings.valueBytesMax, 1 << 20))
-        clock = CommandLatencyRecorder(
+        replySizeEstimate = ReplySizeEstimate(valueBytesMax: min(settings.valueBytesMax, 1 << 20))
+        latencyRecorder = CommandLatencyRecorder(
             eventLoop: eventLoop, shared: shared, shardCount: service.shardCount, wallClockMicroseconds: wallClockMicroseconds)
         self.clientPortAddress = clientPortAddress
-        scheduler = ConnectionScheduler(eventLoop: eventLoop, clock: clock, throttleDuration: limits.throttleTimeAfterBusyReplies)
+        scheduler = ConnectionScheduler(eventLoop: eventLoop, latencyRecorder: latencyRecorder, throttleDuration: limits.busyReplyBackoff)
         admission = AdmissionControl(limits, loopCount: loop.all.count)
         info = ServerInfo(decreeVersion: version, startedAt: eventLoop.now)
         scripts = ScriptRegistry(engine: scriptEngine, shared: shared, eventLoop: eventLoop, broadcast: broadcast)
@@ -110,7 +110,7 @@ package final class Gateway: LoopMember {
     /// Updates the gateway after the shards' key ranges have changed. It also forgets how scripts have behaved, since their keys may now
     /// lie in other shards. It must be called right after `service` has the new shards, before another command runs.
     package func shardsChanged() {
-        clock.shardCount = service.shardCount
+        latencyRecorder.shardCount = service.shardCount
         scripts.runHistory.removeAll()
         scripts.engine?.shardCount.store(service.shardCount, ordering: .relaxed)
     }
@@ -125,7 +125,7 @@ package final class Gateway: LoopMember {
 
     private func reloadSharedState() {
         options = shared.options.withLock { $0 }
-        clock.slowLogSettings = options.slowLog
+        latencyRecorder.slowLogSettings = options.slowLog
         isRedirectingClientsAway = options.sentinel?.redirectsClientsToOtherNodes ?? false
         mayPauseOrRefuseCommands = isRedirectingClientsAway || options.mayPauseCommands
         let (isMonitored, isTracked) = shared.clients.withLock { (!$0.monitorClientIDs.isEmpty, !$0.tracking.modesByClient.isEmpty) }
@@ -138,7 +138,7 @@ package final class Gateway: LoopMember {
     // MARK: - Client connections
 
     /// Registers a new connection, and returns its client's state. Returns nil if the node has reached its limit on clients.
-    func admit(_ handler: ClientHandler, _ channel: any Channel) -> ClientState? {
+    func admitClient(_ handler: ClientHandler, _ channel: any Channel) -> ClientState? {
         counters.connectionsReceived += 1
         guard let id = shared.clients.withLock({ $0.addClient(on: loop.index, clientsMax: options.clientsMax) }) else {
             counters.connectionsOverClientLimit += 1
@@ -151,15 +151,15 @@ package final class Gateway: LoopMember {
             localAddress: Self.addressText(channel.localAddress),
             connectedAt: eventLoop.now, user: users.unauthenticatedClientUser)
         shared.clientCount.add(1, ordering: .relaxed)
-        handlers[client.id] = handler
+        handlersByClientID[client.id] = handler
         // If the gateway is shutting down, stop this connection too. It was accepted just before the shutdown began, and so `stop` has
         // missed it.
-        if completeShutdownIfIdle != nil { handler.stop() }
+        if completeShutdownIfIdle != nil { handler.closeGracefully() }
         return client
     }
 
     func remove(_ client: ClientState) {
-        handlers[client.id] = nil
+        handlersByClientID[client.id] = nil
         shared.clients.withLock { $0.remove(client.id) }
         shared.clientCount.subtract(1, ordering: .relaxed)
         stopMonitoring(client)
@@ -176,12 +176,12 @@ package final class Gateway: LoopMember {
             for handler in connections { handler.closeNow() }
         }
         completeShutdownIfIdle = { [unowned self] in
-            guard handlers.isEmpty else { return }
+            guard handlersByClientID.isEmpty else { return }
             completeShutdownIfIdle = {}
             deadline.cancel()
             completion(())
         }
-        for handler in connections { handler.stop() }
+        for handler in connections { handler.closeGracefully() }
         completeShutdownIfIdle?()
     }
 
@@ -189,11 +189,11 @@ package final class Gateway: LoopMember {
     func isClientConnected(_ id: UInt64) -> Bool { shared.clients.withLock { $0.contains(id) } }
 
     /// This loop's connections, in the order in which they connected.
-    var connections: [ClientHandler] { handlers.sorted { $0.key < $1.key }.map(\.value) }
+    var connections: [ClientHandler] { handlersByClientID.sorted { $0.key < $1.key }.map(\.value) }
 
     /// Returns the timestamp, in microseconds, by which the leader orders and identifies a client that blocks, as in `BLPOP`. It is `time`,
     /// increased if necessary so that no two blocking commands of this node get the same one.
-    func takeUniqueBlockingStartTime(at time: Int64) -> Int64 {
+    func makeUniqueBlockingStartTime(notBefore time: Int64) -> Int64 {
         shared.lastBlockingStartMicroseconds.withLock { last in
             last = max(time, last + 1)
             return last
@@ -202,7 +202,7 @@ package final class Gateway: LoopMember {
 
     // MARK: - `CLIENT PAUSE`
 
-    func pause(for span: TimeAmount, onlyWrites: Bool) {
+    func pauseClients(for span: TimeAmount, onlyWrites: Bool) {
         eventLoop.assertInEventLoop()
         let until = eventLoop.now + span
         // If a pause is in force already, the later end applies, and pausing all commands wins over pausing only writes.
@@ -210,10 +210,10 @@ package final class Gateway: LoopMember {
             $0.clientPause = (max(until, $0.clientPause?.until ?? until), onlyWrites && $0.clientPause?.onlyWrites ?? true)
         }
         sharedStateChanged()
-        eventLoop.assumeIsolated().scheduleTask(deadline: until) { [self] in endPause(dueBy: until) }
+        eventLoop.assumeIsolated().scheduleTask(deadline: until) { [self] in endClientPause(ifExpiredAt: until) }
     }
 
-    func endPause(dueBy time: NIODeadline = .distantFuture) {
+    func endClientPause(ifExpiredAt time: NIODeadline = .distantFuture) {
         shared.options.withLock { if let pause = $0.clientPause, pause.until <= time { $0.clientPause = nil } }
         sharedStateChanged()
     }
@@ -243,7 +243,7 @@ extension Gateway {
     /// Returns the request's keys if the shard's leader has to run it like a script (as a procedure), and nil otherwise. This applies only
     /// to certain costly commands. They need it if they are too large or too new for the shard's log. They also need it within a
     /// transaction, where many of them could stall every replica.
-    func keysIfProcedureNeeded(_ parsed: ParsedCommand, isInTransaction: Bool) -> [Key]? {
+    func keysIfMustRunAsProcedure(_ parsed: ParsedCommand, isInTransaction: Bool) -> [Key]? {
         guard parsed.hasProcedureFallback, let operation = parsed.operation else { return nil }
         let isKnownToGroup = service.featureLevel(of: operation.firstKey) >= operation.code.level
         let isSendable = operation.byteCount <= limits.commandBytesMax && !operation.needsProcedure
@@ -263,6 +263,6 @@ extension CommandParser {
         self.init(
             keyBytesMax: settings.keyBytesMax, valueBytesMax: settings.valueBytesMax, commandBytesMax: limits.commandBytesMax,
             restoredBytesMax: limits.commandBytesHardMax,
-            searchedMembersMax: limits.geoSearchMembersMax, wallClockMicroseconds: wallClockMicroseconds, random: random)
+            searchedMembersMax: limits.geoSearchExaminedMembersMax, wallClockMicroseconds: wallClockMicroseconds, random: random)
     }
 }

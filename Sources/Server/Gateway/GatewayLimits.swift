@@ -6,7 +6,7 @@ package import NIOCore
 package struct GatewayLimits: Hashable, Sendable {
     /// The most clients that can be connected to a node. Further ones get `-ERR max number of clients reached` and are closed.
     package var clientsMax = 10_000
-    package var request = RequestScanner.Limits()
+    package var requestParsing = RequestScanner.Limits()
     /// The largest size of one command as it is sent to a leader and stored in the log, in bytes. A larger one is refused.
     /// `raiseToFitLargestValues` raises this limit if the cluster allows large values.
     package var commandBytesMax = 8 << 20
@@ -15,11 +15,11 @@ package struct GatewayLimits: Hashable, Sendable {
     package var commandBytesHardMax: Int = (64 << 20) + (512 << 10)
     /// How many members a geospatial search may examine on the shard's storage thread, which takes about a millisecond. A wider search is
     /// run by the leader in the way of a script, so that it does not hold up that thread.
-    package var geoSearchMembersMax: Int = 512
+    package var geoSearchExaminedMembersMax: Int = 512
     /// A request of at least this size is parsed by the `GatewayWorker`, and not on the event loop.
-    package var workerParsingBytesMin: Int = 512 << 10
+    package var requestBytesMinForOffload: Int = 512 << 10
     /// A reply with at least this many items is encoded by the `GatewayWorker`, and not on the event loop.
-    package var workerEncodingItemsMin: Int = 8192
+    package var replyItemsMinForOffload: Int = 8192
     /// How many bytes of input a connection may buffer while one of its commands waits. Beyond this, the gateway stops reading from the
     /// client.
     package var pausedClientInputBytesMax = 64 << 10
@@ -27,7 +27,7 @@ package struct GatewayLimits: Hashable, Sendable {
     /// gets `-BUSY` and is closed.
     package var incompleteRequestBytesMax = 1 << 30
     /// The most unanswered commands that one client may have. At this number, its next request waits.
-    package var unansweredPerClientMax = 1024
+    package var inFlightCommandsPerClientMax = 1024
     /// Limits the estimated cost of the commands that a node's clients have in flight at one shard, where a short `SET` costs 1. At this
     /// limit pipelines wait, so that the leader can apply everything in flight well within `request-timeout`.
     package var workUnitsPerShardMax: Int = 4096
@@ -56,7 +56,7 @@ package struct GatewayLimits: Hashable, Sendable {
     package var stalledClientTimeout = TimeAmount.seconds(60)
     /// How long, at most, the gateway stops reading from a client after every command of one socket read was answered `-BUSY`. What the
     /// client sends meanwhile is then handled in one batch, so that refusing it takes less time away from other clients.
-    package var throttleTimeAfterBusyReplies = TimeAmount.milliseconds(50)
+    package var busyReplyBackoff = TimeAmount.milliseconds(50)
     /// The most keys that `KEYS` returns. With more, it fails with an error that recommends `SCAN`.
     package var keysCommandResultsMax = 1_000_000
     /// The largest size of a reply to `KEYS`, in bytes. Above it, `KEYS` fails with an error that recommends `SCAN`.
@@ -70,7 +70,7 @@ package struct GatewayLimits: Hashable, Sendable {
     /// stays small enough for a message between nodes.
     package mutating func raiseToFitLargestValues(_ settings: ClusterSettings) {
         commandBytesMax = max(commandBytesMax, min(2 * (settings.valueBytesMax + settings.keyBytesMax) + 1024, commandBytesHardMax))
-        request.requestBytesMax = max(request.requestBytesMax, 2 * (settings.valueBytesMax + settings.keyBytesMax))
+        requestParsing.requestBytesMax = max(requestParsing.requestBytesMax, 2 * (settings.valueBytesMax + settings.keyBytesMax))
     }
 
     /// The size limit of a published message. It is below `subscriberBacklogBytesMax`, because a subscriber's buffer has to hold the

@@ -15,7 +15,7 @@ package protocol CommandService: AnyObject {
     func execute(inOrder commands: [PipelinedCommand], connection: ConnectionID)
     /// Checks whether this node holds a lease that lets it read the key's shard locally, and stores the result in `checked`. Does nothing
     /// if `checked` already holds the result for that shard. Sets `checked` to nil if no shard owns the key.
-    func checkReadLease(of key: Key, _ checked: inout CachedLeaseCheck?)
+    func updateCachedLeaseCheck(of key: Key, _ checked: inout CachedLeaseCheck?)
     /// Answers a short read-only script or transaction synchronously, and also returns its shard's index in the cluster's list of shards.
     /// Returns nil if it has to take the normal, asynchronous path (see `CommandExecutor`).
     func answerInline(_ procedure: Procedure) -> (outcome: Outcome, shard: Int)?
@@ -34,7 +34,7 @@ package protocol CommandService: AnyObject {
     func hasLocalTable(for key: [UInt8]) -> Bool
     var shardCount: Int { get }
     /// The minimum, over all shards, of how many nodes besides the leader have a write on disk once it is acknowledged.
-    var followersWithEachWriteMin: Int { get }
+    var guaranteedFollowerAckCount: Int { get }
     /// Sets whether the shards report their changed keys to this node, for client-side caching and keyspace notifications.
     func setKeyChangeReporting(_ isWanted: Bool)
     /// A JSON document that describes the node, its replicas and its peers, as the node sees them.
@@ -46,7 +46,7 @@ package protocol CommandService: AnyObject {
 }
 
 extension CommandService {
-    package func checkReadLease(of key: Key, _ checked: inout CachedLeaseCheck?) {}
+    package func updateCachedLeaseCheck(of key: Key, _ checked: inout CachedLeaseCheck?) {}
     package func answerInline(_ procedure: Procedure) -> (outcome: Outcome, shard: Int)? { nil }
     package var transactionCounts: TransactionCounts { TransactionCounts() }
     package var waitingCommands: [WaitingCommand] { [] }

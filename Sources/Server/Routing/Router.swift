@@ -56,7 +56,7 @@ extension NodeDescriber {
 /// - `Administration`: the requests of operators.
 package final class Router: CommandService {
     private(set) var cluster: ClusterDescription
-    private var shardByKeyLookup: KeyOwners
+    private var keyToShardMap: KeyOwners
     private let keyRoutes: KeyRoutes
     /// The executor for the Paxos group that stores the cluster map, which lists the nodes and shards. That group owns no keys, so only
     /// operators' requests reach it.
@@ -73,14 +73,14 @@ package final class Router: CommandService {
     /// larger cluster, a flush is atomic only within each shard.
     private static let atomicFlushShardsMax: Int = 64
     /// How many shards `RANDOMKEY` tries before it answers nil.
-    private static let randomKeyShardsTriedMax: Int = 8
+    private static let randomKeyAttemptsMax: Int = 8
 
     package init(
         cluster: ClusterDescription, shards: [any CommandExecutor], nodeDescriber: any NodeDescriber, random: @escaping () -> UInt64,
         clock: RouterClock
     ) {
         self.cluster = cluster
-        shardByKeyLookup = cluster.keyOwners
+        keyToShardMap = cluster.keyOwners
         self.nodeDescriber = nodeDescriber
         self.random = random
         self.clock = clock
@@ -98,9 +98,9 @@ package final class Router: CommandService {
             for shard in next.removedShards { keyRoutes.executorByShardID[shard.id]?.setKeyChangeReporting(false) }
         }
         cluster = next
-        shardByKeyLookup = next.keyOwners
+        keyToShardMap = next.keyOwners
         keyRoutes.switchClusterMap(next, executors: executors, keyHandOverTimeout: keyHandOverTimeout)
-        followersWithEachWriteMin = (next.shards.map { next.nodes(of: $0).count }.min() ?? 1) / 2
+        guaranteedFollowerAckCount = (next.shards.map { next.nodes(of: $0).count }.min() ?? 1) / 2
     }
 
     /// The executors to which commands are sent. First comes one for each shard, in the order of `cluster.shards`, and then one for each
@@ -108,7 +108,7 @@ package final class Router: CommandService {
     private var keyRangeExecutors: [any CommandExecutor] { keyRoutes.keyRangeExecutors }
 
     private func executorIndex(of key: Key, isLocal: Bool = false) -> Int? {
-        shardByKeyLookup.ordinal(of: key).map { keyRoutes.executorIndex(of: key, ownerOrdinal: $0, isLocal: isLocal) }
+        keyToShardMap.ordinal(of: key).map { keyRoutes.executorIndex(of: key, ownerOrdinal: $0, isLocal: isLocal) }
     }
 
     /// Creates the coordinator, so that commands with keys in several shards can run atomically.
@@ -144,14 +144,14 @@ package final class Router: CommandService {
 
     /// For each shard that may still be waiting to receive its keys, the shard that sends them, both by name. Such a shard can have a
     /// leader and yet serve no keys, so only `findUnreadableShards` shows whether it is available.
-    package var sourceByShardAwaitingKeys: [String: String] {
-        keyRoutes.sourceByShardAwaitingKeys.reduce(into: [:]) { names, pair in
+    package var keyMoveSourceByDestination: [String: String] {
+        keyRoutes.keyMoveSourceByDestination.reduce(into: [:]) { names, pair in
             if let owner = cluster.history[pair.key] { names[owner.name] = cluster.history[pair.value]?.name }
         }
     }
 
     /// Returns the executor that always sends to this very shard, even while a split or a merge has its keys served by another one.
-    package func nonRedirectingExecutor(_ id: ShardID) -> (any CommandExecutor)? { keyRoutes.executorByShardID[id] }
+    package func directShardExecutor(_ id: ShardID) -> (any CommandExecutor)? { keyRoutes.executorByShardID[id] }
 
     /// Returns the Paxos group at this index. Indexes below `shardCount` are the shards, and `shardCount` is the group that stores the
     /// cluster map.
@@ -224,8 +224,8 @@ package final class Router: CommandService {
 
     package func hasLocalTable(for key: [UInt8]) -> Bool { executorIndex(of: key).map { keyRangeExecutors[$0].hasLocalTable } ?? false }
 
-    package func checkReadLease(of key: Key, _ checked: inout CachedLeaseCheck?) {
-        guard let ordinal = shardByKeyLookup.ordinal(of: key) else { return checked = nil }
+    package func updateCachedLeaseCheck(of key: Key, _ checked: inout CachedLeaseCheck?) {
+        guard let ordinal = keyToShardMap.ordinal(of: key) else { return checked = nil }
         let lane: Int = keyRoutes.executorIndex(of: key, ownerOrdinal: ordinal)
         if checked?.routerExecutorIndex != lane {
             checked = CachedLeaseCheck(
@@ -235,13 +235,13 @@ package final class Router: CommandService {
 
     package func answerInline(_ procedure: Procedure) -> (outcome: Outcome, shard: Int)? {
         guard let key = procedure.keys.first, procedure.keys.count == 1 || shardPlacement(of: procedure.keys) == .oneShard,
-            let ordinal = shardByKeyLookup.ordinal(of: key)
+            let ordinal = keyToShardMap.ordinal(of: key)
         else { return nil }
         return keyRangeExecutors[keyRoutes.executorIndex(of: key, ownerOrdinal: ordinal)].answerInline(procedure).map { ($0, ordinal) }
     }
 
     package var shardCount: Int { cluster.shards.count }
-    package private(set) var followersWithEachWriteMin = 0
+    package private(set) var guaranteedFollowerAckCount = 0
 
     package func statusJSON(completion: @escaping (String) -> Void) { nodeDescriber.statusJSON(completion: completion) }
 
@@ -261,7 +261,7 @@ package final class Router: CommandService {
     {
         switch command.keys {
         case .one(let key):
-            guard let ordinal = shardByKeyLookup.ordinal(of: key) else {
+            guard let ordinal = keyToShardMap.ordinal(of: key) else {
                 completion(.failed(noShardFailure(key)))
                 return nil
             }
@@ -368,23 +368,23 @@ package final class Router: CommandService {
             return executor.execute(command, isLocal: isLocal, connection: connection, completion: completion)
         }
         guard isLocal else {
-            return executeInWholeShard(onAllKeys: command, at: ordinal, isLocal: false, connection, completion: completion)
+            return executeKeyspaceCommand(command, at: ordinal, isLocal: false, connection, completion: completion)
         }
         // During a merge, there is a moment when neither of this node's replicas of the two shards lists the moving keys. So a read from
         // the local replicas first waits until one of them serves those keys.
         let shard: ShardID = cluster.shards[ordinal].id
-        keyRoutes.awaitMergingKeysLocally(ofShard: ordinal) { [self] failure in
+        keyRoutes.locateKeysForLocalRead(mergingInto: ordinal) { [self] failure in
             guard failure == nil, let ordinal = cluster.shards.firstIndex(where: { $0.id == shard }) else {
                 return completion(failure ?? .keysElsewhere)
             }
-            executeInWholeShard(onAllKeys: command, at: ordinal, isLocal: true, connection, completion: completion)
+            executeKeyspaceCommand(command, at: ordinal, isLocal: true, connection, completion: completion)
         }
     }
 
     /// Executes a command that covers all keys of a shard, such as `SCAN` or `DBSIZE`. It then asks the shard whether keys have moved to a
     /// new shard that this node does not know yet. If so, the command has missed those keys, and fails.
-    private func executeInWholeShard(
-        onAllKeys command: Command, at ordinal: Int, isLocal: Bool, _ connection: ConnectionID, completion: @escaping (ServiceReply) -> Void
+    private func executeKeyspaceCommand(
+        _ command: Command, at ordinal: Int, isLocal: Bool, _ connection: ConnectionID, completion: @escaping (ServiceReply) -> Void
     ) {
         let executor: any CommandExecutor = keyRangeExecutors[ordinal]
         executor.execute(command, isLocal: isLocal, connection: connection) { [shard = cluster.shards[ordinal]] reply in
@@ -414,7 +414,7 @@ package final class Router: CommandService {
             // command to the coordinator, without checking which keys have moved.
             guard !hasMerges else { return completion(.procedureNeedsOtherShard) }
             executor.execute(.query(.transfers), isLocal: false) { answer in
-                guard answer.decodedKeyTransfers?.keepsKeysInShard(named) == true else { return completion(reply) }
+                guard answer.decodedKeyTransfers?.willKeysStayInShard(named) == true else { return completion(reply) }
                 completion(.procedureNeedsOtherShard)
             }
         }
@@ -459,7 +459,7 @@ extension Router {
             guard let ordinal = Self.weightedRandomIndex(from: weights, by: random()) else { return completion(.outcome(.value(nil))) }
             let tried: Set<ShardID> = empty.union([cluster.shards[ordinal].id])
             keyRangeExecutors[ordinal].execute(.query(.randomKey(seed: random(), in: database)), isLocal: isLocal) { [self] reply in
-                guard reply == .outcome(.value(nil)), tried.count < min(shardCount, Self.randomKeyShardsTriedMax) else {
+                guard reply == .outcome(.value(nil)), tried.count < min(shardCount, Self.randomKeyAttemptsMax) else {
                     return completion(reply)
                 }
                 drawRandomKey(isLocal: isLocal, in: database, empty: tried, completion: completion)
@@ -497,7 +497,7 @@ extension Router {
                 ask(stages.dropFirst())
             }
         }
-        ask(keyRoutes.shardOrdinalsSourcesFirst(of: cluster, isLocal: isLocal)[...])
+        ask(keyRoutes.shardOrdinalsInKeyMoveOrder(of: cluster, isLocal: isLocal)[...])
     }
 
     private static func weightedRandomIndex(from counts: [Int64], by random: UInt64) -> Int? {

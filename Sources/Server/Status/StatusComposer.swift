@@ -66,7 +66,7 @@ package struct StatusComposer {
                     slot: dispute.slot.rawValue,
                     tables: dispute.reportedHashes.map { .init(node: name($0.node), hash: hexadecimal($0.hash)) })
             },
-            incarnation: report.incarnation.description, boot: report.processBoot.count, configuration: report.configurationNumber,
+            incarnation: report.incarnation.description, boot: report.bootID.count, configuration: report.configurationNumber,
             voters: report.members.filter(\.isVoter).map { name($0.node) }, waitingFor: report.membersAwaitedForBootstrap.map(name),
             holdsLease: report.holdsLeaderLease, isHandingOver: report.isHandingOverLeadership, isQuiescent: report.isQuiescent,
             stalenessMilliseconds: report.tableStaleness?.milliseconds,
@@ -104,7 +104,7 @@ package struct StatusComposer {
             recentElections: report.electionCountIfUnstable,
             timeoutFactor: report.timeoutBackoffFactor > 1 ? Int(report.timeoutBackoffFactor) : nil,
             handoverDelaySeconds: report.timeUntilLeaderHandover.map { Int(($0.milliseconds / 1000).rounded(.up)) },
-            slowsWritesFor: report.followerThrottlingWrites.map(name),
+            slowsWritesFor: report.followerCausingWriteThrottle.map(name),
             rangeWaitMilliseconds: report.timeWaitingToLearnKeyRange.map { Int($0.milliseconds) })
     }
 

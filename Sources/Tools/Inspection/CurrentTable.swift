@@ -78,7 +78,7 @@ final class CurrentTable {
 
     private var hasUnfinishedCommand: Bool {
         guard mayChange, let slot = progress.oldestUnfinishedCommandSlot else { return false }
-        return slot <= decidedAt ?? slot || progress.hasUndeletedFlushedKeys
+        return slot <= decidedAt ?? slot || progress.hasUnfinishedFlushCommand
     }
 
     /// Whether the fate of a write has been unknown for `longestWait` already.
@@ -89,7 +89,7 @@ final class CurrentTable {
 
     private var mayChange: Bool {
         guard let key else { return true }
-        return (0..<Int64(Database.count)).compactMap { Database($0) }.contains { progress.unfinishedCommandsMayChange($0.stored(key)) }
+        return (0..<Int64(Database.count)).compactMap { Database($0) }.contains { progress.mayHaveUnfinishedWrite($0.stored(key)) }
     }
 
     // MARK: Catching up
@@ -136,7 +136,7 @@ final class CurrentTable {
         guard hasUnfinishedCommand || !decided.isEmpty || !progress.hasCurrentSchema else { return }
         try changeCopy { table in
             loggedUpTo = try table.appliedPosition().slot
-            try table.resolveAllButUndecided(committing: decided)
+            try table.settleAllButUndecidedTransactions(committing: decided)
             commits = decided
             progress = try StoredTable(path: table.path)
         }

@@ -18,7 +18,7 @@ package struct DirectoryVerification {
         let nodeDirectory = isReplica ? DataPath.node(ofReplica: path) : path
         let map = Self.unreadableMap(in: path).isEmpty ? ["\(path)/\(ReplicaPaths.mapFolder)"].filter(ReplicaPaths.isReplica) : []
         guard !UnfinishedRestoreMarker.exists(in: nodeDirectory) else {
-            throw .inputOutput(UnfinishedRestoreMarker.unfinishedRestoreMessage(nodeDirectory))
+            throw .inputOutput(UnfinishedRestoreMarker.errorMessage(nodeDirectory))
         }
         let replicas = isReplica ? [path] : try DataPath.replicas(ofNode: path)
         var lock: NodeDirectoryLock?

@@ -69,7 +69,7 @@ struct SQLSource {
 
     private mutating func readNode(_ path: String, isReplica: Bool) throws {
         guard !UnfinishedRestoreMarker.exists(in: path) else {
-            throw ExitFailure.configuration(UnfinishedRestoreMarker.unfinishedRestoreMessage(path))
+            throw ExitFailure.configuration(UnfinishedRestoreMarker.errorMessage(path))
         }
         do throws(StorageError) { try NodeDirectoryLock(reading: isReplica ? DataPath.node(ofReplica: path) : path).release() } catch {
             isRunning = error.kind == .inUse

@@ -37,7 +37,7 @@ final class ScratchReplay {
         var observer = BackupTable.ReplayObserver()
         observer.onCommandsRefused = { refusals.add($1, at: $0) }
         try run(log, through: end, of: shard, observer)
-        try table.applyResolutionEntries(settling, observer)
+        try table.replaySettlementEntries(settling, observer)
         try StoredTable(path: table.path).addDeferredCommandRefusals(to: &refusals)
         return refusals
     }

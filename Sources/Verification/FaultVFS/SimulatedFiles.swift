@@ -22,7 +22,7 @@ package struct SimulatedFiles: StorageFileSystem {
         try storing("list directory", directory) { () throws(DiskError) in try process.names(in: directory) }
     }
 
-    package func readAndRewriteUnchanged(_ path: String, _ chunk: ([UInt8]) -> Void) throws(StorageError) -> Bool {
+    package func rewriteInPlaceIfExists(_ path: String, _ chunk: ([UInt8]) -> Void) throws(StorageError) -> Bool {
         try storing("renew", path) { () throws(DiskError) in
             do throws(DiskError) { try process.renew(path, chunk) } catch {
                 guard error == .missing else { throw error }

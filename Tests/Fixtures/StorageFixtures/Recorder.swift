@@ -68,7 +68,7 @@ package final class Recorder: Sendable {
                     case .tableWriteBlockedByReader: seen.hasWaitedForReader = true
                     case .keyExpiryReported(let expiry): seen.expiries.append(expiry)
                     case .tableDurable(let upTo): seen.durableUpTo.append(upTo)
-                    case .snapshotSlotFixed(let slot): seen.sealed.append(slot)
+                    case .snapshotSlotDetermined(let slot): seen.sealed.append(slot)
                     case .snapshotReadyToSend(let offer): seen.offers.append(offer)
                     case .snapshotChunkRead(_, let chunk): seen.chunks.append(chunk)
                     case .snapshotBytesStored(_, let upTo): seen.storedUpTo.append(upTo)

@@ -70,7 +70,7 @@ import Testing
             fuzzer.willTry(requests.flatMap { request($0) })
             let result = try shard.run(
                 Procedure(requests: (CommandGrammar.setup + requests).map(CopiedArguments.init), isTransaction: true, keys: []))
-            try fuzzer.require(isRESP(Array((result.transactionForLog.reply ?? []).dropFirst())), "the reply is RESP")
+            try fuzzer.require(isRESP(Array((result.transactionWithReadChecks.reply ?? []).dropFirst())), "the reply is RESP")
         }
     }
 

@@ -94,7 +94,7 @@ final class EncodingService: CommandService {
     private var hasGrantedTurn: Bool = false
 
     let shardCount: Int = 1
-    let followersWithEachWriteMin: Int = 1
+    let guaranteedFollowerAckCount: Int = 1
 
     init() { _ = reply(to: .mutation(.openSession(timeToLive: .max))) }
 

@@ -59,7 +59,7 @@ import Testing
         let words = ["EVAL", script, "0"].map { Array($0.utf8) } + arguments
         fuzzer.willTry(request(words))
         let result = try shard.run(Procedure(requests: [CopiedArguments(words)], replyVersion: fuzzer.pick([2, 3]), keys: []))
-        return Array((result.transactionForLog.reply ?? []).dropFirst())
+        return Array((result.transactionWithReadChecks.reply ?? []).dropFirst())
     }
 
     /// A function and its arguments.

@@ -54,7 +54,7 @@ final class PubSubNetwork {
             send: { [unowned self] in send($0, from: node, to: Int($1.rawValue) - 1) })
         client.gateway.pubSub?.setPeers(nodes: nodes.indices.map(Self.id))
         nodes[node] = client
-        for other in neighbours(of: node) { self[other].gateway.pubSub?.handlePeerReconnect() }
+        for other in neighbours(of: node) { self[other].gateway.pubSub?.restartProbesOfAllPeers() }
     }
 
     /// The transports notice the present cuts and dead nodes.

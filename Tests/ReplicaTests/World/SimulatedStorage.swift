@@ -122,7 +122,7 @@ final class SimulatedTable: TablePort {
         }
     }
 
-    func findExpiredKeys(at time: UInt64, includingReported fromStart: Bool, onlyToKeepUp onlyDebt: Bool) {
+    func findExpiredKeys(at time: UInt64, includingReported fromStart: Bool, onlyToOffsetTTLWrites onlyDebt: Bool) {
         worker.add { [unowned life] in
             let time = life.machine.disk.table.reference.rows.time
             life.perform {
@@ -140,7 +140,7 @@ final class SimulatedTable: TablePort {
                 if keys.contains(where: { $0 == life.machine.lockedKey }) { return .failed(.locked) }
                 let hasExpired = keys.contains { isDue(table.rows.state(of: $0)?.expiresAt, at: time.groupClockMilliseconds) }
                 let outcome =
-                    time.failsIfExpiryIsNotYetInLog && hasExpired ? .failed(.expiryPending) : (try? table.answer(query)) ?? .value(nil)
+                    time.failsOnUnloggedExpiry && hasExpired ? .failed(.expiryPending) : (try? table.answer(query)) ?? .value(nil)
                 guard keys.contains(where: { $0 == life.machine.longKey }) else { return outcome }
                 life.machine.world.after(.milliseconds(100)) { [life] in
                     life.perform { life.server.handleStorageEvent(.longReadAnswered(number: 0, outcome)) }
@@ -166,5 +166,5 @@ final class SimulatedTable: TablePort {
     func openRowsView() { life.perform { [life] in life.server.handleStorageEvent(.rowsViewOpened(nil, StateMachine())) } }
 
     func checkForDamage(_ missing: MissingRows) {}
-    func hashRows(at slot: Slot) {}
+    func requestTableHash(at slot: Slot) {}
 }

@@ -10,19 +10,19 @@ struct LostMemberReplacement {
         case replaceLostMember(NodeID)
         /// This empty replica is a witness but has to replace a full member, or the reverse, because its cluster file was outdated. It has
         /// to be created again in the lost member's role.
-        case recreateInOtherRole(isWitness: Bool)
+        case recreateInLostMembersRole(isWitness: Bool)
         /// The group has replaced this replica while it was away. Its directory has to be moved aside, so that the node can start with an
         /// empty one.
-        case setDirectoryAside
+        case retireOwnDataDirectory
     }
 
     private var lastReplacementAnswers: [NodeID: ReplacementAnswer] = [:]
 
-    static func action(after message: Introduction, in envelope: Envelope, _ group: Group) -> Action? {
+    static func requiredAction(after message: Introduction, in envelope: Envelope, _ group: Group) -> Action? {
         if group.stage == .notMember, group.lastSlot == .none, group.configuration == nil, message.stage == .bootstrapped {
             guard let lost = message.members.first(where: { $0.node == group.identity.node }) else { return nil }
             return lost.incarnation.isWitness == group.identity.incarnation.isWitness
-                ? nil : .recreateInOtherRole(isWitness: lost.incarnation.isWitness)
+                ? nil : .recreateInLostMembersRole(isWitness: lost.incarnation.isWitness)
         }
         // Conclude that this replica was replaced only if its stored configuration lists it as a member. If not, it may be a new replica
         // that has installed a snapshot from before it joined.
@@ -30,7 +30,7 @@ struct LostMemberReplacement {
             own.member(group.identity.node)?.memberID == group.identity.memberID
         {
             let isReplaced = message.members.contains { $0.node == group.identity.node && $0.memberID != group.identity.memberID }
-            return isReplaced ? .setDirectoryAside : nil
+            return isReplaced ? .retireOwnDataDirectory : nil
         }
         // Replace the member only with an empty replica. Joining installs a snapshot, which would overwrite the data of a former member or
         // of a restored directory.

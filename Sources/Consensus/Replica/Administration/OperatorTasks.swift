@@ -11,8 +11,8 @@ final class OperatorTasks {
     private var lastTaskNumber: UInt64 = 0
     private let shardName: String
     private let replica: Replica
-    private let tableHashes: TableHashExchange
-    private let backups: BackupRequests
+    private let tableHashExchange: TableHashExchange
+    private let backupRequests: BackupRequests
     private let transactionRecovery: TransactionRecovery
     private let changeReporting: KeyChangeReporting
     private let shardClient: any ClientPort
@@ -24,8 +24,8 @@ final class OperatorTasks {
     ) {
         shardName = shard
         self.replica = replica
-        self.tableHashes = hashes
-        self.backups = backups
+        self.tableHashExchange = hashes
+        self.backupRequests = backups
         self.transactionRecovery = transactions
         self.changeReporting = changes
         self.shardClient = shardClient
@@ -47,24 +47,24 @@ final class OperatorTasks {
             self?.unansweredTasks.removeValue(forKey: number)?($0)
         }
         switch task {
-        case .checkSnapshot(let slot): backups.checkSnapshotForDamage(slot: slot, completion: completion)
-        case .makeSnapshot: backups.makeSnapshot(completion: completion)
-        case .readSnapshot(let slot, let offset): backups.readSnapshot(slot: slot, offset: offset, completion: completion)
-        case .findLogEnd: backups.findLogEnd(through: shardClient, completion: completion)
-        case .readLog(let slot): backups.readLog(from: slot, completion: completion)
+        case .checkSnapshotForDamage(let slot): backupRequests.checkSnapshotForDamage(slot: slot, completion: completion)
+        case .makeSnapshot: backupRequests.makeSnapshot(completion: completion)
+        case .readSnapshot(let slot, let offset): backupRequests.readSnapshot(slot: slot, offset: offset, completion: completion)
+        case .findLogEnd: backupRequests.findLogEnd(through: shardClient, completion: completion)
+        case .readLog(let slot): backupRequests.readLog(from: slot, completion: completion)
         case .replaceMember(let node): completion(changeMembers(.replacementWanted(node)))
         case .setMembers(let nodes): completion(changeMembers(.membersWanted(nodes)))
         case .trustTableOfNode(let node):
             if let dispute = dispute() {
-                tableHashes.declareTableCorrect(node, in: dispute, completion: completion)
+                tableHashExchange.declareTableCorrect(node, in: dispute, completion: completion)
             } else {
                 completion(.error("this node knows of no tables of \(shardName) that differ: look with decree status"))
             }
         case .startKeyMove(let link):
-            completion(keyMoveRefusal ?? senders.startTransfer(link))
-            changeReporting.switchReportingAsNeeded()
+            completion(refusalIfCannotMoveKeys ?? senders.startTransfer(link))
+            changeReporting.turnReportingOnOrOff()
         case .cancelSplit(let receiver):
-            if let refusal = keyMoveRefusal { completion(refusal) } else { senders.callOffSplit(receiver, completion: completion) }
+            if let refusal = refusalIfCannotMoveKeys { completion(refusal) } else { senders.callOffSplit(receiver, completion: completion) }
         case .decideTransaction(let id, let commits): transactionRecovery.forceCommitOrAbort(id, commits: commits, completion: completion)
         }
     }
@@ -87,7 +87,7 @@ final class OperatorTasks {
         while let done = handoverWaiters.takeDueCompletion(isLeader: replica.status.leads != nil, at: timing.now) { done() }
     }
 
-    private var keyMoveRefusal: AdministrationReply? {
+    private var refusalIfCannotMoveKeys: AdministrationReply? {
         guard replica.group.leads != nil else { return .notLeader(replica.group.leader) }
         return replica.status.level >= .v3 ? nil : AdministrationReply(.levelIsTooLow)
     }

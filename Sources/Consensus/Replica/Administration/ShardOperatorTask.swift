@@ -4,7 +4,7 @@ package import DecreeShardState
 /// An operator's request to one shard. Names of shards and nodes have already been resolved to IDs.
 package enum ShardOperatorTask: Hashable, Sendable {
     case makeSnapshot
-    case checkSnapshot(slot: Slot)
+    case checkSnapshotForDamage(slot: Slot)
     case readSnapshot(slot: Slot, offset: UInt64)
     case findLogEnd
     case readLog(from: Slot)

@@ -14,12 +14,12 @@ package struct ShardReport: Hashable, Sendable {
     package let leader: NodeID?
     package let promisedBallot: Ballot
     package let incarnation: Incarnation
-    package let processBoot: Boot
+    package let bootID: Boot
     /// Set if this replica's directory was rolled back to an older copy. It is the peer that detected this, because it remembers a newer
     /// state of the replica.
     package let peerThatDetectedRollback: NodeID?
     package let chosenUpTo: Slot
-    package let chosenSlotHorizon: Slot
+    package let lastPossiblyChosenSlot: Slot
     package let appliedUpTo: Slot
     package let lastSlotInLog: Slot
     /// The table's newest hash, to compare with another replica's at the same slot. Nil until the first one is computed.
@@ -45,7 +45,7 @@ package struct ShardReport: Hashable, Sendable {
     /// handovers.
     package let timeUntilLeaderHandover: TimeSpan?
     /// The lagging follower for whose sake this leader slows writes down, so that it can catch up.
-    package let followerThrottlingWrites: NodeID?
+    package let followerCausingWriteThrottle: NodeID?
     package let holdsLeaderLease: Bool
     /// Whether this follower holds a valid read lease, which lets it answer linearizable reads itself.
     package let holdsReadLease: Bool
@@ -110,10 +110,10 @@ package struct ShardReport: Hashable, Sendable {
         leader = replica.status.leader
         promisedBallot = group.promised
         incarnation = group.identity.incarnation
-        processBoot = group.identity.boot
+        bootID = group.identity.boot
         peerThatDetectedRollback = group.olderCopyReporter
         chosenUpTo = group.chosenUpTo
-        chosenSlotHorizon = group.horizon
+        lastPossiblyChosenSlot = group.horizon
         appliedUpTo = group.appliedUpTo
         lastSlotInLog = group.lastSlot
         tableHash = hashes.newestOwnHash
@@ -128,7 +128,7 @@ package struct ShardReport: Hashable, Sendable {
         electionCountIfUnstable = replica.recentElections.countIfUnstable(at: now)
         timeoutBackoffFactor = max(replica.leases.timeoutBackoffFactor, group.ownBackoff(at: now))
         timeUntilLeaderHandover = group.handoverDelay(at: now)
-        followerThrottlingWrites = group.slowsWritesFor
+        followerCausingWriteThrottle = group.slowsWritesFor
         holdsLeaderLease = group.leaseHolds(at: now)
         holdsReadLease = replica.isReadLeaseHolder && group.readStatus.leaseHolds(at: now)
         readLeaseHolders = group.holders

@@ -13,19 +13,19 @@ final class BackupRequests {
 
     private let shardName: String
     private let replica: Replica
-    private let snapshots: SnapshotExchange
+    private let snapshotExchange: SnapshotExchange
     private var logHolds = LogRetentionHolds()
     /// For each snapshot that is being made, the first slot that it may lack. The log is kept from there without a time limit, since making
     /// a large snapshot can outlast a hold in `logHolds`.
     private var retainedLogStartsByRequest: [UInt64: Slot] = [:]
-    private var findLogEndCompletions: [QueryID: (AdministrationReply) -> Void] = [:]
+    private var logEndQueryCompletions: [QueryID: (AdministrationReply) -> Void] = [:]
     private var logReadsInFlight: Int = 0
     private var lastRequestToken: UInt64 = 0
 
     init(shardName: String, _ replica: Replica, _ snapshots: SnapshotExchange) {
         self.shardName = shardName
         self.replica = replica
-        self.snapshots = snapshots
+        self.snapshotExchange = snapshots
     }
 
     /// The slots from which backups will still read the log. Compaction has to keep the entries from each of them on.
@@ -38,10 +38,11 @@ final class BackupRequests {
         lastRequestToken += 1
         let token: UInt64 = lastRequestToken
         retainedLogStartsByRequest[token] = replica.group.appliedUpTo.next
-        let isTaken: Bool = snapshots.makeSnapshot { [weak self, shardName] offer in
+        let isTaken: Bool = snapshotExchange.tryStartMakingSnapshot { [weak self, shardName] offer in
             self?.snapshotFinished(offer, token)
             completion(
-                offer.map(AdministrationReply.snapshot) ?? Self.snapshotFailureReply(of: shardName, self?.snapshots.recentDiskShortage))
+                offer.map(AdministrationReply.snapshot)
+                    ?? Self.snapshotFailureReply(of: shardName, self?.snapshotExchange.recentDiskShortage))
         }
         guard !isTaken else { return }
         snapshotFinished(nil, token)
@@ -62,7 +63,9 @@ final class BackupRequests {
 
     func readSnapshot(slot: Slot, offset: UInt64, completion: @escaping (AdministrationReply) -> Void) {
         let gone: AdministrationReply = .error("the snapshot at slot \(slot) is not kept any more: make a new one")
-        let isTaken: Bool = snapshots.readSnapshot(slot: slot, offset: offset) { completion($0.map { .encodedResult($0.bytes) } ?? gone) }
+        let isTaken: Bool = snapshotExchange.tryStartChunkRead(slot: slot, offset: offset) {
+            completion($0.map { .encodedResult($0.bytes) } ?? gone)
+        }
         if !isTaken { completion(snapshotsBusyReply) }
     }
 
@@ -70,7 +73,9 @@ final class BackupRequests {
     /// answer, so a read of the first chunk follows it: storage works in order, so that read's result is the check's. The limit on pending
     /// reads thus limits checks too.
     func checkSnapshotForDamage(slot: Slot, completion: @escaping (AdministrationReply) -> Void) {
-        let isTaken = snapshots.readSnapshot(slot: slot, offset: 0, isDoubted: true) { completion(.integerResult($0 == nil ? 0 : 1)) }
+        let isTaken = snapshotExchange.tryStartChunkRead(slot: slot, offset: 0, checksForDamage: true) {
+            completion(.integerResult($0 == nil ? 0 : 1))
+        }
         if !isTaken { completion(snapshotsBusyReply) }
     }
 
@@ -102,16 +107,16 @@ final class BackupRequests {
     /// Answers with the last chosen slot, after a linearizable read has confirmed that this replica still leads. A deposed leader would
     /// name too early a slot.
     private func findLogEnd(completion: @escaping (AdministrationReply) -> Void) {
-        guard findLogEndCompletions.count < Self.pendingRequestsPerKindMax else { return completion(logBusyReply) }
+        guard logEndQueryCompletions.count < Self.pendingRequestsPerKindMax else { return completion(logBusyReply) }
         lastRequestToken += 1
         let id = QueryID(node: Self.pseudoNodeIDForReads, requestToken: lastRequestToken)
-        findLogEndCompletions[id] = completion
+        logEndQueryCompletions[id] = completion
         replica.read(.transfers, for: id)
     }
 
     /// Completes the `findLogEnd` request whose read this answer belongs to. Returns false if there is none.
     func handleAnswerIfOwn(_ answer: ReplicaAnswer) -> Bool {
-        guard !findLogEndCompletions.isEmpty else { return false }
+        guard !logEndQueryCompletions.isEmpty else { return false }
         let id: QueryID
         let reply: AdministrationReply
         switch answer {
@@ -119,7 +124,7 @@ final class BackupRequests {
         case .readRefused(let read, _): (id, reply) = (read, .notLeader(replica.status.leads == nil ? replica.status.leader : nil))
         case .commandApplied, .proposalRefused: return false
         }
-        guard let completion = findLogEndCompletions.removeValue(forKey: id) else { return false }
+        guard let completion = logEndQueryCompletions.removeValue(forKey: id) else { return false }
         completion(reply)
         return true
     }

@@ -34,12 +34,12 @@ extension LogPage: ByteForm {
 
     package init(from reader: inout ByteReader) throws(CodingError) {
         lastAvailableSlot = Slot(try reader.read(UInt64.self))
-        entries = try reader.readList(Self.entry(from:))
+        entries = try reader.readList(Self.decodeEntry(from:))
         let hasGap: Bool = zip(entries, entries.dropFirst()).contains { $0.slot.next != $1.slot }
         guard !hasGap else { throw .malformed("a page of the log, which has a gap") }
     }
 
-    private static func entry(from reader: inout ByteReader) throws(CodingError) -> SlottedEntry {
+    private static func decodeEntry(from reader: inout ByteReader) throws(CodingError) -> SlottedEntry {
         let slot: UInt64 = try reader.read()
         let stamp: UInt64 = try reader.read()
         guard slot < Int64.max, let content = Entry.Content(kind: try reader.read(), payload: try reader.readCounted()) else {

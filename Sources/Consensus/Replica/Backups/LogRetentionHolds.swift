@@ -4,7 +4,7 @@ package import DecreePaxos
 /// that it has ended, so each hold expires.
 package struct LogRetentionHolds: Sendable {
     /// Requests that come within this time share a hold, which bounds the number of holds.
-    private static let holdMergeInterval: TimeSpan = .milliseconds(2_000)
+    private static let holdCoalescingWindow: TimeSpan = .milliseconds(2_000)
 
     /// The first slot that each hold keeps, and when it was requested. Oldest first.
     private var holds: [(slot: Slot, since: Instant)] = []
@@ -13,13 +13,13 @@ package struct LogRetentionHolds: Sendable {
 
     package mutating func retainLog(from slot: Slot, at now: Instant) {
         holds.removeAll { !Self.isHoldActive(since: $0.since, at: now) }
-        guard let last = holds.last, now < last.since + Self.holdMergeInterval else { return holds.append((slot, now)) }
+        guard let last = holds.last, now < last.since + Self.holdCoalescingWindow else { return holds.append((slot, now)) }
         holds[holds.count - 1].slot = min(last.slot, slot)
     }
 
     package func retainedLogStarts(at now: Instant) -> [Slot] { holds.filter { Self.isHoldActive(since: $0.since, at: now) }.map(\.slot) }
 
     private static func isHoldActive(since: Instant, at now: Instant) -> Bool {
-        now < since + holdMergeInterval + SnapshotServing.logRetentionAfterLastRequest
+        now < since + holdCoalescingWindow + SnapshotServing.logRetentionAfterLastRequest
     }
 }

@@ -9,7 +9,7 @@ import DecreeShardState
 /// A change of leader loses nothing: the nodes send their requests again to the new one, with the times at which their clients blocked.
 final class BlockedClients {
     private static let conditionsPerCheckMax: Int = 256
-    static let checkRetryDelay: TimeSpan = .milliseconds(50)
+    static let failedCheckRetryDelay: TimeSpan = .milliseconds(50)
 
     /// Unowned to avoid a cycle: the replica retains the completions of `readLocalTable`, which retain this object.
     private unowned let replica: Replica
@@ -20,7 +20,7 @@ final class BlockedClients {
     private var reservations = ElementReservations()
     private(set) lazy var typeChecks = BlockedKeyTypeChecks(replica) { [unowned self] in answer($0, isWoken: true) }
     /// When to check the keys again, after the table has failed to answer a check. Nil otherwise.
-    private var retryCheckAt: Instant?
+    private var elementCheckRetryAt: Instant?
     private var isElementCheckInFlight = false
 
     init(_ replica: Replica, messageTransport: Loopback, readLocalTable: @escaping (Query, @escaping (Outcome?) -> Void) -> Void) {
@@ -35,7 +35,7 @@ final class BlockedClients {
     func addWaiter(_ token: UInt64, from node: NodeID, _ command: AwaitElements) {
         let id = QueryID(node: node, requestToken: token)
         guard replica.status.leads != nil else { return refuse(id) }
-        let waiter = Waiter(id, command, expiresAt: replica.timing.now + ShardLimits.blockingCommandPollTimeout)
+        let waiter = Waiter(id, command, expiresAt: replica.timing.now + ShardLimits.blockingLongPollTimeout)
         for earlier in queues.waiters(of: waiter.client) where earlier.id == id { queues.remove(earlier) }
         // A client that sends another request has failed to take any element that was reserved for it. Release that element for other
         // clients.
@@ -54,7 +54,7 @@ final class BlockedClients {
     }
 
     private func releaseReservations(_ keys: [Key], of client: Waiter.ClientID) {
-        for key in keys where reservations.end(key, for: client) { queues.scheduleElementCheck(key: key) }
+        for key in keys where reservations.removeIfReserved(key, for: client) { queues.scheduleElementCheck(key: key) }
     }
 
     /// Answers the waiter's request with one of three integers. 1 wakes the client. 0 tells its node to send the request again, and to
@@ -103,14 +103,16 @@ final class BlockedClients {
     }
 
     var deadline: Instant {
-        min(queues.nextToExpire?.expiresAt ?? .distantFuture, reservations.deadline, retryCheckAt ?? .distantFuture, typeChecks.deadline)
+        min(
+            queues.nextToExpire?.expiresAt ?? .distantFuture, reservations.deadline, elementCheckRetryAt ?? .distantFuture,
+            typeChecks.deadline)
     }
 
     func tick() {
         let now = replica.timing.now
         while let waiter = queues.nextToExpire, waiter.expiresAt <= now { answer(waiter, isWoken: false) }
         while let key = reservations.endOneExpired(at: now) { queues.scheduleElementCheck(key: key) }
-        if now >= retryCheckAt ?? .distantFuture { retryCheckAt = nil }
+        if now >= elementCheckRetryAt ?? .distantFuture { elementCheckRetryAt = nil }
         checkForAvailableElements()
         typeChecks.tick()
     }
@@ -122,7 +124,7 @@ final class BlockedClients {
     private typealias AvailableElementCounts = [AwaitElements: Int64?]
 
     private func checkForAvailableElements() {
-        guard !isElementCheckInFlight, retryCheckAt == nil else { return }
+        guard !isElementCheckInFlight, elementCheckRetryAt == nil else { return }
         let questions: [AwaitElements] = queues.takeWakeConditionsToCheck(atMost: Self.conditionsPerCheckMax)
         guard !questions.isEmpty else { return }
         isElementCheckInFlight = true
@@ -138,7 +140,7 @@ final class BlockedClients {
             }
             guard case .transaction(let outcomes?) = outcome, outcomes.count == questions.count else {
                 for question in questions { queues.scheduleElementCheck(question) }
-                retryCheckAt = replica.timing.now + Self.checkRetryDelay
+                elementCheckRetryAt = replica.timing.now + Self.failedCheckRetryDelay
                 return replica.timing.scheduleEndOfIteration()
             }
             var answers: AvailableElementCounts = [:]

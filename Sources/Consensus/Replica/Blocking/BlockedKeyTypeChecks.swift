@@ -44,7 +44,7 @@ final class BlockedKeyTypeChecks {
             while queuedChecks.count < Self.readsInFlightMax, let waiter = waitersToRetry.popFirst() {
                 if !waiter.isRemovedFromQueues { queuedChecks.append((waiter, .linearizable)) }
             }
-            retryAt = waitersToRetry.isEmpty ? .distantFuture : replica.timing.now + BlockedClients.checkRetryDelay
+            retryAt = waitersToRetry.isEmpty ? .distantFuture : replica.timing.now + BlockedClients.failedCheckRetryDelay
         }
         startReads()
     }
@@ -90,7 +90,7 @@ final class BlockedKeyTypeChecks {
         case (.ignoringLocks(retries: false), _): break
         default:
             waitersToRetry.append(waiter)
-            retryAt = min(retryAt, replica.timing.now + BlockedClients.checkRetryDelay)
+            retryAt = min(retryAt, replica.timing.now + BlockedClients.failedCheckRetryDelay)
         }
         replica.timing.scheduleEndOfIteration()
         return true

@@ -41,7 +41,7 @@ struct ElementReservations {
     mutating func endOldest(of key: Key) { if reservationsByKey[key] != nil { end(at: 0, of: key) } }
 
     /// Ends the client's reservation on the key. Returns whether it had one.
-    mutating func end(_ key: Key, for client: Waiter.ClientID) -> Bool {
+    mutating func removeIfReserved(_ key: Key, for client: Waiter.ClientID) -> Bool {
         guard let index = reservationsByKey[key]?.firstIndex(where: { $0.client == client }) else { return false }
         end(at: index, of: key)
         return true

@@ -17,7 +17,7 @@ package struct ClientCacheDeadline {
     package mutating func postpone(knownFreshAt moment: Instant) { dueAt = max(dueAt, moment + stalenessBound) }
 
     /// Returns true if the deadline has passed, and then sets the next one. The caller has to tell the clients to empty their caches.
-    package mutating func restartIfDue(at now: Instant) -> Bool {
+    package mutating func rearmIfExpired(at now: Instant) -> Bool {
         guard now >= dueAt else { return false }
         postpone(knownFreshAt: now)
         return true

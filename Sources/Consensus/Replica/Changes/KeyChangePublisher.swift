@@ -15,7 +15,7 @@ final class KeyChangePublisher {
     private static let subscriptionTimeout: TimeSpan = .milliseconds(10_000)
     /// The least staleness at which client-side caches are emptied, even if `stalenessMax` is lower. A healthy replica would exceed a
     /// shorter bound now and then, and the caches would be emptied for nothing.
-    private static let stalenessBoundMin: TimeSpan = .milliseconds(1000)
+    private static let stalenessBoundFloor: TimeSpan = .milliseconds(1000)
 
     private let replica: Replica
     private let stalenessBound: TimeSpan
@@ -31,7 +31,7 @@ final class KeyChangePublisher {
 
     init(_ replica: Replica, stalenessMax: TimeSpan, table: any TablePort, loopback: Loopback) {
         self.replica = replica
-        stalenessBound = max(stalenessMax, Self.stalenessBoundMin)
+        stalenessBound = max(stalenessMax, Self.stalenessBoundFloor)
         self.table = table
         self.loopback = loopback
     }
@@ -60,7 +60,7 @@ final class KeyChangePublisher {
         guard now >= nextCacheInvalidationAt else { return false }
         subscribers = subscribers.filter { $0.value.until > now }
         if let age = tableStaleness(at: now) { clientCacheDeadline?.postpone(knownFreshAt: now - age) }
-        guard clientCacheDeadline?.restartIfDue(at: now) == true else { return false }
+        guard clientCacheDeadline?.rearmIfExpired(at: now) == true else { return false }
         publish(nil, at: now)
         return hasClients
     }

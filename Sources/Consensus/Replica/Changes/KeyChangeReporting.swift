@@ -31,7 +31,7 @@ final class KeyChangeReporting {
 
     func setReportingToClients(_ isWanted: Bool) {
         clientsWantKeyChanges = isWanted
-        switchReportingAsNeeded()
+        turnReportingOnOrOff()
     }
 
     /// Adds or renews another node's subscription to changed keys. The table turns its change reports on asynchronously. So a new
@@ -39,20 +39,20 @@ final class KeyChangeReporting {
     func subscribe(_ node: NodeID, readingFrom shard: some CommandExecutor) {
         guard replica.hasTable else { return }
         let isNew: Bool = publisher.subscribe(node, firstMessageNumber: timing.random(), at: timing.now)
-        switchReportingAsNeeded()
+        turnReportingOnOrOff()
         guard isNew else { return publisher.confirmSubscription(of: node) }
         shard.execute(.query(.read(CountExisting(keys: []))), isLocal: true) { [publisher] _ in publisher.confirmSubscription(of: node) }
     }
 
     /// Turns both sources of changed keys on or off as needed: the local table's reports, and the subscription at a peer.
     /// `shardNeedsKeyChanges` is evaluated only here.
-    func switchReportingAsNeeded() {
+    func turnReportingOnOrOff() {
         shardClient.setKeyChangeSubscription(clientsWantKeyChanges && !replica.hasTable)
         publisher.updateTableChangeReporting(isNeededLocally: clientsWantKeyChanges || shardNeedsKeyChanges())
     }
 
     func tick() {
-        switchReportingAsNeeded()
+        turnReportingOnOrOff()
         if publisher.invalidateClientCachesIfStale(hasClients: clientsWantKeyChanges && replica.hasTable, at: timing.now) { onChanges(nil) }
     }
 

@@ -15,13 +15,13 @@ package struct GroupClock {
     private var wallClockLastHeardAt: [NodeID: Instant] = [:]
     /// The total by which `DECREE RESETCLOCK` has set the time for key expiry back. This clock is not set back itself, so it is kept this
     /// far ahead of the wall clocks.
-    var clockResetOffset: ClockOffset = .zero
+    var totalClockSetback: ClockOffset = .zero
     /// The nodes whose last wall clock reading came with a Paxos promise. Such a reading is less reliable than one from a heartbeat reply,
     /// since a promise may have been delayed for a long time.
-    private var nodesWithClockFromPromise: Set<NodeID> = []
+    private var nodesLastSampledViaPromise: Set<NodeID> = []
     /// A leader that has to set this clock for the first time waits for more wall clock readings if the first ones disagree. At this
     /// deadline it uses those that it has.
-    private var wallClockWaitDeadline: Instant?
+    private var wallClockAgreementDeadline: Instant?
 
     /// Slewing towards the wall clocks makes this clock run faster or slower by at most this many parts in a thousand.
     private static let slewRatePerMilleMax: Int64 = 1
@@ -31,10 +31,10 @@ package struct GroupClock {
     private static let slewInterval = TimeSpan.milliseconds(1000)
     private static let retryIntervalWhileTimeUnknown = TimeSpan.milliseconds(10)
     /// If two nodes' wall clocks differ by more than this, one of them is taken to be wrong.
-    private static let wallClockSpreadMax: TimeSpan = .milliseconds(100)
-    private static let waitForWallClocksMax: TimeSpan = .milliseconds(500)
+    private static let initialWallClockSkewMax: TimeSpan = .milliseconds(100)
+    private static let wallClockAgreementTimeout: TimeSpan = .milliseconds(500)
     /// `DECREE RESETCLOCK` trusts only wall clock readings that are at most this old, and that differ by at most this much.
-    private static let wallClockAgreementTolerance: TimeSpan = .milliseconds(1000)
+    private static let quorumWallTimeTolerance: TimeSpan = .milliseconds(1000)
 
     package init() {}
 
@@ -79,9 +79,9 @@ package struct GroupClock {
         wallClockOffsetsFromMonotonic[node] = Self.offsetFromMonotonicClock(of: wallClock, at: now)
         wallClockLastHeardAt[node] = now
         if inPromise {
-            nodesWithClockFromPromise.insert(node)
-        } else if !nodesWithClockFromPromise.isEmpty {
-            nodesWithClockFromPromise.remove(node)
+            nodesLastSampledViaPromise.insert(node)
+        } else if !nodesLastSampledViaPromise.isEmpty {
+            nodesLastSampledViaPromise.remove(node)
         }
     }
 
@@ -104,7 +104,7 @@ package struct GroupClock {
     package mutating func slewTowardsWallClocks(of electorate: TableHashVoters, at now: Instant) {
         let sinceLast = now - lastAdjustedAt
         lastAdjustedAt = now
-        let leads = electorate.voters.compactMap(offsetMatchingWallClock).sorted(by: >)
+        let leads = electorate.voters.compactMap(targetOffset).sorted(by: >)
         guard leads.count >= electorate.quorumSize, electorate.quorumSize > 0 else { return }
         let reached = leads[electorate.quorumSize - 1]
         if let nanosecondsAheadOfMonotonic {
@@ -114,17 +114,17 @@ package struct GroupClock {
             // If the wall clocks disagree, wait for more readings before setting this clock, since the earliest reading may be wrong or
             // delayed. A clock that starts behind catches up only slowly, and keys that move to another shard lose that lag from their
             // TTLs.
-            if leads[0] - reached > Self.wallClockSpreadMax.nanoseconds {
+            if leads[0] - reached > Self.initialWallClockSkewMax.nanoseconds {
                 // First wait for a quorum's heartbeat replies, whose readings are fresh. That costs nothing, since a leader without those
                 // replies could not get anything chosen either.
                 guard
-                    electorate.voters.count(where: { wallClockOffsetsFromMonotonic[$0] != nil && !nodesWithClockFromPromise.contains($0) })
+                    electorate.voters.count(where: { wallClockOffsetsFromMonotonic[$0] != nil && !nodesLastSampledViaPromise.contains($0) })
                         >= electorate.quorumSize
                 else {
                     return
                 }
-                let deadline = wallClockWaitDeadline ?? now + Self.waitForWallClocksMax
-                wallClockWaitDeadline = deadline
+                let deadline = wallClockAgreementDeadline ?? now + Self.wallClockAgreementTimeout
+                wallClockAgreementDeadline = deadline
                 guard now >= deadline else { return }
             }
             nanosecondsAheadOfMonotonic = reached
@@ -133,9 +133,9 @@ package struct GroupClock {
 
     /// The offset from the monotonic clock that this clock should have, going by one node's wall clock. Nil without a reading from that
     /// node.
-    private func offsetMatchingWallClock(of node: NodeID) -> Int64? {
+    private func targetOffset(byWallClockOf node: NodeID) -> Int64? {
         wallClockOffsetsFromMonotonic[node].map {
-            $0 + Int64(min(clockResetOffset.milliseconds, UInt64(Int64.max / 4_000_000))) * 1_000_000
+            $0 + Int64(min(totalClockSetback.milliseconds, UInt64(Int64.max / 4_000_000))) * 1_000_000
         }
     }
 
@@ -146,15 +146,15 @@ package struct GroupClock {
         case agreed(UInt64)
     }
 
-    /// The current time according to the voters' wall clocks, if a quorum of them agree within `wallClockAgreementTolerance`.
+    /// The current time according to the voters' wall clocks, if a quorum of them agree within `quorumWallTimeTolerance`.
     func quorumWallTime(of electorate: TableHashVoters, at now: Instant) -> QuorumWallTime {
         let recent: [NodeID] = electorate.voters.filter { node in
-            wallClockLastHeardAt[node].map { now - $0 <= Self.wallClockAgreementTolerance } ?? false
+            wallClockLastHeardAt[node].map { now - $0 <= Self.quorumWallTimeTolerance } ?? false
         }
         let leads: [Int64] = recent.compactMap { wallClockOffsetsFromMonotonic[$0] }.sorted(by: >)
         guard leads.count >= electorate.quorumSize, electorate.quorumSize > 0 else { return .unknown }
         for (latest, reached) in zip(leads, leads.dropFirst(electorate.quorumSize - 1))
-        where latest - reached <= Self.wallClockAgreementTolerance.nanoseconds {
+        where latest - reached <= Self.quorumWallTimeTolerance.nanoseconds {
             return .agreed(UInt64(max(0, now.nanoseconds + reached) / 1_000_000))
         }
         return .clocksDisagree
@@ -163,8 +163,8 @@ package struct GroupClock {
     /// Forgets the time and all wall clock readings, and keeps only `clockResetOffset`. They are stored relative to the monotonic clock,
     /// which stood still while the machine was paused.
     package mutating func resetAfterMachinePause() {
-        let kept: ClockOffset = clockResetOffset
+        let kept: ClockOffset = totalClockSetback
         self = GroupClock()
-        clockResetOffset = kept
+        totalClockSetback = kept
     }
 }

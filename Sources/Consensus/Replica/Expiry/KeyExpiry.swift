@@ -16,7 +16,7 @@ final class KeyExpiry {
         case rateLimited
         /// An extra search that keeps deletion ahead of the writes that set TTLs. It finds only as many expired keys as those writes call
         /// for (`KeyRemovalCost`), and does not wait for earlier deletions.
-        case keepingUpWithWrites
+        case extraToOffsetTTLWrites
     }
 
     /// The leader's expiry state, which starts afresh with each ballot.
@@ -28,10 +28,10 @@ final class KeyExpiry {
         var newestProposedClockTime: UInt64 = 0
         /// The search for expired keys that the table is running, if any.
         var runningSearch: ExpiredKeySearch?
-        var areRemovalsBehindWrites: Bool = false
+        var removalsLagBehindTTLWrites: Bool = false
         /// The voters whose wall clocks steer the group clock. This and `roundTripIfQuorumIsDistant` are refreshed each time that clock is
         /// slewed.
-        var votersAndQuorum: TableHashVoters?
+        var clockVoters: TableHashVoters?
         var roundTripIfQuorumIsDistant: TimeSpan?
         /// The group clock's time as of which the last search has looked for expired keys.
         var lastSearchGroupClockTime: UInt64 = 0
@@ -39,16 +39,16 @@ final class KeyExpiry {
         var mustSearchAllKeysAgain: Bool = true
         /// One flag for each proposed entry that removes expired keys and is not applied yet, oldest first. It is true for the last entry
         /// of a rate-limited search, which ends that search.
-        var isLastOfSearchByPendingRemoval: Deque<Bool> = []
+        var pendingRemovalEndsSearchFlags: Deque<Bool> = []
         var rateLimitedSearchesInFlight: Int = 0
     }
 
     /// A search for expired keys is in flight until the entries that delete its keys are applied. This is the limit on such searches while
     /// no client is active. With active clients and a nearby quorum the limit is 1, so that their commands run between the deletions.
-    private static let searchesInFlightMaxWhenIdle: Int = 8
+    private static let searchLimitWhileClientsIdle: Int = 8
     /// If the round trip to the quorum is long, the limit on searches in flight is that round trip divided by this.
-    private static let latencyPerSearchInFlight: TimeSpan = .milliseconds(5)
-    private static let searchesInFlightMaxWhenDistant: Int = 32
+    private static let pipelinedSearchSpacing: TimeSpan = .milliseconds(5)
+    private static let searchLimitForDistantQuorum: Int = 32
     private static let clientIdleThreshold: TimeSpan = .milliseconds(50)
 
     private let node: NodeID
@@ -82,24 +82,24 @@ final class KeyExpiry {
     func groupClockTime(at now: Instant) -> UInt64? { clock.unixMilliseconds(at: now) }
 
     var clockOffsetFromMonotonic: GroupClock.OffsetFromMonotonic? { clock.offsetFromMonotonic }
-    var clockResetOffset: ClockOffset { clock.clockResetOffset }
+    var totalClockSetback: ClockOffset { clock.totalClockSetback }
 
     /// The time by which keys expire: the group clock's time, less the total by which `DECREE RESETCLOCK` has set it back.
-    var groupTimeLessClockResets: UInt64? { groupClockTime.map(clock.clockResetOffset.shardTime) }
+    var groupTimeMinusSetback: UInt64? { groupClockTime.map(clock.totalClockSetback.shardTime) }
 
     /// How far the time by which keys expire is ahead of this node's wall clock.
     var millisecondsAheadOfWallClock: Int64? {
-        groupTimeLessClockResets.map { Int64(clamping: $0) - Int64(clamping: timing.wallClockStamp.rawValue) }
+        groupTimeMinusSetback.map { Int64(clamping: $0) - Int64(clamping: timing.wallClockStamp.rawValue) }
     }
 
     private func quorumWallTime() -> GroupClock.QuorumWallTime {
         clock.record(wallClock: timing.wallClockStamp, of: node, at: timing.now)
-        return leaderState.votersAndQuorum.map { clock.quorumWallTime(of: $0, at: timing.now) } ?? .unknown
+        return leaderState.clockVoters.map { clock.quorumWallTime(of: $0, at: timing.now) } ?? .unknown
     }
 
     private func warnIfAheadOfWallClocks() {
-        guard let groupTimeLessClockResets, case .agreed(let wall) = quorumWallTime() else { return }
-        let lead = Int64(clamping: groupTimeLessClockResets) - Int64(clamping: wall)
+        guard let groupTimeMinusSetback, case .agreed(let wall) = quorumWallTime() else { return }
+        let lead = Int64(clamping: groupTimeMinusSetback) - Int64(clamping: wall)
         if lead < ClockReset.toleratedMilliseconds / 2 { hasWarnedOfClockAheadOfWall = false }
         guard lead > ClockReset.toleratedMilliseconds, !hasWarnedOfClockAheadOfWall else { return }
         hasWarnedOfClockAheadOfWall = true
@@ -137,21 +137,21 @@ final class KeyExpiry {
 
     /// When the next search for expired keys is due, by the group clock. Nil if no key has a TTL, while a search runs, or while too many
     /// earlier searches await the deletion of their keys.
-    private var nextSearchGroupClockTime: UInt64? {
-        guard leaderState.runningSearch == nil, leaderState.areRemovalsBehindWrites || mayStartRateLimitedSearch else { return nil }
+    private var nextSearchDueTime: UInt64? {
+        guard leaderState.runningSearch == nil, leaderState.removalsLagBehindTTLWrites || mayStartRateLimitedSearch else { return nil }
         return leaderState.mustSearchAllKeysAgain ? 0 : leaderState.nextKeyExpiryTime
     }
 
     private var mayStartRateLimitedSearch: Bool {
         guard leaderState.rateLimitedSearchesInFlight > 0 else { return true }
         let nearCount: Int =
-            timing.now - max(lastClientRequestAt, readLease.lastUsedAt) < Self.clientIdleThreshold ? 1 : Self.searchesInFlightMaxWhenIdle
+            timing.now - max(lastClientRequestAt, readLease.lastUsedAt) < Self.clientIdleThreshold ? 1 : Self.searchLimitWhileClientsIdle
         if leaderState.rateLimitedSearchesInFlight < nearCount { return true }
         // Allow more searches only if the round trip to the quorum is long, and no proposal is queued. Otherwise their delete entries would
         // only pile up in the proposal queue.
         guard let roundTrip = leaderState.roundTripIfQuorumIsDistant, proposals.count == 0 else { return false }
         return leaderState.rateLimitedSearchesInFlight
-            < min(Int(roundTrip.nanoseconds / Self.latencyPerSearchInFlight.nanoseconds), Self.searchesInFlightMaxWhenDistant)
+            < min(Int(roundTrip.nanoseconds / Self.pipelinedSearchSpacing.nanoseconds), Self.searchLimitForDistantQuorum)
     }
 
     /// Does the leader's periodic work when it is due: slews the group clock towards the quorum's wall clocks, and asks the table for
@@ -168,18 +168,19 @@ final class KeyExpiry {
         // over. The clock may also come back with an earlier time. So the next search has to report all expired keys again.
         if clock.unixMilliseconds(at: now) == nil {
             leaderState.mustSearchAllKeysAgain = true
-            leaderState.isLastOfSearchByPendingRemoval = []
+            leaderState.pendingRemovalEndsSearchFlags = []
             leaderState.rateLimitedSearchesInFlight = 0
         }
         if isNew || clock.isSlewDue(at: now), let electorate = electorate() {
             clock.record(wallClock: timing.wallClockStamp, of: node, at: now)
             clock.slewTowardsWallClocks(of: electorate, at: now)
-            (leaderState.votersAndQuorum, leaderState.roundTripIfQuorumIsDistant) = (electorate, farRoundTrip())
+            (leaderState.clockVoters, leaderState.roundTripIfQuorumIsDistant) = (electorate, farRoundTrip())
             warnIfAheadOfWallClocks()
         }
-        guard let time = clock.unixMilliseconds(at: now), let dueAt = nextSearchGroupClockTime, dueAt <= time else { return }
-        let search: ExpiredKeySearch = mayStartRateLimitedSearch ? .rateLimited : .keepingUpWithWrites
-        table.findExpiredKeys(at: time, includingReported: leaderState.mustSearchAllKeysAgain, onlyToKeepUp: search == .keepingUpWithWrites)
+        guard let time = clock.unixMilliseconds(at: now), let dueAt = nextSearchDueTime, dueAt <= time else { return }
+        let search: ExpiredKeySearch = mayStartRateLimitedSearch ? .rateLimited : .extraToOffsetTTLWrites
+        table.findExpiredKeys(
+            at: time, includingReported: leaderState.mustSearchAllKeysAgain, onlyToOffsetTTLWrites: search == .extraToOffsetTTLWrites)
         leaderState.runningSearch = search
         leaderState.mustSearchAllKeysAgain = false
         leaderState.lastSearchGroupClockTime = time
@@ -187,7 +188,7 @@ final class KeyExpiry {
 
     /// The next moment at which `tick` has something to do.
     func nextTickAt(under ballot: Ballot?) -> Instant {
-        guard ballot != nil, leaderState.ballot == ballot, let dueAt = nextSearchGroupClockTime else { return .distantFuture }
+        guard ballot != nil, leaderState.ballot == ballot, let dueAt = nextSearchDueTime else { return .distantFuture }
         // If the group clock is not set, as after a machine pause, wake up for the next attempt to set it. Nothing else would wake an idle
         // group.
         if groupClockTime == nil { return clock.nextSlewAt }
@@ -195,19 +196,19 @@ final class KeyExpiry {
     }
 
     func received(_ report: KeyExpiryReport, isLeader: Bool) {
-        if report.clockResetOffset.milliseconds > clock.clockResetOffset.milliseconds {
-            clock.clockResetOffset = report.clockResetOffset
+        if report.totalClockSetback.milliseconds > clock.totalClockSetback.milliseconds {
+            clock.totalClockSetback = report.totalClockSetback
             // The table has applied a `DECREE RESETCLOCK`, so the group clock has to run further ahead of the wall clocks. Jump there now,
             // since a restarted leader may have set its clock before it knew of the reset.
             if isLeader, case .agreed(let wall) = quorumWallTime() {
-                clock.advance(toAtLeast: clock.clockResetOffset.groupTime(of: wall), at: timing.now)
+                clock.advance(toAtLeast: clock.totalClockSetback.groupTime(of: wall), at: timing.now)
             }
         }
         let isLogAhead: Bool = report.newestAppliedEntryTime > groupClockTime ?? .max
         clock.advance(toAtLeast: report.newestAppliedEntryTime, at: timing.now)
         if isLeader, isLogAhead { warnIfAheadOfWallClocks() }
         leaderState.nextKeyExpiryTime = report.nextKeyExpiryTime
-        leaderState.areRemovalsBehindWrites = report.areRemovalsBehindWrites
+        leaderState.removalsLagBehindTTLWrites = report.removalsLagBehindTTLWrites
         guard let expired = report.expiredKeys else { return }
         let search: ExpiredKeySearch? = leaderState.runningSearch.take()
         guard isLeader, !expired.isEmpty else { return }
@@ -221,13 +222,13 @@ final class KeyExpiry {
         guard let time = groupClockTime.map({ max($0, leaderState.lastSearchGroupClockTime) }) else { return }
         let count: Int = removals.reduce(0) { $0 + proposeRemoval(of: $1, at: time) }
         invariant(count > 0, "a search that finds keys leads to an entry")
-        leaderState.isLastOfSearchByPendingRemoval += repeatElement(false, count: count - 1)
-        leaderState.isLastOfSearchByPendingRemoval.append(isPaced)
+        leaderState.pendingRemovalEndsSearchFlags += repeatElement(false, count: count - 1)
+        leaderState.pendingRemovalEndsSearchFlags.append(isPaced)
         if isPaced { leaderState.rateLimitedSearchesInFlight += 1 }
     }
 
     func recordKeyRemovalApplied() {
-        if leaderState.isLastOfSearchByPendingRemoval.popFirst() == true { leaderState.rateLimitedSearchesInFlight -= 1 }
+        if leaderState.pendingRemovalEndsSearchFlags.popFirst() == true { leaderState.rateLimitedSearchesInFlight -= 1 }
         invariant(leaderState.rateLimitedSearchesInFlight >= 0, "each paced search ends once")
     }
 
@@ -235,12 +236,12 @@ final class KeyExpiry {
 
     /// Writes the group clock's time into a command whose effect depends on it, such as one that sets a TTL. Returns false if this leader
     /// has not learned the time yet.
-    func addGroupClockTime(to command: inout [UInt8], at level: FeatureLevel) -> Bool {
+    func tryAddGroupClockTime(to command: inout [UInt8], at level: FeatureLevel) -> Bool {
         guard level >= .v2 else { return true }
         let needsTime = SessionCommand.needsTime(command)
         guard needsTime || leaderState.nextKeyExpiryTime != nil else { return true }
         guard let groupClockTime else { return !needsTime }
-        if SessionCommand.isClockReset(command), !addQuorumWallTime(to: &command) { return false }
+        if SessionCommand.isClockReset(command), !tryAddQuorumWallTime(to: &command) { return false }
         if needsTime { Corrections.apply(to: &command, atLevel: level.rawValue) }
         writeGroupClockTime(groupClockTime, into: &command)
         return true
@@ -286,7 +287,7 @@ final class KeyExpiry {
 
     /// Writes the time of a quorum's wall clocks into a `DECREE RESETCLOCK` command, or 0 if they disagree. Returns false until the leader
     /// has recent readings of those clocks, and its table has reported the newest time in the log.
-    private func addQuorumWallTime(to command: inout [UInt8]) -> Bool {
+    private func tryAddQuorumWallTime(to command: inout [UInt8]) -> Bool {
         switch quorumWallTime() {
         case .unknown: return false
         case .clocksDisagree: SessionCommand.write(wallTime: 0, into: &command)
@@ -296,7 +297,7 @@ final class KeyExpiry {
     }
 
     private func proposeClockTime(_ time: UInt64) {
-        if proposals.updateTimeInLastCommand(to: time) {
+        if proposals.tryUpdateTimeInLastCommand(to: time) {
             leaderState.newestProposedClockTime = max(leaderState.newestProposedClockTime, time)
         } else {
             proposeRemoval(of: [], at: time)

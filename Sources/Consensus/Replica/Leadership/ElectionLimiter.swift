@@ -20,13 +20,13 @@ package final class ElectionLimiter {
     private static let concurrentNewGroupsMax: Int = 16
     /// A node that has won an election this recently is probably campaigning in its groups one after another. So a group whose preferred
     /// leader is that node waits for it, instead of electing another.
-    private static let waitAfterPreferredPeerWins = TimeSpan.milliseconds(500)
+    private static let preferredPeerGraceAfterWin = TimeSpan.milliseconds(500)
     /// A group without a leader waits at most this long for its preferred leader to campaign, before other replicas do.
     private static let preferredLeaderWaitMax = TimeSpan.milliseconds(20_000)
 
     /// Until this moment, peers that started together with this node may still be opening their files. So replicas here do not campaign in
     /// groups that prefer such a peer as leader.
-    private var peerStartupEndsAt = Instant.zero
+    private var peerStartupGraceEndsAt = Instant.zero
 
     /// The earliest moment for this node's next handover of leadership. Handovers are spaced out, since the receiving replica campaigns
     /// immediately, ignoring its node's limit on candidates.
@@ -40,7 +40,7 @@ package final class ElectionLimiter {
 
     /// Records that this node took `span` to open its files at startup. Peers that started together with it need about as long, so
     /// elections wait another `span / 2` for them.
-    package func recordNodeStartup(took span: TimeSpan, at now: Instant) { peerStartupEndsAt = now + span / 2 }
+    package func recordNodeStartup(took span: TimeSpan, at now: Instant) { peerStartupGraceEndsAt = now + span / 2 }
 
     package func recordElectionWinner(_ node: NodeID, at now: Instant) { lastElectionWonAt[node] = now }
 
@@ -49,7 +49,7 @@ package final class ElectionLimiter {
     package func mayCampaign(preferredPeer preferred: NodeID?, leaderlessSince since: Instant, at now: Instant) -> Bool {
         guard candidates.replicaCount < concurrentCandidatesMax else { return false }
         guard let preferred, now - since < Self.preferredLeaderWaitMax else { return true }
-        return now >= peerStartupEndsAt && lastElectionWonAt[preferred].map { now - $0 >= Self.waitAfterPreferredPeerWins } ?? true
+        return now >= peerStartupGraceEndsAt && lastElectionWonAt[preferred].map { now - $0 >= Self.preferredPeerGraceAfterWin } ?? true
     }
 
     /// Whether another newly created group may hold its first election. Each such group is busy for a while afterwards, and hundreds of
@@ -90,7 +90,7 @@ struct ElectionGate {
     private var lastHadLeaderAt: Instant
     private var limiterRegistrations = LimiterRegistrations()
 
-    private static let timeCountedAsNewGroupMax: TimeSpan = .milliseconds(1000)
+    private static let newGroupPhaseDurationMax: TimeSpan = .milliseconds(1000)
 
     init(_ limiter: ElectionLimiter, at now: Instant) {
         self.limiter = limiter
@@ -111,7 +111,7 @@ struct ElectionGate {
             limiterRegistrations.asLeaderOfNewGroup = nil
         }
         if old.leads == nil, new.leads != nil, old.chosenUpTo == .none {
-            limiterRegistrations.asLeaderOfNewGroup = (limiter.leadersOfNewGroups.register(), clocks.now + Self.timeCountedAsNewGroupMax)
+            limiterRegistrations.asLeaderOfNewGroup = (limiter.leadersOfNewGroups.register(), clocks.now + Self.newGroupPhaseDurationMax)
         }
         guard let leader = new.leader else { return }
         lastHadLeaderAt = clocks.now

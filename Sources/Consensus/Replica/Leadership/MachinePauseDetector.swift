@@ -13,7 +13,7 @@ struct MachinePauseDetector {
     private var lastSample: ClockSample?
     /// The shortest pause that is detected: the wall clock's resolution, and a margin. Followers honour a lease for about this much longer
     /// than the leader uses it, which roughly covers shorter pauses.
-    private static let detectedPauseNanosecondsMin: Int64 = 5_000_000
+    private static let pauseThresholdNanoseconds: Int64 = 5_000_000
     /// The drift between the wall clock and the monotonic clock that is not taken for a pause, in thousandths of the time between two
     /// samples.
     private static let clockDriftPerMilleMax: Int64 = 20
@@ -30,7 +30,7 @@ struct MachinePauseDetector {
 
     private func hasWallClockJumped(_ sample: ClockSample, since last: ClockSample) -> Bool {
         let drift = (sample.monotonicTime - last.monotonicTime).nanoseconds / 1000 * Self.clockDriftPerMilleMax
-        return sample.wallMinusMonotonicNanoseconds - last.wallMinusMonotonicNanoseconds > Self.detectedPauseNanosecondsMin + drift
+        return sample.wallMinusMonotonicNanoseconds - last.wallMinusMonotonicNanoseconds > Self.pauseThresholdNanoseconds + drift
     }
 
     private static func sampleClocks(_ timing: any Clocks) -> ClockSample {

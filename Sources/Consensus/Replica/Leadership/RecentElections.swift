@@ -4,9 +4,9 @@ import DecreePaxos
 struct RecentElections {
     private static let countingWindow = TimeSpan.milliseconds(120_000)
     /// This many elections within `countingWindow` mean that the leadership is unstable. A rolling restart causes fewer.
-    private static let electionCountForInstability = 6
+    private static let unstableElectionCountMin = 6
     /// The leadership counts as stable again once one leader has stayed for this long.
-    private static let tenureForStability = TimeSpan.milliseconds(30_000)
+    private static let stableLeaderTenureMin = TimeSpan.milliseconds(30_000)
 
     private var electionTimes: [Instant] = []
     private var lastElectedBallot = Ballot.zero
@@ -25,7 +25,7 @@ struct RecentElections {
     /// Otherwise returns nil.
     func countIfUnstable(at now: Instant) -> Int? {
         let count: Int = electionTimes.count { now - $0 <= Self.countingWindow }
-        guard count >= Self.electionCountForInstability, let last = electionTimes.last, now - last < Self.tenureForStability else {
+        guard count >= Self.unstableElectionCountMin, let last = electionTimes.last, now - last < Self.stableLeaderTenureMin else {
             return nil
         }
         return count

@@ -29,23 +29,23 @@ package final class SharedLeases: Sendable {
     private let state: Mutex<State>
     /// A copy of the factor by which timeouts are lengthened. It is atomic so that replicas can read it for every input without the lock.
     private let atomicTimeoutBackoffFactor = Atomic<Int64>(1)
-    private let atomicProcessorStarvationFactor = Atomic<Int64>(1)
+    private let atomicStarvationBackoffFactor = Atomic<Int64>(1)
     /// A node whose process does not run for longer than this counts as starved: with the usual timeouts, its groups would elect other
     /// leaders.
-    private let stallTimeForStarvation: TimeSpan
+    private let cpuStarvationThreshold: TimeSpan
     /// The longest scheduling or network delay that the usual timeouts tolerate. Longer delays make the node lengthen its timeouts.
-    private let delayWithoutBackoffMax: TimeSpan
+    private let backoffDelayThreshold: TimeSpan
     /// A node with at most this many groups never lengthens its timeouts under overload. Elections in so few groups are cheap, and they can
     /// move leadership to a node that is not overloaded.
-    private let groupCountWithoutBackoffMax: Int
+    private let backoffGroupCountThreshold: Int
 
     /// `process` identifies this run of the node: a random number that differs at each start.
-    package init(process: UInt64, settings: Settings = Settings(), groupCountWithoutBackoffMax: Int = 16) {
-        self.groupCountWithoutBackoffMax = groupCountWithoutBackoffMax
+    package init(process: UInt64, settings: Settings = Settings(), backoffGroupCountThreshold: Int = 16) {
+        self.backoffGroupCountThreshold = backoffGroupCountThreshold
         tickInterval = settings.heartbeatInterval
         nodeStallMeter = NodeStallMeter(timerInterval: settings.heartbeatInterval)
-        stallTimeForStarvation = settings.electionTimeout
-        delayWithoutBackoffMax = settings.electionTimeout / 3
+        cpuStarvationThreshold = settings.electionTimeout
+        backoffDelayThreshold = settings.electionTimeout / 3
         state = Mutex(State(leases: NodeLeases(process: process, settings: settings)))
     }
 
@@ -57,16 +57,16 @@ package final class SharedLeases: Sendable {
             let now: Instant = clocks.now
             let lateness: TimeSpan = now - (exchange(&state.lastTickAt, with: now) ?? now) - tickInterval
             let delay: TimeSpan = max(lateness, exchange(&state.longestDelaySinceLastTick, with: .zero))
-            let needed: Int64 = 1 + delay.nanoseconds / delayWithoutBackoffMax.nanoseconds
+            let needed: Int64 = 1 + delay.nanoseconds / backoffDelayThreshold.nanoseconds
             nodeStallMeter.recordActivity(at: now)
             let absence = nodeStallMeter.takeTotalStallTime()
-            if state.hostedShardOrdinals.count > groupCountWithoutBackoffMax {
+            if state.hostedShardOrdinals.count > backoffGroupCountThreshold {
                 state.overloadBackoff.recordFailure(needing: needed, at: now)
-                if absence > stallTimeForStarvation { state.starvationBackoff.recordFailure(at: now) }
+                if absence > cpuStarvationThreshold { state.starvationBackoff.recordFailure(at: now) }
             }
-            atomicProcessorStarvationFactor.store(state.starvationBackoff.value(at: now), ordering: .relaxed)
+            atomicStarvationBackoffFactor.store(state.starvationBackoff.value(at: now), ordering: .relaxed)
             atomicTimeoutBackoffFactor.store(state.overloadBackoff.value(at: now), ordering: .relaxed)
-            return state.leases.tick(at: now, backoff: timeoutBackoffFactor, starvation: processorStarvationFactor)
+            return state.leases.tick(at: now, backoff: timeoutBackoffFactor, starvation: starvationBackoffFactor)
         }
     }
 
@@ -74,7 +74,7 @@ package final class SharedLeases: Sendable {
     package var timeoutBackoffFactor: Int64 { atomicTimeoutBackoffFactor.load(ordering: .relaxed) }
 
     /// Normally 1. It is higher while this node's process is repeatedly stalled for longer than an election timeout.
-    package var processorStarvationFactor: Int64 { atomicProcessorStarvationFactor.load(ordering: .relaxed) }
+    package var starvationBackoffFactor: Int64 { atomicStarvationBackoffFactor.load(ordering: .relaxed) }
 
     /// Records a sign of overload that the lateness of `tick` does not show: a delay on another event loop, or in peers' replies. The next
     /// tick lengthens the timeouts accordingly.
@@ -86,7 +86,7 @@ package final class SharedLeases: Sendable {
         state.withLock { $0.leases.received(message, from: node, at: clocks.now) }
     }
 
-    package func heartbeatTicket(ofShard ordinal: Int) -> GroupTicket {
+    package func registerForSharedHeartbeats(ofShard ordinal: Int) -> GroupTicket {
         state.withLock { state in
             state.hostedShardOrdinals.insert(ordinal)
             return state.leases.ticket(UInt16(ordinal))
@@ -99,7 +99,7 @@ package final class SharedLeases: Sendable {
 
     /// Checks the clocks, and returns how many pauses of the machine, as by a hypervisor, have been detected. The node counts them for all
     /// replicas, since an idle replica reads the clocks too rarely to tell a pause from drift.
-    func countMachinePauses(_ clocks: any Clocks) -> Int {
+    func pollMachinePauseCount(_ clocks: any Clocks) -> Int {
         state.withLock { state in
             state.checkForMachinePause(clocks)
             return state.machinePauseCount

@@ -30,7 +30,7 @@ package struct ShardLimits: Hashable, Sendable {
     package var procedureInstructionsMax: Int = 1_000_000
     /// A script on the slow-script thread sends this many reads to the table's thread, at four thread switches each. It then opens a
     /// `RowsView`, and reads the rows directly. It does not do so from the start, because opening a view may have to wait for a commit.
-    package var scriptReadsBeforeOpeningView = 128
+    package var scriptReadCountToOpenRowsView = 128
     /// A long command is applied in steps, so that other commands can run in between. This is the work limit of one step, in units of about
     /// a microsecond. The command's first entry gets twice as much, so that fewer commands need steps.
     package var longCommandStepWorkUnitsMax: UInt16 = 12_000
@@ -48,7 +48,7 @@ package struct ShardLimits: Hashable, Sendable {
 
     /// How long the leader holds a node's request for a blocking command such as `BLPOP`. It then answers even if no element has come, and
     /// the node asks again. Otherwise the node could not detect a lost request.
-    package static let blockingCommandPollTimeout: TimeSpan = .milliseconds(4000)
+    package static let blockingLongPollTimeout: TimeSpan = .milliseconds(4000)
 
     package init() {}
 

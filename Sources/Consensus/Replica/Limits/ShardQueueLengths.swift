@@ -8,7 +8,7 @@ package struct ShardQueueLengths: Hashable, Sendable {
     package var ledgerReadsForPeers: Int = 0
     package var unansweredClientWrites: Int = 0
     package var unansweredClientReads: Int = 0
-    package var readsFromLocalTable: Int = 0
+    package var pendingLocalReads: Int = 0
     /// Commands that wait for the group to raise its feature level.
     package var commandsAwaitingFeatureLevel: Int = 0
     package var leaderHandoverWaiters: Int = 0
@@ -16,7 +16,7 @@ package struct ShardQueueLengths: Hashable, Sendable {
     package var snapshotRequests: Int = 0
     /// Queued messages between this node's replica and the component that sends this node's commands (`ClientPort`), in both directions.
     package var loopbackMessages: Int = 0
-    package var paxosGroupLoad: GroupLoad = .none
+    package var paxosQueueLengths: GroupLoad = .none
 
     package static let empty = ShardQueueLengths()
 }

@@ -5,7 +5,7 @@ import DecreePaxos
 /// peers that catch up, and decides when old entries are deleted (compaction).
 final class ReplicaLog {
     /// Compaction keeps no entries for a follower that has been silent for this long.
-    private static let followerSilenceMax: TimeSpan = .milliseconds(30_000)
+    private static let followerLivenessTimeout: TimeSpan = .milliseconds(30_000)
 
     private let ledger: any LedgerPort
     private var compaction: CompactionPolicy
@@ -16,9 +16,9 @@ final class ReplicaLog {
     /// with nil would copy the write.
     private(set) var hasPendingWrite: Bool = false
     private(set) var isCommitting: Bool = false
-    private var peerRequestsByReadToken: [UInt64: LogRequest] = [:]
-    private var localCompletionsByReadToken: [UInt64: ([SlottedEntry]) -> Void] = [:]
-    private var lastReadToken: UInt64 = 0
+    private var peerRequestsByReadID: [UInt64: LogRequest] = [:]
+    private var localCallbacksByReadID: [UInt64: ([SlottedEntry]) -> Void] = [:]
+    private var lastReadID: UInt64 = 0
     /// The slot up to which the table is durable, as it last reported.
     private(set) var tableDurableUpTo = Slot.none
     /// The ledger has deleted its rows up to here, or soon will.
@@ -37,7 +37,7 @@ final class ReplicaLog {
         compaction = CompactionPolicy(slotsKeptForCatchUp: tailSlots)
     }
 
-    var pendingPeerReadCount: Int { peerRequestsByReadToken.count }
+    var pendingPeerReadCount: Int { peerRequestsByReadID.count }
 
     func addToPendingWrite(_ write: LedgerWrite) {
         if hasPendingWrite { pendingWrite?.merge(write) } else { pendingWrite = write }
@@ -60,21 +60,21 @@ final class ReplicaLog {
     }
 
     func readForPeer(_ request: LogRequest) {
-        lastReadToken += 1
-        peerRequestsByReadToken[lastReadToken] = request
+        lastReadID += 1
+        peerRequestsByReadID[lastReadID] = request
         ledger.read(
-            LedgerReadRequest(requestID: lastReadToken, from: request.from, through: request.through, byteLimit: bytesPerLedgerReadMax))
+            LedgerReadRequest(requestID: lastReadID, from: request.from, through: request.through, byteLimit: bytesPerLedgerReadMax))
     }
 
     /// Reads entries for this node itself, and not for a peer. `completion` gets none if `from` has been compacted.
     func read(from: Slot, through: Slot, completion: @escaping ([SlottedEntry]) -> Void) {
-        lastReadToken += 1
-        localCompletionsByReadToken[lastReadToken] = completion
-        ledger.read(LedgerReadRequest(requestID: lastReadToken, from: from, through: through, byteLimit: bytesPerLedgerReadMax))
+        lastReadID += 1
+        localCallbacksByReadID[lastReadID] = completion
+        ledger.read(LedgerReadRequest(requestID: lastReadID, from: from, through: through, byteLimit: bytesPerLedgerReadMax))
     }
 
     /// Removes and returns the peer's request that a completed ledger read answers. Nil if the read was for this node itself.
-    func takePeerRequest(of read: LedgerReadRequest) -> LogRequest? { peerRequestsByReadToken.removeValue(forKey: read.requestID) }
+    func takePeerRequest(of read: LedgerReadRequest) -> LogRequest? { peerRequestsByReadID.removeValue(forKey: read.requestID) }
 
     func handleStorageEvent(_ event: StorageEvent) {
         switch event {
@@ -84,7 +84,7 @@ final class ReplicaLog {
             durableChosenIndex = max(durableChosenIndex, receipt.chosenUpTo ?? .none)
         case .ledgerEntriesRead(let read, let rows):
             catchUpCost.recordEntrySizes(rows.entries)
-            localCompletionsByReadToken.removeValue(forKey: read.requestID)?(rows.entries)
+            localCallbacksByReadID.removeValue(forKey: read.requestID)?(rows.entries)
         case .snapshotReadyToSend(let offer): catchUpCost.recordSnapshot(offer)
         case .snapshotInstalled(let snapshot):
             compactedUpTo = max(compactedUpTo, snapshot.slot)
@@ -97,7 +97,7 @@ final class ReplicaLog {
     /// Deletes the entries that nobody needs, now that the table is durable up to `slot`. `neededSlots` are the first slots that backups,
     /// and peers that are fetching a snapshot, will still ask for.
     func compact(durable slot: Slot, tableBytes: Int, neededSlots: [Slot], of group: Group, at now: Instant) {
-        let followers = group.peerProgress.filter { peer in peer.heardAt.map { now <= $0 + Self.followerSilenceMax } ?? false }
+        let followers = group.peerProgress.filter { peer in peer.heardAt.map { now <= $0 + Self.followerLivenessTimeout } ?? false }
         // Keep the entries that any live follower has not both acknowledged and applied. A follower that waits for a snapshot has
         // acknowledged nothing to a new leader, so the whole log is kept for it.
         let needed = followers.map { min($0.acknowledged, $0.appliedUpTo).next } + neededSlots
@@ -107,7 +107,7 @@ final class ReplicaLog {
         // snapshot's transfer, and that takes longer for a larger table. An even longer log would take the peer longer than another
         // snapshot (`CatchUpCostModel`).
         let isAnyBehind: Bool = needed.contains { $0 <= tableDurableUpTo }
-        ledger.raiseLogSizeLimit(byBytes: isAnyBehind ? 2 * tableBytes : 0)
+        ledger.setExtraLogAllowance(bytes: isAnyBehind ? 2 * tableBytes : 0)
         tableDurableUpTo = slot
         compactedUpTo = max(compactedUpTo, min(upTo, group.storedByAll ?? upTo))
         ledger.compact(upTo: compactedUpTo, durableUpTo: slot)

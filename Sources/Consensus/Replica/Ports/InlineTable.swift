@@ -47,15 +47,15 @@ package struct ReadTime: Hashable, Sendable {
     package let groupClockMilliseconds: UInt64
     /// If set, a read fails with `expiryPending` when it meets a key that has expired by `groupClockMilliseconds`, but not by the newest
     /// time in an applied entry. Reporting that key as gone would be unsafe, since a later leader with a slower clock could still find it.
-    package let failsIfExpiryIsNotYetInLog: Bool
+    package let failsOnUnloggedExpiry: Bool
     package let deferredCommandsToAwait: DeferredCommands.Wait
 
     package init(
-        groupClockMilliseconds: UInt64 = 0, failsIfExpiryIsNotYetInLog: Bool = false,
+        groupClockMilliseconds: UInt64 = 0, failsOnUnloggedExpiry: Bool = false,
         deferredCommandsToAwait: DeferredCommands.Wait = .writers
     ) {
         self.deferredCommandsToAwait = deferredCommandsToAwait
         self.groupClockMilliseconds = groupClockMilliseconds
-        self.failsIfExpiryIsNotYetInLog = failsIfExpiryIsNotYetInLog
+        self.failsOnUnloggedExpiry = failsOnUnloggedExpiry
     }
 }

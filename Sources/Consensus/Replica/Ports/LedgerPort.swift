@@ -13,11 +13,11 @@ package protocol LedgerPort: AnyObject {
     /// durably. No event follows.
     func compact(upTo: Slot, durableUpTo: Slot)
     /// Lets the log exceed its size limit by this many bytes, as long as the disk has ample free space. No event follows.
-    func raiseLogSizeLimit(byBytes count: Int)
+    func setExtraLogAllowance(bytes count: Int)
 }
 
 extension LedgerPort {
-    package func raiseLogSizeLimit(byBytes count: Int) {}
+    package func setExtraLogAllowance(bytes count: Int) {}
 }
 
 package struct LedgerReadRequest: Hashable, Sendable {

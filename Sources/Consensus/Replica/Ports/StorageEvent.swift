@@ -11,7 +11,7 @@ package enum StorageEvent: Sendable {
     case entriesApplied(upTo: Slot, [AppliedCommand])
     /// The table has reached one of the slots at which it hashes its rows, so that replicas can compare their tables.
     case periodicTableHashReady(TableHash)
-    /// Answers `TablePort.hashRows`. The hash is nil if the slot has not been applied yet, or is so old that its hash is no longer kept.
+    /// Answers `TablePort.requestTableHash`. The hash is nil if the slot has not been applied yet, or is so old that its hash is no longer kept.
     case requestedTableHashReady(TableHash?)
     case readsAnswered([Outcome])
     /// The table has dropped this many of its oldest pending reads, so no `readsAnswered` event will cover them.
@@ -43,7 +43,7 @@ package enum StorageEvent: Sendable {
     case freeSpaceChanged(hasFreeSpace: Bool)
     /// The snapshot that is being made will hold the table as of this slot, which the table has just applied. Until now its slot was
     /// undecided.
-    case snapshotSlotFixed(Slot)
+    case snapshotSlotDetermined(Slot)
     /// The disk lacks the space for a snapshot. If the snapshot was to be made here, `snapshotReadyToSend` follows with nil. If it comes
     /// from a peer, the transfer waits and this event repeats.
     case noDiskSpaceForSnapshot(DiskShortage)
@@ -105,8 +105,8 @@ package struct KeyExpiryReport: Hashable, Sendable {
     package var expiredHashFieldCounts: [Key: Int] = [:]
     /// Whether recent writes have set TTLs while expired keys awaited removal. The next search then finds extra keys, so that removal keeps
     /// up with those writes (`KeyRemovalCost`).
-    package var areRemovalsBehindWrites: Bool = false
-    package var clockResetOffset: ClockOffset = .zero
+    package var removalsLagBehindTTLWrites: Bool = false
+    package var totalClockSetback: ClockOffset = .zero
 
     package init(newestAppliedEntryTime: UInt64, nextKeyExpiryTime: UInt64?, expiredKeys: [[UInt8]]?) {
         self.newestAppliedEntryTime = newestAppliedEntryTime
@@ -120,12 +120,12 @@ package struct TableHash: Hashable, Sendable {
     package let slot: Slot
     package let value: UInt64
     /// Whether the table was installed from a peer's snapshot, and no quorum has confirmed its hash since.
-    package let isOfUnverifiedPeerCopy: Bool
+    package let isFromUnverifiedSnapshot: Bool
 
-    package init(slot: Slot, value: UInt64, isOfUnverifiedPeerCopy: Bool = false) {
+    package init(slot: Slot, value: UInt64, isFromUnverifiedSnapshot: Bool = false) {
         self.slot = slot
         self.value = value
-        self.isOfUnverifiedPeerCopy = isOfUnverifiedPeerCopy
+        self.isFromUnverifiedSnapshot = isFromUnverifiedSnapshot
     }
 }
 

@@ -114,7 +114,7 @@ package struct AwaitedCompletions: Hashable, Sendable {
             .readThroughLogAnswered, .longCommandNeedsStep,
             .transactionRecordsChanged,
             .keyExpiryReported, .tableDurable, .tableWriteBlockedByReader, .freeSpaceChanged,
-            .snapshotSlotFixed, .noDiskSpaceForSnapshot, .snapshotReadyToSend,
+            .snapshotSlotDetermined, .noDiskSpaceForSnapshot, .snapshotReadyToSend,
             .snapshotChunkRead, .snapshotBytesStored, .snapshotInstalled, .snapshotRefused, .tableJobDone, .rowsViewOpened, .tableDamaged:
             true
         }

@@ -30,11 +30,11 @@ package protocol TablePort: InlineTable {
     /// Each key is reported only once, unless `includingReported` is set. A new leader sets it, since the previous leader may not have
     /// deleted the reported keys. The search finds enough keys to keep up with recent writes of TTLs (`KeyRemovalCost`). Unless
     /// `onlyToKeepUp` is set, it adds as many as one log entry can remove.
-    func findExpiredKeys(at time: UInt64, includingReported fromStart: Bool, onlyToKeepUp onlyDebt: Bool)
+    func findExpiredKeys(at time: UInt64, includingReported fromStart: Bool, onlyToOffsetTTLWrites onlyDebt: Bool)
     /// Sets whether `entriesApplied` events list the keys that the commands have changed.
     func setKeyChangeReporting(_ isWanted: Bool)
     /// Asks for the hash that the table's rows had at this slot. The event `requestedTableHashReady` follows, in the order of the calls.
-    func hashRows(at slot: Slot)
+    func requestTableHash(at slot: Slot)
     /// Checks whether rows that should exist, but that a read did not find, were lost through damage to the file. If so, the table reports
     /// `tableDamaged`, and answers no later read.
     func checkForDamage(_ missing: MissingRows)

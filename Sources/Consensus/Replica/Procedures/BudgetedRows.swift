@@ -15,7 +15,7 @@ package final class BudgetedRows {
     package let expiryClockMilliseconds: UInt64
     private(set) var preconditions: Preconditions
     /// Whether the procedure has used a key that a proposed but unapplied command may write.
-    private(set) var usesKeysWithPendingWrites: Bool = false
+    private(set) var hasUsedKeyWithPendingWrite: Bool = false
     /// Called for each key that the procedure uses.
     var onRowRead: ((Key, FoundRow?) -> Void)?
     /// The feature level under which the procedure's writes enter the log.
@@ -69,8 +69,8 @@ package final class BudgetedRows {
                 throw KeysLockedError(lockedKeys: ReadWriteSet([key], isExclusive: true))
             }
             if case let hashed = HashedKey(key), logTail.hasUnappliedWrite(hashed) {
-                usesKeysWithPendingWrites = true
-                try logTail.stageWritesToKey(hashed)
+                hasUsedKeyWithPendingWrite = true
+                try logTail.stagePendingWrites(hashed)
             }
             let row = try logTail.stagedTable.row(of: key)
             onRowRead?(key, row)

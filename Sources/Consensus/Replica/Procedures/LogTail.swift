@@ -23,7 +23,7 @@ final class LogTail {
         var entries: Deque<Entry> = []
         /// The index of `entries.first`. Indexes count all entries ever appended, so they stay valid when applied entries are removed.
         var firstEntryIndex: Int = 0
-        var firstIndexAtLastDiscard: Int = 0
+        var firstIndexAtLastStagingReset: Int = 0
         var entryIndexesByKey: [HashedKey: EntryIndexesOfKey] = [:]
         /// The index of the last entry that is treated as writing every key: a flush, or a script's result with too many keys to index.
         var lastAllKeysWriteIndex = -1
@@ -38,7 +38,7 @@ final class LogTail {
     }
 
     fileprivate struct Entry {
-        /// The `Proposal.logTailNumber` of the command.
+        /// The `Proposal.sequenceInLogTail` of the command.
         let proposalNumber: UInt64
         let commandID: CommandID
         /// The encoded command. It is not kept decoded: few entries are ever run in advance for a script, and freeing all the decoded ones
@@ -47,9 +47,9 @@ final class LogTail {
         /// The time as of which the command will be applied, in Unix milliseconds: the latest one that it or an earlier entry carries. The
         /// table's own time counts instead if that is later.
         let groupClockMilliseconds: UInt64
-        let indexedKeys: [HashedKey]
+        let writtenKeys: [HashedKey]
         let lockedKeys: [Key]
-        var isAppliedToStagedTable: Bool = false
+        var isStaged: Bool = false
         /// Whether running this entry in advance has exceeded a script's budget of Lua steps. A script that needs its keys then has to run
         /// on its own thread.
         var exceedsLuaStepBudget: Bool = false
@@ -67,7 +67,7 @@ final class LogTail {
     /// The overlay of rows computed in advance is discarded each time that more than this many entries have been applied. Otherwise a
     /// collection that always has pending writes would pile up removed elements there, and reads would have to skip them. A discard also
     /// waits until those entries outnumber the unapplied ones, so that rebuilding at most doubles the cost.
-    private static let entriesBetweenDiscardsMin: Int = 256
+    private static let entriesPerStagingResetMin: Int = 256
     /// A script's log entry with more keys than this is treated as a write of all keys. To index each key would make the leader's table so
     /// much slower than the followers' that the leader would give up its role.
     private static let indexedKeysPerEntryMax = 4096
@@ -127,7 +127,7 @@ final class LogTail {
         unappliedLog.entries.append(
             Entry(
                 proposalNumber: number, commandID: command.id, encodedCommand: bytes, groupClockMilliseconds: latestGroupClockMilliseconds,
-                indexedKeys: keys, lockedKeys: lockedKeys))
+                writtenKeys: keys, lockedKeys: lockedKeys))
     }
 
     private static func countsAsWriteOfAllKeys(_ mutation: Mutation) -> Bool {
@@ -147,7 +147,7 @@ final class LogTail {
     /// Removes the entries whose proposal numbers are below `number`, since the table has applied them.
     func removeAppliedEntries(below number: UInt64) {
         while let entry = unappliedLog.entries.first, entry.proposalNumber < number {
-            for key in entry.indexedKeys { forgetFirstEntry(of: key) }
+            for key in entry.writtenKeys { unindexOldestEntry(for: key) }
             unappliedLog.commandIDs.remove(entry.commandID)
             if !unappliedLog.commandsAwaitingLocks.isEmpty { unappliedLog.commandsAwaitingLocks.remove(entry.commandID) }
             for key in entry.lockedKeys where unappliedLog.lastLockIndexByKey[key] == unappliedLog.firstEntryIndex {
@@ -156,14 +156,14 @@ final class LogTail {
             unappliedLog.entries.removeFirst()
             unappliedLog.firstEntryIndex += 1
         }
-        if unappliedLog.firstEntryIndex - unappliedLog.firstIndexAtLastDiscard
-            > max(Self.entriesBetweenDiscardsMin, unappliedLog.entries.count)
+        if unappliedLog.firstEntryIndex - unappliedLog.firstIndexAtLastStagingReset
+            > max(Self.entriesPerStagingResetMin, unappliedLog.entries.count)
         {
-            discardStagedRows()
+            resetStaging()
         }
     }
 
-    private func forgetFirstEntry(of key: HashedKey) {
+    private func unindexOldestEntry(for key: HashedKey) {
         guard let position = unappliedLog.entryIndexesByKey.index(forKey: key),
             unappliedLog.entryIndexesByKey.values[position].lastStagedIndex <= unappliedLog.firstEntryIndex
         else {
@@ -176,13 +176,13 @@ final class LogTail {
         if unappliedLog.entryIndexesByKey.values[position].unstagedIndexes.isEmpty { unappliedLog.entryIndexesByKey.remove(at: position) }
     }
 
-    private func discardStagedRows() {
+    private func resetStaging() {
         stagedTable.discardAllStagedRows()
         unappliedLog.entryIndexesByKey = [:]
-        unappliedLog.firstIndexAtLastDiscard = unappliedLog.firstEntryIndex
+        unappliedLog.firstIndexAtLastStagingReset = unappliedLog.firstEntryIndex
         for offset in unappliedLog.entries.indices {
-            unappliedLog.entries[offset].isAppliedToStagedTable = false
-            for key in unappliedLog.entries[offset].indexedKeys {
+            unappliedLog.entries[offset].isStaged = false
+            for key in unappliedLog.entries[offset].writtenKeys {
                 unappliedLog.entryIndexesByKey[key, default: EntryIndexesOfKey()].unstagedIndexes.append(
                     unappliedLog.firstEntryIndex + offset)
             }
@@ -194,22 +194,22 @@ final class LogTail {
     }
 
     /// Whether an unapplied entry of a transaction across shards will lock one of these keys.
-    func hasUnappliedLock(_ readWriteSet: ReadWriteSet) -> Bool {
+    func willLockAnyKey(_ readWriteSet: ReadWriteSet) -> Bool {
         guard hasUnappliedLocks, readWriteSet != ReadWriteSet() else { return false }
         return unappliedLog.lastAllKeysLockIndex >= unappliedLog.firstEntryIndex || readWriteSet.usesWholeDatabase
             || readWriteSet.keys.contains { unappliedLog.lastLockIndexByKey[$0] != nil }
     }
 
     /// Whether the command waits for a transaction across shards, or probably will once it is applied.
-    func waitsForLocks(_ id: CommandID) -> Bool {
+    func isAwaitingLocks(_ id: CommandID) -> Bool {
         !unappliedLog.commandsAwaitingLocks.isEmpty && unappliedLog.commandsAwaitingLocks.contains(id)
             || !hasNoLockedOrMovedKeys && stateMachine.deferred.waitsForLocks(id)
     }
 
     private func willWaitForLocks(_ command: SessionCommand) -> Bool {
-        if let predecessor = command.orderedPredecessor, waitsForLocks(predecessor) { return true }
+        if let predecessor = command.orderedPredecessor, isAwaitingLocks(predecessor) { return true }
         let readWriteSet = ReadWriteSet(.mutation(command.mutation))
-        return hasUnappliedLock(readWriteSet) || stateMachine.deferred.meetsLocks(readWriteSet)
+        return willLockAnyKey(readWriteSet) || stateMachine.deferred.meetsLocks(readWriteSet)
     }
 
     /// Whether an unapplied command may change the key.
@@ -219,7 +219,7 @@ final class LogTail {
 
     /// Runs the unapplied entries that write the key on `stagedTable`. These may depend on other keys, so it also runs the earlier entries
     /// of those keys.
-    func stageWritesToKey(_ key: HashedKey) throws {
+    func stagePendingWrites(_ key: HashedKey) throws {
         guard unappliedLog.lastAllKeysWriteIndex < unappliedLog.firstEntryIndex else { throw NeedsOwnThreadError() }
         guard unappliedLog.entryIndexesByKey[key]?.unstagedIndexes.isEmpty == false else { return }
         var machine: StateMachine = stateMachine
@@ -228,10 +228,10 @@ final class LogTail {
         while let (key, through) = wanted.popLast(), let position = unappliedLog.entryIndexesByKey.index(forKey: key) {
             while let index = unappliedLog.entryIndexesByKey.values[position].unstagedIndexes.first, index <= through {
                 unappliedLog.entryIndexesByKey.values[position].markFirstAsStaged()
-                guard !unappliedLog.entries[index - unappliedLog.firstEntryIndex].isAppliedToStagedTable else { continue }
-                unappliedLog.entries[index - unappliedLog.firstEntryIndex].isAppliedToStagedTable = true
+                guard !unappliedLog.entries[index - unappliedLog.firstEntryIndex].isStaged else { continue }
+                unappliedLog.entries[index - unappliedLog.firstEntryIndex].isStaged = true
                 indexes.append(index)
-                for other in unappliedLog.entries[index - unappliedLog.firstEntryIndex].indexedKeys where other != key {
+                for other in unappliedLog.entries[index - unappliedLog.firstEntryIndex].writtenKeys where other != key {
                     wanted.append((other, index))
                 }
             }
@@ -250,7 +250,7 @@ final class LogTail {
             }
             for index in indexes.sorted() { try applyToStagedTable(entryAt: index - unappliedLog.firstEntryIndex, &machine) }
         } catch {
-            discardStagedRows()
+            resetStaging()
             throw error
         }
     }
@@ -262,11 +262,11 @@ final class LogTail {
         let offset = unappliedLog.entries.count - 1
         // Give up if an earlier entry for one of the keys has not been run in advance, since a key's entries have to run in order. That
         // happens when one of the script's commands names a key without reading it.
-        guard unappliedLog.entries[offset].indexedKeys.allSatisfy({ unappliedLog.entryIndexesByKey[$0]?.unstagedIndexes.count == 1 }) else {
+        guard unappliedLog.entries[offset].writtenKeys.allSatisfy({ unappliedLog.entryIndexesByKey[$0]?.unstagedIndexes.count == 1 }) else {
             return
         }
-        unappliedLog.entries[offset].isAppliedToStagedTable = true
-        for key in unappliedLog.entries[offset].indexedKeys {
+        unappliedLog.entries[offset].isStaged = true
+        for key in unappliedLog.entries[offset].writtenKeys {
             unappliedLog.entryIndexesByKey[key, default: EntryIndexesOfKey()].markFirstAsStaged()
         }
         var rows = stagedTable

@@ -13,16 +13,16 @@ final class ProcedureCall: Sendable {
     let previousSequenceInSession: UInt64
     let predecessorToWaitFor: CommandID?
     let procedure: Procedure
-    private let waitsIfPredecessorWaits: Bool
-    private let applyWorkPerEntryMax: UInt16
+    private let keepsSessionOrder: Bool
+    private let workUnitsPerLogEntryMax: UInt16
 
-    init(_ procedure: Procedure, of command: SessionCommand, from origin: NodeID, applyWorkPerEntryMax: UInt16) {
-        self.applyWorkPerEntryMax = applyWorkPerEntryMax
+    init(_ procedure: Procedure, of command: SessionCommand, from origin: NodeID, workUnitsPerLogEntryMax: UInt16) {
+        self.workUnitsPerLogEntryMax = workUnitsPerLogEntryMax
         id = CommandID(session: command.session, sequence: command.sequence)
         firstUnansweredSequence = command.answeredBelow
         previousSequenceInSession = command.previous
         predecessorToWaitFor = command.orderedPredecessor
-        waitsIfPredecessorWaits = command.isOrdered
+        keepsSessionOrder = command.isOrdered
         self.procedure = procedure
         self.senderNode = origin
     }
@@ -31,21 +31,22 @@ final class ProcedureCall: Sendable {
     ///
     /// It gets the highest limit on answer sizes, since under a lower one the writes could act differently from what the script has seen.
     /// `offset` is the correction from `DECREE RESETCLOCK` that was in force when the script read the time.
-    func logCommand(_ effects: Transaction, _ preconditions: Preconditions, _ offset: ClockOffset, at level: FeatureLevel) -> SessionCommand
+    func makeLogCommand(_ effects: Transaction, _ preconditions: Preconditions, _ offset: ClockOffset, at level: FeatureLevel)
+        -> SessionCommand
     {
         SessionCommand(
             session: id.session, sequence: id.sequence, answeredBelow: firstUnansweredSequence, previous: previousSequenceInSession,
-            isOrdered: waitsIfPredecessorWaits,
+            isOrdered: keepsSessionOrder,
             mutation: .transaction(level >= .v3 ? effects.with(preconditions: preconditions) : effects),
             time: offset.groupTime(of: preconditions.time),
-            answerBytesMax: level >= .v3 ? UInt32(Outcome.bytesMax) : nil, workMax: level >= .v3 ? applyWorkPerEntryMax : nil,
+            answerBytesMax: level >= .v3 ? UInt32(Outcome.bytesMax) : nil, workMax: level >= .v3 ? workUnitsPerLogEntryMax : nil,
             rules: EntryRules(level: level.rawValue))
     }
 
     /// Returns a log command that writes nothing, and answers the client with `error`. Unlike a refusal outside the log, it also settles
     /// any retries of the call that are in flight, and lets the session's later commands go on.
-    func logCommand(answeringWithError error: String, at level: FeatureLevel) -> SessionCommand {
-        logCommand(
+    func makeLogCommand(answeringWithError error: String, at level: FeatureLevel) -> SessionCommand {
+        makeLogCommand(
             Transaction(conditions: [], commands: [], reply: Procedure.reply(error: error)), Preconditions(time: 0), .zero, at: level)
     }
 

@@ -9,7 +9,7 @@ import Synchronization
 final class ProcedureJob: TableJob {
     enum ProcedureVerdict: Sendable {
         /// The procedure is done, and this encoded command replaces it in the log.
-        case completedAsLogEntry([UInt8])
+        case producedLogEntry([UInt8])
         /// The procedure has to run on its own thread. The job has skipped the later commands of its session.
         case needsOwnThread
         /// The procedure has to wait, since some of these keys are locked or will be. The job has skipped the later commands of its
@@ -28,12 +28,12 @@ final class ProcedureJob: TableJob {
         let refusesWritesForFullDisk: Bool
         /// The commands whose last attempt failed when it was applied, because the rows that it had read had changed, or because the
         /// command before it in its session had failed.
-        let conflictedCommands: Set<CommandID>
+        let commandsFailedByConflict: Set<CommandID>
     }
 
     struct Result {
         let logTailState: LogTail.SavedState
-        /// The verdict on each procedure, by its `Proposal.logTailNumber`.
+        /// The verdict on each procedure, by its `Proposal.sequenceInLogTail`.
         var verdictsByProposalNumber: [UInt64: ProcedureVerdict] = [:]
         /// The number of the last proposal that the job has processed. The job stops early once its budget of Lua steps is used up.
         var lastProcessedProposalNumber: UInt64 = 0
@@ -60,7 +60,7 @@ final class ProcedureJob: TableJob {
         luaStepBudget: Int
     ) {
         queuedProposals = proposals.map {
-            SendableProposal(proposalNumber: $0.logTailNumber, encodedCommand: $0.command, procedureCall: $0.procedureToRun)
+            SendableProposal(proposalNumber: $0.sequenceInLogTail, encodedCommand: $0.command, procedureCall: $0.procedureToRun)
         }
         self.leaderState = moment
         self.scriptEngine = scriptEngine
@@ -104,7 +104,7 @@ private struct JobExecution {
                 let verdict: ProcedureVerdict = try run(call, number: item.proposalNumber)
                 switch verdict {
                 case .needsOwnThread, .awaitsLockedKeys: skippedCommands.insert(call.id)
-                case .completedAsLogEntry: break
+                case .producedLogEntry: break
                 }
                 verdicts[item.proposalNumber] = verdict
             } else if let command = try? SessionCommand(bytes: item.encodedCommand),
@@ -133,16 +133,17 @@ private struct JobExecution {
             logTail.stagedTable.appliedRows.time)
         guard logTail.willExecute(call.id, after: call.previousSequenceInSession, answeredBelow: call.firstUnansweredSequence) else {
             return appendToLogTail(
-                call.logCommand(call.alwaysFailingTransaction(), Preconditions(time: time), offset, at: .v3), number: number,
+                call.makeLogCommand(call.alwaysFailingTransaction(), Preconditions(time: time), offset, at: .v3), number: number,
                 isCarriedOut: false)
         }
         // If the previous command of the session waits for locks, the script has to wait too. It does so here, before it runs, since a
         // script's log entry can't be deferred as other commands can.
-        if let predecessor = call.predecessorToWaitFor, logTail.waitsForLocks(predecessor) { return .awaitsLockedKeys(ReadWriteSet()) }
+        if let predecessor = call.predecessorToWaitFor, logTail.isAwaitingLocks(predecessor) { return .awaitsLockedKeys(ReadWriteSet()) }
         // Run the procedure on its own thread if its last attempt failed because the rows that it had read were wrong. The forecast of the
         // unapplied writes might be wrong for it again. A failure that only followed from its predecessor's does not count.
-        if !job.leaderState.conflictedCommands.isEmpty, job.leaderState.conflictedCommands.contains(call.id),
-            !job.leaderState.conflictedCommands.contains(CommandID(session: call.id.session, sequence: call.previousSequenceInSession))
+        if !job.leaderState.commandsFailedByConflict.isEmpty, job.leaderState.commandsFailedByConflict.contains(call.id),
+            !job.leaderState.commandsFailedByConflict.contains(
+                CommandID(session: call.id.session, sequence: call.previousSequenceInSession))
         {
             return .needsOwnThread
         }
@@ -157,17 +158,17 @@ private struct JobExecution {
         // commands retry, and among them may be the deletes that free space.
         if job.leaderState.refusesWritesForFullDisk, !result.writesAndReply.isReadOnly, call.procedure.position != nil {
             let refusal = Transaction(conditions: [], commands: [], reply: Procedure.diskFullReply)
-            return appendToLogTail(call.logCommand(refusal, Preconditions(time: time), offset, at: .v3), number: number)
+            return appendToLogTail(call.makeLogCommand(refusal, Preconditions(time: time), offset, at: .v3), number: number)
         }
-        let entry = call.logCommand(result.transactionForLog, rows.preconditions, offset, at: job.leaderState.featureLevel)
+        let entry = call.makeLogCommand(result.transactionWithReadChecks, rows.preconditions, offset, at: job.leaderState.featureLevel)
         if !logTail.hasNoLockedOrMovedKeys || logTail.hasUnappliedLocks, case let used = ReadWriteSet(.mutation(entry.mutation)),
-            logTail.stateMachine.deferred.overlap(used) || logTail.hasUnappliedLock(used)
+            logTail.stateMachine.deferred.overlap(used) || logTail.willLockAnyKey(used)
         {
             return verdictForLockedKeys(call, for: used, number: number)
         }
         let verdict: ProcedureVerdict = appendToLogTail(entry, number: number)
         // Apply the script's writes to the in-memory overlay now: its keys are contended, so the next script will probably read them too.
-        if rows.usesKeysWithPendingWrites, !result.writesAndReply.isReadOnly, let changes = result.stagedChanges {
+        if rows.hasUsedKeyWithPendingWrite, !result.writesAndReply.isReadOnly, let changes = result.stagedChanges {
             try logTail.stageLastEntry(changes)
         }
         return verdict
@@ -177,12 +178,12 @@ private struct JobExecution {
     /// abort: then it answers with an error.
     private func verdictForLockedKeys(_ call: ProcedureCall, for keys: ReadWriteSet, number: UInt64) -> ProcedureVerdict {
         guard logTail.stateMachine.deferred.parts.stall(keys) else { return .awaitsLockedKeys(keys) }
-        return appendToLogTail(call.logCommand(answeringWithError: CommandFailure.undecided.errorText, at: .v3), number: number)
+        return appendToLogTail(call.makeLogCommand(answeringWithError: CommandFailure.undecided.errorText, at: .v3), number: number)
     }
 
     private func appendToLogTail(_ entry: SessionCommand, number: UInt64, isCarriedOut: Bool = true) -> ProcedureVerdict {
         let bytes: [UInt8] = entry.bytes
         logTail.append(entry, as: bytes, number: number, isCarriedOut: isCarriedOut)
-        return .completedAsLogEntry(bytes)
+        return .producedLogEntry(bytes)
     }
 }

@@ -99,9 +99,9 @@ package struct FetchedRow: Sendable {
 package final class ProcedureResult: Sendable {
     package typealias KeyAndRow = (key: Key, row: FoundRow?)
 
-    /// The procedure's writes and reply. `transactionForLog` adds the conditions that the rows in `foundRows` are unchanged.
+    /// The procedure's writes and reply. `transactionWithReadChecks` adds the conditions that the rows in `readSet` are unchanged.
     package let writesAndReply: Transaction
-    private let foundRows: (rows: [KeyAndRow], level: UInt16)?
+    private let readSet: (rows: [KeyAndRow], level: UInt16)?
     /// The new rows of the keys that the procedure has written. Only filled if it ran on its own thread, and has not flushed a database.
     package let writtenRows: [KeyAndRow]
     /// The rows and elements that the procedure has changed, if it ran on the table's thread. Nil for a run on its own thread.
@@ -110,15 +110,15 @@ package final class ProcedureResult: Sendable {
     /// change of those rows causes no retry.
     package let wasInterrupted: Bool
 
-    /// `foundRows` has the rows that the procedure has read: its log entry takes effect only if they are unchanged. `level` is the feature
+    /// `readSet` has the rows that the procedure has read: its log entry takes effect only if they are unchanged. `level` is the feature
     /// level, which decides how that condition is encoded.
     package init(
-        transaction: Transaction, foundRows: (rows: [KeyAndRow], level: UInt16)? = nil, writtenRows: [KeyAndRow] = [],
+        transaction: Transaction, readSet: (rows: [KeyAndRow], level: UInt16)? = nil, writtenRows: [KeyAndRow] = [],
         stagedChanges: StagedChanges? = nil,
         wasInterrupted: Bool = false
     ) {
         writesAndReply = transaction
-        self.foundRows = foundRows
+        self.readSet = readSet
         self.writtenRows = writtenRows
         self.stagedChanges = stagedChanges
         self.wasInterrupted = wasInterrupted
@@ -126,13 +126,13 @@ package final class ProcedureResult: Sendable {
 
     /// Whether the result is so large that encoding its log entry, or listing its keys, would block an event loop for more than a few
     /// milliseconds.
-    var isSlowToEncode: Bool { (foundRows?.rows.count ?? 0) + writtenRows.count + writesAndReply.commands.count > 4096 }
+    var isSlowToEncode: Bool { (readSet?.rows.count ?? 0) + writtenRows.count + writesAndReply.commands.count > 4096 }
 
     /// The transaction for the log: the writes, the reply, and the conditions that the rows which were read are unchanged. It is built on
     /// demand, since that hashes each long value, and a procedure that only reads may need no log entry.
-    package var transactionForLog: Transaction {
+    package var transactionWithReadChecks: Transaction {
         var expected: [ExpectedRow] = []
-        if let (rows, level) = foundRows {
+        if let (rows, level) = readSet {
             expected = rows.map { ExpectedRow(key: $0.key, content: $0.row?.content, expiresAt: $0.row?.expiresAt, atLevel: level) }
         }
         expected += writesAndReply.expected

@@ -20,21 +20,21 @@ final class ProcedureScheduler {
         /// The running `ProcedureJob` has the `LogTail`, and returns it with its result.
         case lentToJob
         /// No `ProcedureJob` runs. The next one continues with this state of the `LogTail`.
-        case stored(LogTail.SavedState)
+        case heldByScheduler(LogTail.SavedState)
 
         var isDiscarded: Bool { if case .discarded = self { true } else { false } }
 
         /// Moves the stored `LogTail` state out, so that the job can change it without a copy. Returns an empty state if none is stored.
         mutating func lendToJob() -> LogTail.SavedState {
-            guard case .stored(let memory) = exchange(&self, with: .lentToJob) else { return .empty }
+            guard case .heldByScheduler(let memory) = exchange(&self, with: .lentToJob) else { return .empty }
             return memory
         }
     }
 
-    private static let conflictedCommandsMax: Int = 8192
+    private static let rememberedConflictsMax: Int = 8192
     /// If the quorum is far away, a job runs only some of the queued procedures, so that their effects replicate while the next ones run.
     /// It takes at least this many, and at least a quarter of the queue, since each job costs a pass over the queue.
-    private static let jobSizeMinIfQuorumIsFar: Int = 8
+    private static let highLatencyJobSizeMin: Int = 8
 
     private let scriptEngine: any ProcedurePort
     private let replica: Replica
@@ -48,10 +48,10 @@ final class ProcedureScheduler {
     /// another entry has been queued ahead of its procedures.
     private var jobInFlight: (job: ProcedureJob, isVoid: Bool)?
     /// Set when locks may have been released, so that the scripts which wait for locks get another try.
-    private var shouldRetryLockedScripts: Bool = false
+    private var shouldRetryLockWaiters: Bool = false
     /// The commands whose last attempt failed with `outOfOrder`: the rows that they had read had changed, or their predecessor in the
     /// session had failed. Each stays here until a retry is applied.
-    private var conflictedCommands: Set<CommandID> = []
+    private var commandsFailedByConflict: Set<CommandID> = []
 
     init(scriptEngine: any ProcedurePort, replica: Replica, table: any TablePort, requestTimeout: TimeSpan) {
         self.scriptEngine = scriptEngine
@@ -60,7 +60,7 @@ final class ProcedureScheduler {
         luaStepBudget = replica.limits.procedureInstructionsMax
         slowProcedures = SlowProcedureRunner(scriptEngine: scriptEngine, replica: replica, requestTimeout: requestTimeout)
         slowProcedures.onRunFinished = { [unowned self] in runNextProcedures() }
-        slowProcedures.didLastAttemptConflict = { [unowned self] in conflictedCommands.contains($0) }
+        slowProcedures.didLastAttemptConflict = { [unowned self] in commandsFailedByConflict.contains($0) }
         slowProcedures.onProposalsReordered = { [unowned self] in
             logTail = .discarded
             jobInFlight?.isVoid = true
@@ -76,56 +76,56 @@ final class ProcedureScheduler {
         guard let procedure = scriptEngine.addingScriptTexts(to: sent), replica.status.leads != nil, !isHeld else {
             return replica.onAnswer(.proposalRefused(origin, session, sequence, replica.notLeaderRefusal))
         }
-        let call = ProcedureCall(procedure, of: command, from: origin, applyWorkPerEntryMax: replica.limits.workUnitsPerLogEntryMax)
+        let call = ProcedureCall(procedure, of: command, from: origin, workUnitsPerLogEntryMax: replica.limits.workUnitsPerLogEntryMax)
         replica.propose(from: origin, session: session, sequence: sequence, previous: previous, command: bytes, call: call)
     }
 
     func checkDeadlines() {
-        shouldRetryLockedScripts = true
+        shouldRetryLockWaiters = true
         slowProcedures.endOverdueWaits()
     }
 
-    func locksWereReleased() { shouldRetryLockedScripts = true }
+    func locksWereReleased() { shouldRetryLockWaiters = true }
 
     func restartScriptWithoutTableView() { slowProcedures.restartScriptWithoutTableView() }
 
     func commandWasApplied(_ command: AppliedCommand) {
         guard command.kind == .ordinaryCommand else { return locksWereReleased() }
-        guard replica.status.leads != nil, resetIfLeaderChanged() else { return }
+        guard replica.status.leads != nil, syncBallotAndCheckIsLeader() else { return }
         let id = CommandID(session: command.session, sequence: command.sequence)
         if case .failed(let failure) = command.outcome {
             // Retry the scripts that wait for locks. The failed command may be a two-phase prepare, whose locks they were expecting.
             locksWereReleased()
             if failure == .outOfOrder { return recordConflict(of: id) }
         }
-        if !conflictedCommands.isEmpty { conflictedCommands.remove(id) }
+        if !commandsFailedByConflict.isEmpty { commandsFailedByConflict.remove(id) }
     }
 
     /// Records that a command has failed with `outOfOrder` when it was applied. Discards the forecast of the unapplied writes, which
     /// assumed that this command and the later ones of its session would succeed.
     private func recordConflict(of id: CommandID) {
         logTail = .discarded
-        if conflictedCommands.count >= Self.conflictedCommandsMax { conflictedCommands = [] }
-        conflictedCommands.insert(id)
+        if commandsFailedByConflict.count >= Self.rememberedConflictsMax { commandsFailedByConflict = [] }
+        commandsFailedByConflict.insert(id)
     }
 
     /// If the leader's ballot has changed, discards the forecast of the unapplied writes, the running job's results and the recorded
     /// conflicts. Returns whether this replica leads.
-    @discardableResult private func resetIfLeaderChanged() -> Bool {
+    @discardableResult private func syncBallotAndCheckIsLeader() -> Bool {
         if leaderBallot != replica.status.leads {
             leaderBallot = replica.status.leads
             logTail = .discarded
             jobInFlight?.isVoid = true
-            conflictedCommands = []
+            commandsFailedByConflict = []
         }
         return leaderBallot != nil
     }
 
     func runNextProcedures() {
-        resetIfLeaderChanged()
+        syncBallotAndCheckIsLeader()
         if jobInFlight == nil {
-            if replica.proposals.firstLogTailNumber == nil { logTail = .discarded }
-            if replica.proposals.waiting.procedureCount > 0, exchange(&shouldRetryLockedScripts, with: false) {
+            if replica.proposals.oldestLogTailSequence == nil { logTail = .discarded }
+            if replica.proposals.waitQueue.procedureCount > 0, exchange(&shouldRetryLockWaiters, with: false) {
                 replica.proposals.retryScriptsBlockedByLocks()
             }
             if replica.proposals.queuedProcedureCount > 0 { startJob() }
@@ -145,29 +145,29 @@ final class ProcedureScheduler {
         // Wait until the table has applied what earlier leaders have left in the log. A script would miss those writes.
         guard replica.status.isReadable else { return }
         let countMax: Int =
-            replica.isQuorumLatencyLow ? .max : max(Self.jobSizeMinIfQuorumIsFar, replica.proposals.queuedProcedureCount / 4)
-        let proposals = replica.proposals.assignLogTailNumbers(renumberingAll: logTail.isDiscarded, proceduresMax: countMax)
-        guard let first = replica.proposals.firstLogTailNumber, !proposals.isEmpty else { return }
+            replica.isQuorumLatencyLow ? .max : max(Self.highLatencyJobSizeMin, replica.proposals.queuedProcedureCount / 4)
+        let proposals = replica.proposals.assignLogTailSequences(renumberingAll: logTail.isDiscarded, proceduresMax: countMax)
+        guard let first = replica.proposals.oldestLogTailSequence, !proposals.isEmpty else { return }
         let moment = ProcedureJob.LeaderState(
             groupClockMilliseconds: time, featureLevel: replica.status.level, firstUnappliedProposalNumber: first,
             refusesWritesForFullDisk: replica.status.refusesWrites,
-            conflictedCommands: conflictedCommands)
+            commandsFailedByConflict: commandsFailedByConflict)
         let next = ProcedureJob(proposals, over: logTail.lendToJob(), at: moment, scriptEngine: budgeted, luaStepBudget: luaStepBudget)
         jobInFlight = (next, false)
         table.run(next)
     }
 
     func handleFinishedJob() {
-        resetIfLeaderChanged()
+        syncBallotAndCheckIsLeader()
         guard let (job, isVoid) = jobInFlight.take(), !isVoid else { return }
         let result: ProcedureJob.Result = job.takeResult()
-        if !logTail.isDiscarded { logTail = .stored(result.logTailState) }
+        if !logTail.isDiscarded { logTail = .heldByScheduler(result.logTailState) }
         var isForecastWrong: Bool = false
         replica.proposals.applyProcedureResults(processedUpTo: result.lastProcessedProposalNumber) { proposal, call in
-            switch isForecastWrong ? nil : result.verdictsByProposalNumber[proposal.logTailNumber] {
+            switch isForecastWrong ? nil : result.verdictsByProposalNumber[proposal.sequenceInLogTail] {
             case nil: return .notRunYet
-            case .completedAsLogEntry(let entry):
-                guard let resolution = resolutionIfNotProposable(to: entry, of: call) else { return .producedLogEntry(entry) }
+            case .producedLogEntry(let entry):
+                guard let resolution = runResultIfUnproposable(entry: entry, of: call) else { return .producedLogEntry(entry) }
                 isForecastWrong = true
                 return resolution
             case .needsOwnThread: return .mustWait(.awaitsSlowScriptThread)
@@ -179,11 +179,12 @@ final class ProcedureScheduler {
 
     /// Checks whether a finished procedure's log entry can be proposed, and returns nil if so. Otherwise returns what happens instead: the
     /// client gets an error, or the procedure waits for the running slow script, with whose keys it conflicts.
-    private func resolutionIfNotProposable(to entry: [UInt8], of call: ProcedureCall) -> ProposalQueue.ProcedureRunResult? {
+    private func runResultIfUnproposable(entry: [UInt8], of call: ProcedureCall) -> ProposalQueue.ProcedureRunResult? {
         if let refusal = replica.refusal(of: entry) {
-            return .producedLogEntry(call.logCommand(answeringWithError: replica.errorText(of: refusal), at: replica.status.level).bytes)
+            return .producedLogEntry(
+                call.makeLogCommand(answeringWithError: replica.errorText(of: refusal), at: replica.status.level).bytes)
         }
-        return replica.proposals.waiting.keysConflictingWithRunningScript(of: entry).map {
+        return replica.proposals.waitQueue.keysConflictingWithRunningScript(of: entry).map {
             .mustWait(.blocked(.scriptUsingSameKeys), met: $0)
         }
     }

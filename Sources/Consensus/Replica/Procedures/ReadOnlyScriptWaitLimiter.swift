@@ -5,20 +5,20 @@ import Synchronization
 /// Its node sends it again as a write, and reads then no longer queue behind it.
 final class ReadOnlyScriptWaitLimiter: Sendable {
     /// The most Lua steps that other scripts may run while one waits for its turn: about 50 ms.
-    private static let luaStepsWhileWaitingMax = 4_000_000
+    private static let waitLimitInLuaSteps = 4_000_000
 
-    private let totalLuaStepCount = Atomic(0)
+    private let luaStepsRunByAllScripts = Atomic(0)
 
     /// Wraps `read` so that it is skipped if other scripts have run for too long before its turn. It then answers `needsEntry`, and the
     /// node sends the script again as a write.
     func addingWaitLimit(_ read: ScriptRead) -> ScriptRead {
-        let countAtArrival = totalLuaStepCount.load(ordering: .relaxed)
+        let countAtArrival = luaStepsRunByAllScripts.load(ordering: .relaxed)
         return ScriptRead(read.procedure) { [self] rows, machine, time in
-            guard totalLuaStepCount.load(ordering: .relaxed) - countAtArrival < Self.luaStepsWhileWaitingMax else {
+            guard luaStepsRunByAllScripts.load(ordering: .relaxed) - countAtArrival < Self.waitLimitInLuaSteps else {
                 return (ScriptRead.needsEntry, 0)
             }
             let answer = try read.run(rows, machine, time)
-            totalLuaStepCount.add(answer.stepCount, ordering: .relaxed)
+            luaStepsRunByAllScripts.add(answer.stepCount, ordering: .relaxed)
             return answer
         }
     }

@@ -12,12 +12,12 @@ package final class ScriptHistory: Sendable {
         /// run once.
         package private(set) var runsUntilPresumedReadOnly: Int?
 
-        private static let readOnlyRunsToForgetWrite = 8
+        private static let readOnlyRunsNeededAfterWrite = 8
 
         package var isPresumedReadOnly: Bool { runsUntilPresumedReadOnly == 0 }
 
         package mutating func recordRun(isRead: Bool) {
-            runsUntilPresumedReadOnly = isRead ? max((runsUntilPresumedReadOnly ?? 0) - 1, 0) : Self.readOnlyRunsToForgetWrite
+            runsUntilPresumedReadOnly = isRead ? max((runsUntilPresumedReadOnly ?? 0) - 1, 0) : Self.readOnlyRunsNeededAfterWrite
         }
     }
 

@@ -28,7 +28,7 @@ package final class ScriptTableView: Sendable {
     /// Returns the key's row, or nil if it has none. The caller has to check whether it has expired.
     package func row(of key: Key) throws -> FoundRow? {
         try read { rows in
-            if let blocker = failureIfLockedOrMoved(to: key) { throw blocker }
+            if let blocker = failureIfLockedOrMoved(key: key) { throw blocker }
             return try rows.row(of: key)
         }
     }
@@ -43,7 +43,7 @@ package final class ScriptTableView: Sendable {
 
     package func close() { state.withLock { $0.rows = nil } }
 
-    private func failureIfLockedOrMoved(to key: Key) -> SlowScriptRows.Failure? {
+    private func failureIfLockedOrMoved(key: Key) -> SlowScriptRows.Failure? {
         guard let stateMachine else { return nil }
         guard stateMachine.transfers.serves(key) else { return .keysMovedToOtherShard([key]) }
         guard stateMachine.deferred.use(key) else { return nil }
@@ -59,7 +59,7 @@ package final class ScriptTableView: Sendable {
                 if let collection, let found = state.collectionsReadBeforeOpening.removeValue(forKey: collection),
                     try rows.row(of: found.key) != found.row
                 {
-                    throw SlowScriptRows.Failure.readDataChanged
+                    throw SlowScriptRows.Failure.readSetChanged
                 }
                 return try body(rows)
             } catch {

@@ -8,21 +8,21 @@ import Synchronization
 package final class ScriptTimeLimitExtension: Sendable {
     private struct State {
         var extraTimeMax: TimeSpan
-        var readKeyCount = 0
-        var existingReadKeyCount: UInt64 = 0
-        var readElementCount: UInt64 = 0
-        var sizeOfReadCollections: UInt64 = 0
+        var keyReadCount = 0
+        var keyHitCount: UInt64 = 0
+        var elementReadCount: UInt64 = 0
+        var totalCollectionCardinality: UInt64 = 0
 
         /// The number of keys and elements that earn extra time. A script fetches each key once, but can read an element again and again,
         /// so elements count only up to the size of their collections.
-        var rowsEarningExtraTime: Int64 { Int64(existingReadKeyCount + min(readElementCount, sizeOfReadCollections)) }
+        var rowsEarningExtraTime: Int64 { Int64(keyHitCount + min(elementReadCount, totalCollectionCardinality)) }
     }
 
     /// The extra time that reading one key or element earns. It is several times what such a read takes on a busy machine.
     private static let extraTimePerRow = TimeSpan(nanoseconds: 250_000)
     /// A script that reads more keys than this loses its extra time. To apply its log entry, the table checks each of those keys for
     /// changes, and serves nobody else meanwhile. This many take about a second.
-    private static let readKeysMax = 250_000
+    private static let keyReadsBeforeRevocation = 250_000
 
     private let state: Mutex<State>
 
@@ -35,14 +35,14 @@ package final class ScriptTimeLimitExtension: Sendable {
     /// Counts one key that the script has read. `row` is nil if the key does not exist.
     package func recordKeyRead(_ row: FoundRow?) {
         state.withLock { state in
-            state.readKeyCount += 1
-            if state.readKeyCount > Self.readKeysMax { state.extraTimeMax = .zero }
-            if row != nil { state.existingReadKeyCount += 1 }
-            if case .collection(let collection)? = row?.content { state.sizeOfReadCollections &+= collection.count }
+            state.keyReadCount += 1
+            if state.keyReadCount > Self.keyReadsBeforeRevocation { state.extraTimeMax = .zero }
+            if row != nil { state.keyHitCount += 1 }
+            if case .collection(let collection)? = row?.content { state.totalCollectionCardinality &+= collection.count }
         }
     }
 
-    package func recordElementReads(count: Int) { state.withLock { $0.readElementCount += UInt64(count) } }
+    package func recordElementReads(count: Int) { state.withLock { $0.elementReadCount += UInt64(count) } }
 
     func revoke() { state.withLock { $0.extraTimeMax = .zero } }
 }

@@ -47,12 +47,12 @@ final class SlowProcedureRunner {
     /// A running script may outlive the replica. Fail its reads, so that its thread does not wait for rows forever.
     deinit { currentRun?.rows.fail(.unavailable) }
 
-    private var waitQueue: ProposalWaitQueue { replica.proposals.waiting }
+    private var waitQueue: ProposalWaitQueue { replica.proposals.waitQueue }
 
     func startOrResumeRun() {
         guard let currentRun else { return startNext() }
         if waitQueue.runningScript === currentRun.waitQueueEntry {
-            currentRun.rows.retryWaitingRead()
+            currentRun.rows.retryDelayedRead()
         } else {
             currentRun.rows.fail(.unavailable)
         }
@@ -92,7 +92,7 @@ final class SlowProcedureRunner {
     /// a queue that moves is no reason to fail.
     private func hasWaitedTooLong(_ waiter: Waiter, at now: Instant) -> Bool {
         let progressAt = max(lastProgressAt, replica.lastLongCommandStepAt)
-        guard let lockedSince = waiter.firstFoundKeysLockedAt else {
+        guard let lockedSince = waiter.firstBlockedByLocksAt else {
             return now - max(waiter.waitingSince, progressAt) >= requestTimeout / 5 * 4
         }
         // Other commands may make progress without ever releasing the locks that this script needs, so a wait for locks also has an
@@ -104,7 +104,7 @@ final class SlowProcedureRunner {
         invariant(currentRun == nil, "slow scripts run one at a time")
         // No script starts until the table has applied what earlier leaders have left in the log.
         guard waitQueue.procedureCount > 0, replica.status.isReadable, replica.hasGivenTableAllChosenEntries,
-            let time = replica.expiry.groupTimeLessClockResets,
+            let time = replica.expiry.groupTimeMinusSetback,
             let waiter = waitQueue.waiters.first(where: {
                 $0.needsSlowScriptThread && ($0.state == .awaitsSlowScriptThread || $0.state == .retryingScript)
             }),
@@ -112,24 +112,24 @@ final class SlowProcedureRunner {
         else { return }
         waiter.claimsAllKeys = waiter.claimsAllKeys || didLastAttemptConflict(call.id)
         waiter.isRunningPastTimeLimit = false
-        waitQueue.set(.scriptIsRunning, of: waiter)
+        waitQueue.setState(.scriptIsRunning, of: waiter)
         let rows = SlowScriptRows(replica, at: time, overtimeMax: requestTimeout / 2 * 7)
         waiter.timeLimitExtension = rows.timeLimitExtension
         currentRun = Run(
-            waitQueueEntry: waiter, call: call, rows: rows, clockResetOffset: replica.expiry.clockResetOffset,
+            waitQueueEntry: waiter, call: call, rows: rows, clockResetOffset: replica.expiry.totalClockSetback,
             startedAt: replica.timing.now,
             scriptKillCallsAtStart: scriptEngine.scriptKillCallCount)
-        scriptEngine.run(call.procedure, at: time, rows: rows) { [weak self] in self?.runFinished(with: $0) }
+        scriptEngine.run(call.procedure, at: time, rows: rows) { [weak self] in self?.handleRunResult(with: $0) }
     }
 
-    private func runFinished(with result: ProcedureResult?) {
+    private func handleRunResult(with result: ProcedureResult?) {
         guard let currentRun else { return }
         if waitQueue.runningScript === currentRun.waitQueueEntry {
             currentRun.rows.failIfTableViewFailed()
             if let result, result.isSlowToEncode, currentRun.rows.failure == nil { return proposeLargeResult(result, of: currentRun) }
             proposeOrRetry(currentRun, currentRun.rows.failure == nil ? result : nil)
         }
-        endRun()
+        releaseScriptThread()
     }
 
     /// Proposes a script's result that has very many keys. The script's thread encodes the log entry, and the leader treats it as a write
@@ -137,19 +137,19 @@ final class SlowProcedureRunner {
     private func proposeLargeResult(_ result: ProcedureResult, of run: Run) {
         scriptEngine.encodeOnScriptThread {
             [call = run.call, preconditions = run.rows.preconditions, offset = run.clockResetOffset, level = replica.status.level] in
-            call.logCommand(result.transactionForLog, preconditions, offset, at: level).bytes
+            call.makeLogCommand(result.transactionWithReadChecks, preconditions, offset, at: level).bytes
         } completion: { [weak self] entry in
             guard let self else { return }
-            replica.extendLeaseForLargeCommand(commandByteCount: entry.count)
+            replica.extendLeaseForLargeCommand(byteCount: entry.count)
             if waitQueue.runningScript === run.waitQueueEntry {
                 lastProgressAt = replica.timing.now
                 propose(entry, of: run.waitQueueEntry, ProposalSummary(writingAllKeysAfter: run.call.previousSequenceInSession))
             }
-            endRun()
+            releaseScriptThread()
         }
     }
 
-    private func endRun() {
+    private func releaseScriptThread() {
         currentRun = nil
         replica.proposals.enqueueReadyWaiters()
         onRunFinished()
@@ -161,7 +161,7 @@ final class SlowProcedureRunner {
         if let result, !result.wasInterrupted {
             lastProgressAt = replica.timing.now
             let written: [Key: FoundRow?] = Dictionary(result.writtenRows.map { ($0.key, $0.row) }) { $1 }
-            return propose(result.transactionForLog, of: run, run.rows.preconditions, written: written)
+            return propose(result.transactionWithReadChecks, of: run, run.rows.preconditions, written: written)
         }
         guard run.scriptKillCallsAtStart == scriptEngine.scriptKillCallCount else {
             return answerWithError(run.waitQueueEntry, Procedure.killedText)
@@ -169,25 +169,25 @@ final class SlowProcedureRunner {
         if let result {
             // If the interrupted script has read an earlier script's unapplied writes, make its error reply conditional on the rows that it
             // has read. Those writes may yet fail, and the error would then come from a state that never existed.
-            let expected: [ExpectedRow] = run.rows.hasReadUnappliedWrites ? run.rows.readRowsAsConditions : []
+            let expected: [ExpectedRow] = run.rows.hasReadUnappliedWrites ? run.rows.readSetAsExpectedRows : []
             return propose(
                 Transaction(conditions: [], expected: expected, commands: [], reply: result.writesAndReply.reply), of: run, onlyTime)
         }
         switch run.rows.failure {
-        case .readDataChanged?:
+        case .readSetChanged?:
             run.waitQueueEntry.claimsAllKeys = true
-            waitQueue.set(.retryingScript, of: run.waitQueueEntry)
+            waitQueue.setState(.retryingScript, of: run.waitQueueEntry)
         case .tableViewUnreadable?:
             run.waitQueueEntry.mayReadFromRowsView = false
-            waitQueue.set(.retryingScript, of: run.waitQueueEntry)
-        case .keyLocked?, .unavailable?, nil: waitQueue.set(.awaitsKeyUnlock, of: run.waitQueueEntry)
+            waitQueue.setState(.retryingScript, of: run.waitQueueEntry)
+        case .keyLocked?, .unavailable?, nil: waitQueue.setState(.awaitsKeyUnlock, of: run.waitQueueEntry)
         case .lockedByUndecidedTransaction?: answerWithError(run.waitQueueEntry, CommandFailure.undecided.errorText)
         case .keysMovedToOtherShard(let keys)?: propose(run.call.alwaysFailingTransaction(naming: keys), of: run, onlyTime)
         }
     }
 
     private func propose(_ effects: Transaction, of run: Run, _ preconditions: Preconditions, written: [Key: FoundRow?] = [:]) {
-        let entry: [UInt8] = run.call.logCommand(effects, preconditions, run.clockResetOffset, at: replica.status.level).bytes
+        let entry: [UInt8] = run.call.makeLogCommand(effects, preconditions, run.clockResetOffset, at: replica.status.level).bytes
         let summary = written.isEmpty ? nil : ProposalSummary(entry)
         summary?.writtenRows = written
         propose(entry, of: run.waitQueueEntry, summary)
@@ -200,7 +200,7 @@ final class SlowProcedureRunner {
 
     private func answerWithError(_ waiter: Waiter, _ error: String) {
         guard let call = waiter.proposal.procedureToRun else { return }
-        replaceWithLogEntry(waiter, with: call.logCommand(answeringWithError: error, at: replica.status.level).bytes, nil)
+        replaceWithLogEntry(waiter, with: call.makeLogCommand(answeringWithError: error, at: replica.status.level).bytes, nil)
     }
 
     private func replaceWithLogEntry(_ waiter: Waiter, with entry: [UInt8], _ summary: ProposalSummary?) {

@@ -11,7 +11,7 @@ import DecreeShardState
 final class SlowScriptRows: ProcedureRows {
     enum Failure: Error {
         /// Data that the script has read has changed although other writers were held back, such as by the expiry of a key.
-        case readDataChanged
+        case readSetChanged
         /// A long command or a transaction across shards has locked a key that the script needs.
         case keyLocked
         /// A transaction across shards has locked a key that the script needs, and is overdue to commit or abort.
@@ -25,7 +25,7 @@ final class SlowScriptRows: ProcedureRows {
 
     /// A script that has waited this often for earlier writes, or has read `readsBeforeClaimingAllKeys` keys, blocks the writers of all
     /// keys instead of single ones. That is cheaper: each wait lasts a commit, and each key costs a search among the pending proposals.
-    private static let waitsBeforeClaimingAllKeys: Int = 3
+    private static let delayedFetchesBeforeClaimingAllKeys: Int = 3
     private static let readsBeforeClaimingAllKeys: Int = 1024
 
     let featureLevel: UInt16
@@ -36,15 +36,15 @@ final class SlowScriptRows: ProcedureRows {
     private(set) var hasReadUnappliedWrites: Bool = false
 
     private weak var replica: Replica?
-    private var foundRows: [ProcedureResult.KeyAndRow] = []
+    private var readSet: [ProcedureResult.KeyAndRow] = []
     /// The key and row of each collection that the script has read, by the collection's ID.
-    private var readCollectionsByID: [UInt64: (key: Key, row: FoundRow)] = [:]
-    private var waitsForWritesCount: Int = 0
+    private var fetchedCollectionsByID: [UInt64: (key: Key, row: FoundRow)] = [:]
+    private var delayedFetchCount: Int = 0
     private var tableView: ScriptTableView?
     /// Aborts the script's read that is in flight, by calling its completion with nil.
     private var abortPendingRead: (() -> Void)?
     /// Repeats the script's read that waits for earlier writes.
-    private var retryPendingRead: (() -> Void)?
+    private var delayedReadRetry: (() -> Void)?
 
     /// `time` is fixed for the whole run, and decides which keys the script sees as expired.
     init(_ replica: Replica, at time: UInt64, overtimeMax: TimeSpan) {
@@ -53,38 +53,38 @@ final class SlowScriptRows: ProcedureRows {
         featureLevel = replica.status.level.rawValue
         // Never extend the time limit below feature level 6: the client's node may be of an older release, which gives up at its timeout.
         timeLimitExtension = replica.status.level >= .v6 ? ScriptTimeLimitExtension(limit: overtimeMax) : nil
-        withdrawOvertimeIfAllKeysClaimed()
+        revokeExtraTimeIfAllKeysClaimed()
     }
 
     /// Fails the script's run, closes its snapshot of the table, and aborts its read in flight. If the run has failed before, the first
     /// reason stays.
     func fail(_ reason: Failure) {
         failure = failure ?? reason
-        retryPendingRead = nil
+        delayedReadRetry = nil
         timeLimitExtension?.revoke()
         tableView.take()?.close()
         abortPendingRead.take()?()
     }
 
     /// The rows that the script has read. Its log entry takes effect only if they are still the same when it is applied.
-    var readRowsAsConditions: [ExpectedRow] {
-        foundRows.map { ExpectedRow(key: $0.key, content: $0.row?.content, expiresAt: $0.row?.expiresAt) }
+    var readSetAsExpectedRows: [ExpectedRow] {
+        readSet.map { ExpectedRow(key: $0.key, content: $0.row?.content, expiresAt: $0.row?.expiresAt) }
     }
 
-    func retryWaitingRead() { retryPendingRead.take()?() }
+    func retryDelayedRead() { delayedReadRetry.take()?() }
 
     // MARK: Reading from a fixed snapshot of the table
 
     var hasTableView: Bool { tableView != nil }
 
-    private var runningScript: ProposalWaitQueue.Waiter? { replica?.proposals.waiting.runningScript }
+    private var runningScript: ProposalWaitQueue.Waiter? { replica?.proposals.waitQueue.runningScript }
 
     /// After this many reads through the table's thread, the script reads from a snapshot of the table on its own thread. That never
     /// happens below feature level 3. Other clients can outdate what is read from a snapshot, and only from that level on does the retry
     /// keep them out.
     var readsBeforeOpeningTableView: Int {
         guard let replica, replica.status.level >= .v3, runningScript?.mayReadFromRowsView == true else { return .max }
-        return replica.limits.scriptReadsBeforeOpeningView
+        return replica.limits.scriptReadCountToOpenRowsView
     }
 
     func openTableView(completion: @escaping (ScriptTableView?) -> Void) {
@@ -94,13 +94,13 @@ final class SlowScriptRows: ProcedureRows {
 
     private func openTableView(after writer: ProposalSummary?, _ completion: @escaping (ScriptTableView?) -> Void) {
         guard let replica else { return fail(.unavailable) }
-        if let writer, replica.proposals.contains(writer) {
-            retryPendingRead = { [self] in openTableView(after: writer, completion) }
+        if let writer, replica.proposals.containsProposal(writer) {
+            delayedReadRetry = { [self] in openTableView(after: writer, completion) }
             return
         }
         replica.openRowsView { [self] rows, machine in
             guard failure == nil else { return }
-            tableView = rows.map { ScriptTableView($0, machine, collections: readCollectionsByID) }
+            tableView = rows.map { ScriptTableView($0, machine, collections: fetchedCollectionsByID) }
             completion(tableView)
         }
     }
@@ -108,7 +108,7 @@ final class SlowScriptRows: ProcedureRows {
     func failIfTableViewFailed() {
         guard let reason = tableView?.failure else { return }
         // Block the writers of all keys for the next run. Otherwise each run could meet a new lock on another of the script's many keys.
-        if case .keyLocked = reason { claimAgainstWriters(.allKeys(isExclusive: true)) }
+        if case .keyLocked = reason { claimKeysToBlockWriters(.allKeys(isExclusive: true)) }
         fail(reason)
     }
 
@@ -116,21 +116,21 @@ final class SlowScriptRows: ProcedureRows {
 
     func fetchRows(_ keys: [Key], completion: @escaping ([FetchedRow]?) -> Void) {
         guard let completion = makeAbortableCompletion(completion) else { return }
-        claimAgainstWriters(ReadWriteSet(keys, isExclusive: true))
-        if !fetchOrAwaitWrites(keys, completion) { waitsForWritesCount += 1 }
+        claimKeysToBlockWriters(ReadWriteSet(keys, isExclusive: true))
+        if !tryFetchElseScheduleRetry(keys, completion) { delayedFetchCount += 1 }
     }
 
     /// Reads the rows of `keys` and passes them to `completion`. Returns false if the read first has to wait for earlier writes.
-    @discardableResult private func fetchOrAwaitWrites(_ keys: [Key], _ completion: @escaping ([FetchedRow]?) -> Void) -> Bool {
+    @discardableResult private func tryFetchElseScheduleRetry(_ keys: [Key], _ completion: @escaping ([FetchedRow]?) -> Void) -> Bool {
         guard let unapplied = rowsFromUnappliedScripts(of: keys) else {
-            retryPendingRead = { [self] in fetchOrAwaitWrites(keys, completion) }
+            delayedReadRetry = { [self] in tryFetchElseScheduleRetry(keys, completion) }
             return false
         }
         hasReadUnappliedWrites = hasReadUnappliedWrites || !unapplied.isEmpty
         readRows(keys.filter { unapplied[$0] == nil }) { [self] stored in
             var rest: ArraySlice<FoundRow?> = stored[...]
             let rows: [FoundRow?] = keys.map { unlessExpired(unapplied[$0] ?? rest.removeFirst()) }
-            for (key, row) in zip(keys, rows) { recordFoundRow(row, of: key) }
+            for (key, row) in zip(keys, rows) { addToReadSet(row, of: key) }
             completion(rows.map { FetchedRow(row: $0, expiryClockMilliseconds: preconditions.time) })
         }
         return true
@@ -141,29 +141,29 @@ final class SlowScriptRows: ProcedureRows {
     /// the key is a collection, whose elements only the table has.
     private func rowsFromUnappliedScripts(of keys: [Key]) -> [Key: FoundRow?]? {
         var rows: [Key: FoundRow?] = [:]
-        guard lastProposalWriting(of: keys) != nil else { return rows }
+        guard lastProposalWriting(anyOf: keys) != nil else { return rows }
         guard keys.count <= Self.readsBeforeClaimingAllKeys else { return nil }
         for key in keys {
-            guard let writer = lastProposalWriting(of: [key]) else { continue }
+            guard let writer = lastProposalWriting(anyOf: [key]) else { continue }
             guard let row = writer.writtenRows[key], row?.content.kind == nil else { return nil }
             rows[key] = .some(row)
         }
         return rows
     }
 
-    private func lastProposalWriting(of keys: [Key]) -> ProposalSummary? {
+    private func lastProposalWriting(anyOf keys: [Key]) -> ProposalSummary? {
         replica?.proposals.newestConflictingProposal(of: ReadWriteSet(keys, isExclusive: false))
     }
 
-    private func claimAgainstWriters(_ readWriteSet: ReadWriteSet) {
+    private func claimKeysToBlockWriters(_ readWriteSet: ReadWriteSet) {
         let takesAllKeys: Bool =
-            waitsForWritesCount >= Self.waitsBeforeClaimingAllKeys || foundRows.count >= Self.readsBeforeClaimingAllKeys
-        replica?.proposals.waiting.claimKeysForRunningScript(takesAllKeys ? .allKeys(isExclusive: true) : readWriteSet)
-        withdrawOvertimeIfAllKeysClaimed()
+            delayedFetchCount >= Self.delayedFetchesBeforeClaimingAllKeys || readSet.count >= Self.readsBeforeClaimingAllKeys
+        replica?.proposals.waitQueue.claimKeysForRunningScript(takesAllKeys ? .allKeys(isExclusive: true) : readWriteSet)
+        revokeExtraTimeIfAllKeysClaimed()
     }
 
     /// Revokes a script's extra time once it has claimed all keys, since it then blocks every write of the shard.
-    private func withdrawOvertimeIfAllKeysClaimed() {
+    private func revokeExtraTimeIfAllKeysClaimed() {
         if runningScript?.summary.readWriteSet.usesWholeDatabase == true { timeLimitExtension?.revoke() }
     }
 
@@ -177,9 +177,9 @@ final class SlowScriptRows: ProcedureRows {
 
     private func unlessExpired(_ row: FoundRow?) -> FoundRow? { isDue(row?.expiresAt, at: preconditions.time) ? nil : row }
 
-    private func recordFoundRow(_ row: FoundRow?, of key: Key) {
-        foundRows.append((key, row))
-        if let row, case .collection(let collection) = row.content { readCollectionsByID[collection.id] = (key, row) }
+    private func addToReadSet(_ row: FoundRow?, of key: Key) {
+        readSet.append((key, row))
+        if let row, case .collection(let collection) = row.content { fetchedCollectionsByID[collection.id] = (key, row) }
     }
 
     // MARK: Queries for elements, key lists, libraries and watched keys
@@ -191,16 +191,16 @@ final class SlowScriptRows: ProcedureRows {
         case .scan, .count, .databaseSizes, .randomKey:
             // A script that reads from a snapshot has to run again, since the table may have gained keys that the snapshot lacks. That
             // can't happen if the script has blocked all writers.
-            guard tableView == nil || runningScript?.summary.readWriteSet.usesWholeDatabase == true else { return fail(.readDataChanged) }
-            claimAgainstWriters(.allKeys(isExclusive: true))
+            guard tableView == nil || runningScript?.summary.readWriteSet.usesWholeDatabase == true else { return fail(.readSetChanged) }
+            claimKeysToBlockWriters(.allKeys(isExclusive: true))
             afterPendingWrites(to: .allKeys(isExclusive: false)) { [self] in
                 read(.keySet, and: query) { [self] keySet, outcome in
-                    if recordDigestAsPrecondition(of: keySet, \.keySet) { completion(outcome) }
+                    if tryRecordDigestPrecondition(of: keySet, \.keySet) { completion(outcome) }
                 }
             }
-        case .libraries: read(query) { [self] outcome in if recordDigestAsPrecondition(of: outcome, \.libraries) { completion(outcome) } }
+        case .libraries: read(query) { [self] outcome in if tryRecordDigestPrecondition(of: outcome, \.libraries) { completion(outcome) } }
         default:
-            claimAgainstWriters(ReadWriteSet(query.keys.all, isExclusive: true))
+            claimKeysToBlockWriters(ReadWriteSet(query.keys.all, isExclusive: true))
             afterPendingWrites(to: ReadWriteSet(query.keys.all, isExclusive: false)) { [self] in read(query, then: completion) }
         }
     }
@@ -209,15 +209,15 @@ final class SlowScriptRows: ProcedureRows {
         if replica?.proposals.newestConflictingProposal(of: keys) == nil {
             body()
         } else {
-            retryPendingRead = { [self] in afterPendingWrites(to: keys, body) }
+            delayedReadRetry = { [self] in afterPendingWrites(to: keys, body) }
         }
     }
 
     /// Stores the digest of `outcome` as a precondition of the script's log entry. Fails the run if an earlier read of the same data had
     /// another digest. Returns false if the run has failed.
-    private func recordDigestAsPrecondition(of outcome: Outcome, _ field: WritableKeyPath<Preconditions, UInt64?>) -> Bool {
+    private func tryRecordDigestPrecondition(of outcome: Outcome, _ field: WritableKeyPath<Preconditions, UInt64?>) -> Bool {
         let digest: UInt64 = Preconditions.digest(of: outcome)
-        if digest != preconditions[keyPath: field] ?? digest { fail(.readDataChanged) }
+        if digest != preconditions[keyPath: field] ?? digest { fail(.readSetChanged) }
         preconditions[keyPath: field] = digest
         return failure == nil
     }
@@ -225,9 +225,9 @@ final class SlowScriptRows: ProcedureRows {
     /// Reads elements along with their collection's row, and fails the run if that row has changed. The row holds the sum of the elements'
     /// checksums, so an unchanged row means unchanged elements.
     private func readElements(_ query: Query, of collection: UInt64, _ completion: @escaping (Outcome?) -> Void) {
-        guard let owner = readCollectionsByID[collection] else { return fail(.unavailable) }
+        guard let owner = fetchedCollectionsByID[collection] else { return fail(.unavailable) }
         read(.rows(keys: [owner.key]), and: query) { [self] header, elements in
-            guard case .items(let rows) = header, rows.map(FoundRow.init) == [owner.row] else { return fail(.readDataChanged) }
+            guard case .items(let rows) = header, rows.map(FoundRow.init) == [owner.row] else { return fail(.readSetChanged) }
             completion(elements)
         }
     }

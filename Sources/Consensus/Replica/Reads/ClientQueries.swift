@@ -15,14 +15,14 @@ final class ClientQueries {
     private let remoteAnswerBytesMax: Int
     private let replica: Replica
     private let transactionRecovery: TransactionRecovery
-    private let backups: BackupRequests
+    private let backupRequests: BackupRequests
     private let changeReporting: KeyChangeReporting
     private let localClientPort: any ClientPort
     private let messageTransport: Loopback
     private lazy var watches = WatchRequests(
         execute: { [weak self] in self?.executor?.execute($0, isLocal: false, completion: $1) },
         deliverAnswer: { [weak self] in self?.deliver($0) })
-    private lazy var keyListReads = AllKeysReads(
+    private lazy var allKeysReads = AllKeysReads(
         transactionRecovery, startRead: { [unowned replica] in replica.read($0, for: $1, in: $2) },
         deliverAnswer: { [weak self] in self?.deliver($0) })
 
@@ -34,7 +34,7 @@ final class ClientQueries {
         remoteAnswerBytesMax = settings.limits.remoteReadAnswerBytesMax
         self.replica = replica
         self.transactionRecovery = transactions
-        self.backups = backups
+        self.backupRequests = backups
         self.changeReporting = changes
         self.localClientPort = localClientPort
         self.messageTransport = messageTransport
@@ -45,8 +45,8 @@ final class ClientQueries {
     func handleQuery(_ query: Query, token: UInt64, from origin: NodeID, connection: UInt64? = nil) {
         switch query {
         case .read(let wait as AwaitElements):
-            blockedClientsCreatedOnDemand.addWaiter(token, from: origin, wait)
-            changeReporting.switchReportingAsNeeded()
+            lazyBlockedClients.addWaiter(token, from: origin, wait)
+            changeReporting.turnReportingOnOrOff()
         case .read(let stop as StopAwaiting):
             blockedClients?.removeClient(origin, stop)
             messageTransport.send(.answer(token: token, .done), to: origin)
@@ -54,7 +54,7 @@ final class ClientQueries {
             handleQueryAboveFeatureLevel(token, from: origin)
         case .modifiedSlots where query == .featureLevel && replica.status.level >= .v4 && replica.status.leads != nil:
             messageTransport.send(.answer(token: token, .integer(Int64(replica.status.level.rawValue))), to: origin)
-        case .logEnd: backups.answerLogEndQuery(token: token) { [messageTransport] in messageTransport.send($0, to: origin) }
+        case .logEnd: backupRequests.answerLogEndQuery(token: token) { [messageTransport] in messageTransport.send($0, to: origin) }
         default:
             let id = QueryID(node: origin, requestToken: token)
             if case .part(let read) = query, let holder = read.holder { transactionRecovery.postponeRecovery(holder) }
@@ -68,7 +68,7 @@ final class ClientQueries {
             if case .modifiedSlots(let keys) = query, replica.status.level >= .v3 { watches.recordWatchedKeys(keys, for: id) }
             let pipeline = connection == ConnectionID.nodeInternal.rawValue ? nil : ReadPipeline.ID(node: origin, connection: connection)
             if Command.query(query).concernsAllKeys {
-                keyListReads.begin(query, for: id, in: pipeline)
+                allKeysReads.begin(query, for: id, in: pipeline)
             } else {
                 replica.read(query, for: id, in: pipeline)
             }
@@ -84,9 +84,9 @@ final class ClientQueries {
         messageTransport.send(.level(replica.status.level.rawValue), to: origin)
     }
 
-    func openTransactionsChanged() { keyListReads.openTransactionsChanged() }
+    func openTransactionsChanged() { allKeysReads.openTransactionsChanged() }
 
-    private var blockedClientsCreatedOnDemand: BlockedClients {
+    private var lazyBlockedClients: BlockedClients {
         if let blockedClients { return blockedClients }
         let queue = BlockedClients(replica, messageTransport: messageTransport) { [weak self] query, completion in
             self?.executor?.execute(.query(query), isLocal: true) { completion($0.outcome) }
@@ -107,8 +107,8 @@ final class ClientQueries {
 
     /// Offers the table's answer to the helpers for `WATCH`, reads of all keys, backups and blocked clients. Returns true if one of them
     /// has taken it. Otherwise the caller has to deliver it.
-    func offerAnswerToHelpers(_ answer: ReplicaAnswer) -> Bool {
-        watches.handleAnswerIfOwn(answer) || keyListReads.withholdAnswerIfPremature(answer) || backups.handleAnswerIfOwn(answer)
+    func interceptAnswer(_ answer: ReplicaAnswer) -> Bool {
+        watches.handleAnswerIfOwn(answer) || allKeysReads.withholdAnswerIfPossiblyStale(answer) || backupRequests.handleAnswerIfOwn(answer)
             || blockedClients?.typeChecks.handleAnswerIfOwn(answer) == true
     }
 

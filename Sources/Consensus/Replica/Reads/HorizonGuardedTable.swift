@@ -15,18 +15,18 @@ final class HorizonGuardedTable: InlineTable {
     }
 
     func answerInline(_ query: Query, at point: InlineReadRequirements) -> Outcome? {
-        table.answerInline(query, at: readPoint(point, requiring: horizon.slotToAwait(for: query)))
+        table.answerInline(query, at: tightenedRequirements(point, awaiting: horizon.slotToAwait(for: query)))
     }
 
     func withStringValue(of key: Key, at point: InlineReadRequirements, to body: (UnsafeRawBufferPointer?) -> Void) -> Bool {
-        table.withStringValue(of: key, at: readPoint(point, requiring: horizon.slotToAwait(for: CollectionOfOne(key))), to: body)
+        table.withStringValue(of: key, at: tightenedRequirements(point, awaiting: horizon.slotToAwait(for: CollectionOfOne(key))), to: body)
     }
 
-    private func readPoint(_ point: InlineReadRequirements, requiring slot: Slot) -> InlineReadRequirements {
+    private func tightenedRequirements(_ point: InlineReadRequirements, awaiting slot: Slot) -> InlineReadRequirements {
         InlineReadRequirements(
             requiredAppliedSlot: slot,
             readTime: ReadTime(
                 groupClockMilliseconds: max(point.readTime.groupClockMilliseconds, horizon.latestEntryTimeMilliseconds),
-                failsIfExpiryIsNotYetInLog: true))
+                failsOnUnloggedExpiry: true))
     }
 }

@@ -9,7 +9,7 @@ import Synchronization
 /// keys that they write, so that other reads need not wait. Thread-safe.
 package final class PossiblyChosenWrites: Sendable {
     /// An entry with more bytes than this is treated as a write of all keys, since decoding it would block the reader's event loop.
-    private static let decodedEntryBytesMax: Int = 256 << 10
+    private static let decodableEntryBytesMax: Int = 256 << 10
 
     private struct State {
         /// Entries are decoded only once a read needs them.
@@ -23,7 +23,7 @@ package final class PossiblyChosenWrites: Sendable {
         mutating func decodePendingEntries() {
             while let row = undecodedEntries.popFirst() {
                 guard case .command(let bytes) = row.entry.content else { continue }
-                guard bytes.count <= decodedEntryBytesMax, let command = try? SessionCommand(bytes: bytes),
+                guard bytes.count <= decodableEntryBytesMax, let command = try? SessionCommand(bytes: bytes),
                     case .keys(let keys) = KeyScope(changedBy: command.mutation)
                 else {
                     slotNeededByAllReads = row.slot

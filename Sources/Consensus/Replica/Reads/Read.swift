@@ -18,9 +18,9 @@ struct Read {
     var slotToAwait: Slot = .none
     /// A lower bound for the time that this read compares expiry times with, in Unix milliseconds. Another replica may already have told a
     /// client of keys that had expired by then.
-    var expiryClockMillisecondsMin: UInt64 = 0
+    var earliestReadTimeMilliseconds: UInt64 = 0
     /// The time that this read compares expiry times with. Nil to use the time at which the read is sent to the table.
-    var expiryClockOverride: ReadTime?
+    var pinnedReadTime: ReadTime?
     /// Whether the read waits at this replica if its keys are locked, as the node's internal reads do. Any other read fails with `locked`,
     /// and its sender takes over: a client's read is sent again through the log, and a script runs again.
     var waitsForLocks = false

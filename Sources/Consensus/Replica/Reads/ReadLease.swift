@@ -30,9 +30,9 @@ package final class ReadLease: Sendable {
     }
 
     private let state = Mutex<State>(State())
-    private let leases: SharedLeases
+    private let sharedLeases: SharedLeases
 
-    init(_ leases: SharedLeases) { self.leases = leases }
+    init(_ leases: SharedLeases) { self.sharedLeases = leases }
 
     /// When a client has last read under this lease.
     var lastUsedAt: Instant { state.withLock { $0.lastUsedAt } }
@@ -48,7 +48,7 @@ package final class ReadLease: Sendable {
     /// Returns a table for linearizable reads, or nil if the lease does not hold. Use it only for requests that arrived before this call:
     /// the lease may have ended by the time that a later one arrives.
     package func leasedTableIfValid(wrapping table: any InlineTable, _ clocks: any Clocks) -> LeasedTable? {
-        let pauseCount: Int = leases.countMachinePauses(clocks)
+        let pauseCount: Int = sharedLeases.pollMachinePauseCount(clocks)
         var guarded: HorizonGuardedTable?
         // Read the clock while holding the lock, so that the lease can't be replaced or ended between reading its terms and reading the
         // time.
@@ -60,10 +60,10 @@ package final class ReadLease: Sendable {
         }
         guard let (terms, now) = checked, terms.knownMachinePauseCount == pauseCount, now < terms.endsAt else { return nil }
         let time: ReadTime =
-            terms.groupClockOffset.map { ReadTime(groupClockMilliseconds: $0.unixMilliseconds(at: now), failsIfExpiryIsNotYetInLog: true) }
+            terms.groupClockOffset.map { ReadTime(groupClockMilliseconds: $0.unixMilliseconds(at: now), failsOnUnloggedExpiry: true) }
             ?? ReadTime()
         return LeasedTable(
-            table: guarded ?? table, readPoint: InlineReadRequirements(requiredAppliedSlot: terms.chosenUpTo, readTime: time),
+            table: guarded ?? table, readRequirements: InlineReadRequirements(requiredAppliedSlot: terms.chosenUpTo, readTime: time),
             featureLevel: terms.featureLevel)
     }
 }
@@ -71,23 +71,26 @@ package final class ReadLease: Sendable {
 /// A table whose lease has just been checked. It gives linearizable answers to the requests that arrived before that check.
 package struct LeasedTable {
     private let table: any InlineTable
-    let readPoint: InlineReadRequirements
+    let readRequirements: InlineReadRequirements
     private let featureLevel: FeatureLevel
 
-    package init(table: any InlineTable, readPoint: InlineReadRequirements, featureLevel: FeatureLevel) {
+    package init(table: any InlineTable, readRequirements: InlineReadRequirements, featureLevel: FeatureLevel) {
         self.table = table
-        self.readPoint = readPoint
+        self.readRequirements = readRequirements
         self.featureLevel = featureLevel
     }
 
     /// Answers the query directly, on the calling thread. Returns nil, without any effect, if it has to go through the replica's queue
     /// instead.
-    package func answer(_ query: Query) -> Outcome? { isAllowedAtFeatureLevel(query) ? table.answerInline(query, at: readPoint) : nil }
+    package func answer(_ query: Query) -> Outcome? {
+        isAllowedAtFeatureLevel(query) ? table.answerInline(query, at: readRequirements) : nil
+    }
 
     /// Passes the key's string to `body` without a copy, as `InlineTable.withStringValue` does. Returns false if the read has to go through the
     /// replica's queue.
-    package func lendString(of key: Key, to body: (UnsafeRawBufferPointer?) -> Void) -> Bool {
-        (featureLevel >= .newest || isAllowedAtFeatureLevel(.get(key: key))) && table.withStringValue(of: key, at: readPoint, to: body)
+    package func withStringValue(of key: Key, to body: (UnsafeRawBufferPointer?) -> Void) -> Bool {
+        (featureLevel >= .newest || isAllowedAtFeatureLevel(.get(key: key)))
+            && table.withStringValue(of: key, at: readRequirements, to: body)
     }
 
     private func isAllowedAtFeatureLevel(_ query: Query) -> Bool {

@@ -64,7 +64,7 @@ final class ReadPipeline {
 
     func resume(withExpiryClock time: (Read) -> ReadTime) {
         invariant(isPaused, "a pipeline waits in one place")
-        for index in reads.indices { reads[index].expiryClockOverride = time(reads[index]) }
+        for index in reads.indices { reads[index].pinnedReadTime = time(reads[index]) }
         isPaused = false
     }
 }

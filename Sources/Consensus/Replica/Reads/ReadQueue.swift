@@ -24,21 +24,21 @@ struct ReadQueue {
     private(set) var queriesForNextBatch: [Query] = []
     /// A lower bound for the time that the next batch compares expiry times with, in Unix milliseconds: the highest bound of its
     /// linearizable reads. Nil if it has none.
-    private(set) var batchExpiryClockMin: UInt64?
+    private(set) var earliestReadTimeOfBatch: UInt64?
     /// When the table last answered a read, or was sent one while it was idle.
     private var lastTableProgressAt: Instant = .zero
     /// The reads that take too long for the table's thread. Another thread answers them, in this order.
     var readsOnBackgroundThread: Deque<ReadPipeline.StartedRead> = []
     /// The pipelines whose first read has found a key that has expired by the clock, but not yet by the timestamps in the log. They are
     /// paused until a log entry with a later time is applied, so that no later leader can bring the key back.
-    var pipelinesAwaitingExpiryEntry: [ReadPipeline] = []
+    var pipelinesAwaitingExpiryInLog: [ReadPipeline] = []
     /// The pipelines that are paused because their first read has met locked keys.
     var pipelinesAwaitingLocks: [ReadPipeline] = []
     /// The reads that the table has answered while no lease held. They wait until a quorum confirms that this replica still leads.
-    var awaitingLeadershipCheck: Deque<(read: Read, outcome: Outcome)> = []
+    var readsAwaitingLeadershipCheck: Deque<(read: Read, outcome: Outcome)> = []
     var needsLeadershipCheck = false
 
-    var count: Int { pipelinedReadCount + awaitingLeadershipCheck.count }
+    var count: Int { pipelinedReadCount + readsAwaitingLeadershipCheck.count }
     var hasReadsAwaitingSlot: Bool { !pipelinesAwaitingSlot.isEmpty }
 
     /// Since when reads have been waiting at the table without any being answered. Nil if none waits there.
@@ -92,18 +92,18 @@ struct ReadQueue {
     mutating func addToBatch(_ read: Read, as ticket: ReadPipeline.StartedRead) {
         startedReads.append(ticket)
         queriesForNextBatch.append(read.query)
-        if read.ballotAtArrival != nil { batchExpiryClockMin = max(batchExpiryClockMin ?? 0, read.expiryClockMillisecondsMin) }
+        if read.ballotAtArrival != nil { earliestReadTimeOfBatch = max(earliestReadTimeOfBatch ?? 0, read.earliestReadTimeMilliseconds) }
     }
 
     mutating func sendBatch(to table: any TablePort, at time: ReadTime, now: Instant) {
         lastTableProgressAt = tableBusySince ?? now
         table.read(queriesForNextBatch, at: time)
         queriesForNextBatch.removeAll(keepingCapacity: true)
-        batchExpiryClockMin = nil
+        earliestReadTimeOfBatch = nil
     }
 
     /// Removes and returns the oldest read that was sent to the table. The table answers in order, so its next answer belongs to this read.
-    mutating func takeNextAnsweredRead(at now: Instant) -> ReadPipeline.StartedRead {
+    mutating func takeOldestReadSentToTable(at now: Instant) -> ReadPipeline.StartedRead {
         invariant(startedReads.count > queriesForNextBatch.count, "the table answers only reads that it was given")
         lastTableProgressAt = now
         return startedReads.removeFirst()

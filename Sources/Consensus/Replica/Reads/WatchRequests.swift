@@ -31,7 +31,7 @@ final class WatchRequests {
             if outcome == .failed(.locked) {
                 readVersionsThroughLog(keys, for: id)
             } else {
-                versionAbsentKeysAndReply(outcome, of: keys, for: id)
+                assignMissingVersionsAndReply(outcome, of: keys, for: id)
             }
             return true
         case .readRefused(let id, _): _ = takeWatchedKeys(of: id)
@@ -54,11 +54,11 @@ final class WatchRequests {
             guard case .outcome(.transaction(let outcomes?)) = reply, let first = outcomes.first else {
                 return deliverAnswer(Self.answer(reply, to: id))
             }
-            versionAbsentKeysAndReply(first, of: keys, for: id)
+            assignMissingVersionsAndReply(first, of: keys, for: id)
         }
     }
 
-    private func versionAbsentKeysAndReply(_ outcome: Outcome, of keys: [[UInt8]], for id: QueryID) {
+    private func assignMissingVersionsAndReply(_ outcome: Outcome, of keys: [[UInt8]], for id: QueryID) {
         guard case .integers(let found) = outcome, found.count == keys.count, found.contains(0) else {
             return deliverAnswer(.readAnswered(id, outcome))
         }

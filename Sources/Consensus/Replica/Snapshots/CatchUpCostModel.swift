@@ -3,7 +3,7 @@ package import DecreePaxos
 /// Decides how a peer that lacks a part of the log catches up more cheaply: by the log, or by a snapshot of the table.
 package struct CatchUpCostModel: Hashable {
     /// A peer that lacks fewer bytes of the log than this always gets the log, since making a snapshot is costly for the sender too.
-    package static let missingLogBytesForSnapshotMin: UInt64 = 64 << 20
+    package static let lagBytesThatJustifySnapshot: UInt64 = 64 << 20
 
     /// The number and total size of the log entries that were read recently, which give their average size. Both are halved now and then,
     /// so that old entries weigh less.
@@ -27,21 +27,21 @@ package struct CatchUpCostModel: Hashable {
     package mutating func recordSnapshot(_ offer: SnapshotOffer?) { newestSnapshot = offer }
 
     package enum Method: Hashable {
-        case log
-        case snapshot
+        case sendLog
+        case sendSnapshot
         /// Send the log until the size of a suitable snapshot is known.
-        case logUntilSnapshotSizeIsKnown
+        case sendLogUntilSnapshotSizeIsKnown
     }
 
     /// Returns the cheaper way to catch up for a peer that lacks all slots from `from` to `through`.
     package func cheaperMethod(from: Slot, through: Slot, tableBytes: Int = 0) -> Method {
-        guard sampledEntryCount > 0 else { return .log }
+        guard sampledEntryCount > 0 else { return .sendLog }
         let (product, overflows) = UInt64(max(0, from.distance(to: through) + 1)).multipliedReportingOverflow(
             by: sampledEntryBytes / sampledEntryCount)
         let logBytes = overflows ? .max : product
-        guard logBytes >= Self.missingLogBytesForSnapshotMin, logBytes / 2 > tableBytes else { return .log }
+        guard logBytes >= Self.lagBytesThatJustifySnapshot, logBytes / 2 > tableBytes else { return .sendLog }
         // Compare only with a snapshot at `from` or later. An older one would not help the peer, and the table may have grown since.
-        guard let offer = newestSnapshot, offer.slot >= from else { return .logUntilSnapshotSizeIsKnown }
-        return logBytes / 2 > offer.byteCount ? .snapshot : .log
+        guard let offer = newestSnapshot, offer.slot >= from else { return .sendLogUntilSnapshotSizeIsKnown }
+        return logBytes / 2 > offer.byteCount ? .sendSnapshot : .sendLog
     }
 }

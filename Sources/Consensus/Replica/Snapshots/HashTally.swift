@@ -16,7 +16,7 @@ struct HashTally: Hashable {
     /// Records the node's vote. Returns false if it has voted already.
     mutating func add(_ hash: TableHash, from node: NodeID) -> Bool {
         guard !votes.contains(where: { $0.node == node }) else { return false }
-        votes.append(Vote(node: node, hash: hash.value, isTableCopiedFromPeer: hash.isOfUnverifiedPeerCopy))
+        votes.append(Vote(node: node, hash: hash.value, isTableCopiedFromPeer: hash.isFromUnverifiedSnapshot))
         return true
     }
 

@@ -26,33 +26,33 @@ package struct SnapshotComparison: Hashable {
     }
 
     package let comparedSnapshot: SnapshotOffer
-    private let ownRowsHash: TableHash
+    private let localSnapshotHash: TableHash
     private let begunAt: Instant
     private var hashesRequestedAt: Instant?
     private var tally = HashTally()
 
-    package init(_ offer: SnapshotOffer, ownRowsHash: TableHash, of node: NodeID, at now: Instant) {
+    package init(_ offer: SnapshotOffer, localSnapshotHash: TableHash, of node: NodeID, at now: Instant) {
         self.comparedSnapshot = offer
-        self.ownRowsHash = ownRowsHash
+        self.localSnapshotHash = localSnapshotHash
         begunAt = now
-        _ = tally.add(ownRowsHash, from: node)
+        _ = tally.add(localSnapshotHash, from: node)
     }
 
     /// The hashes that the replicas have reported so far, in the form in which an operator is shown a disagreement.
-    var hashesAsDispute: TableDispute { TableDispute(slot: ownRowsHash.slot, tally, isOfRows: true) }
+    var disputeReport: TableDispute { TableDispute(slot: localSnapshotHash.slot, tally, isOfRows: true) }
 
     package var deadline: Instant {
         min(begunAt + Self.answerTimeout, hashesRequestedAt.map { $0 + Self.hashRequestRetryInterval } ?? begunAt)
     }
 
     package mutating func add(_ hash: TableHash, from node: NodeID) {
-        if hash.slot == ownRowsHash.slot { _ = tally.add(hash, from: node) }
+        if hash.slot == localSnapshotHash.slot { _ = tally.add(hash, from: node) }
     }
 
     /// Returns the verdict, or the replicas that have to be asked for their hashes. Nil while it is too early for either.
     package mutating func nextAction(_ electorate: TableHashVoters, at now: Instant) -> NextAction? {
         if let agreed = tally.agreedHash(electorate) {
-            return .decided(agreed == ownRowsHash.value ? .confirmedByQuorum : .contradictedByQuorum)
+            return .decided(agreed == localSnapshotHash.value ? .confirmedByQuorum : .contradictedByQuorum)
         }
         let silent = electorate.voters.filter { node in !tally.votes.contains { $0.node == node } }
         guard !silent.isEmpty, now < begunAt + Self.answerTimeout else {

@@ -31,9 +31,9 @@ final class SnapshotExchange {
     private var lastDiskShortage: (shortage: DiskShortage, at: Instant)?
     /// How long a disagreement on hashes, or a lack of disk space, stays in the status after it last occurred. A node that lacks a snapshot
     /// keeps asking, so a problem that lasts would recur within this time.
-    private static let problemReportDuration = TimeSpan.milliseconds(30_000)
+    private static let recentProblemWindow = TimeSpan.milliseconds(30_000)
     /// The peers whose release is too old to read this node's snapshots. Kept so that each is reported only once.
-    private var peersTooOldForSnapshots: Set<NodeID> = []
+    private var peersWithOutdatedRelease: Set<NodeID> = []
     /// Peers that have asked for log entries which were already dropped because the log was too large.
     private var peersBehindTruncatedLog: Set<NodeID> = []
     var onProblem: (ShardProblem) -> Void = { _ in }
@@ -59,7 +59,7 @@ final class SnapshotExchange {
     var deadline: Instant { comparisons.reduce(fetch.deadline) { min($0, $1.comparison.deadline) } }
     var fetchProgress: SnapshotFetch.Progress? { fetch.progress }
     var recentDiskShortage: DiskShortage? {
-        lastDiskShortage.flatMap { timing.now < $0.at + Self.problemReportDuration ? $0.shortage : nil }
+        lastDiskShortage.flatMap { timing.now < $0.at + Self.recentProblemWindow ? $0.shortage : nil }
     }
     var pendingRequestCount: Int {
         serving.pendingRequestCount + snapshotRequesters.count + comparisons.count + localChunkReadsByToken.count
@@ -97,14 +97,14 @@ final class SnapshotExchange {
         case .snapshotWanted(let request) where request.supportedLevel < replica.group.settings.supportedLevel.rawValue:
             // The peer's release is too old to read this node's snapshot. It gets one from a node of its own release, or after its upgrade.
             messageTransport.send(.snapshotUnavailable, to: node)
-            if peersTooOldForSnapshots.insert(node).inserted { onProblem(.releaseTooOldForSnapshot(node)) }
+            if peersWithOutdatedRelease.insert(node).inserted { onProblem(.releaseTooOldForSnapshot(node)) }
         case .snapshotWanted(let request):
             perform(serving.handleRequest(request, by: node, isLeader: isLeader, at: timing.now))
         case .snapshotChunk(let chunk): perform(fetch.received(chunk, from: node, at: timing.now))
         case .snapshotUnavailable: perform(fetch.peerHasNoSnapshot(from: node, at: timing.now))
         case .rowsHash(let slot, let hash, let isCopy):
             for index in comparisons.indices {
-                comparisons[index].comparison.add(TableHash(slot: Slot(slot), value: hash, isOfUnverifiedPeerCopy: isCopy), from: node)
+                comparisons[index].comparison.add(TableHash(slot: Slot(slot), value: hash, isFromUnverifiedSnapshot: isCopy), from: node)
             }
             advanceComparisons()
         default: break
@@ -113,7 +113,7 @@ final class SnapshotExchange {
 
     func handleStorageEvent(_ event: StorageEvent) {
         switch event {
-        case .snapshotSlotFixed(let slot):
+        case .snapshotSlotDetermined(let slot):
             // Ask the replicas now for the hashes of their rows at this slot, since they keep only those of recent slots. A replica holds
             // on to a hash once it was asked for it, so the later comparison finds it however long the snapshot takes to finish.
             for node in hashVoters?.voters ?? [] { messageTransport.send(.rowsHashWanted(slot: slot.rawValue), to: node) }
@@ -138,7 +138,7 @@ final class SnapshotExchange {
         if let offer { (newestSnapshot, lastDiskShortage) = (offer, nil) }
         guard let recipient = snapshotRequesters.popFirst() else { return }
         guard let offer, let rows = offer.rowsHashAwaitingQuorum, hashVoters != nil else { return deliverSnapshot(offer, to: recipient) }
-        comparisons.append((SnapshotComparison(offer, ownRowsHash: rows, of: replica.group.identity.node, at: timing.now), recipient))
+        comparisons.append((SnapshotComparison(offer, localSnapshotHash: rows, of: replica.group.identity.node, at: timing.now), recipient))
         advanceComparisons()
     }
 
@@ -153,7 +153,7 @@ final class SnapshotExchange {
     // MARK: Comparing a snapshot's hash with the other replicas'
 
     var recentHashDispute: TableDispute? {
-        lastHashDispute.flatMap { timing.now < $0.at + Self.problemReportDuration ? $0.dispute : nil }
+        lastHashDispute.flatMap { timing.now < $0.at + Self.recentProblemWindow ? $0.dispute : nil }
     }
 
     private func advanceComparisons() {
@@ -171,7 +171,7 @@ final class SnapshotExchange {
                 }
             case .decided(let verdict):
                 let (comparison, recipient) = comparisons.remove(at: index)
-                if verdict == .contradictedWithoutQuorum { lastHashDispute = (comparison.hashesAsDispute, timing.now) }
+                if verdict == .contradictedWithoutQuorum { lastHashDispute = (comparison.disputeReport, timing.now) }
                 if verdict == .confirmedByQuorum { lastHashDispute = nil }
                 decided.append((comparison.comparedSnapshot, verdict, recipient))
             }
@@ -197,7 +197,7 @@ final class SnapshotExchange {
     // MARK: Snapshots for backups, and for estimating the cost of a catch-up
 
     /// Makes a snapshot of the table as it is now; false if too many requests wait.
-    func makeSnapshot(completion: @escaping (SnapshotOffer?) -> Void) -> Bool {
+    func tryStartMakingSnapshot(completion: @escaping (SnapshotOffer?) -> Void) -> Bool {
         guard snapshotRequesters.count < Self.pendingBackupRequestsMax else { return false }
         snapshotRequesters.append(.localCaller(completion))
         snapshotStorage.findOrMakeSnapshot(atLeast: .none, mustBeNew: true)
@@ -206,7 +206,9 @@ final class SnapshotExchange {
 
     /// Reads the snapshot's chunk at `offset`. With `isDoubted`, storage first checks the snapshot for damage. Returns false if too many
     /// requests wait.
-    func readSnapshot(slot: Slot, offset: UInt64, isDoubted: Bool = false, completion: @escaping (SnapshotChunk?) -> Void) -> Bool {
+    func tryStartChunkRead(
+        slot: Slot, offset: UInt64, checksForDamage isDoubted: Bool = false, completion: @escaping (SnapshotChunk?) -> Void
+    ) -> Bool {
         guard localChunkReadsByToken.count < Self.pendingBackupRequestsMax else { return false }
         if isDoubted { snapshotStorage.recordVerificationResult(slot, .damageSuspected) }
         lastLocalReadToken += 1

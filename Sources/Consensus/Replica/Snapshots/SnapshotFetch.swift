@@ -7,9 +7,9 @@ package import DecreeShardState
 /// Chunks are stored in order. After a lost chunk, a broken connection or a silent peer, it requests again from the point that the disk has
 /// reached.
 package struct SnapshotFetch: Hashable {
-    /// How long to wait for the next chunk of a transfer. Each timeout doubles this, up to `chunkTimeoutMax`, since the link may be slow.
-    package static let chunkTimeout = TimeSpan.milliseconds(2000)
-    private static let chunkTimeoutMax = TimeSpan.milliseconds(16_000)
+    /// How long to wait for the next chunk of a transfer. Each timeout doubles this, up to `chunkGapTimeoutMax`, since the link may be slow.
+    package static let initialChunkGapTimeout = TimeSpan.milliseconds(2000)
+    private static let chunkGapTimeoutMax = TimeSpan.milliseconds(16_000)
     /// How long to wait for the first chunk before another peer is asked as well. The first peer may be down, or still be making the
     /// snapshot.
     package static let firstChunkTimeout = TimeSpan.milliseconds(2000)
@@ -66,11 +66,11 @@ package struct SnapshotFetch: Hashable {
         /// The offset up to which chunks have been requested.
         var requestedUpToOffset: UInt64 = 0
         /// The offset of the lost chunk that was last requested again. It keeps each later chunk from causing one more request.
-        var offsetOfRetriedLostChunk: UInt64?
+        var lastRetriedChunkOffset: UInt64?
         /// How many times in a row a peer did not have the snapshot, or was silent.
         var consecutivePeerFailures = 0
-        var progressedAt: Instant
-        var nextChunkTimeout = SnapshotFetch.chunkTimeout
+        var lastProgressAt: Instant
+        var chunkGapTimeout = SnapshotFetch.initialChunkGapTimeout
         var window: TransferWindow
 
         func matches(_ chunk: SnapshotChunk) -> Bool {
@@ -89,7 +89,7 @@ package struct SnapshotFetch: Hashable {
         case .awaitingFirstChunk(let until), .backingOff(let until): until
         // If all requested chunks have come, the transfer waits for the disk, and that has no timeout.
         case .receiving(let transfer):
-            transfer.requestedUpToOffset > transfer.receivedUpToOffset ? transfer.progressedAt + transfer.nextChunkTimeout : .distantFuture
+            transfer.requestedUpToOffset > transfer.receivedUpToOffset ? transfer.lastProgressAt + transfer.chunkGapTimeout : .distantFuture
         }
     }
 
@@ -142,7 +142,7 @@ package struct SnapshotFetch: Hashable {
             currentPeerIndex = index
             failedRequestCount = 0
             var transfer = Transfer(
-                snapshotSlot: chunk.slot, totalBytes: chunk.byteCount, snapshotHash: chunk.hash, progressedAt: now,
+                snapshotSlot: chunk.slot, totalBytes: chunk.byteCount, snapshotHash: chunk.hash, lastProgressAt: now,
                 window: TransferWindow(at: now))
             transfer.requestedUpToOffset = SnapshotFetch.endOffset(of: chunk)
             return acceptChunk(chunk, &transfer, now)
@@ -170,7 +170,7 @@ package struct SnapshotFetch: Hashable {
             phase = .installing(slot)
             return [.install(slot, replayThrough: requiredSnapshot.replayThrough)]
         }
-        transfer.progressedAt = now
+        transfer.lastProgressAt = now
         transfer.window.recordStoredBytes(upTo: transfer.storedUpToOffset, asked: transfer.requestedUpToOffset, at: now)
         return requestMoreChunks(&transfer)
     }
@@ -192,7 +192,7 @@ package struct SnapshotFetch: Hashable {
         case .awaitingFirstChunk: return tryNextPeer(now)
         case .backingOff: return restart(now)
         case .receiving(var transfer):
-            transfer.nextChunkTimeout = min(transfer.nextChunkTimeout * 2, Self.chunkTimeoutMax)
+            transfer.chunkGapTimeout = min(transfer.chunkGapTimeout * 2, Self.chunkGapTimeoutMax)
             return resumeAtNextPeer(&transfer, now)
         }
     }
@@ -203,14 +203,14 @@ package struct SnapshotFetch: Hashable {
         defer { phase = .receiving(transfer) }
         guard chunk.offset <= transfer.receivedUpToOffset else {
             // A chunk before this one was lost. It is requested again once; the timeout takes care of further losses.
-            guard transfer.offsetOfRetriedLostChunk != transfer.receivedUpToOffset else { return [] }
-            transfer.offsetOfRetriedLostChunk = transfer.receivedUpToOffset
+            guard transfer.lastRetriedChunkOffset != transfer.receivedUpToOffset else { return [] }
+            transfer.lastRetriedChunkOffset = transfer.receivedUpToOffset
             transfer.requestedUpToOffset = transfer.receivedUpToOffset
             transfer.window.shrinkAfterLoss()
             return requestMoreChunks(&transfer)
         }
         guard chunk.offset == transfer.receivedUpToOffset, Self.hasExpectedLength(chunk) else { return [] }
-        transfer.progressedAt = now
+        transfer.lastProgressAt = now
         transfer.consecutivePeerFailures = 0
         transfer.receivedUpToOffset = Self.endOffset(of: chunk)
         transfer.requestedUpToOffset = max(transfer.requestedUpToOffset, transfer.receivedUpToOffset)
@@ -240,9 +240,9 @@ package struct SnapshotFetch: Hashable {
         transfer.window.shrinkAfterLoss()
         guard transfer.consecutivePeerFailures <= 2 * peers.count else { return tryNextPeer(now) }
         currentPeerIndex += 1
-        transfer.progressedAt = now
+        transfer.lastProgressAt = now
         transfer.requestedUpToOffset = transfer.receivedUpToOffset
-        transfer.offsetOfRetriedLostChunk = nil
+        transfer.lastRetriedChunkOffset = nil
         return requestMoreChunks(&transfer)
     }
 

@@ -6,7 +6,7 @@ import DequeModule
 /// hash that a quorum agrees on to the log.
 final class TableHashExchange {
     /// The most requests of peers that may wait for the table to hash its rows. Further ones are dropped, and the peers retry.
-    private static let rowsHashRequestsMax: Int = 16
+    private static let pendingHashRequestsMax: Int = 16
 
     private let replica: Replica
     private let table: any TablePort
@@ -14,7 +14,7 @@ final class TableHashExchange {
     private let messageTransport: Loopback
     private var votes = TableHashVotes()
     /// The peers that have asked for a hash of the rows, in the order in which the table answers.
-    private var rowsHashRequesters: Deque<NodeID> = []
+    private var peersAwaitingHash: Deque<NodeID> = []
     private(set) var newestOwnHash: TableHash?
 
     init(_ replica: Replica, table: any TablePort, localClientPort: any ClientPort, messageTransport: Loopback) {
@@ -36,14 +36,14 @@ final class TableHashExchange {
         guard !replica.isWitness else { return }
         newestOwnHash = hash
         guard let leader = replica.group.leader else { return }
-        messageTransport.send(.tableHash(slot: hash.slot.rawValue, hash: hash.value, isCopy: hash.isOfUnverifiedPeerCopy), to: leader)
+        messageTransport.send(.tableHash(slot: hash.slot.rawValue, hash: hash.value, isCopy: hash.isFromUnverifiedSnapshot), to: leader)
     }
 
     func received(_ hash: TableHash, from node: NodeID, report: (ShardProblem) -> Void) {
         guard replica.group.leads != nil, let electorate = replica.votersWithTables else { return }
         let result = votes.add(hash, from: node, electorate, at: replica.timing.now)
         for node in result.nodesWithWrongHash { report(.tableDiffersFromQuorum(node, at: hash.slot)) }
-        guard let agreement = result.agreedHashToLog else { return }
+        guard let agreement = result.agreedHashToPropose else { return }
         localClientPort.execute(.mutation(.compareTables(slot: agreement.slot.rawValue, hash: agreement.value)), of: .nodeInternal) { _ in }
     }
 
@@ -55,7 +55,7 @@ final class TableHashExchange {
         }
         let slot = dispute.slot.rawValue
         localClientPort.execute(
-            .mutation(dispute.areHashesOfRowsOnly ? .compareRows(slot: slot, hash: hash) : .compareTables(slot: slot, hash: hash)),
+            .mutation(dispute.hashesCoverOnlyRows ? .compareRows(slot: slot, hash: hash) : .compareTables(slot: slot, hash: hash)),
             of: .nodeInternal
         ) {
             completion($0.outcome == nil ? .busy("this could not be written; try again") : .done)
@@ -64,13 +64,13 @@ final class TableHashExchange {
 
     /// Asks the table for the hash that its rows had at `slot`. The peer `node` needs it to verify its snapshot.
     func hashRows(at slot: Slot, for node: NodeID) {
-        guard !replica.isWitness, rowsHashRequesters.count < Self.rowsHashRequestsMax else { return }
-        rowsHashRequesters.append(node)
-        table.hashRows(at: slot)
+        guard !replica.isWitness, peersAwaitingHash.count < Self.pendingHashRequestsMax else { return }
+        peersAwaitingHash.append(node)
+        table.requestTableHash(at: slot)
     }
 
-    func sendRowsHash(_ hash: TableHash?) {
-        guard let node = rowsHashRequesters.popFirst(), let hash else { return }
-        messageTransport.send(.rowsHash(slot: hash.slot.rawValue, hash: hash.value, isCopy: hash.isOfUnverifiedPeerCopy), to: node)
+    func answerOldestHashRequest(_ hash: TableHash?) {
+        guard let node = peersAwaitingHash.popFirst(), let hash else { return }
+        messageTransport.send(.rowsHash(slot: hash.slot.rawValue, hash: hash.value, isCopy: hash.isFromUnverifiedSnapshot), to: node)
     }
 }

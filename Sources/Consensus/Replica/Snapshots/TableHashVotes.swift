@@ -6,14 +6,14 @@ package struct TableHashVotes: Hashable {
     /// The number of slots for which reported hashes are kept. For older slots a quorum has agreed already, or never will.
     package static let trackedSlotsMax = 64
     /// The shortest time between writing two agreed hashes to the log, since each costs an entry.
-    package static let hashLoggingIntervalMin = TimeSpan.milliseconds(1000)
+    package static let hashProposalIntervalMin = TimeSpan.milliseconds(1000)
     /// Once the hashes for a slot differ, how long to wait for further ones that may give one of them a quorum.
-    package static let mismatchTimeout = TimeSpan.milliseconds(2000)
+    package static let quorumWaitAfterMismatch = TimeSpan.milliseconds(2000)
 
     /// The hashes that the replicas have reported for each slot, ascending by slot.
     private var votesBySlot: [VotesForSlot] = []
     /// When a hash that a quorum had agreed on was last written to the log.
-    private var agreedHashLoggedAt: Instant?
+    private var lastHashProposedAt: Instant?
     /// Set while the replicas report different hashes, and none has a quorum. Cleared as soon as a quorum agrees on a hash, at any slot.
     package private(set) var hashDispute: TableDispute?
 
@@ -25,18 +25,18 @@ package struct TableHashVotes: Hashable {
         /// The hash that a quorum of replicas has reported for this slot.
         var agreedHash: UInt64?
         /// Whether the agreed hash is in the log, or soon will be.
-        var isAgreedHashLogged = false
+        var isAgreedHashProposed = false
     }
 
     package struct VoteResult: Hashable {
         /// A hash that a quorum has agreed on. The caller has to write it to the log, so that each replica can check its table against it.
-        package var agreedHashToLog: TableHash?
+        package var agreedHashToPropose: TableHash?
         /// The nodes whose hash differs from the quorum's at this slot. Each appears in only one result for the slot, so that it is
         /// reported once.
         package var nodesWithWrongHash: [NodeID] = []
 
-        package init(agreedHashToLog: TableHash? = nil, nodesWithWrongHash: [NodeID] = []) {
-            self.agreedHashToLog = agreedHashToLog
+        package init(agreedHashToPropose: TableHash? = nil, nodesWithWrongHash: [NodeID] = []) {
+            self.agreedHashToPropose = agreedHashToPropose
             self.nodesWithWrongHash = nodesWithWrongHash
         }
     }
@@ -61,27 +61,29 @@ package struct TableHashVotes: Hashable {
         hashDispute = nil
         let differing = votesBySlot[index].tally.votes.filter { $0.hash != agreed }.map(\.node)
         result.nodesWithWrongHash = wasAgreed ? differing.filter { $0 == node } : differing
-        // Log an agreed hash only once per `hashLoggingIntervalMin`, unless a table differs: its replica has to learn of that from the log
+        // Log an agreed hash only once per `hashProposalIntervalMin`, unless a table differs: its replica has to learn of that from the log
         // without delay.
-        let isDue = agreedHashLoggedAt.map { now >= $0 + Self.hashLoggingIntervalMin } ?? true
-        guard !votesBySlot[index].isAgreedHashLogged, isDue && !wasAgreed || !result.nodesWithWrongHash.isEmpty else { return result }
-        votesBySlot[index].isAgreedHashLogged = true
-        agreedHashLoggedAt = now
-        result.agreedHashToLog = TableHash(slot: hash.slot, value: agreed)
+        let isDue = lastHashProposedAt.map { now >= $0 + Self.hashProposalIntervalMin } ?? true
+        guard !votesBySlot[index].isAgreedHashProposed, isDue && !wasAgreed || !result.nodesWithWrongHash.isEmpty else { return result }
+        votesBySlot[index].isAgreedHashProposed = true
+        lastHashProposedAt = now
+        result.agreedHashToPropose = TableHash(slot: hash.slot, value: agreed)
         return result
     }
 
     /// When the oldest mismatch of hashes has waited too long for a quorum, and `tick` has to report it.
-    package var deadline: Instant { votesBySlot.compactMap(\.hashesDifferSince).min().map { $0 + Self.mismatchTimeout } ?? .distantFuture }
+    package var deadline: Instant {
+        votesBySlot.compactMap(\.hashesDifferSince).min().map { $0 + Self.quorumWaitAfterMismatch } ?? .distantFuture
+    }
 
-    /// Records a `TableDispute` if hashes have differed for `mismatchTimeout` without any of them reaching a quorum. Returns it only if
+    /// Records a `TableDispute` if hashes have differed for `quorumWaitAfterMismatch` without any of them reaching a quorum. Returns it only if
     /// none was recorded before, so that it is reported once.
     package mutating func tick(at now: Instant) -> TableDispute? {
         guard now >= deadline else { return nil }
         let isKnown = hashDispute != nil
         // Report the newest slot that differs, because replicas keep their hashes of the last slots only.
         for index in votesBySlot.indices {
-            guard let since = votesBySlot[index].hashesDifferSince, now >= since + Self.mismatchTimeout else { continue }
+            guard let since = votesBySlot[index].hashesDifferSince, now >= since + Self.quorumWaitAfterMismatch else { continue }
             votesBySlot[index].hashesDifferSince = nil
             hashDispute = TableDispute(slot: votesBySlot[index].slot, votesBySlot[index].tally, isOfRows: false)
         }
@@ -108,7 +110,7 @@ package struct TableHashVotes: Hashable {
 package struct TableDispute: Hashable, Sendable {
     package let slot: Slot
     /// Whether the hashes cover only the tables' rows, and not the rest of the replicated state. That is so when a snapshot is compared.
-    package let areHashesOfRowsOnly: Bool
+    package let hashesCoverOnlyRows: Bool
     /// The hash of each node's table, ascending by node.
     package let reportedHashes: [ReportedHash]
 
@@ -122,14 +124,14 @@ package struct TableDispute: Hashable, Sendable {
         }
     }
 
-    package init(slot: Slot, areHashesOfRowsOnly: Bool = false, reportedHashes: [ReportedHash]) {
+    package init(slot: Slot, hashesCoverOnlyRows: Bool = false, reportedHashes: [ReportedHash]) {
         self.slot = slot
-        self.areHashesOfRowsOnly = areHashesOfRowsOnly
+        self.hashesCoverOnlyRows = hashesCoverOnlyRows
         self.reportedHashes = reportedHashes
     }
 
     init(slot: Slot, _ count: HashTally, isOfRows: Bool) {
         let tables = count.votes.map { ReportedHash(node: $0.node, hash: $0.hash) }
-        self.init(slot: slot, areHashesOfRowsOnly: isOfRows, reportedHashes: tables.sorted { $0.node < $1.node })
+        self.init(slot: slot, hashesCoverOnlyRows: isOfRows, reportedHashes: tables.sorted { $0.node < $1.node })
     }
 }

@@ -30,7 +30,7 @@ struct CopyBacklog {
     }
 
     /// Once more changed keys than this wait to be copied, they go before everything else. That bounds the memory of their queue.
-    private static let changedKeysBeforePriorityMax: Int = 65_536
+    private static let changedKeysHighWaterMark: Int = 65_536
 
     var largeCollections = LargeCollectionCopies()
     private var firstPassState: FirstPassState = .scanning(after: 0)
@@ -50,7 +50,8 @@ struct CopyBacklog {
 
     /// Returns how many changed rows wait to be copied again. Nil while other rows have yet to be copied for the first time.
     mutating func countRowsToRecopy() -> Int? {
-        isInFirstPass || largeCollections.findInitialElementsLeft() ? nil : changedKeys.count + largeCollections.changedOrAddedElementCount
+        isInFirstPass || largeCollections.seekUncopiedOriginalElements()
+            ? nil : changedKeys.count + largeCollections.changedOrAddedElementCount
     }
 
     /// Queues the keys of one page of the scan. `next` is the cursor of the next page, or 0 after the last one.
@@ -64,7 +65,7 @@ struct CopyBacklog {
     mutating func add(_ changes: KeyChanges, in keys: KeyBounds, _ sizes: TransferBatchSizes, charging throttle: inout WriteThrottle) {
         // During the first pass over the rows, a change does not count against the writers, unless too many changed keys pile up. Such
         // changes can't keep that pass from ending. Only writes to the uncopied part of a large collection can, and those always count.
-        let isThrottled: Bool = !isInFirstPass || changedKeys.count > Self.changedKeysBeforePriorityMax
+        let isThrottled: Bool = !isInFirstPass || changedKeys.count > Self.changedKeysHighWaterMark
         for change in changes.changes where keys.contains(change.key) {
             if changedKeys.append(change.key), isThrottled { throttle.recordRowsToCopy(1, perStep: sizes.keysPerStep.itemsPerBatch) }
         }
@@ -74,7 +75,8 @@ struct CopyBacklog {
                 throttle.recordRowsToCopy(1, perStep: sizes.elementsPerStep.itemsPerBatch)
             }
             if effect == .needsRecopy,
-                let key = largeCollections.dropIfTooManyChanges(change.collection, slack: 4 * sizes.elementsPerStep.itemsPerBatchMax)
+                let key = largeCollections.takeKeyIfFullRecopyIsCheaper(
+                    change.collection, slack: 4 * sizes.elementsPerStep.itemsPerBatchMax)
             {
                 _ = changedKeys.append(key)
             }
@@ -84,11 +86,11 @@ struct CopyBacklog {
     /// Chooses the next step, and removes its rows from the backlog. Rows that were never copied come before changed ones, which would
     /// otherwise starve them. `isStalled` says that delaying the clients' writes has failed to shrink the backlog.
     mutating func takeNextStep(_ sizes: TransferBatchSizes, isStalled: Bool, isHandedOver: Bool) -> Step {
-        if changedKeys.count > Self.changedKeysBeforePriorityMax { return takeChangedKeys(sizes) }
+        if changedKeys.count > Self.changedKeysHighWaterMark { return takeChangedKeys(sizes) }
         if !scannedKeysToCopy.isEmpty { return takeScannedKeys(sizes) }
         if case .scanning(let id) = firstPassState { return .read(.scanKeyNames(after: id)) }
-        if largeCollections.findInitialElementsLeft() {
-            return continueCopy(of: largeCollections.nextRangesOfInitialElements(elementCount: sizes.elementsPerStep.itemsPerBatch))
+        if largeCollections.seekUncopiedOriginalElements() {
+            return continueCopy(of: largeCollections.nextRangesOfOriginalElements(elementCount: sizes.elementsPerStep.itemsPerBatch))
         }
         if case .scanEnded(let changedKeyCount) = firstPassState, changedKeyCount > 0 { return takeChangedKeys(sizes) }
         firstPassState = .complete

@@ -27,5 +27,5 @@ struct HandOverLockWait {
 
     /// Restarts the period in which new locks are refused. The refusal has to last until the transactions' earlier locks are released.
     /// Otherwise new locks would be taken between two periods, and the keys might never be free.
-    mutating func keepRefusingNewLocks(at now: Instant) { refusingNewLocksSince = now }
+    mutating func restartLockRefusalPeriod(at now: Instant) { refusingNewLocksSince = now }
 }

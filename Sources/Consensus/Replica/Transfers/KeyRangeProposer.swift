@@ -14,14 +14,14 @@ final class KeyRangeProposer {
     private var settings: ShardServer.Settings
     private let replica: Replica
     private let scriptEngine: (any ProcedurePort)?
-    private let readTransfers: (@escaping (ServiceReply) -> Void) -> Void
+    private let queryKeyTransfers: (@escaping (ServiceReply) -> Void) -> Void
     var connectedNodes: [NodeID] = []
     /// Returns the connection for sending commands to another shard. It is used to ask the shards that get keys from this one.
     var executorOfShard: (ShardID) -> (any CommandExecutor)? = { _ in nil }
     private var knowsAgreedShardMap = false
     private var movedKeysInquiry: MovedKeysInquiry?
     private var leaderBallot: Ballot?
-    private var leaderBallotSince: Instant = .zero
+    private var ballotChangedAt: Instant = .zero
     /// Whether the log has recorded the shard's current key range. Once true, that does not change while this process runs.
     private var isCurrentRangeInLog: Bool = false
     /// Whether the log has recorded any key range, even an outdated one. From then on the table itself refuses keys that have not moved
@@ -29,36 +29,36 @@ final class KeyRangeProposer {
     private var hasAnyRangeInLog: Bool = false
     /// Whether scripts must not use the keys that a merge is to bring to this shard. Until its log has a key range, the table can't tell
     /// whether those keys have arrived, and might report them as absent.
-    private var hidesMergedKeysFromScripts: Bool = false
+    private var limitsScriptsToPreMergeRange: Bool = false
     private(set) var deadline: Instant = .distantFuture
 
     init(
         _ range: KeyRange, _ settings: ShardServer.Settings, _ replica: Replica, scriptEngine: (any ProcedurePort)?,
-        readTransfers: @escaping (@escaping (ServiceReply) -> Void) -> Void
+        queryKeyTransfers: @escaping (@escaping (ServiceReply) -> Void) -> Void
     ) {
         (self.configuredRange, self.settings, awaitsKeysFromSplit) = (range, settings, settings.shard.source != nil)
         self.replica = replica
         self.scriptEngine = scriptEngine
-        self.readTransfers = readTransfers
+        self.queryKeyTransfers = queryKeyTransfers
         applySettings(settings)
     }
 
     /// Whether scripts have to wait until this replica has read the shard's key range from the log, which it is about to do. A script that
     /// used a key from a merge before that would be wrongly remembered as needing several shards.
-    var delaysScriptsUntilRangeIsRead: Bool { hidesMergedKeysFromScripts && replica.status.level >= .v3 }
+    var mustScriptsAwaitKeyRange: Bool { limitsScriptsToPreMergeRange && replica.status.level >= .v3 }
 
     /// How long this replica has led a shard whose log has no key range yet; zero if it does not lead. Nil unless the shard began empty,
     /// and still awaits its range.
     var timeSpentAwaitingRange: TimeSpan? {
         guard replica.hasTable, replica.isServedKeyRangeUnknown else { return nil }
-        return leaderBallot == nil ? .zero : replica.timing.now - leaderBallotSince
+        return leaderBallot == nil ? .zero : replica.timing.now - ballotChangedAt
     }
 
     func applySettings(_ next: ShardServer.Settings) {
         settings = next
-        hidesMergedKeysFromScripts = !hasAnyRangeInLog && next.shard.keys.lower.lexicographicallyPrecedes(configuredRange.lower)
-        scriptEngine?.setServedRanges(keys: hidesMergedKeysFromScripts ? [configuredRange] : next.possiblyServedKeyRanges)
-        if hidesMergedKeysFromScripts, leaderBallot != nil { retry(after: .zero) }
+        limitsScriptsToPreMergeRange = !hasAnyRangeInLog && next.shard.keys.lower.lexicographicallyPrecedes(configuredRange.lower)
+        scriptEngine?.setServedRanges(keys: limitsScriptsToPreMergeRange ? [configuredRange] : next.possiblyServedKeyRanges)
+        if limitsScriptsToPreMergeRange, leaderBallot != nil { retry(after: .zero) }
     }
 
     func shardMapBecameKnown() {
@@ -69,25 +69,25 @@ final class KeyRangeProposer {
     func tick() {
         guard !isCurrentRangeInLog else { return }
         // A follower with a read lease runs read-only scripts, so it too has to find out whether the log has a key range.
-        let readLeaseBallot: Ballot? = hidesMergedKeysFromScripts ? replica.status.readsUnder : nil
+        let readLeaseBallot: Ballot? = limitsScriptsToPreMergeRange ? replica.status.readsUnder : nil
         let current: Ballot? = replica.status.level >= .v3 ? replica.status.leads ?? readLeaseBallot : nil
         if current != leaderBallot {
             leaderBallot = current
-            leaderBallotSince = replica.timing.now
+            ballotChangedAt = replica.timing.now
             deadline = current == nil ? .distantFuture : replica.timing.now
         }
         guard replica.timing.now >= deadline else { return }
         deadline = .distantFuture
-        if replica.isServedKeyRangeUnknown, !proposeInitialRange() { return retry() }
-        readTransfers { [weak self] reply in
-            if let self, !isCurrentRangeInLog, leaderBallot == current { proposeRangeUnlessLogged(reply.decodedKeyTransfers) }
+        if replica.isServedKeyRangeUnknown, !tryProposeInitialRange() { return retry() }
+        queryKeyTransfers { [weak self] reply in
+            if let self, !isCurrentRangeInLog, leaderBallot == current { proposeRangeUnlessInLog(reply.decodedKeyTransfers) }
         }
     }
 
     private func retryNowIfAwaitingRange() { if leaderBallot != nil, replica.isServedKeyRangeUnknown { retry(after: .zero) } }
 
     /// Proposes the initial key range of a shard that has begun empty. Returns false if that has to wait.
-    private func proposeInitialRange() -> Bool {
+    private func tryProposeInitialRange() -> Bool {
         // Wait for the shard map that the cluster has agreed on. This shard may be empty because it has lost all its replicas, and this
         // node's own cluster file may be too old to list the shards to which those replicas had moved keys.
         guard knowsAgreedShardMap, replica.status.leads != nil else { return false }
@@ -114,7 +114,7 @@ final class KeyRangeProposer {
             ? .establish(KeyTransfers(finished: settings.shard, in: history)) : command(departures)
     }
 
-    private func proposeRangeUnlessLogged(_ transfers: KeyTransfers?) {
+    private func proposeRangeUnlessInLog(_ transfers: KeyTransfers?) {
         guard let transfers else { return retry() }
         if let own = transfers.incoming {
             hasAnyRangeInLog = true
@@ -128,7 +128,7 @@ final class KeyRangeProposer {
         if replica.status.leads != nil {
             replica.proposeInternalCommand(.transfer(.claim(configuredBounds, isAwaited: awaitsKeysFromSplit)))
         }
-        if hidesMergedKeysFromScripts { retry() }
+        if limitsScriptsToPreMergeRange { retry() }
     }
 
     private func retry(after delay: TimeSpan = KeyRangeProposer.retryDelay) {

@@ -12,7 +12,7 @@ package import DecreeSharding
 /// are left, this shard hands the keys over: it stops serving them, the last changes are copied, and the receiver starts to serve them.
 package final class KeySender {
     /// How far this node's current attempt to move the keys has come. A new attempt returns to `copying` from any phase.
-    private enum Phase {
+    private enum AttemptPhase {
         case stopped
         /// The receiver is being prepared, or rows are being copied while this shard still serves the keys.
         case copying
@@ -32,10 +32,10 @@ package final class KeySender {
     private static let retryDelayIfTransactionStalled: TimeSpan = .milliseconds(1000)
     private static let retryDelayIfUpgradeNeeded: TimeSpan = .milliseconds(1000)
     /// The most retries of a write of rows that fails at the receiver. After that, the transfer starts over.
-    private static let sendRetriesMax: Int = 20
+    private static let sendRetryLimit: Int = 20
     /// The limit is lower once this shard has stopped serving the keys: no shard serves them then, and starting over lets this shard serve
     /// them again sooner.
-    private static let sendRetriesAfterHandOverMax: Int = 2
+    private static let sendRetryLimitWhileKeysUnserved: Int = 2
 
     let receiver: ShardDescription
     let movingKeys: KeyBounds
@@ -46,10 +46,10 @@ package final class KeySender {
     private let rowScanLimit = RowScanLimit()
 
     /// The stage that the transfer has reached. Nil if it has not begun, as far as this node knows.
-    package private(set) var stage: KeyTransfer.Stage?
+    package private(set) var replicatedStage: KeyTransfer.Stage?
     /// Why the keys can't move until an operator acts. Nil if nothing has ruled the move out.
     package private(set) var reasonKeysCannotMove: CommandFailure?
-    private var phase: Phase = .stopped
+    private var attemptPhase: AttemptPhase = .stopped
     /// The number of the current attempt to move the keys: the slot at which this shard's log has recorded its start.
     private var attemptNumber: UInt64 = 0
     /// How many writes of rows to the receiver have failed in a row.
@@ -69,18 +69,18 @@ package final class KeySender {
         movingKeys = KeyBounds(receiver.keys)
         requests = TransferRequests(access, timing)
         reader = TransferRowReader(
-            movingKeys, requests, rowScanLimit, sizes: TransferBatchSizes(limits, electionTimeout: electionTimeout),
+            movingKeys, requests, rowScanLimit, batchSizes: TransferBatchSizes(limits, electionTimeout: electionTimeout),
             throttle: WriteThrottle(writeDelayMax: clientWriteDelayMax))
         requests.onFailure = { [weak self] in self?.handle($0) }
     }
 
     var endpoints: TransferEndpoints { requests.endpoints }
-    var copiedKeyCount: Int { reader.readKeyCount }
+    var copiedKeyCount: Int { reader.keysReadCount }
     /// How many elements have been copied, counting only the collections that are too large for one batch.
-    var copiedElementCount: Int { reader.readElementCount }
+    var copiedElementCount: Int { reader.elementsReadCount }
 
     /// Whether the table has to report each changed key, so that it can be copied again.
-    var needsKeyChangeReports: Bool { isRunning && (stage ?? .copying) < .handedOver }
+    var needsKeyChangeReports: Bool { isRunning && (replicatedStage ?? .copying) < .handedOver }
 
     /// Whether the leader has to delay the clients' writes to the moving keys, so that the copy can catch up.
     package var delaysClientWrites: Bool { reader.throttle.delaysWritesUntil != nil }
@@ -93,21 +93,21 @@ package final class KeySender {
 
     package var deadline: Instant { min(requests.deadline, reader.throttle.delaysWritesUntil ?? .distantFuture) }
 
-    private var isRunning: Bool { if case .stopped = phase { false } else { true } }
-    private var hasHandedOverKeys: Bool { if case .handedOver = phase { true } else { false } }
-    private var lockWait: HandOverLockWait? { if case .awaitingLockRelease(let wait) = phase { wait } else { nil } }
+    private var isRunning: Bool { if case .stopped = attemptPhase { false } else { true } }
+    private var hasHandedOverKeys: Bool { if case .handedOver = attemptPhase { true } else { false } }
+    private var lockWait: HandOverLockWait? { if case .awaitingLockRelease(let wait) = attemptPhase { wait } else { nil } }
 
     // MARK: Starting, stopping, and events from the replica
 
     /// Resumes a transfer that this shard's log shows at `stage`.
     func resume(_ stage: KeyTransfer.Stage) {
         guard !isRunning else { return }
-        self.stage = stage
+        self.replicatedStage = stage
         start()
     }
 
     package func start() {
-        guard !isRunning, stage != .finished, stage != .calledOff else { return }
+        guard !isRunning, replicatedStage != .finished, replicatedStage != .calledOff else { return }
         beginAttempt()
     }
 
@@ -118,7 +118,7 @@ package final class KeySender {
 
     /// Stops the transfer for good. This changes only the state in memory: the cancellation has to be in the log already.
     func markAsCalledOff() {
-        stage = .calledOff
+        replicatedStage = .calledOff
         stop()
     }
 
@@ -126,8 +126,8 @@ package final class KeySender {
 
     package func tick() {
         if refusesLocksOnMovingKeys, endpoints.hasTransactionLocks(movingKeys), var wait = lockWait {
-            wait.keepRefusingNewLocks(at: timing.now)
-            phase = .awaitingLockRelease(wait)
+            wait.restartLockRefusalPeriod(at: timing.now)
+            attemptPhase = .awaitingLockRelease(wait)
         }
         requests.tick()
     }
@@ -143,7 +143,7 @@ package final class KeySender {
     package func longCommandHasEnded() {
         guard var wait = lockWait else { return }
         wait.didLongCommandEndDuringWait = true
-        phase = .awaitingLockRelease(wait)
+        attemptPhase = .awaitingLockRelease(wait)
     }
 
     // MARK: Preparing the receiver
@@ -155,9 +155,9 @@ package final class KeySender {
         requests.writeToOwnShard(.begin(receiver: receiver.id.rawValue, movingKeys)) { [self] outcome in
             guard case .integers(let numbers) = outcome, numbers.count == 2, let number = numbers[0], let code = numbers[1],
                 let reached = KeyTransfer.Stage(rawValue: UInt8(clamping: code))
-            else { return retryLater() }
+            else { return scheduleNewAttempt() }
             attemptNumber = UInt64(clamping: number)
-            stage = reached
+            replicatedStage = reached
             switch reached {
             case .copying, .handingOver: prepareReceiver()
             case .handedOver: deleteMovedRows(after: 0)
@@ -168,16 +168,16 @@ package final class KeySender {
 
     private func prepareReceiver() {
         writeToReceiver(.prepare(attempt: attemptNumber, movingKeys)) { [self] outcome in
-            guard outcome != .failed(.locked) else { return retryLater() }
+            guard outcome != .failed(.locked) else { return scheduleNewAttempt() }
             if outcome == .integer(1) {
                 // The receiver already serves the keys. That is right if the previous attempt had reached its last stage. Otherwise the
                 // receiver got the keys in another way, such as from a backup, and the move must not overwrite them.
-                guard stage == .handingOver else { return stopWithPermanentFailure(.shardNotEmpty) }
+                guard replicatedStage == .handingOver else { return stopWithPermanentFailure(.shardNotEmpty) }
                 return deleteMovedRows(after: 0)
             }
-            guard stage == .handingOver else { return beginCopy() }
+            guard replicatedStage == .handingOver else { return beginCopy() }
             requests.writeToOwnShard(.takeBack(receiver: receiver.id.rawValue, attempt: attemptNumber)) { [self] _ in
-                stage = .copying
+                replicatedStage = .copying
                 beginCopy()
             }
         }
@@ -187,7 +187,7 @@ package final class KeySender {
     /// earlier attempts have copied.
     private func beginCopy(clearingAfter id: UInt64 = 0) {
         guard endpoints.isMerge else { return copyLibraries { [self] in runNextCopyStep() } }
-        writeToReceiver(.clear(attempt: attemptNumber, after: rowScanLimit.limitedCursor(after: id, endpoints.readReceiver))) {
+        writeToReceiver(.clear(attempt: attemptNumber, after: rowScanLimit.nextScanCursor(after: id, endpoints.readReceiver))) {
             [self] outcome in
             guard case .integer(let next) = outcome else { return wait { $0.beginCopy(clearingAfter: id) } }
             if next == 0 { runNextCopyStep() } else { beginCopy(clearingAfter: UInt64(clamping: next)) }
@@ -197,7 +197,7 @@ package final class KeySender {
     // MARK: Copying rows, libraries and watch versions
 
     private func runNextCopyStep() {
-        if !reader.outbox.isEmpty { return send(reader.outbox.take(byteCount: reader.sizes.bytesPerStep)) }
+        if !reader.outbox.isEmpty { return send(reader.outbox.take(byteCount: reader.batchSizes.bytesPerStep)) }
         if !hasHandedOverKeys { updateThrottle() }
         switch reader.takeNextStep(isHandedOver: hasHandedOverKeys) {
         case .read(let read): reader.perform(read) { [self] in runNextCopyStep() }
@@ -224,7 +224,7 @@ package final class KeySender {
         let onReply: TransferEndpoints.Completion = { [weak self] reply in
             guard let self else { return }
             if withOrders, reply == .failed(.featureLevelNotReached(.v4)) { return send(rows, withOrders: false) }
-            received(reply, for: rows, sentAt: sentAt)
+            handleWriteReply(reply, for: rows, sentAt: sentAt)
         }
         requests.writeToReceiver(.put(attempt: attemptNumber, withOrders ? rows : rows.map(Self.withoutElementOrder)), onReply: onReply)
     }
@@ -237,20 +237,20 @@ package final class KeySender {
         return .collection(key: key, collection, expiresAt: expiresAt, isNew: isNew, modifiedSlot: modifiedSlot)
     }
 
-    private func received(_ reply: ServiceReply, for rows: [TransferredRow], sentAt: Instant) {
+    private func handleWriteReply(_ reply: ServiceReply, for rows: [TransferredRow], sentAt: Instant) {
         switch reply {
         case .outcome(.done):
             sendRetryCount = 0
             let clientsWait: Bool = delaysClientWrites || hasHandedOverKeys
-            reader.sizes.stepSize.adaptToWrite(rows, roundTrip: timing.now - sentAt, clientsWait: clientsWait)
-            if reader.sizes.stepSize.needsLatencyProbe, !hasHandedOverKeys { send([]) } else { runNextCopyStep() }
+            reader.batchSizes.stepSize.adaptToWrite(rows, roundTrip: timing.now - sentAt, clientsWait: clientsWait)
+            if reader.batchSizes.stepSize.needsLatencyProbe, !hasHandedOverKeys { send([]) } else { runNextCopyStep() }
         case .outcome(.failed(.locked)): wait(Self.retryDelayIfLocked) { $0.send(rows) }
-        case .outcome: retryLater()
+        case .outcome: scheduleNewAttempt()
         case .failed:
             sendRetryCount += 1
-            reader.sizes.stepSize.reset()
+            reader.batchSizes.stepSize.reset()
             releaseDelayedClientWrites()
-            guard sendRetryCount <= (hasHandedOverKeys ? Self.sendRetriesAfterHandOverMax : Self.sendRetriesMax) else {
+            guard sendRetryCount <= (hasHandedOverKeys ? Self.sendRetryLimitWhileKeysUnserved : Self.sendRetryLimit) else {
                 return beginAttempt()
             }
             wait { $0.send(rows) }
@@ -261,7 +261,7 @@ package final class KeySender {
     private func writeToReceiver(_ command: TransferCommand, then: @escaping (Outcome) -> Void) {
         let sentAt: Instant = timing.now
         let measured: (Outcome) -> Void = { [self] outcome in
-            reader.sizes.stepSize.adaptToWrite([], roundTrip: timing.now - sentAt, clientsWait: false)
+            reader.batchSizes.stepSize.adaptToWrite([], roundTrip: timing.now - sentAt, clientsWait: false)
             then(outcome)
         }
         requests.writeToReceiver(command, then: measured)
@@ -271,7 +271,7 @@ package final class KeySender {
     /// the receiver gets them from this shard until it serves its keys.
     private func copyLibraries(then: @escaping () -> Void) {
         requests.readOwnTable(.libraries) { [self] outcome in
-            guard case .values(let all) = outcome else { return retryLater() }
+            guard case .values(let all) = outcome else { return scheduleNewAttempt() }
             let found: [FunctionLibrary] = all.compactMap { $0.flatMap { try? FunctionLibrary(bytes: $0) } }
             guard found != sentLibraries else { return then() }
             sentLibraries = found
@@ -289,7 +289,7 @@ package final class KeySender {
     /// filtered by range, so the receiver gets all of them.
     private func copyWatchVersionsOfAbsentKeys(then: @escaping () -> Void) {
         requests.readOwnTable(.absentKeys) { [self] outcome in
-            guard case .value(let bytes?) = outcome, let absent = try? AbsentKeys(bytes: bytes) else { return retryLater() }
+            guard case .value(let bytes?) = outcome, let absent = try? AbsentKeys(bytes: bytes) else { return scheduleNewAttempt() }
             guard !absent.versions.isEmpty else { return then() }
             writeToReceiver(.absentKeys(attempt: attemptNumber, absent)) { _ in then() }
         }
@@ -308,11 +308,11 @@ package final class KeySender {
             // Let the delayed writes through after any other outcome. If the keys are locked by a transaction that is overdue to commit or
             // abort, delaying writes would not end it sooner.
             releaseDelayedClientWrites()
-            phase = .copying
+            attemptPhase = .copying
             guard outcome != .failed(.undecided) else { return wait(Self.retryDelayIfTransactionStalled) { $0.runNextCopyStep() } }
-            guard case .integers(let numbers) = outcome, numbers.count == 2 else { return retryLater() }
-            stage = .handingOver
-            phase = .handedOver(time: UInt64(clamping: numbers[0] ?? 0), slotsUsed: UInt64(clamping: numbers[1] ?? 0))
+            guard case .integers(let numbers) = outcome, numbers.count == 2 else { return scheduleNewAttempt() }
+            replicatedStage = .handingOver
+            attemptPhase = .handedOver(time: UInt64(clamping: numbers[0] ?? 0), slotsUsed: UInt64(clamping: numbers[1] ?? 0))
             runNextCopyStep()
         }
     }
@@ -321,7 +321,7 @@ package final class KeySender {
     /// writes, since one long command after another could keep the keys locked forever.
     private func awaitLockRelease() {
         let current: HandOverLockWait = lockWait ?? HandOverLockWait(since: timing.now)
-        phase = .awaitingLockRelease(current)
+        attemptPhase = .awaitingLockRelease(current)
         reader.throttle.delaysWritesUntilLocksEnd = current.shouldDelayClientWrites(at: timing.now, holdMax: clientWriteDelayMax)
         wait { $0.runNextCopyStep() }
     }
@@ -329,7 +329,7 @@ package final class KeySender {
     /// Tells the receiver to start serving the keys. The command carries this shard's current time, so that keys which expired while no
     /// shard served them are gone for the receiver's first command.
     private func tellReceiverToServeKeys() {
-        guard case .handedOver(let time, let slotsUsed) = phase, reader.outbox.isEmpty else {
+        guard case .handedOver(let time, let slotsUsed) = attemptPhase, reader.outbox.isEmpty else {
             violated("the receiver opens only after the hand-over, and with all rows that were read")
         }
         let command: TransferCommand = .open(
@@ -338,14 +338,14 @@ package final class KeySender {
     }
 
     private func deleteMovedRows(after id: UInt64) {
-        stage = .handedOver
+        replicatedStage = .handedOver
         resetAttempt(to: .deletingMovedRows)
         requests.writeToOwnShard(
-            .remove(receiver: receiver.id.rawValue, after: rowScanLimit.limitedCursor(after: id, endpoints.readOwnTable))
+            .remove(receiver: receiver.id.rawValue, after: rowScanLimit.nextScanCursor(after: id, endpoints.readOwnTable))
         ) { [self] outcome in
-            guard case .integer(let next) = outcome else { return retryLater() }
+            guard case .integer(let next) = outcome else { return scheduleNewAttempt() }
             guard next == 0 else { return deleteMovedRows(after: UInt64(clamping: next)) }
-            stage = .finished
+            replicatedStage = .finished
             stop()
         }
     }
@@ -354,8 +354,8 @@ package final class KeySender {
 
     private func handle(_ failure: TransferRequests.Failure) {
         switch failure {
-        case .transient: retryLater()
-        case .featureLevelTooLow: retryLater(after: Self.retryDelayIfUpgradeNeeded)
+        case .transient: scheduleNewAttempt()
+        case .featureLevelTooLow: scheduleNewAttempt(after: Self.retryDelayIfUpgradeNeeded)
         case .permanent(let reason): stopWithPermanentFailure(reason)
         }
     }
@@ -365,7 +365,7 @@ package final class KeySender {
         stop()
     }
 
-    private func retryLater(after delay: TimeSpan = KeySender.retryDelay) {
+    private func scheduleNewAttempt(after delay: TimeSpan = KeySender.retryDelay) {
         releaseDelayedClientWrites()
         wait(delay) { $0.beginAttempt() }
     }
@@ -375,8 +375,8 @@ package final class KeySender {
         requests.schedule(after: delay) { [weak self] in if let self { then(self) } }
     }
 
-    private func resetAttempt(to phase: Phase) {
-        self.phase = phase
+    private func resetAttempt(to phase: AttemptPhase) {
+        self.attemptPhase = phase
         reader.reset()
         sentLibraries = nil
         sendRetryCount = 0

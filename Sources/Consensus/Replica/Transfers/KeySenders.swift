@@ -23,7 +23,7 @@ final class KeySenders {
     private let timing: any TimingPort
     /// Whether this shard has its own keys. A shard that a split creates has to receive them first. If it passed keys on to a further shard
     /// before that, it would hand over an empty range.
-    private var hasReceivedOwnKeys: Bool
+    private var hasShardReceivedItsKeys: Bool
     private var leaderBallot: Ballot?
     private var retryResumingTransfersAt = Instant.distantFuture
 
@@ -39,7 +39,7 @@ final class KeySenders {
             + (settings.mergeTarget.map { [makeSender($0, isMerge: true)] } ?? [])
         self.replicaServices = host
         self.timing = timing
-        hasReceivedOwnKeys = settings.shard.source == nil
+        hasShardReceivedItsKeys = settings.shard.source == nil
     }
 
     private static func makeEndpoints(to receiver: ShardID, merging shard: ShardID?, _ host: ReplicaServices) -> TransferEndpoints {
@@ -72,7 +72,7 @@ final class KeySenders {
     func longCommandHasEnded() { for sender in senders { sender.longCommandHasEnded() } }
 
     func tick() {
-        if timing.now >= retryResumingTransfersAt { resumeLoggedTransfers() }
+        if timing.now >= retryResumingTransfersAt { resumeTransfersFromLog() }
         // Once one sender has delayed writes for the longest time allowed, end the delays of all. Otherwise a write could wait for several
         // senders in turn.
         if senders.contains(where: \.hasClientWriteDelayExpired) { for sender in senders { sender.endClientWriteDelay() } }
@@ -85,10 +85,10 @@ final class KeySenders {
         self.leaderBallot = ballot
         for sender in senders { sender.stop() }
         retryResumingTransfersAt = .distantFuture
-        if ballot != nil { resumeLoggedTransfers() }
+        if ballot != nil { resumeTransfersFromLog() }
     }
 
-    private func resumeLoggedTransfers() {
+    private func resumeTransfersFromLog() {
         let current = leaderBallot
         retryResumingTransfersAt = .distantFuture
         replicaServices.execute(.query(.transfers), false) { [weak self] reply in
@@ -97,20 +97,20 @@ final class KeySenders {
                 retryResumingTransfersAt = timing.now + .milliseconds(200)
                 return timing.scheduleEndOfIteration()
             }
-            if let own = transfers.incoming, own.stage >= .handedOver { hasReceivedOwnKeys = true }
+            if let own = transfers.incoming, own.stage >= .handedOver { hasShardReceivedItsKeys = true }
             for transfer in transfers.all {
-                senders.first { $0.splitOrMergeLink == transfer.link }?.resume(transfer.stage)
+                senders.first { $0.transferLink == transfer.link }?.resume(transfer.stage)
             }
         }
     }
 
     /// Starts the split or merge that `link` names, for an operator. If it is running or done already, only reports its progress.
     func startTransfer(_ link: KeyTransfer.Link) -> AdministrationReply {
-        guard let sender = senders.first(where: { $0.splitOrMergeLink == link }) else {
+        guard let sender = senders.first(where: { $0.transferLink == link }) else {
             return .error("the cluster file does not say that this shard gets keys from here")
         }
-        guard hasReceivedOwnKeys || sender.stage != nil else {
-            resumeLoggedTransfers()
+        guard hasShardReceivedItsKeys || sender.replicatedStage != nil else {
+            resumeTransfersFromLog()
             return .progressText("waits until the shard that it names after 'from' has got its keys")
         }
         let refusal = sender.reasonKeysCannotMove
@@ -122,7 +122,7 @@ final class KeySenders {
         case .keysElsewhere?: return .error("the shard that \(sender.receiver.name) names after 'from' does not have its keys")
         default: break
         }
-        return switch sender.stage {
+        return switch sender.replicatedStage {
         case .finished: .done
         case .calledOff: .error("the split has been called off: write removed: true for \(sender.receiver.name), and use another name")
         default: .progressText(sender.progressText)
@@ -134,7 +134,7 @@ final class KeySenders {
         replicaServices.execute(.mutation(.transfer(.callOff(receiver: receiver.rawValue))), false) { [weak self] reply in
             switch reply {
             case .outcome(.done):
-                self?.senders.first { $0.splitOrMergeLink == .split(to: receiver.rawValue) }?.markAsCalledOff()
+                self?.senders.first { $0.transferLink == .split(to: receiver.rawValue) }?.markAsCalledOff()
                 completion(.done)
             case .outcome(.integer(Int64(KeyTransfer.Stage.handingOver.rawValue))):
                 completion(.busy("its keys are being handed over; try again"))
@@ -150,7 +150,7 @@ final class KeySenders {
     var progress: [KeyMoveProgress] {
         guard leaderBallot != nil else { return [] }
         return senders.filter { $0.reasonKeysCannotMove == nil }.compactMap { sender in
-            sender.stage.map {
+            sender.replicatedStage.map {
                 KeyMoveProgress(
                     receiver: sender.receiver.id, isMerge: sender.endpoints.isMerge,
                     hasOpenTransactions: sender.endpoints.isMerge && replicaServices.transactionRecovery.hasOpenTransactions, stage: $0,
@@ -172,12 +172,12 @@ package struct KeyMoveProgress: Hashable, Sendable {
 }
 
 extension KeySender {
-    fileprivate var splitOrMergeLink: KeyTransfer.Link {
+    fileprivate var transferLink: KeyTransfer.Link {
         endpoints.isMerge ? .mergeInto(receiver.id.rawValue) : .split(to: receiver.id.rawValue)
     }
 
     fileprivate var progressText: String {
-        switch stage {
+        switch replicatedStage {
         case nil, .calledOff: "begins to move"
         case .copying:
             "\(counted(copiedKeyCount, "key")) copied"

@@ -13,9 +13,9 @@ struct LargeCollectionCopies {
         /// How many entries of `elementsToRecopy` belong to this collection.
         var elementsToRecopyCount: Int = 0
         /// An upper bound for how many of the collection's initial elements, those from when its copy began, are not copied yet.
-        var initialElementsLeftToCopy: Int
-        /// An estimate of all elements left to copy: `initialElementsLeftToCopy`, plus those written since in the part not yet copied.
-        var allElementsLeftToCopy: Int
+        var uncopiedOriginalElementCount: Int
+        /// An estimate of all elements left to copy: `uncopiedOriginalElementCount`, plus those written since in the part not yet copied.
+        var uncopiedElementCount: Int
         /// What the checksums of the unread elements have to add up to. A remainder at the end reveals lost elements. Nil once the
         /// collection has changed.
         var unreadElementsChecksum: UInt64?
@@ -32,17 +32,17 @@ struct LargeCollectionCopies {
     private var collectionIDsByKey: [[UInt8]: UInt64] = [:]
     /// The IDs of the collections that still have elements to copy from when their copy began. Entries are removed lazily, so some may be
     /// finished or no longer tracked.
-    private var idsWithInitialElementsLeft: Deque<UInt64> = []
+    private var idsCopyingOriginalElements: Deque<UInt64> = []
     /// The IDs of the collections of which only the elements are left to copy that clients have added since the copy began.
-    private var idsWithOnlyAddedElementsLeft: Deque<UInt64> = []
+    private var idsCopyingAddedElements: Deque<UInt64> = []
     private var elementsToRecopy = UniqueQueue<ElementChange>()
 
     var elementsToRecopyCount: Int { elementsToRecopy.count }
 
     /// An estimate of the elements that have yet to be copied, or copied again.
     var changedOrAddedElementCount: Int {
-        idsWithOnlyAddedElementsLeft.reduce(elementsToRecopy.count) { sum, id in
-            sum + (progressByCollectionID[id].map { $0.nextSubkeyToCopy == nil ? 0 : max($0.allElementsLeftToCopy, 0) } ?? 0)
+        idsCopyingAddedElements.reduce(elementsToRecopy.count) { sum, id in
+            sum + (progressByCollectionID[id].map { $0.nextSubkeyToCopy == nil ? 0 : max($0.uncopiedElementCount, 0) } ?? 0)
         }
     }
 
@@ -59,10 +59,10 @@ struct LargeCollectionCopies {
         // A collection that is tracked already has been renamed, so forget its former key.
         if let former = progressByCollectionID[id] { collectionIDsByKey[former.key] = nil }
         progressByCollectionID[id] = Progress(
-            key: key, nextSubkeyToCopy: next, elementCountAtStart: count, initialElementsLeftToCopy: count, allElementsLeftToCopy: count,
+            key: key, nextSubkeyToCopy: next, elementCountAtStart: count, uncopiedOriginalElementCount: count, uncopiedElementCount: count,
             unreadElementsChecksum: unreadHash)
         collectionIDsByKey[key] = id
-        idsWithInitialElementsLeft.append(id)
+        idsCopyingOriginalElements.append(id)
     }
 
     /// Checks that a key which has just been read again still holds the collection that is being copied for it, and returns true if so.
@@ -70,7 +70,7 @@ struct LargeCollectionCopies {
     ///
     /// Otherwise it stops tracking the former collection. Its remaining elements must not be copied into the key: they are waiting to be
     /// deleted, or belong to another key after a rename.
-    mutating func keepTrackingIfSame(_ key: [UInt8], collectionID id: UInt64?) -> Bool {
+    mutating func confirmCollectionOrStopTracking(_ key: [UInt8], collectionID id: UInt64?) -> Bool {
         guard let known = collectionIDsByKey[key] else { return false }
         if known != id {
             collectionIDsByKey[key] = nil
@@ -80,32 +80,32 @@ struct LargeCollectionCopies {
     }
 
     /// Returns whether any collection still has elements to copy from when its copy began. On the way, it drops finished collections from
-    /// the front of `idsWithInitialElementsLeft`, and moves those with only newer elements left to `idsWithOnlyAddedElementsLeft`.
-    mutating func findInitialElementsLeft() -> Bool {
-        while let id = idsWithInitialElementsLeft.first {
+    /// the front of `idsCopyingOriginalElements`, and moves those with only newer elements left to `idsCopyingAddedElements`.
+    mutating func seekUncopiedOriginalElements() -> Bool {
+        while let id = idsCopyingOriginalElements.first {
             if let copied = progressByCollectionID[id], copied.nextSubkeyToCopy != nil {
-                guard copied.initialElementsLeftToCopy <= 0 else { return true }
-                idsWithOnlyAddedElementsLeft.append(id)
+                guard copied.uncopiedOriginalElementCount <= 0 else { return true }
+                idsCopyingAddedElements.append(id)
             }
-            idsWithInitialElementsLeft.removeFirst()
+            idsCopyingOriginalElements.removeFirst()
         }
         return false
     }
 
     /// Returns the next ranges of elements to copy for the first time, with up to `elementCount` elements in all. Several small collections
     /// share a batch, since each batch costs a round trip.
-    func nextRangesOfInitialElements(elementCount: Int) -> [ElementRangeToCopy] {
+    func nextRangesOfOriginalElements(elementCount: Int) -> [ElementRangeToCopy] {
         var found = [ElementRangeToCopy]()
         var ids = Set<UInt64>()
         var remaining = elementCount
-        for id in idsWithInitialElementsLeft {
+        for id in idsCopyingOriginalElements {
             guard remaining > 0 else { break }
-            guard let copied = progressByCollectionID[id], let next = copied.nextSubkeyToCopy, copied.initialElementsLeftToCopy > 0,
+            guard let copied = progressByCollectionID[id], let next = copied.nextSubkeyToCopy, copied.uncopiedOriginalElementCount > 0,
                 ids.insert(id).inserted
             else {
                 continue
             }
-            let limit = min(remaining, copied.initialElementsLeftToCopy)
+            let limit = min(remaining, copied.uncopiedOriginalElementCount)
             found.append((id, copied.key, next, limit))
             remaining -= limit
         }
@@ -113,9 +113,9 @@ struct LargeCollectionCopies {
     }
 
     mutating func nextRangeOfAddedElements(elementCount: Int) -> ElementRangeToCopy? {
-        while let id = idsWithOnlyAddedElementsLeft.first {
+        while let id = idsCopyingAddedElements.first {
             if let copied = progressByCollectionID[id], let next = copied.nextSubkeyToCopy { return (id, copied.key, next, elementCount) }
-            idsWithOnlyAddedElementsLeft.removeFirst()
+            idsCopyingAddedElements.removeFirst()
         }
         return nil
     }
@@ -124,9 +124,9 @@ struct LargeCollectionCopies {
     /// the end of the collection.
     mutating func recordCopied(_ id: UInt64, elements: [Element], nextSubkey next: [UInt8]?) {
         progressByCollectionID[id]?.nextSubkeyToCopy = next
-        progressByCollectionID[id]?.initialElementsLeftToCopy -= elements.count
-        progressByCollectionID[id]?.allElementsLeftToCopy -= elements.count
-        progressByCollectionID[id]?.unreadElementsChecksum? &-= elements.checksumSum
+        progressByCollectionID[id]?.uncopiedOriginalElementCount -= elements.count
+        progressByCollectionID[id]?.uncopiedElementCount -= elements.count
+        progressByCollectionID[id]?.unreadElementsChecksum? &-= elements.sumOfChecksums
     }
 
     /// Whether elements are missing: the collection is unchanged and fully read, but their checksums do not add up to the hash in its row.
@@ -138,7 +138,7 @@ struct LargeCollectionCopies {
         guard let copied = progressByCollectionID[change.collection] else { return .none }
         progressByCollectionID[change.collection]?.unreadElementsChecksum = nil
         guard copied.hasCopied(change.subkey) else {
-            progressByCollectionID[change.collection]?.allElementsLeftToCopy += 1
+            progressByCollectionID[change.collection]?.uncopiedElementCount += 1
             return .notCopiedYet
         }
         guard elementsToRecopy.append(change) else { return .none }
@@ -148,7 +148,7 @@ struct LargeCollectionCopies {
 
     /// Stops tracking a collection whose changed elements far outnumber its elements, as in a list that serves as a busy queue. Copying it
     /// anew is then cheaper. Returns its key in that case, and nil otherwise.
-    mutating func dropIfTooManyChanges(_ id: UInt64, slack: Int) -> [UInt8]? {
+    mutating func takeKeyIfFullRecopyIsCheaper(_ id: UInt64, slack: Int) -> [UInt8]? {
         guard let copied = progressByCollectionID[id], copied.elementsToRecopyCount > 2 * copied.elementCountAtStart + slack else {
             return nil
         }

@@ -11,5 +11,5 @@ package enum MissingRows: Hashable, Sendable {
 
 extension [Element] {
     /// The wrapping sum of these elements' checksums. Over all elements of a collection, it equals `Collection.hash`.
-    package var checksumSum: UInt64 { reduce(0) { $0 &+ Element.checksum($1.subkey, $1.value) } }
+    package var sumOfChecksums: UInt64 { reduce(0) { $0 &+ Element.checksum($1.subkey, $1.value) } }
 }

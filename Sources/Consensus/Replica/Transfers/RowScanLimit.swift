@@ -15,7 +15,7 @@ final class RowScanLimit {
 
     /// Returns the row ID after which the scan's next page begins: `id`, or an ID beyond all rows once the scan has reached its limit. An
     /// `id` of 0 begins a new scan. `read` queries the shard that is scanned.
-    func limitedCursor(after id: UInt64, _ read: (Query, @escaping TransferEndpoints.Completion) -> Void) -> UInt64 {
+    func nextScanCursor(after id: UInt64, _ read: (Query, @escaping TransferEndpoints.Completion) -> Void) -> UInt64 {
         if id == 0 { lastRowLookup = LastRowLookup() }
         if let last = lastRowLookup.lastRowID { return id < last ? id : Self.rowIDBeyondAllRows }
         guard id > 0, !lastRowLookup.isQueryInFlight else { return id }

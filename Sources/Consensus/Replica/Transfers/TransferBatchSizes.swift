@@ -3,18 +3,18 @@ import DecreePaxos
 /// How many bytes, keys and elements a split or merge copies in one step, which is one read here and one write to the receiving shard.
 struct TransferBatchSizes {
     /// A collection with fewer elements than this is copied whole along with its key, and whole again after each change.
-    private static let elementsReadWithKeyMax: Int = 256
+    private static let elementsInFirstReadMax: Int = 256
 
     var stepSize: TransferStepSize { didSet { elementsPerStep.itemsPerBatchMax = stepSize.elementCount } }
     private(set) var keysPerStep = BatchSize(itemsPerBatch: 16, itemsPerBatchMax: 512)
     private(set) var elementsPerStep: BatchSize
     /// How many elements are read along with the key of a collection that the receiver does not have yet.
-    let elementsReadWithKey: Int
+    let elementsInFirstRead: Int
 
     init(_ limits: ShardLimits, electionTimeout: TimeSpan) {
         stepSize = TransferStepSize(limits, electionTimeout: electionTimeout)
-        elementsReadWithKey = min(limits.keyMoveElementsPerReadMax, Self.elementsReadWithKeyMax)
-        elementsPerStep = BatchSize(itemsPerBatch: elementsReadWithKey, itemsPerBatchMax: limits.keyMoveElementsPerReadMax)
+        elementsInFirstRead = min(limits.keyMoveElementsPerReadMax, Self.elementsInFirstReadMax)
+        elementsPerStep = BatchSize(itemsPerBatch: elementsInFirstRead, itemsPerBatchMax: limits.keyMoveElementsPerReadMax)
     }
 
     var bytesPerStep: Int { stepSize.byteCount }

@@ -11,13 +11,13 @@ final class TransferRowReader {
     private static let rowsPerScan: Int = 1024
 
     var outbox = TransferOutbox()
-    var sizes: TransferBatchSizes
+    var batchSizes: TransferBatchSizes
     var throttle: WriteThrottle
     private(set) var backlog = CopyBacklog()
     /// How many keys have been read, including those that were read again after the transfer started over.
-    private(set) var readKeyCount: Int = 0
+    private(set) var keysReadCount: Int = 0
     /// How many elements have been read from collections that are too large for one batch, including those that were read again.
-    private(set) var readElementCount: Int = 0
+    private(set) var elementsReadCount: Int = 0
 
     private let movingKeys: KeyBounds
     private let requests: TransferRequests
@@ -28,11 +28,11 @@ final class TransferRowReader {
     /// The rows that the latest read expected and has not found, although no applied command has removed them.
     private var missingRows: [MissingRows] = []
 
-    init(_ keys: KeyBounds, _ requests: TransferRequests, _ pass: RowScanLimit, sizes: TransferBatchSizes, throttle: WriteThrottle) {
+    init(_ keys: KeyBounds, _ requests: TransferRequests, _ pass: RowScanLimit, batchSizes: TransferBatchSizes, throttle: WriteThrottle) {
         self.movingKeys = keys
         self.requests = requests
         self.rowScanLimit = pass
-        self.sizes = sizes
+        self.batchSizes = batchSizes
         self.throttle = throttle
     }
 
@@ -42,12 +42,12 @@ final class TransferRowReader {
         outbox = TransferOutbox()
         latestScanPage = (0, [])
         missingRows = []
-        sizes.stepSize.reset()
+        batchSizes.stepSize.reset()
     }
 
     func add(_ changes: KeyChanges) {
         for change in changes.changes where !latestScanPage.keys.isEmpty { latestScanPage.keys.remove(change.key) }
-        backlog.add(changes, in: movingKeys, sizes, charging: &throttle)
+        backlog.add(changes, in: movingKeys, batchSizes, charging: &throttle)
     }
 
     /// Decides whether the leader delays the clients' writes while the next batch is copied.
@@ -57,7 +57,7 @@ final class TransferRowReader {
     }
 
     func takeNextStep(isHandedOver: Bool) -> CopyBacklog.Step {
-        backlog.takeNextStep(sizes, isStalled: throttle.isDelayingIneffective, isHandedOver: isHandedOver)
+        backlog.takeNextStep(batchSizes, isStalled: throttle.isThrottlingIneffective, isHandedOver: isHandedOver)
     }
 
     /// Reads the rows that `read` names into the outbox, and then calls `then`. A failure goes to `TransferRequests.onFailure` instead.
@@ -80,7 +80,7 @@ final class TransferRowReader {
     }
 
     private func scan(after id: UInt64, then: @escaping () -> Void) {
-        let cursor: UInt64 = rowScanLimit.limitedCursor(after: id, requests.endpoints.readOwnTable)
+        let cursor: UInt64 = rowScanLimit.nextScanCursor(after: id, requests.endpoints.readOwnTable)
         requests.readOwnTable(.scan(after: cursor, count: Self.rowsPerScan, pattern: nil, in: nil)) { [self] outcome in
             guard case .page(let next, let found) = outcome else { return requests.onFailure(.transient) }
             let moving = found.filter { movingKeys.contains($0) }
@@ -100,7 +100,7 @@ final class TransferRowReader {
             for (key, (row, number)) in zip(names, zip(items.map(FoundRow.init), slots)) {
                 let slot: UInt64? = number.map { UInt64(clamping: $0) }
                 let id: UInt64? = if case .collection(let collection)? = row?.content { collection.id } else { nil }
-                let isNew: Bool = !backlog.largeCollections.keepTrackingIfSame(key, collectionID: id)
+                let isNew: Bool = !backlog.largeCollections.confirmCollectionOrStopTracking(key, collectionID: id)
                 if latestScanPage.keys.remove(key) != nil, row == nil { absent.insert(key) }
                 switch row?.content {
                 case nil: outbox.append(.removed(key: key))
@@ -112,9 +112,9 @@ final class TransferRowReader {
                 }
             }
             if !absent.isEmpty { missingRows.append(.scannedKeysNotFound(absent, after: latestScanPage.after, count: Self.rowsPerScan)) }
-            readKeyCount += names.count
+            keysReadCount += names.count
             readFirstElements(of: new) { [self] in
-                sizes.adaptToRead(keyCount: names.count, byteCount: outbox.byteCount)
+                batchSizes.adaptToRead(keyCount: names.count, byteCount: outbox.byteCount)
                 then()
             }
         }
@@ -124,13 +124,13 @@ final class TransferRowReader {
     /// larger one joins the backlog, to be copied in later batches.
     private func readFirstElements(of new: [CollectionNewToReceiver], then: @escaping () -> Void) {
         guard !new.isEmpty else { return then() }
-        readElements(new.map { ($0.collection.id, .all, sizes.elementsReadWithKey) }) { [self] found in
+        readElements(new.map { ($0.collection.id, .all, batchSizes.elementsInFirstRead) }) { [self] found in
             var unreadCount: Int = 0
             for ((key, row, collection), elements) in zip(new, found) {
                 outbox.append(row)
                 appendToOutbox(elements, of: key)
-                let unreadHash: UInt64? = backlog.hasChangedSinceRead(key) ? nil : collection.hash &- elements.checksumSum
-                guard elements.count == sizes.elementsReadWithKey, let last = elements.last else {
+                let unreadHash: UInt64? = backlog.hasChangedSinceRead(key) ? nil : collection.hash &- elements.sumOfChecksums
+                guard elements.count == batchSizes.elementsInFirstRead, let last = elements.last else {
                     if let unreadHash, unreadHash != 0 { missingRows.append(.collectionElements(of: key)) }
                     continue
                 }
@@ -142,7 +142,7 @@ final class TransferRowReader {
             // being throttled.
             if !backlog.isInFirstPass, unreadCount > 0 {
                 throttle.recordRowsToCopy(
-                    unreadCount + 2 * sizes.elementsPerStep.itemsPerBatch, perStep: sizes.elementsPerStep.itemsPerBatch)
+                    unreadCount + 2 * batchSizes.elementsPerStep.itemsPerBatch, perStep: batchSizes.elementsPerStep.itemsPerBatch)
             }
             then()
         }
@@ -151,13 +151,13 @@ final class TransferRowReader {
     private func readCollectionRanges(_ parts: [LargeCollectionCopies.ElementRangeToCopy], then: @escaping () -> Void) {
         readElements(parts.map { ($0.id, ElementRange(from: $0.next, to: ElementRange.all.upper), $0.limit) }) { [self] found in
             for (part, elements) in zip(parts, found) {
-                readElementCount += elements.count
+                elementsReadCount += elements.count
                 let next: [UInt8]? = elements.count == part.limit ? elements.last.map { $0.subkey + [0] } : nil
                 backlog.largeCollections.recordCopied(part.id, elements: elements, nextSubkey: next)
                 if backlog.largeCollections.hasChecksumMismatch(part.id) { missingRows.append(.collectionElements(of: part.key)) }
                 appendToOutbox(elements, of: part.key)
             }
-            sizes.adaptToRead(elementCount: found.reduce(0) { $0 + $1.count }, byteCount: outbox.byteCount)
+            batchSizes.adaptToRead(elementCount: found.reduce(0) { $0 + $1.count }, byteCount: outbox.byteCount)
             then()
         }
     }
@@ -169,10 +169,10 @@ final class TransferRowReader {
                 let elements: [TransferredRow.ChangedElement] = (start...end).map {
                     TransferredRow.ChangedElement(subkey: changes[$0].change.subkey, value: found[$0].first?.value)
                 }
-                outbox.append(elements, of: changes[end].key, partBytesMax: sizes.bytesPerStep)
+                outbox.append(elements, of: changes[end].key, partBytesMax: batchSizes.bytesPerStep)
                 start = end + 1
             }
-            sizes.adaptToRead(elementCount: changes.count, byteCount: outbox.byteCount)
+            batchSizes.adaptToRead(elementCount: changes.count, byteCount: outbox.byteCount)
             then()
         }
     }
@@ -190,6 +190,6 @@ final class TransferRowReader {
     }
 
     private func appendToOutbox(_ elements: [Element], of key: [UInt8]) {
-        outbox.append(elements.map { .init(subkey: $0.subkey, value: $0.value) }, of: key, partBytesMax: sizes.bytesPerStep)
+        outbox.append(elements.map { .init(subkey: $0.subkey, value: $0.value) }, of: key, partBytesMax: batchSizes.bytesPerStep)
     }
 }

@@ -8,15 +8,15 @@ import DecreeShardState
 /// clients wait for the copy. They grow only while sending one takes well under an election timeout, since heartbeats may queue behind it.
 struct TransferStepSize {
     /// The current size of a step, as a multiple of `limits.keyMoveBytesPerEntryMax` and `limits.keyMoveElementsPerReadMax`.
-    private var multipleOfBaseSize: Int = 1
+    private var scaleFactor: Int = 1
     private let limits: ShardLimits
     /// The most by which a write's round trip may exceed the fastest one before writes are made smaller. Only that excess can delay
     /// heartbeats on the same link, since the fastest round trip is pure network latency.
-    private let timeBeyondLatencyMax: TimeSpan
+    private let toleratedQueueingDelay: TimeSpan
     private var fastestRoundTrip: TimeSpan?
     /// Each such span of network latency allows a write to grow by one base size. With 80 ms, for example, it gets four times that size.
-    private static let latencyPerSizeMultiple: TimeSpan = .milliseconds(20)
-    private static let multipleOfBaseSizeMax: Int = 16
+    private static let latencyPerScaleIncrement: TimeSpan = .milliseconds(20)
+    private static let scaleFactorMax: Int = 16
     /// How many round trips `recentRoundTrips` holds. Writes also grow if the best of these was barely slower than the network latency,
     /// which shows that the receiver applies elements quickly. The best one counts, since queues and jitter only add time.
     private static let roundTripSampleCount: Int = 16
@@ -30,13 +30,13 @@ struct TransferStepSize {
 
     init(_ limits: ShardLimits, electionTimeout: TimeSpan) {
         self.limits = limits
-        timeBeyondLatencyMax = electionTimeout / 2
+        toleratedQueueingDelay = electionTimeout / 2
     }
 
     var byteCount: Int {
-        max(limits.keyMoveBytesPerEntryMax, min(multipleOfBaseSize * limits.keyMoveBytesPerEntryMax, limits.encodedCommandBytesMax / 4))
+        max(limits.keyMoveBytesPerEntryMax, min(scaleFactor * limits.keyMoveBytesPerEntryMax, limits.encodedCommandBytesMax / 4))
     }
-    var elementCount: Int { multipleOfBaseSize * limits.keyMoveElementsPerReadMax }
+    var elementCount: Int { scaleFactor * limits.keyMoveElementsPerReadMax }
     /// Whether to send an empty write that measures the latency again, since the receiver's leader may have moved farther away. That
     /// happens after 8, 16, 32, … slow writes in a row, so that a link that is just slow gets few probes.
     var needsLatencyProbe: Bool { consecutiveSlowSteps >= 8 && consecutiveSlowSteps.nonzeroBitCount == 1 }
@@ -52,29 +52,31 @@ struct TransferStepSize {
         fastestRoundTrip = base
         if !rows.isEmpty {
             (consecutiveSlowSteps, lastLatencyProbeRoundTrip) =
-                time < base + Self.latencyPerSizeMultiple ? (0, nil) : (consecutiveSlowSteps + 1, lastLatencyProbeRoundTrip)
+                time < base + Self.latencyPerScaleIncrement ? (0, nil) : (consecutiveSlowSteps + 1, lastLatencyProbeRoundTrip)
         }
-        let isSmallForDistance: Bool = Int64(2 * multipleOfBaseSize) <= base.nanoseconds / Self.latencyPerSizeMultiple.nanoseconds
-        // Grow only after a write that was full, since only its round trip shows whether a larger one would delay heartbeats. A quarter of
-        // the element limit counts as full, since batches are planned by an estimate that can be four times the real number.
+        let isSmallForDistance: Bool = Int64(2 * scaleFactor) <= base.nanoseconds / Self.latencyPerScaleIncrement.nanoseconds
+        // Grow only after a write that reached the present size limit, since a smaller one says nothing about whether a larger limit would
+        // delay heartbeats. A write can end at a quarter of the element limit, since its elements are estimated in advance, up to four
+        // times too high.
         var count: Int = 0
         for case .elements(_, let elements) in rows { count += elements.count }
         let isFullOfElements: Bool = 4 * count >= elementCount
         let isFull: Bool = isFullOfElements || 2 * rows.reduce(0) { $0 + $1.byteCount } >= byteCount
         if isFullOfElements { recentRoundTrips = recentRoundTrips.suffix(Self.roundTripSampleCount - 1) + [time] }
         let isCheap: Bool =
-            recentRoundTrips.count == Self.roundTripSampleCount && recentRoundTrips.contains { $0 < base + Self.latencyPerSizeMultiple / 2 }
-        if time > base + timeBeyondLatencyMax {
-            multipleOfBaseSize = max(multipleOfBaseSize / 2, 1)
+            recentRoundTrips.count == Self.roundTripSampleCount
+            && recentRoundTrips.contains { $0 < base + Self.latencyPerScaleIncrement / 2 }
+        if time > base + toleratedQueueingDelay {
+            scaleFactor = max(scaleFactor / 2, 1)
             recentRoundTrips = []
-        } else if clientsWait || isSmallForDistance || isCheap, time < base + timeBeyondLatencyMax / 2, isFull {
-            multipleOfBaseSize = min(2 * multipleOfBaseSize, Self.multipleOfBaseSizeMax)
+        } else if clientsWait || isSmallForDistance || isCheap, time < base + toleratedQueueingDelay / 2, isFull {
+            scaleFactor = min(2 * scaleFactor, Self.scaleFactorMax)
             recentRoundTrips = []
         }
     }
 
     mutating func reset() {
-        multipleOfBaseSize = 1
+        scaleFactor = 1
         recentRoundTrips = []
         consecutiveSlowSteps = 0
     }

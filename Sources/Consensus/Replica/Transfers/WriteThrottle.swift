@@ -8,15 +8,15 @@ struct WriteThrottle {
     private static let allowedWritesPerCopiedRow: Double = 0.75
     /// Writes are delayed only once the rows changed beyond the allowed rate would take more than this many batches to copy. So a short
     /// burst is not throttled.
-    private static let unthrottledExcessStepsMax: Double = 16
-    /// Caps `excessCopySteps`. Otherwise one huge command could keep writes throttled for an unbounded time.
-    private static let excessCopyStepsMax: Double = 96
+    private static let copyLagThatStartsThrottling: Double = 16
+    /// Caps `copyLagInSteps`. Otherwise one huge command could keep writes throttled for an unbounded time.
+    private static let copyLagInStepsMax: Double = 96
     private static let ineffectiveDelaysMax: Int = 3
 
     /// The longest time for which a client's write is delayed.
     private let writeDelayMax: TimeSpan
     /// How far the copy has fallen behind: the rows that clients have changed beyond their allowed rate, in batches needed to copy them.
-    private var excessCopySteps: Double = 0
+    private var copyLagInSteps: Double = 0
     /// When the delayed writes have to be let through. Nil while writes are not delayed.
     private(set) var delaysWritesUntil: Instant?
 
@@ -31,13 +31,13 @@ struct WriteThrottle {
     private var ineffectiveDelayCount: Int = 0
 
     /// Whether delaying writes has stopped helping: after each delay, clients change as many rows as were copied during it.
-    var isDelayingIneffective: Bool { ineffectiveDelayCount >= Self.ineffectiveDelaysMax }
+    var isThrottlingIneffective: Bool { ineffectiveDelayCount >= Self.ineffectiveDelaysMax }
 
     init(writeDelayMax: TimeSpan) { self.writeDelayMax = writeDelayMax }
 
     /// Records that clients have written `count` more rows that have to be copied. One step of the copy handles `perStep` of them.
     mutating func recordRowsToCopy(_ count: Int, perStep: Int) {
-        excessCopySteps = min(excessCopySteps + Double(count) / Double(perStep), Self.excessCopyStepsMax)
+        copyLagInSteps = min(copyLagInSteps + Double(count) / Double(perStep), Self.copyLagInStepsMax)
     }
 
     /// Starts a step of the copy: deducts the changes that one step allows, and decides whether writes are delayed during it. `backlog`
@@ -48,9 +48,9 @@ struct WriteThrottle {
             smallestBacklogAfterDelay = min(smallestBacklogAfterDelay, backlog)
             hasWriteDelayExpired = false
         }
-        excessCopySteps = max(excessCopySteps - Self.allowedWritesPerCopiedRow, 0)
+        copyLagInSteps = max(copyLagInSteps - Self.allowedWritesPerCopiedRow, 0)
         delaysWritesUntil =
-            delaysWritesUntilLocksEnd || excessCopySteps > Self.unthrottledExcessStepsMax && !isDelayingIneffective
+            delaysWritesUntilLocksEnd || copyLagInSteps > Self.copyLagThatStartsThrottling && !isThrottlingIneffective
             ? delaysWritesUntil ?? now + writeDelayMax : nil
     }
 

@@ -4,7 +4,7 @@ import DecreeShardState
 /// Makes linearizable reads of all keys, such as `KEYS`, wait for the transactions across shards that were prepared when the read came.
 /// Such a transaction may have been acknowledged to its client already. Later ones are not waited for, since a busy shard always has some.
 final class AllKeysReads {
-    private let recovery: TransactionRecovery
+    private let transactionRecovery: TransactionRecovery
     private let startRead: (Query, QueryID, ReadPipeline.ID?) -> Void
     private let deliverAnswer: (ReplicaAnswer) -> Void
     /// The reads that the table has not answered yet, each with the value that `transactionChangeCount` had at its arrival.
@@ -16,7 +16,7 @@ final class AllKeysReads {
         _ recovery: TransactionRecovery, startRead: @escaping (Query, QueryID, ReadPipeline.ID?) -> Void,
         deliverAnswer: @escaping (ReplicaAnswer) -> Void
     ) {
-        self.recovery = recovery
+        self.transactionRecovery = recovery
         self.startRead = startRead
         self.deliverAnswer = deliverAnswer
     }
@@ -32,11 +32,11 @@ final class AllKeysReads {
 
     /// Withholds the answer to a read of all keys if it may lack the writes of a transaction across shards, and returns true in that case.
     /// The read is repeated once the undecided transactions have committed or aborted.
-    func withholdAnswerIfPremature(_ answer: ReplicaAnswer) -> Bool {
+    func withholdAnswerIfPossiblyStale(_ answer: ReplicaAnswer) -> Bool {
         guard !readsInFlight.isEmpty else { return false }
         if case .readRefused(let id, _) = answer { readsInFlight[id] = nil }
         guard case .readAnswered(let id, _) = answer, let first = readsInFlight.removeValue(forKey: id) else { return false }
-        let awaited: [TransactionID] = recovery.undecidedTransactionIDs
+        let awaited: [TransactionID] = transactionRecovery.undecidedTransactionIDs
         guard first.changeCount != transactionChangeCount || !awaited.isEmpty else { return false }
         readsAwaitingCommitOrAbort.append((id, first.query, awaited))
         resumeReadsNoLongerBlocked()
@@ -50,7 +50,7 @@ final class AllKeysReads {
 
     private func resumeReadsNoLongerBlocked() {
         for next in exchange(&readsAwaitingCommitOrAbort, with: []) {
-            let states: [OpenTransaction.State] = next.awaited.compactMap(recovery.state)
+            let states: [OpenTransaction.State] = next.awaited.compactMap(transactionRecovery.state)
             if states.contains(.stalled) {
                 deliverAnswer(.readAnswered(next.id, .failed(.undecided)))
             } else if states.contains(.prepared) {

@@ -28,7 +28,7 @@ final class TransactionRecovery {
 
     /// How long a coordinator may be silent before this shard's leader ends the transaction itself. A live coordinator signals more often.
     /// Recovery is safe at any time, and at worst makes the coordinator retry.
-    private static let silenceBeforeRecovery: TimeSpan = .milliseconds(1000)
+    private static let coordinatorSilenceTimeout: TimeSpan = .milliseconds(1000)
     private static let overdueCheckInterval: TimeSpan = .milliseconds(100)
     private static let recoveryRetryDelay: TimeSpan = .milliseconds(250)
 
@@ -36,7 +36,7 @@ final class TransactionRecovery {
     private let timing: any TimingPort
     /// A transaction that stays prepared for this long is marked as stalled. Commands on its keys then fail, instead of waiting for its
     /// commit or abort.
-    private let undecidedTimeBeforeStall: TimeSpan
+    private let commitDecisionTimeout: TimeSpan
     /// Returns the connection for sending commands to a participating shard, which may be this one.
     var executorOfShard: (ShardID) -> (any CommandExecutor)? = { _ in nil }
     private var participantRecords: [TransactionID: ParticipantRecord] = [:]
@@ -47,7 +47,7 @@ final class TransactionRecovery {
     init(ownShardName: String, timing: any TimingPort, requestTimeout: TimeSpan) {
         self.ownShardName = ownShardName
         self.timing = timing
-        undecidedTimeBeforeStall = max(requestTimeout / 2, Self.silenceBeforeRecovery * 2)
+        commitDecisionTimeout = max(requestTimeout / 2, Self.coordinatorSilenceTimeout * 2)
     }
 
     var hasOpenTransactions: Bool { !participantRecords.isEmpty }
@@ -64,10 +64,10 @@ final class TransactionRecovery {
     /// although the table does not show the writes yet.
     var undecidedTransactionIDs: [TransactionID] { participantRecords.values.filter(\.transaction.isUndecided).map(\.transaction.id) }
 
-    /// The transactions that have awaited their commit or abort for at least `silenceBeforeRecovery`, oldest first.
+    /// The transactions that have awaited their commit or abort for at least `coordinatorSilenceTimeout`, oldest first.
     var overdueTransactions: [OverdueTransaction] {
         let now: Instant = timing.now
-        return participantRecords.values.filter { $0.transaction.isUndecided && now - $0.enteredStateAt >= Self.silenceBeforeRecovery }
+        return participantRecords.values.filter { $0.transaction.isUndecided && now - $0.enteredStateAt >= Self.coordinatorSilenceTimeout }
             .sorted { ($0.enteredStateAt, $0.transaction.id) < ($1.enteredStateAt, $1.transaction.id) }
             .map {
                 OverdueTransaction(
@@ -76,12 +76,13 @@ final class TransactionRecovery {
     }
 
     /// Postpones recovery, since the transaction's coordinator has shown that it is alive. For a prepared transaction there is a limit: its
-    /// recovery starts before `undecidedTimeBeforeStall` is over, when commands on its keys begin to fail.
+    /// recovery starts before `commitDecisionTimeout` is over, when commands on its keys begin to fail.
     func postponeRecovery(_ id: TransactionID) {
         guard let part = participantRecords[id], part.transaction.state == .locked || part.transaction.state == .prepared else { return }
         let end: Instant =
-            part.transaction.state == .locked ? .distantFuture : part.enteredStateAt + undecidedTimeBeforeStall - Self.silenceBeforeRecovery
-        participantRecords[id]?.recoveryDueAt = max(part.recoveryDueAt, min(timing.now + Self.silenceBeforeRecovery, end))
+            part.transaction.state == .locked
+            ? .distantFuture : part.enteredStateAt + commitDecisionTimeout - Self.coordinatorSilenceTimeout
+        participantRecords[id]?.recoveryDueAt = max(part.recoveryDueAt, min(timing.now + Self.coordinatorSilenceTimeout, end))
     }
 
     func applyChanges(_ changes: TransactionRecordChanges) {
@@ -95,7 +96,7 @@ final class TransactionRecovery {
             if participantRecords[id]?.transaction.isUndecided == true, open.isUndecided {
                 participantRecords[id]?.transaction = open
             } else {
-                let wait: TimeSpan = open.state == .locked ? .milliseconds(Int64(open.milliseconds)) : Self.silenceBeforeRecovery
+                let wait: TimeSpan = open.state == .locked ? .milliseconds(Int64(open.milliseconds)) : Self.coordinatorSilenceTimeout
                 participantRecords[id] = ParticipantRecord(transaction: open, enteredStateAt: now, recoveryDueAt: now + wait)
             }
         }
@@ -107,10 +108,10 @@ final class TransactionRecovery {
         guard deadline == .distantFuture || now >= deadline else { return }
         deadline = now + Self.overdueCheckInterval
         let due: [ParticipantRecord] = participantRecords.values.filter {
-            $0.recoveryDueAt <= now || $0.transaction.state == .prepared && now - $0.enteredStateAt >= undecidedTimeBeforeStall
+            $0.recoveryDueAt <= now || $0.transaction.state == .prepared && now - $0.enteredStateAt >= commitDecisionTimeout
         }
         for part in due.sorted(by: { $0.transaction.id < $1.transaction.id }) {
-            if part.transaction.state == .prepared, now - part.enteredStateAt >= undecidedTimeBeforeStall {
+            if part.transaction.state == .prepared, now - part.enteredStateAt >= commitDecisionTimeout {
                 markAsStalled(part.transaction.id)
             }
             if part.recoveryDueAt <= now { recover(part.transaction) }

@@ -58,7 +58,7 @@ final class ProposalWaitQueue {
         /// it do not time out meanwhile.
         var isRunningPastTimeLimit = false
         /// When the script first found its keys locked.
-        fileprivate(set) var firstFoundKeysLockedAt: Instant?
+        fileprivate(set) var firstBlockedByLocksAt: Instant?
         /// When the node that sent the command is next told that it still waits, so that the node does not send it again.
         fileprivate var nextStillWaitingNoticeAt: Instant
 
@@ -97,7 +97,7 @@ final class ProposalWaitQueue {
     private let timing: any TimingPort
     /// The longest that a write waits behind scripts that use its keys. It is then proposed anyway, so that it is answered before the
     /// request times out.
-    private let waitBehindScriptsMax: TimeSpan
+    private let waitBehindScriptsTimeout: TimeSpan
     /// The waiting commands, oldest first.
     private(set) var waiters: [Waiter] = []
     /// The waiters by their IDs. The leader's own commands are missing here, since they have no session and so no ID.
@@ -109,11 +109,11 @@ final class ProposalWaitQueue {
     private(set) var runningScript: Waiter?
     /// The key ranges that a split or merge is copying to another shard, and whose writes wait so that the copy can catch up.
     private var rangesWithPausedWrites: [KeyBounds] = []
-    /// Whether a waiter may have become ready, so that `takeReady` has to check them all again.
+    /// Whether a waiter may have become ready, so that `takeReadyProposals` has to check them all again.
     private var mayHaveReadyWaiters: Bool = false
     private(set) var byteCount: Int = 0
     private(set) var procedureCount: Int = 0
-    /// When the waiting commands are next checked for timeouts (`takeDueTimeoutCheck`).
+    /// When the waiting commands are next checked for timeouts (`beginTimeoutCheckIfDue`).
     private(set) var nextTimeoutCheckAt: Instant = .distantFuture
 
     /// Tells whether a transaction already has locks in this shard. Its further requests must not wait for a script, since the script may
@@ -124,7 +124,7 @@ final class ProposalWaitQueue {
 
     init(timing: any TimingPort, requestTimeout: TimeSpan) {
         self.timing = timing
-        waitBehindScriptsMax = requestTimeout / 5 * 3
+        waitBehindScriptsTimeout = requestTimeout / 5 * 3
     }
 
     var count: Int { waiters.count }
@@ -152,7 +152,7 @@ final class ProposalWaitQueue {
         }
         // This script was about to be retried, but its predecessor has been sent again and now waits. The table's thread has therefore
         // skipped the script, which has to wait behind that predecessor.
-        if known.state == .retryingScript, !known.needsSlowScriptThread { set(.blocked(.earlierCommand), of: known) }
+        if known.state == .retryingScript, !known.needsSlowScriptThread { setState(.blocked(.earlierCommand), of: known) }
         return true
     }
 
@@ -166,11 +166,11 @@ final class ProposalWaitQueue {
         waiter.summary.readWriteSet.formUnion(met)
         waiter.needsSlowScriptThread = waiter.needsSlowScriptThread || state == .awaitsSlowScriptThread
         // A script that was already waiting, as for locks, keeps holding up writes to its keys while it waits for the slow-script thread.
-        set(known != nil && state == .awaitsSlowScriptThread ? .retryingScript : state, of: waiter)
+        setState(known != nil && state == .awaitsSlowScriptThread ? .retryingScript : state, of: waiter)
     }
 
     @discardableResult private func insert(_ proposal: inout Proposal, _ state: State) -> Waiter {
-        proposal.logTailNumber = 0
+        proposal.sequenceInLogTail = 0
         let summary: ProposalSummary = proposal.summarize()
         let waiter = Waiter(proposal, summary, state, at: timing.now)
         waiters.insert(waiter, at: waiters.lastIndex { $0.waitingSince <= waiter.waitingSince }.map { $0 + 1 } ?? 0)
@@ -215,10 +215,10 @@ final class ProposalWaitQueue {
             && wouldLocksDelayScript(summary.readWriteSet, requestedAt: summary.firstWaitBeganAt) ? .scriptUsingSameKeys : nil
     }
 
-    /// Whether the command has waited behind scripts for `waitBehindScriptsMax`, and so goes ahead. A write keeps waiting while the running
+    /// Whether the command has waited behind scripts for `waitBehindScriptsTimeout`, and so goes ahead. A write keeps waiting while the running
     /// script is on an extended time limit. A transaction's request for locks does not, since the transaction holds up other shards.
     private func hasWaitBehindScriptsTimedOut(_ summary: ProposalSummary) -> Bool {
-        guard let since = summary.firstWaitBeganAt, timing.now - since >= waitBehindScriptsMax else { return false }
+        guard let since = summary.firstWaitBeganAt, timing.now - since >= waitBehindScriptsTimeout else { return false }
         return summary.lockRequest != nil || runningScript?.isRunningPastTimeLimit != true
     }
 
@@ -242,12 +242,12 @@ final class ProposalWaitQueue {
 
     // MARK: Tracking waiting and running scripts
 
-    func set(_ state: State, of waiter: Waiter) {
+    func setState(_ state: State, of waiter: Waiter) {
         invariant(state != .scriptIsRunning || runningScript == nil, "one slow script runs at a time")
         if runningScript === waiter { runningScript = nil }
         if state == .scriptIsRunning { runningScript = waiter }
         if state == .scriptIsRunning, waiter.claimsAllKeys { waiter.summary.readWriteSet = .allKeys(isExclusive: true) }
-        if state == .awaitsKeyUnlock { waiter.firstFoundKeysLockedAt = waiter.firstFoundKeysLockedAt ?? timing.now }
+        if state == .awaitsKeyUnlock { waiter.firstBlockedByLocksAt = waiter.firstBlockedByLocksAt ?? timing.now }
         if state == .awaitsKeyUnlock { scriptsDelayedByLocks[waiter.proposal.id] = waiter.summary }
         mayHaveReadyWaiters = mayHaveReadyWaiters || waiter.state == .scriptIsRunning || waiter.state.claimsKeys && !state.claimsKeys
         waiter.state = state
@@ -287,7 +287,7 @@ final class ProposalWaitQueue {
     }
 
     /// Removes and returns the commands whose wait has ended. Each comes after its predecessor in its session.
-    func takeReady() -> [Proposal] {
+    func takeReadyProposals() -> [Proposal] {
         var ready: [Proposal] = []
         while exchange(&mayHaveReadyWaiters, with: false) {
             keysClaimedByScripts = KeysClaimedByScripts()
@@ -316,7 +316,7 @@ final class ProposalWaitQueue {
 
     /// Returns true once in each `timeoutCheckInterval` while commands wait, and schedules the next check. The caller then checks for
     /// timeouts.
-    func takeDueTimeoutCheck() -> Bool {
+    func beginTimeoutCheckIfDue() -> Bool {
         guard nextTimeoutCheckAt != .distantFuture, timing.now >= nextTimeoutCheckAt else { return false }
         nextTimeoutCheckAt = waiters.isEmpty ? .distantFuture : timing.now + Self.timeoutCheckInterval
         mayHaveReadyWaiters = true
@@ -324,7 +324,7 @@ final class ProposalWaitQueue {
     }
 
     /// Returns the commands whose sending nodes are due for a notice that the command still waits, and schedules the next such notices.
-    func takeDueStillWaitingNotices() -> [Proposal] {
+    func takeProposalsDueForWaitNotice() -> [Proposal] {
         let now: Instant = timing.now
         let due: [Waiter] = waiters.filter { $0.nextStillWaitingNoticeAt <= now && $0.proposal.session != .none }
         for waiter in due { waiter.nextStillWaitingNoticeAt = now + Self.stillWaitingNoticeInterval }

@@ -10,7 +10,7 @@ package struct WaitingCommand: Hashable, Sendable {
 
     package enum Reason: String, Sendable {
         case earlierCommand = "an earlier command of its connection"
-        case freeCapacity = "room"
+        case queueCapacity = "room"
         case elementForBlockingCommand = "an element"
         case earlierWriterOfSameKeys = "an earlier writer of its keys"
         case unresponsiveShard = "a silent shard"

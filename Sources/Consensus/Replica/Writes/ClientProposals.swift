@@ -6,7 +6,7 @@ import DecreeSharding
 /// Receives the writes and scripts that any node sends to this replica, passes them on to be proposed, and sends back their outcomes.
 final class ClientProposals {
     /// Runs procedures, such as scripts. It is nil until the first one arrives.
-    private(set) var procedures: ProcedureScheduler?
+    private(set) var procedureScheduler: ProcedureScheduler?
     private let localNode: NodeID
     private let requestTimeout: TimeSpan
     private let replica: Replica
@@ -46,7 +46,7 @@ final class ClientProposals {
             loopback.send(.level(replica.status.level.rawValue), to: origin)
         }
         if SessionCommand.isProcedure(command) {
-            proceduresCreatedOnDemand?.enqueue(from: origin, previous: previous, command, isHeld: holdsScripts())
+            lazyProcedureScheduler?.enqueue(from: origin, previous: previous, command, isHeld: holdsScripts())
         } else if mustRefuseLocks(of: command, keysAboutToMove: barredKeys) {
             refuse(session: session, sequence: sequence, .busy, to: origin)
         } else {
@@ -57,40 +57,41 @@ final class ClientProposals {
     /// Checks the commands in the leader's wait queue for timeouts, tells their nodes that they still wait, and releases those that are
     /// ready.
     func advanceWaitingCommands() {
-        if replica.proposals.waiting.takeDueTimeoutCheck() {
-            procedures?.checkDeadlines()
-            for proposal in replica.proposals.waiting.takeDueStillWaitingNotices() {
+        if replica.proposals.waitQueue.beginTimeoutCheckIfDue() {
+            procedureScheduler?.checkDeadlines()
+            for proposal in replica.proposals.waitQueue.takeProposalsDueForWaitNotice() {
                 loopback.send(.waiting(session: proposal.session, sequence: proposal.sequence), to: proposal.origin)
             }
         }
         replica.proposals.enqueueReadyWaiters()
-        procedures?.runNextProcedures()
+        procedureScheduler?.runNextProcedures()
     }
 
     /// Whether to refuse the first locks that a transaction across shards wants here, because a key move or a script waits for those keys.
     /// Otherwise a stream of transactions could keep the keys locked for ever. From feature level 4 on, a plain lock request queues behind
     /// the script instead. A two-phase prepare is still refused, since its wait would stall the transaction's other shards.
     private func mustRefuseLocks(of command: [UInt8], keysAboutToMove barredKeys: () -> [KeyBounds]) -> Bool {
-        guard SessionCommand.takesLocks(command), replica.proposals.waiting.count > 0 || !barredKeys().isEmpty,
+        guard SessionCommand.takesLocks(command), replica.proposals.waitQueue.count > 0 || !barredKeys().isEmpty,
             case .twoPhase(let step)? = try? SessionCommand(bytes: command).mutation, step.id.flatMap(transactionRecovery.state) == nil
         else { return false }
         let locks: ReadWriteSet = step.readWriteSet
         let waits: Bool = step.isLock && replica.status.level >= .v4
-        return barredKeys().contains(where: locks.uses) || !waits && replica.proposals.waiting.wouldLocksDelayScript(locks)
+        return barredKeys().contains(where: locks.uses) || !waits && replica.proposals.waitQueue.wouldLocksDelayScript(locks)
     }
 
     /// Returns `procedures`, and creates it on first use. Nil if this node can't run procedures.
-    private var proceduresCreatedOnDemand: ProcedureScheduler? {
-        if procedures == nil, let procedurePort {
-            procedures = ProcedureScheduler(scriptEngine: procedurePort, replica: replica, table: table, requestTimeout: requestTimeout)
+    private var lazyProcedureScheduler: ProcedureScheduler? {
+        if procedureScheduler == nil, let procedurePort {
+            procedureScheduler = ProcedureScheduler(
+                scriptEngine: procedurePort, replica: replica, table: table, requestTimeout: requestTimeout)
         }
-        return procedures
+        return procedureScheduler
     }
 
     // MARK: Sending outcomes back to the nodes
 
     func sendOutcome(_ command: AppliedCommand, isLeader: Bool) {
-        procedures?.commandWasApplied(command)
+        procedureScheduler?.commandWasApplied(command)
         // Every replica applies the command, but only two answer it: the replica on the sending node, from its own table, and the leader.
         let origin = NodeID(rawValue: command.session.node)
         guard command.session != .none, isLeader || origin == localNode else { return }

@@ -14,7 +14,7 @@ struct Proposal {
     var procedureToRun: ProcedureCall?
     /// The proposal's number in `LogTail`, which lets scripts see the effects of proposals that are not applied yet. The numbers ascend in
     /// the log's order. 0 if the proposal has not been passed to `LogTail`.
-    var logTailNumber: UInt64 = 0
+    var sequenceInLogTail: UInt64 = 0
     /// The command's decoded keys, cached by `summarize`. It is usually nil, since the leader needs the keys only to find conflicts while
     /// some command is held back.
     var summary: ProposalSummary?

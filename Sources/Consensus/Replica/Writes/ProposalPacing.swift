@@ -10,7 +10,7 @@ package struct ProposalPacing: Hashable {
     package static let nearbyPeerRoundTripMax = TimeSpan.milliseconds(3)
     /// The most commands in one batch while the round trip to the quorum is short. Larger batches would hardly raise throughput, and would
     /// delay the messages of other shards.
-    package static let batchCommandsMaxIfQuorumIsNearby = 512
+    package static let nearbyQuorumBatchSizeMax = 512
     /// Each peer's shortest recent round trip. The shortest one measures the distance, since longer ones include time in queues.
     private var roundTrips: [PeerRoundTrip] = []
 
@@ -45,7 +45,7 @@ package struct ProposalPacing: Hashable {
 
     /// Whether at least `count` of these peers have a round trip below `nearbyPeerRoundTripMax`. The caller passes only peers that have
     /// answered recently.
-    package func haveShortRoundTrips(_ peers: [NodeID], atLeast count: Int) -> Bool {
+    package func hasNearbyPeers(_ peers: [NodeID], atLeast count: Int) -> Bool {
         roundTrips.count { $0.shortest < Self.nearbyPeerRoundTripMax && peers.contains($0.node) } >= count
     }
 }

@@ -19,7 +19,7 @@ final class ProposalQueue {
         case notRunYet
     }
 
-    let waiting: ProposalWaitQueue
+    let waitQueue: ProposalWaitQueue
     /// The proposals that have slots, and whose entries the table has not been given yet.
     private var proposalsWithSlots: Deque<(slot: Slot, proposal: Proposal)> = []
     /// The batch that `takeBatch` has returned last, until `assignSlots` moves it to `proposalsWithSlots`.
@@ -27,17 +27,17 @@ final class ProposalQueue {
     private var queued: Deque<Proposal> = []
     /// Writes the current time into a command that leaves the wait queue, so that the wait does not use up its TTL.
     var refreshTimeInCommand: (inout [UInt8]) -> Void = { _ in }
-    private var lastLogTailNumber: UInt64 = 0
+    private var lastAssignedLogTailSequence: UInt64 = 0
     private var queuedByteCount: Int = 0
     /// The number of procedures in `queued`.
     private(set) var queuedProcedureCount: Int = 0
 
-    init(waiting: ProposalWaitQueue) { self.waiting = waiting }
+    init(waitQueue: ProposalWaitQueue) { self.waitQueue = waitQueue }
 
     /// The number of commands that have no slot yet, queued or waiting. `byteCount` and `procedureCount` cover the same commands.
-    var count: Int { queued.count + waiting.count }
-    var byteCount: Int { queuedByteCount + waiting.byteCount }
-    var procedureCount: Int { queuedProcedureCount + waiting.procedureCount }
+    var count: Int { queued.count + waitQueue.count }
+    var byteCount: Int { queuedByteCount + waitQueue.byteCount }
+    var procedureCount: Int { queuedProcedureCount + waitQueue.procedureCount }
 
     /// Whether the first queued command can be proposed now. A procedure that has not run yet does not count, nor does a command in the
     /// wait queue. Callers schedule an event loop iteration while this is true, and for those commands the loop would only spin.
@@ -53,7 +53,7 @@ final class ProposalQueue {
 
     func add(_ proposal: Proposal) {
         var proposal: Proposal = proposal
-        if !waiting.addIfMustWait(&proposal) { append(proposal) }
+        if !waitQueue.addIfMustWait(&proposal) { append(proposal) }
     }
 
     /// Adds a command of the leader itself, which has no session and is dropped if the leadership ends. Unlike clients' writes, it is not
@@ -74,7 +74,7 @@ final class ProposalQueue {
 
     /// Queues the commands whose wait has ended.
     func enqueueReadyWaiters() {
-        for var proposal in waiting.takeReady() {
+        for var proposal in waitQueue.takeReadyProposals() {
             if proposal.procedureToRun == nil, proposal.session != .none { refreshTimeInCommand(&proposal.command) }
             append(proposal)
         }
@@ -82,7 +82,7 @@ final class ProposalQueue {
 
     /// Overwrites the time in the last queued command, if that is the leader's own and carries one. This saves a separate entry for the new
     /// time. Returns whether it did.
-    func updateTimeInLastCommand(to time: UInt64) -> Bool {
+    func tryUpdateTimeInLastCommand(to time: UInt64) -> Bool {
         guard let last = queued.last, last.session == .none, SessionCommand.needsTime(last.command) else { return false }
         SessionCommand.write(time: time, into: &queued[queued.count - 1].command)
         return true
@@ -122,7 +122,7 @@ final class ProposalQueue {
         batchAwaitingSlots.removeAll(keepingCapacity: true)
     }
 
-    func removeProposed(upTo slot: Slot) {
+    func removeProposalsWithSlots(upTo slot: Slot) {
         while let first = proposalsWithSlots.first?.slot, first <= slot { proposalsWithSlots.removeFirst() }
     }
 
@@ -131,32 +131,32 @@ final class ProposalQueue {
         proposalsWithSlots = []
         queuedByteCount = 0
         queuedProcedureCount = 0
-        return exchange(&queued, with: []) + waiting.removeAll()
+        return exchange(&queued, with: []) + waitQueue.removeAll()
     }
 
     // MARK: Scripts that run on the table's thread
 
     /// The oldest proposal's number in `LogTail`, which shows scripts the effects of unapplied proposals. Nil if there is no proposal, or
     /// if the oldest has not been passed to `LogTail`.
-    var firstLogTailNumber: UInt64? {
-        (proposalsWithSlots.first?.proposal.logTailNumber ?? queued.first?.logTailNumber).flatMap { $0 == 0 ? nil : $0 }
+    var oldestLogTailSequence: UInt64? {
+        (proposalsWithSlots.first?.proposal.sequenceInLogTail ?? queued.first?.sequenceInLogTail).flatMap { $0 == 0 ? nil : $0 }
     }
 
     /// Numbers and returns the proposals to pass to `LogTail`, which shows scripts the effects of unapplied proposals. It stops at the last
     /// queued procedure, or after `proceduresMax` of them. Proposals that were passed before are left out, unless `renumberingAll` is set
     /// because `LogTail` starts empty.
-    func assignLogTailNumbers(renumberingAll all: Bool, proceduresMax: Int) -> [Proposal] {
+    func assignLogTailSequences(renumberingAll all: Bool, proceduresMax: Int) -> [Proposal] {
         guard let last = queued.indices.lazy.filter({ self.queued[$0].procedureToRun != nil }).prefix(proceduresMax).max() else {
             return []
         }
         var numbered: [Proposal] = []
         func number(_ proposal: inout Proposal) {
-            guard all || proposal.logTailNumber == 0 else { return }
-            lastLogTailNumber += 1
-            proposal.logTailNumber = lastLogTailNumber
+            guard all || proposal.sequenceInLogTail == 0 else { return }
+            lastAssignedLogTailSequence += 1
+            proposal.sequenceInLogTail = lastAssignedLogTailSequence
             numbered.append(proposal)
         }
-        let firstProposed = all ? 0 : proposalsWithSlots.lastIndex { $0.proposal.logTailNumber != 0 } ?? 0
+        let firstProposed = all ? 0 : proposalsWithSlots.lastIndex { $0.proposal.sequenceInLogTail != 0 } ?? 0
         for index in firstProposed..<proposalsWithSlots.count { number(&proposalsWithSlots[index].proposal) }
         for index in 0...last { number(&queued[index]) }
         return numbered
@@ -170,17 +170,17 @@ final class ProposalQueue {
         queued.removeLast(rest.count)
         for var proposal in rest {
             adjustByteAndProcedureCounts(for: proposal, by: -1)
-            if proposal.logTailNumber > reached { proposal.logTailNumber = 0 }
-            if waiting.addIfPredecessorWaits(&proposal) { continue }
+            if proposal.sequenceInLogTail > reached { proposal.sequenceInLogTail = 0 }
+            if waitQueue.addIfPredecessorWaits(&proposal) { continue }
             switch proposal.procedureToRun.map({ resolution(proposal, $0) }) ?? .notRunYet {
             case .notRunYet: append(proposal)
-            case .mustWait(let state, let met): waiting.addOrUpdate(script: &proposal, state, usedKeys: met)
+            case .mustWait(let state, let met): waitQueue.addOrUpdate(script: &proposal, state, usedKeys: met)
             case .producedLogEntry(let command):
-                waiting.remove(script: proposal.id)
+                waitQueue.remove(script: proposal.id)
                 append(
                     Proposal(
                         origin: proposal.origin, session: proposal.session, sequence: proposal.sequence, command: command,
-                        logTailNumber: proposal.logTailNumber))
+                        sequenceInLogTail: proposal.sequenceInLogTail))
             }
         }
         moveCommandsAheadOfProcedures(from: start)
@@ -191,7 +191,9 @@ final class ProposalQueue {
     /// still run next. A lock request does not overtake a script that has already waited, since a stream of transactions could then keep
     /// the script from running.
     private func moveCommandsAheadOfProcedures(from start: Int) {
-        guard let first = queued[start...].firstIndex(where: { $0.procedureToRun != nil }), queued[first].logTailNumber == 0 else { return }
+        guard let first = queued[start...].firstIndex(where: { $0.procedureToRun != nil }), queued[first].sequenceInLogTail == 0 else {
+            return
+        }
         var passing: [Proposal] = []
         var passed: [Proposal] = []
         var sessions: Set<SessionID> = []
@@ -209,8 +211,8 @@ final class ProposalQueue {
     /// Retries the scripts that have found their keys locked. Until they have run, later writes and locks on those keys still wait for
     /// them.
     func retryScriptsBlockedByLocks() {
-        for waiter in waiting.waiters where waiter.state == .awaitsKeyUnlock {
-            waiting.set(.retryingScript, of: waiter)
+        for waiter in waitQueue.waiters where waiter.state == .awaitsKeyUnlock {
+            waitQueue.setState(.retryingScript, of: waiter)
             if !waiter.needsSlowScriptThread { append(waiter.proposal) }
         }
     }
@@ -223,7 +225,7 @@ final class ProposalQueue {
         queuedProcedureCount > 0
             && queued.contains { proposal in
                 guard proposal.procedureToRun != nil, let since = proposal.summary?.firstWaitBeganAt else { return false }
-                return since <= waiter.waitingSince || waiting[proposal.id] == nil
+                return since <= waiter.waitingSince || waitQueue[proposal.id] == nil
             }
     }
 
@@ -241,7 +243,7 @@ final class ProposalQueue {
     }
 
     /// Whether a proposal that `newestConflictingProposal` has returned is still here, so that the table has not been given it yet.
-    func contains(_ writer: ProposalSummary) -> Bool {
+    func containsProposal(_ writer: ProposalSummary) -> Bool {
         proposalsWithSlots.contains { $0.proposal.summary === writer } || queued.contains { $0.summary === writer }
     }
 
@@ -255,7 +257,7 @@ final class ProposalQueue {
             queuedProcedureCount > 0 && waiter.state == .scriptIsRunning ? queued.firstIndex { $0.procedureToRun != nil } : nil
         adjustByteAndProcedureCounts(for: proposal, by: 1)
         queued.insert(proposal, at: index ?? queued.count)
-        waiting.remove(script: proposal.id, waiter)
+        waitQueue.remove(script: proposal.id, waiter)
         enqueueReadyWaiters()
         return index != nil
     }

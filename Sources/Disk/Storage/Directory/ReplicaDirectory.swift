@@ -9,14 +9,15 @@ package struct ReplicaDirectory: Hashable, Sendable {
     let nodeDirectory: String
     package let owner: ReplicaOwner
     /// Whether a replica that is created here becomes a witness, which votes and stores no keys. An existing replica keeps its role.
-    let isNewReplicaWitness: Bool
+    let createsReplicaAsWitness: Bool
     /// Whether a replica that is created here replaces one whose files were lost. It then begins as a non-member of its Paxos group, so
     /// that it never founds a second, empty group.
     package var replacesLostReplica = false
 
     /// Names the replica's directory: `folder` in `nodeDirectory`, by default the shard's name. `nodeDirectory` must exist, and the caller
     /// must hold its `NodeDirectoryLock` for as long as the replica is open.
-    package init(nodeDirectory: String, owner: ReplicaOwner, folder: String? = nil, isNewReplicaWitness: Bool = false) throws(StorageError)
+    package init(nodeDirectory: String, owner: ReplicaOwner, folder: String? = nil, createsReplicaAsWitness: Bool = false)
+        throws(StorageError)
     {
         guard !owner.shardName.isEmpty, !owner.shardName.hasPrefix("."), !owner.shardName.contains("/") else {
             throw StorageError(.other, "a shard's name is a directory's name: '\(owner.shardName)' can't be one")
@@ -24,7 +25,7 @@ package struct ReplicaDirectory: Hashable, Sendable {
         path = nodeDirectory + "/" + (folder ?? owner.shardName)
         self.nodeDirectory = nodeDirectory
         self.owner = owner
-        self.isNewReplicaWitness = isNewReplicaWitness
+        self.createsReplicaAsWitness = createsReplicaAsWitness
     }
 
     /// Whether the directory has a table file while its ledger file is missing or empty. That proves that the ledger was lost, since a

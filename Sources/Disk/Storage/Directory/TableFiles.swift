@@ -39,7 +39,7 @@ struct TableFiles: Sendable {
     /// Points the symbolic link `table.sqlite` to the table file with this generation number, so that other programs have a fixed name to
     /// open. They still share the node's locks, since SQLite resolves the link before it looks for the `-wal`. A failure is only logged:
     /// the node never uses the link, and recreates it at each startup.
-    func pointTableSymlink(to generation: UInt64, noticed: (String) -> Void) {
+    func pointTableSymlink(to generation: UInt64, onFailure noticed: (String) -> Void) {
         let name = ReplicaDirectory.tableFileName(generation: generation)
         do { try fileSystem.symlinkDatabase(directory + "/table.sqlite", to: name) } catch {
             noticed("\(error); give sqlite3 the file \(name)")

@@ -25,7 +25,7 @@ package struct UnfinishedRestoreMarker {
     package static func exists(in directory: String) -> Bool { (try? FileLookup.exists("\(directory)/\(fileName)")) == true }
 
     package static func checkIsAbsent(in directory: String) throws(StorageError) {
-        if try FileLookup.exists("\(directory)/\(fileName)") { throw StorageError(.foreign, unfinishedRestoreMessage(directory)) }
+        if try FileLookup.exists("\(directory)/\(fileName)") { throw StorageError(.foreign, errorMessage(directory)) }
     }
 
     /// Returns the name of a file that prevents a restore into this directory. Returns nil if the directory is empty or missing, or holds
@@ -36,7 +36,7 @@ package struct UnfinishedRestoreMarker {
         return entries.first { $0 != "LOCK" }
     }
 
-    package static func unfinishedRestoreMessage(_ directory: String) -> String {
+    package static func errorMessage(_ directory: String) -> String {
         "\(directory) holds an unfinished restore: run decree restore again, which begins anew, or name another directory"
     }
 

@@ -4,26 +4,26 @@ import Synchronization
 /// run an SQLite transaction for just one or two rows, which costs as much as logging those writes did.
 package final class BatchWritePacer: Sendable {
     /// A token that a table holds while it waits for its next batch. The table counts as waiting until the token is deallocated.
-    package final class WaitingTableToken: Sendable {
+    package final class PendingBatchToken: Sendable {
         /// The factor by which the table lengthens its usual delay between two batches of writes.
         package let batchDelayFactor: Int
         private let pacer: BatchWritePacer
 
         fileprivate init(_ pace: BatchWritePacer) {
             self.pacer = pace
-            let others: Int = pace.waitingTableCount.add(1, ordering: .relaxed).oldValue
-            batchDelayFactor = min(1 + others / BatchWritePacer.waitingTablesPerDelayStep, BatchWritePacer.batchDelayFactorMax)
+            let others: Int = pace.pendingBatchCount.add(1, ordering: .relaxed).oldValue
+            batchDelayFactor = min(1 + others / BatchWritePacer.pendingBatchesPerDelayIncrement, BatchWritePacer.batchDelayFactorMax)
         }
 
-        deinit { pacer.waitingTableCount.subtract(1, ordering: .relaxed) }
+        deinit { pacer.pendingBatchCount.subtract(1, ordering: .relaxed) }
     }
 
-    private static let waitingTablesPerDelayStep: Int = 4
+    private static let pendingBatchesPerDelayIncrement: Int = 4
     private static let batchDelayFactorMax: Int = 20
 
-    private let waitingTableCount = Atomic<Int>(0)
+    private let pendingBatchCount = Atomic<Int>(0)
 
     package init() {}
 
-    package func registerWaitingTable() -> WaitingTableToken { WaitingTableToken(self) }
+    package func registerPendingBatch() -> PendingBatchToken { PendingBatchToken(self) }
 }

@@ -41,7 +41,7 @@ final class IntegrityCheckReporter {
         let interruption = StorageError(.interrupted, "\(progress.tablePath) has yet to be checked")
         report()
         if isInterrupted { throw interruption }
-        connection.admitReads(by: countReadUnlessAborted)
+        connection.admitReads(by: recordReadAndShouldContinue)
         let result = Result(catching: check)
         // If the check was aborted, discard its result: we abort it by failing a read, which SQLite misreports as damage to the table.
         if isInterrupted { throw interruption }
@@ -53,7 +53,7 @@ final class IntegrityCheckReporter {
         report()
     }
 
-    private func countReadUnlessAborted(ofBytes byteCount: Int) -> Bool {
+    private func recordReadAndShouldContinue(ofBytes byteCount: Int) -> Bool {
         progress.bytesReadSoFar += byteCount
         if progress.bytesReadSoFar - bytesReadAtLastReport >= Self.bytesPerReport { report() }
         return !isInterrupted

@@ -12,7 +12,7 @@ struct StallReportSchedule {
 
     /// Counts one failed attempt of the blocked write. If a report is due, returns the milliseconds waited so far, estimated as one busy
     /// timeout for each attempt. Otherwise returns nil.
-    mutating func recordFailedAttempt() -> Int? {
+    mutating func recordFailureReturningWaitToReport() -> Int? {
         invariant(failedWriteAttempts < nextReportAtAttempt, "the next report lies ahead")
         failedWriteAttempts += 1
         guard failedWriteAttempts == nextReportAtAttempt else { return nil }

@@ -45,7 +45,7 @@ package struct StorageLimits: Hashable, Sendable {
     /// created with.
     package var slotsPerLogSegment = 1024
     /// A table's file returns free pages to the file system once more than this many, and more than a quarter of all pages, are free.
-    package var tableFreePagesKept = 1024
+    package var tableFreePagesBeforeVacuum = 1024
     /// How many snapshots are kept, counted from the newest. Older ones are deleted.
     package var snapshotsKeptMax = 2
     /// The time between two steps of the scrub, the background check of a table's pages. Each step reads 32 pages.
@@ -56,20 +56,20 @@ package struct StorageLimits: Hashable, Sendable {
 
     /// A table's file is closed once the scrub, the background check of its pages, has made this many passes with no write in between. If
     /// this is set, an idle ledger also truncates its write-ahead log. With nil neither happens.
-    package var idleScrubsBeforeTableCloses: Int?
+    package var scrubPassesBeforeIdleTableCloses: Int?
     /// Whether a starting node closes each table's file right after opening it, to save memory. A table with a long write-ahead log stays
     /// open.
     package var closesTableFileAfterStartup = false
     /// Whether a table writes to its file for log entries without a command, such as a new leader's no-op. If not, they wait in memory for
     /// the next command, so that an election does not reopen an idle table's closed file.
-    package var flushesEntriesWithoutCommands = true
+    package var flushesTableForNoOpEntries = true
 
     /// A table writes its pending changes early if clients stop writing. This is how often it checks for that during its usual delay
     /// between two batches. With 1, it notices only a pause that lasts the whole delay.
-    package var idleChecksPerBatchInterval = 1
+    package var writePauseChecksPerBatchDelay = 1
 
     /// With more replicas than this, idle tables are closed, since their open files would be most of the node's memory.
-    private static let replicasMaxToKeepTablesOpen = 64
+    private static let alwaysOpenTablesMax = 64
     private static let framesPerCheckpointMin = 256
 
     package init() {}
@@ -89,12 +89,12 @@ package struct StorageLimits: Hashable, Sendable {
     }
 
     package mutating func tune(forReplicaCount replicaCount: Int) {
-        if replicaCount > Self.replicasMaxToKeepTablesOpen {
-            idleScrubsBeforeTableCloses = 3
+        if replicaCount > Self.alwaysOpenTablesMax {
+            scrubPassesBeforeIdleTableCloses = 3
             closesTableFileAfterStartup = true
-            flushesEntriesWithoutCommands = false
+            flushesTableForNoOpEntries = false
         } else {
-            idleChecksPerBatchInterval = 5
+            writePauseChecksPerBatchDelay = 5
         }
     }
 

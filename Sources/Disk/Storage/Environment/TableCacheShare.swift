@@ -18,7 +18,7 @@ package final class CacheBudget: Sendable {
 final class TableCacheShare: Sendable {
     private struct State {
         var requestedBytesPerCache = 0
-        var rebalancesSinceLastUse = 0
+        var renewalsSinceLastUse = 0
         var grantedBytesPerCache = 0
         var isReleased = false
     }
@@ -26,13 +26,13 @@ final class TableCacheShare: Sendable {
     private let budget: CacheBudget
     private let state = Mutex(State())
     /// Whether the table was read or written since the last `rebalance`.
-    private let wasUsedSinceRebalance = Atomic(false)
-    private let isRebalanceScheduled = Atomic(false)
+    private let wasUsedSinceRenewal = Atomic(false)
+    private let isRenewalScheduled = Atomic(false)
 
-    static let rebalanceInterval = TimeSpan.milliseconds(1000)
+    static let renewalInterval = TimeSpan.milliseconds(1000)
     /// A table that was not accessed for this many calls of `rebalance` gives up its cache memory. A small table does so after one call,
     /// since a node may have a thousand others that need the memory.
-    private static let idleRebalancesToLoseShare = 120
+    private static let renewalsWithoutUseMax = 120
 
     init(of budget: CacheBudget) { self.budget = budget }
 
@@ -40,27 +40,27 @@ final class TableCacheShare: Sendable {
     var bytesPerCache: Int { max(state.withLock { $0.grantedBytesPerCache }, budget.bytesPerCacheKind / 1024) }
 
     /// Records that the table is in use. Returns true if the caller has to start the periodic calls of `rebalance`.
-    func recordTableAccess() -> Bool {
+    func recordUseAndClaimRenewalTimer() -> Bool {
         // Write the flag only if it changes. A write for each read would move its cache line between the cores of all event loops.
-        if !wasUsedSinceRebalance.load(ordering: .relaxed) { wasUsedSinceRebalance.store(true, ordering: .relaxed) }
-        return !isRebalanceScheduled.load(ordering: .relaxed) && !isRebalanceScheduled.exchange(true, ordering: .relaxed)
+        if !wasUsedSinceRenewal.load(ordering: .relaxed) { wasUsedSinceRenewal.store(true, ordering: .relaxed) }
+        return !isRenewalScheduled.load(ordering: .relaxed) && !isRenewalScheduled.exchange(true, ordering: .relaxed)
     }
 
     /// Recomputes this table's cache memory from the size of its files and from what the other tables request. Returns false if the table
     /// has given up its share. The periodic calls can then stop until the table is accessed again.
-    func rebalance(fileBytes: Int) -> Bool {
+    func tryRenewShare(fileBytes: Int) -> Bool {
         state.withLock { state in
             let small = max(budget.bytesPerCacheKind / 64, 1)
-            state.rebalancesSinceLastUse = wasUsedSinceRebalance.exchange(false, ordering: .relaxed) ? 0 : state.rebalancesSinceLastUse + 1
+            state.renewalsSinceLastUse = wasUsedSinceRenewal.exchange(false, ordering: .relaxed) ? 0 : state.renewalsSinceLastUse + 1
             // Let a large table keep its caches even while it is idle, unless other tables need the memory. They would take long to refill.
             let isUncontested: Bool =
                 fileBytes > 4 * budget.bytesPerCacheKind
                 && budget.totalRequestedBytes.load(ordering: .relaxed) <= state.requestedBytesPerCache + 4 * small
             let goesOn =
                 !state.isReleased
-                && (isUncontested || state.rebalancesSinceLastUse < (fileBytes < small ? 1 : Self.idleRebalancesToLoseShare))
+                && (isUncontested || state.renewalsSinceLastUse < (fileBytes < small ? 1 : Self.renewalsWithoutUseMax))
             setRequestedBytes(goesOn ? min(max(fileBytes, small), budget.bytesPerCacheKind) : 0, &state)
-            isRebalanceScheduled.store(goesOn, ordering: .relaxed)
+            isRenewalScheduled.store(goesOn, ordering: .relaxed)
             return goesOn
         }
     }

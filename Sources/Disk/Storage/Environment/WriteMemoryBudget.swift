@@ -6,7 +6,7 @@ import Synchronization
 package final class WriteMemoryBudget: Sendable {
     /// The budget is the node's memory limit divided by this number. The divisor is large because each replica really uses about ten times
     /// its share: for two batches of writes with their lookup tables, the page caches of both files, and its log entries.
-    private static let memoryLimitToBudgetRatio = 32
+    private static let memoryLimitDivisor = 32
     private static let bytesPerReplicaMin = 128 << 10
     private static let assumedReplicaCountMin = 8
 
@@ -28,7 +28,7 @@ package final class WriteMemoryBudget: Sendable {
     }
 
     /// Creates the budget for a node's memory limit in bytes. With nil, the budget is practically unlimited.
-    package init(memoryLimit: Int?) { bytesForAllReplicas = (memoryLimit ?? .max) / Self.memoryLimitToBudgetRatio }
+    package init(memoryLimit: Int?) { bytesForAllReplicas = (memoryLimit ?? .max) / Self.memoryLimitDivisor }
 
     var replicaCount: Int { replicaCounter.load(ordering: .relaxed) }
 
@@ -41,7 +41,7 @@ package final class WriteMemoryBudget: Sendable {
 
     /// A smaller share for a replica, for limits that are set once and can't shrink later. It assumes at least `assumedReplicaCountMin`
     /// replicas, which leaves memory for those that shard splits will add.
-    package var conservativeBytesPerReplica: Int {
+    package var bytesPerReplicaAllowingForSplits: Int {
         min(bytesPerReplica, max(bytesForAllReplicas / Self.assumedReplicaCountMin, Self.bytesPerReplicaMin))
     }
 

@@ -35,7 +35,7 @@ extension FileSystem {
 
     func lockHolders(of path: String) -> [LockHolder] {
         guard let file = fileIdentity(of: path + "-shm"), let table = Self.procFileText(of: "/proc/locks") else { return [] }
-        return ProcLocksParser.lockHolderProcessIDs(of: file, in: table, excluding: getpid()).map { process in
+        return ProcLocksParser.lockHolderProcessIDs(of: file, inProcLocks: table, excluding: getpid()).map { process in
             let command = Self.procFileText(of: "/proc/\(process)/comm").map { $0.filter { $0 != "\n" } } ?? ""
             return LockHolder(processID: process, programName: command)
         }

@@ -67,7 +67,7 @@ struct FileSystem: StorageFileSystem {
         try rename(part, to: path)
     }
 
-    func readAndRewriteUnchanged(_ path: String, _ chunk: ([UInt8]) -> Void) throws(StorageError) -> Bool {
+    func rewriteInPlaceIfExists(_ path: String, _ chunk: ([UInt8]) -> Void) throws(StorageError) -> Bool {
         let descriptor = open(path, O_RDWR | O_CLOEXEC)
         if descriptor < 0, errno == ENOENT { return false }
         guard descriptor >= 0 else { throw Self.errnoError("open", path) }
@@ -86,7 +86,7 @@ struct FileSystem: StorageFileSystem {
         return true
     }
 
-    /// The chunk size of `readAndRewriteUnchanged`. It is small enough that the allocator reuses one chunk's memory for the next.
+    /// The chunk size of `rewriteInPlaceIfExists`. It is small enough that the allocator reuses one chunk's memory for the next.
     private static let rewriteChunkBytes = 1 << 16
 
     static func errnoError(_ action: String, _ path: String) -> StorageError {

@@ -10,8 +10,8 @@ final class GuardedFile<File: ~Copyable>: Sendable {
     private let file: Mutex<File?>
     /// The function that opens the file again at its next use. It is nil unless the file was closed temporarily.
     private let reopener = Mutex<Reopener?>(nil)
-    /// Limits how often `performIfLockIsFree` retries the file's mutex. This second mutex makes its callers take turns, so that none of
-    /// them gives up merely because another one holds the file.
+    /// How often an inline read may still retry when it finds `file` locked. Inline reads hold this mutex while they try, so they queue
+    /// here, and find `file` locked only if the store's own thread has it.
     private let lockRetryBudget = Mutex(LockRetryBudget())
     private let closingFlag = Atomic(false)
     /// Set by the first failed operation, after which no other one runs. To go on would be unsafe: a sync that succeeds after a failed one
@@ -32,14 +32,13 @@ final class GuardedFile<File: ~Copyable>: Sendable {
     func beginClosing() { closingFlag.store(true, ordering: .relaxed) }
 
     /// Closes the file. If `openAgain` is given, the next `perform` reopens the file with it.
-    func close(openAgain: Reopener? = nil) {
+    func close(reopenLaterWith openAgain: Reopener? = nil) {
         reopener.withLock { $0 = openAgain }
         file.withLock { $0 = nil }
     }
 
     /// Like `perform`, but a full disk or another program's lock is not fatal. The caller gets that error as a result, and can try again.
-    func performReturningTransientError<Value: Sendable>(_ body: (inout File) throws(StorageError) -> Value) -> Result<Value, StorageError>?
-    {
+    func performCatchingFullOrBusy<Value: Sendable>(_ body: (inout File) throws(StorageError) -> Value) -> Result<Value, StorageError>? {
         perform { (file) throws(StorageError) in
             do throws(StorageError) {
                 return .success(try body(&file))

@@ -2,17 +2,17 @@
 /// reads that wait for the disk. But if nearly all reads need the disk, it only keeps the loop from serving its sockets. So each read adds
 /// one retry to a budget, and unsuccessful retries are subtracted from it.
 package struct LockRetryBudget {
-    package static let lockRetriesPerReadMax = 200
-    private static let savedRetriesMax = 64 * lockRetriesPerReadMax
+    package static let retriesPerReadMax = 200
+    private static let accumulatedRetriesMax = 64 * retriesPerReadMax
 
-    private var remainingRetries = savedRetriesMax
+    private var remainingRetries = accumulatedRetriesMax
 
     package init() {}
 
-    /// Returns how often the next read may retry the table's mutex: `lockRetriesPerReadMax`, or 0 if the budget is too low.
+    /// Returns how often the next read may retry the table's mutex: `retriesPerReadMax`, or 0 if the budget is too low.
     package mutating func grantRetries() -> Int {
-        remainingRetries = min(remainingRetries + 1, Self.savedRetriesMax)
-        return remainingRetries >= Self.lockRetriesPerReadMax ? Self.lockRetriesPerReadMax : 0
+        remainingRetries = min(remainingRetries + 1, Self.accumulatedRetriesMax)
+        return remainingRetries >= Self.retriesPerReadMax ? Self.retriesPerReadMax : 0
     }
 
     /// Charges the budget for a read that retried the table's mutex `count` times and still could not be answered.

@@ -6,7 +6,7 @@ package enum ProcLocksParser {
 
     /// Returns the sorted ids of the other processes that hold a write-ahead log lock on `file`. `table` is the text of `/proc/locks`. A
     /// process that only waits for a lock is left out.
-    package static func lockHolderProcessIDs(of file: FileIdentity, in table: String, excluding own: Int32) -> [Int32] {
+    package static func lockHolderProcessIDs(of file: FileIdentity, inProcLocks table: String, excluding own: Int32) -> [Int32] {
         let locks = table.split(separator: "\n").compactMap(Lock.init).filter { lock in
             lock.inode == file.inode && lock.processID > 0 && lock.processID != own && lock.byteRange.overlaps(walLockByteOffsets)
         }

@@ -10,7 +10,7 @@ package protocol StorageFileSystem: Sendable {
     func names(in directory: String) throws(StorageError) -> [String]
     /// Reads a file in chunks, passes each to `chunk`, and writes it back unchanged. That marks its pages as dirty, so that the next `sync`
     /// writes them even if an earlier sync has failed. Returns false if there is no such file.
-    func readAndRewriteUnchanged(_ path: String, _ chunk: ([UInt8]) -> Void) throws(StorageError) -> Bool
+    func rewriteInPlaceIfExists(_ path: String, _ chunk: ([UInt8]) -> Void) throws(StorageError) -> Bool
     /// Returns the device and inode of the file at `path`, without opening it. Nil if there is no such file.
     func fileIdentity(of path: String) -> FileIdentity?
     /// How many bytes may still be written to the file system that holds a directory. Nil if that is unknown.

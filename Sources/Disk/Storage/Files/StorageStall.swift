@@ -29,11 +29,11 @@ package struct StorageStall: Hashable, Sendable, CustomStringConvertible {
     package let path: String
     /// About how long the write has waited.
     package let waitedMilliseconds: Int
-    package let stallCause: StallCause
+    package let cause: StallCause
 
     /// Says which other program blocks the write, and how. It is nil if the cause is a full disk.
     package var blockerDescription: String? {
-        switch stallCause {
+        switch cause {
         case .lockedByOtherProgram(let holders): "\(Self.describeHolders(holders)) holds the lock of \(path)"
         case .longRunningReader(let holders): "a reader, \(Self.describeHolders(holders)), keeps a transaction open on \(path)"
         case .diskFull: nil
@@ -42,7 +42,7 @@ package struct StorageStall: Hashable, Sendable, CustomStringConvertible {
 
     package var description: String {
         let waiting = "waiting for \(waitedMilliseconds) ms so far"
-        switch stallCause {
+        switch cause {
         case .lockedByOtherProgram(let holders): return "\(path) is locked by \(Self.describeHolders(holders)); \(waiting)"
         case .longRunningReader(let holders):
             return

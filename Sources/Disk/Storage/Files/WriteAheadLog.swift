@@ -24,7 +24,7 @@ struct WriteAheadLog {
 
     /// Like `hasCommitAfterBadFrame`, but false if the header is all zeros. That is no loss in a table's write-ahead log: Decree's VFS
     /// (`FileLayer`) zeroes the header on purpose, after a complete checkpoint and before it truncates the file.
-    var wouldLoseCommitsOfTableFile: Bool { hasCommitAfterBadFrame && !hasZeroHeader }
+    var hasUnrecoverableTableCommits: Bool { hasCommitAfterBadFrame && !hasZeroHeader }
 
     /// The frames that SQLite will accept.
     var committedFrames: [PageVersion] { Array(frames.prefix(committedFrameCount)) }

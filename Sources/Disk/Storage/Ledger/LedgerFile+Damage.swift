@@ -10,7 +10,7 @@ extension LedgerFile {
     mutating func readEntriesForPeer(_ request: LedgerReadRequest) throws(StorageError) -> (rows: LogRows, notice: String?) {
         let chunk = try readLogChunk(from: request.from, through: request.through, byteLimit: request.byteLimit)
         var notice: String?
-        if let slot = try damagedChosenSlot(chunk, request), slot > compaction.newestDamagedSlot {
+        if let slot = try findDamagedChosenSlot(chunk, request), slot > compaction.newestDamagedSlot {
             compaction.newestDamagedSlot = slot
             notice = "\(path): the log's row at slot \(slot) is not what was written; peers have it, and this replica gives it up"
         }
@@ -22,7 +22,7 @@ extension LedgerFile {
         return (LogRows(entries: entries, compactedUpTo: acceptor.compactedUpTo), notice)
     }
 
-    private borrowing func damagedChosenSlot(_ chunk: LogChunk, _ request: LedgerReadRequest) throws(StorageError) -> Slot? {
+    private borrowing func findDamagedChosenSlot(_ chunk: LogChunk, _ request: LedgerReadRequest) throws(StorageError) -> Slot? {
         if let damaged = chunk.damagedSlot {
             guard damaged <= acceptor.chosenUpTo else { throw damageError(at: damaged) }
             return damaged

@@ -71,13 +71,13 @@ extension LedgerFile {
             identity: identity, promise: acceptor.promise, recordedChosenUpTo: acceptor.chosenUpTo, appliedUpTo: appliedUpTo,
             membership: try membership(), configurations: group.configurations, settings: group.settings,
             rows: try readIntactEntries(from: acceptor.chosenUpTo.next, through: Slot(UInt64(Int64.max)), stopsAtGap: false),
-            compactedUpTo: acceptor.compactedUpTo, stamp: try newestKnownStamp(at: acceptor.chosenUpTo), origin: restoreOrigin,
+            compactedUpTo: acceptor.compactedUpTo, stamp: try stampOrLowerBound(at: acceptor.chosenUpTo), origin: restoreOrigin,
             starts: try BootHistoryTable.read(connection), peers: try PeerBootTable.read(connection))
     }
 
     /// Returns the leader's timestamp in the entry at `slot`. If that entry can't be read, it returns that of the last compacted entry.
     /// This is a lower bound, since timestamps never decrease along the log.
-    private borrowing func newestKnownStamp(at slot: Slot) throws(StorageError) -> Stamp {
+    private borrowing func stampOrLowerBound(at slot: Slot) throws(StorageError) -> Stamp {
         let stamp = try readLogChunk(from: slot, through: slot).entries.first?.entry.stamp
         return max(stamp ?? .zero, acceptor.lastCompactedEntryStamp)
     }

@@ -43,7 +43,7 @@ struct LedgerFile: ~Copyable {
     ) throws(StorageError) {
         try DatabaseTemplate.createIfMissing(.ledger, at: path, environment.fileSystem, vfs: environment.vfs)
         let connection = try Database.open(path, .ledger, vfs: environment.vfs)
-        let share = environment.writeMemoryBudget.conservativeBytesPerReplica
+        let share = environment.writeMemoryBudget.bytesPerReplicaAllowingForSplits
         if share < DatabaseKind.ledger.pageCacheBytes { try connection.limitCache(byteCount: share) }
         let found = try LedgerHeader(connection)
         try found?.identity.owner.checkMatches(owner, path: path)
@@ -60,7 +60,7 @@ struct LedgerFile: ~Copyable {
         try Self.write(nodeNames: nodeNames, connection)
         try transaction.commit()
         var segmentMap = try LogSegmentMap.read(connection)
-        try segmentMap.findFreeBlocksWithOldRows(connection)
+        try segmentMap.loadFreeBlocksWithLeftoverRows(connection)
         let writeRow = try connection.prepare(LogRow.upsertSQL)
         let writeAcceptor = try connection.prepare(AcceptorRow.upsertSQL)
         let readRows = try connection.prepare(LogRow.selectSQL)
@@ -76,7 +76,7 @@ struct LedgerFile: ~Copyable {
         self.connection = connection
         checkpointSchedule = CheckpointSchedule(
             every: MaintenanceStagger(node: owner.node).staggeredThreshold(environment.limits.ledgerFramesPerCheckpoint))
-        walLimit = WALLimit(framesMaxOnLowSpace: environment.limits.ledgerWALFramesMax, environment)
+        walLimit = WALLimit(frameLimitOnLowDiskSpace: environment.limits.ledgerWALFramesMax, environment)
         self.path = path
         self.identity = identity.replica
         self.restoreOrigin = identity.restoreOrigin
@@ -116,7 +116,7 @@ struct LedgerFile: ~Copyable {
     /// needed. Returns nil on success. If the write is blocked, it returns the cause, and nothing was written.
     mutating func commit(_ write: LedgerWrite) throws(StorageError) -> StallCause? {
         try attemptWrite { (file) throws(StorageError) in
-            let step = try file.dueCompactionStep(atLeast: file.compaction.slotsPerStep.lowerBound, alongside: write.entries)
+            let step = try file.nextCompactionStepIfDue(slotCountMin: file.compaction.slotsPerStep.lowerBound, alongside: write.entries)
             let transaction = try file.connection.begin()
             var next = file.acceptor.applying(write)
             if let step { next.compact(step) }
@@ -124,9 +124,9 @@ struct LedgerFile: ~Copyable {
             segmentMap.compact(through: next.compactedUpTo)
             for slotted in write.entries where slotted.slot > next.compactedUpTo {
                 let place: Int64 = try segmentMap.allocateRowID(slotted.slot) { (places) throws(StorageError) in
-                    try file.deleteLongRowsBeforeReuse(at: places)
+                    try file.deleteLongLeftoverRows(at: places)
                 }
-                try file.deleteOldRowIfMuchLonger(at: place, before: slotted.entry)
+                try file.deleteLeftoverRow(at: place, ifMuchLongerThan: slotted.entry)
                 try LogRow.upsert(slotted, at: place, with: file.writeRowStatement)
             }
             if let membership = write.membership {
@@ -145,8 +145,8 @@ struct LedgerFile: ~Copyable {
                 try file.connection.execute("DELETE FROM acceptor")
                 try next.upsert(with: file.writeAcceptorStatement)
             }
-            let deletes = file.compaction.isLowOnSpace
-            if deletes { try file.deleteCompactedRows(&segmentMap, next, alongside: write.entries) }
+            let deletes = file.compaction.mustReclaimSpace
+            if deletes { try file.deleteSomeLeftoverRows(&segmentMap, next, alongside: write.entries) }
             try file.writeMetadataAndCommit(transaction, next, segmentMap)
             if deletes { try file.compaction.refreshPageCounts(file.connection) }
         }
@@ -156,13 +156,13 @@ struct LedgerFile: ~Copyable {
     /// cause that blocked it.
     mutating func attemptWrite(_ body: (inout LedgerFile) throws(StorageError) -> Void) throws(StorageError) -> StallCause? {
         do throws(StorageError) {
-            guard try walLimit.truncateWALIfTooLong(connection) else { return .longRunningReader([]) }
+            guard try walLimit.tryBringWALWithinLimit(connection) else { return .longRunningReader([]) }
             try body(&self)
             return nil
         } catch {
             // An index that a person has added can make a write fail. Drop it and report a stall, so that the write is retried without the
             // index.
-            if error.kind == .damaged || error.kind == .other, (try? ManualSchemaAdditions.drop(connection)) == true {
+            if error.kind == .damaged || error.kind == .other, (try? ManualSchemaAdditions.dropIfAny(connection)) == true {
                 return .lockedByOtherProgram([])
             }
             guard let stallCause = StallCause(error) else { throw error }
@@ -202,7 +202,8 @@ struct LedgerFile: ~Copyable {
     /// Truncates the write-ahead log to speed up the next startup, which reads and rewrites all of it before SQLite reads it again. With
     /// only a few frames it is left alone, since truncating would cost more than it saves.
     mutating func truncateWAL() throws(StorageError) {
-        guard connection.commitCount > commitCountAtWALTruncation, connection.framesInLog >= 16, try Database.truncateWAL(connection) else {
+        guard connection.commitCount > commitCountAtWALTruncation, connection.framesInLog >= 16, try Database.tryTruncateWAL(connection)
+        else {
             return
         }
         commitCountAtWALTruncation = connection.commitCount
@@ -217,7 +218,7 @@ struct LedgerFile: ~Copyable {
     private static let walFramesMaxOnFullDisk = 128
 
     /// Runs a checkpoint if one is due, or if `isWanted`. A full disk is no error here: nothing is lost, and a later call tries again.
-    mutating func checkpointIfDue(isWanted: Bool = false) throws(StorageError) {
+    mutating func checkpointIfDue(force isWanted: Bool = false) throws(StorageError) {
         let isCrowded = !compaction.diskHasFreeSpace && connection.framesInLog >= Self.walFramesMaxOnFullDisk
         do throws(StorageError) {
             let done = try isWanted || isCrowded ? checkpointSchedule.runNow(connection) : checkpointSchedule.runIfDue(connection)

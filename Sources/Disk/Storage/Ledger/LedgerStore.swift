@@ -29,7 +29,7 @@ package final class LedgerStore: LedgerPort, Sendable {
         var hasCommittedSinceMaintenance = false
         /// The total duration of the commits since the last maintenance run.
         var commitTimeSinceMaintenance = TimeSpan.zero
-        var requestedLogLimitExtraBytes = 0
+        var logOverrunBytesRequested = 0
         var maintenanceRunCount = 0
         /// The id of the most recently scheduled maintenance timer. A timer with an older id counts as cancelled, and does nothing.
         var latestMaintenanceTimerID = 0
@@ -53,14 +53,14 @@ package final class LedgerStore: LedgerPort, Sendable {
     private static let maintenanceIntervalMax = TimeSpan.milliseconds(4000)
     /// The short delays between maintenance runs while compaction has a backlog. `idle` applies after several runs without a commit, or on
     /// a full disk after one such run. Otherwise `busy` applies.
-    private static let maintenanceBacklogDelays = (busy: TimeSpan.milliseconds(20), idle: TimeSpan.milliseconds(1))
+    private static let maintenanceDelaysDuringBacklog = (busy: TimeSpan.milliseconds(20), idle: TimeSpan.milliseconds(1))
     /// While compaction has a backlog, the next maintenance run waits this many times as long as the commits since the last run took, up to
     /// `maintenanceInterval`. Backing off under load keeps maintenance from delaying commits, and from releasing free pages that a busy log
     /// soon needs again.
     private static let maintenanceBackoffFactor: Int64 = 8
     /// Once in this many maintenance runs, the ledger checks that its files were not deleted or replaced. If the disk is full, it then also
     /// tells the table to flush, so that the log can be compacted.
-    private static let maintenanceRunsPerFileCheck = 4
+    private static let maintenanceRunsPerReplacementCheck = 4
     private static let blockedWriteRetryInterval = TimeSpan.milliseconds(Int64(Database.busyTimeoutMilliseconds))
 
     init(
@@ -71,7 +71,7 @@ package final class LedgerStore: LedgerPort, Sendable {
         self.executor = executor
         self.handlers = handlers
         fileSystem = environment.fileSystem
-        truncatesWALWhenIdle = environment.limits.idleScrubsBeforeTableCloses != nil
+        truncatesWALWhenIdle = environment.limits.scrubPassesBeforeIdleTableCloses != nil
         fileReplacementDetector = Mutex(FileReplacementDetector(path: file.path, environment.fileSystem))
         state = Mutex(State(freeSpaceMonitor: FreeSpaceMonitor(nodeDirectory: nodeDirectory, environment)))
         self.file = GuardedFile(file, onFailure: handlers.onFailure)
@@ -90,7 +90,7 @@ package final class LedgerStore: LedgerPort, Sendable {
         }
     }
 
-    package func raiseLogSizeLimit(byBytes count: Int) { state.withLock { $0.requestedLogLimitExtraBytes = count } }
+    package func setExtraLogAllowance(bytes count: Int) { state.withLock { $0.logOverrunBytesRequested = count } }
 
     /// Runs `body` on the ledger's executor, then calls `then` there. If the file is closed or has failed, neither runs.
     func perform<Result: Sendable>(
@@ -187,12 +187,15 @@ package final class LedgerStore: LedgerPort, Sendable {
     private func reportStall(_ stallCause: StallCause) {
         if stallCause == .diskFull { state.withLock { $0.freeSpaceMonitor }.snapshotSpaceAllocator.deleteSnapshotsNotInTransfer() }
         let (milliseconds, hasFreeSpace) = state.withLock { state in
-            (state.stallReportSchedule.recordFailedAttempt(), stallCause == .diskFull ? state.freeSpaceMonitor.recordDiskFull() : nil)
+            (
+                state.stallReportSchedule.recordFailureReturningWaitToReport(),
+                stallCause == .diskFull ? state.freeSpaceMonitor.releaseReserveAndMarkFull() : nil
+            )
         }
         if let hasFreeSpace { reportSpaceChange(hasFreeSpace: hasFreeSpace) }
         guard let milliseconds else { return }
         let named = stallCause.withLockHolders { fileSystem.lockHolders(of: path) }
-        let stall = StorageStall(path: path, waitedMilliseconds: milliseconds, stallCause: named)
+        let stall = StorageStall(path: path, waitedMilliseconds: milliseconds, cause: named)
         state.withLock { $0.stallReportSchedule.lastReport = stall }
         handlers.onStall(stall)
     }
@@ -213,7 +216,7 @@ package final class LedgerStore: LedgerPort, Sendable {
             state.maintenanceDelay = Self.maintenanceInterval
             // The ledger has been idle and has checked its files only rarely. Make the next maintenance run check that they were not
             // deleted meanwhile.
-            state.maintenanceRunCount = Self.maintenanceRunsPerFileCheck - 1
+            state.maintenanceRunCount = Self.maintenanceRunsPerReplacementCheck - 1
             return true
         }
         if wasLong { scheduleMaintenance(Self.maintenanceInterval) }
@@ -235,14 +238,14 @@ package final class LedgerStore: LedgerPort, Sendable {
     /// run. It runs even while a write is blocked.
     private func runMaintenance() {
         executor.assertCallerIsOnExecutor()
-        let free: UInt64? = state.withLock { $0.freeSpaceMonitor }.measureFreeBytes()
+        let free: UInt64? = state.withLock { $0.freeSpaceMonitor }.reclaimAndMeasureFreeBytes()
         let (isIdle, isLongIdle, checksFiles, hasFreeSpace, crowded) = state.withLock { state in
             defer { state.hasCommittedSinceMaintenance = false }
             state.maintenanceRunCount += 1
             let checksFiles =
-                state.maintenanceRunCount.isMultiple(of: Self.maintenanceRunsPerFileCheck)
+                state.maintenanceRunCount.isMultiple(of: Self.maintenanceRunsPerReplacementCheck)
                 || state.maintenanceDelay > Self.maintenanceInterval
-            let hasFreeSpace = state.freeSpaceMonitor.recordFreeBytes(free: free)
+            let hasFreeSpace = state.freeSpaceMonitor.updateHasFreeSpace(free: free)
             let isLongIdle = !state.hasCommittedSinceMaintenance && state.maintenanceDelay == Self.maintenanceIntervalMax
             let isLonger = !state.hasCommittedSinceMaintenance && state.freeSpaceMonitor.hasFreeSpace
             state.maintenanceDelay =
@@ -258,35 +261,35 @@ package final class LedgerStore: LedgerPort, Sendable {
         // table's own timers may sleep for minutes.
         if checksFiles { state.withLock { $0.table }?.verifyIfMarkedAsDamaged() }
         let extraBytes: Int = state.withLock {
-            $0.freeSpaceMonitor.hasFreeSpace ? min($0.requestedLogLimitExtraBytes, Int(clamping: (free ?? 0) / 4)) : 0
+            $0.freeSpaceMonitor.hasFreeSpace ? min($0.logOverrunBytesRequested, Int(clamping: (free ?? 0) / 4)) : 0
         }
         let hasMore = file.perform { (file) throws(StorageError) in
-            file.compaction.bytesAllowedAboveLogLimit = extraBytes
+            file.compaction.logOverrunBytesAllowed = extraBytes
             if checksFiles {
                 try fileReplacementDetector.withLock { (watch) throws(StorageError) in try watch.checkNotReplaced(file.connection) }
             }
             var hasMore = false
             // If a lock, a reader or a full disk blocks this step, the next run retries it.
             let stallCause = try file.attemptWrite { (file) throws(StorageError) in
-                hasMore = try file.runMaintenanceStep(isIdle: isIdle, isLongIdle: isLongIdle, on: executor)
+                hasMore = try file.runMaintenanceStepIfAny(isIdle: isIdle, isLongIdle: isLongIdle, on: executor)
             }
             // Force a checkpoint when freed pages should go back to the file system, since only a checkpoint shrinks the file.
             try file.checkpointIfDue(
-                isWanted: isIdle && !file.compaction.diskHasFreeSpace
+                force: isIdle && !file.compaction.diskHasFreeSpace
                     || isLongIdle && !hasMore && file.compaction.hasVacuumedSinceCheckpoint)
             if truncatesWALWhenIdle && isLongIdle && !hasMore || isIdle && file.isWALOvergrown { try file.truncateWAL() }
             // Drop any index that a person has added to the ledger. It has to happen here because the ledger stays open, unlike a table,
             // which drops such indexes when it reopens after another program's commit.
-            if checksFiles, !isIdle { try ManualSchemaAdditions.drop(file.connection) }
+            if checksFiles, !isIdle { try ManualSchemaAdditions.dropIfAny(file.connection) }
             if isIdle, !hasMore { file.connection.releaseCache() }
             return hasMore && stallCause == nil
         }
         let backlogInterval = state.withLock { state in
             let commitTime = exchange(&state.commitTimeSinceMaintenance, with: .zero)
-            if isLongIdle || isIdle && !state.freeSpaceMonitor.hasFreeSpace { return Self.maintenanceBacklogDelays.idle }
+            if isLongIdle || isIdle && !state.freeSpaceMonitor.hasFreeSpace { return Self.maintenanceDelaysDuringBacklog.idle }
             let yielded =
                 state.freeSpaceMonitor.hasFreeSpace ? min(commitTime * Self.maintenanceBackoffFactor, Self.maintenanceInterval) : .zero
-            return max(Self.maintenanceBacklogDelays.busy, yielded)
+            return max(Self.maintenanceDelaysDuringBacklog.busy, yielded)
         }
         if let hasMore { scheduleMaintenance(hasMore ? backlogInterval : state.withLock { $0.maintenanceDelay }) }
     }

@@ -15,13 +15,13 @@ struct LogCompaction {
     private var compactionRequestedUpTo = Slot.none
     private let logBytesMax: Int
     /// The bytes by which the log may exceed `logBytesMax`, so that it can keep the entries that a lagging peer still needs.
-    var bytesAllowedAboveLogLimit = 0
+    var logOverrunBytesAllowed = 0
     private var pageCount = 0
     private var freePageCount = 0
 
     /// The row ids that new entries are currently overwriting, and the size of the longest old row among them. It is set only if the old
-    /// rows average at least a quarter of a page. `deleteOldRowIfMuchLonger` then deletes them one by one.
-    var reusedSegmentWithLongRows: (places: Range<Int64>, rowBytesMax: Int)?
+    /// rows average at least a quarter of a page. `deleteLeftoverRow` then deletes them one by one.
+    var longRowsBeingOverwritten: (places: Range<Int64>, rowBytesMax: Int)?
 
     /// Whether an incremental vacuum has run since the last checkpoint. The file shrinks only at the next checkpoint.
     var hasVacuumedSinceCheckpoint = false
@@ -34,9 +34,9 @@ struct LogCompaction {
     /// meanwhile.
     static let vacuumDurationMax = TimeSpan.milliseconds(1)
     static let payloadBytesPerStepMax = 1 << 20
-    /// The payload sizes of the old rows that `deleteLongRowsBeforeReuse` deletes. Shorter rows waste little space, and deleting longer
+    /// The payload sizes of the old rows that `deleteLongLeftoverRows` deletes. Shorter rows waste little space, and deleting longer
     /// ones would delay the commit.
-    static let longRowPayloadByteRange: ClosedRange<Int64> = 256...(16 << 10)
+    static let payloadSizesToDeleteBeforeReuse: ClosedRange<Int64> = 256...(16 << 10)
 
     init(_ connection: borrowing Connection, _ limits: StorageLimits) throws(StorageError) {
         slotsPerStep = limits.slotsPerCompactionStep
@@ -56,11 +56,11 @@ struct LogCompaction {
 
     /// Whether the log exceeds its size limit. Its size is measured as the ledger's used pages, since nothing else in that file grows. This
     /// includes compacted rows that have not been overwritten yet.
-    var isLogTooLarge: Bool { (pageCount - freePageCount) * DatabaseKind.pageBytes - bytesAllowedAboveLogLimit > logBytesMax }
+    var isLogTooLarge: Bool { (pageCount - freePageCount) * DatabaseKind.pageBytes - logOverrunBytesAllowed > logBytesMax }
 
     /// Whether the log is too large or the disk is full. If so, compacted rows are deleted. If not, they stay until new rows overwrite
     /// them.
-    var isLowOnSpace: Bool { isLogTooLarge || !diskHasFreeSpace }
+    var mustReclaimSpace: Bool { isLogTooLarge || !diskHasFreeSpace }
 
     var hasFreePages: Bool { freePageCount > 0 }
 
@@ -69,7 +69,7 @@ struct LogCompaction {
 
     /// Returns the slot up to which the log may be compacted, normally the one that the replica has requested. If the log is too large and
     /// has no compacted rows left to delete (`hasDead`), it is the last chosen slot that the table holds durably.
-    func lastCompactableSlot(chosenUpTo: Slot, hasDead: Bool) -> Slot {
+    func lastCompactableSlot(chosenUpTo: Slot, hasLeftoverRows hasDead: Bool) -> Slot {
         let durable = min(tableDurableUpTo, chosenUpTo)
         return isLogTooLarge && !hasDead ? durable : min(max(compactionRequestedUpTo, newestDamagedSlot), durable)
     }
@@ -95,14 +95,16 @@ extension AcceptorRow {
 extension LedgerFile {
     /// Returns the next step of log compaction, or nil if fewer than `atLeast` slots can be compacted. When space is low, one slot is
     /// enough.
-    borrowing func dueCompactionStep(atLeast: Int, alongside entries: [SlottedEntry] = []) throws(StorageError) -> CompactionStep? {
+    borrowing func nextCompactionStepIfDue(slotCountMin atLeast: Int, alongside entries: [SlottedEntry] = []) throws(StorageError)
+        -> CompactionStep?
+    {
         let end = compaction.lastCompactableSlot(
-            chosenUpTo: acceptor.chosenUpTo, hasDead: segmentMap.hasCompactedRows(compactedUpTo: acceptor.compactedUpTo))
+            chosenUpTo: acceptor.chosenUpTo, hasLeftoverRows: segmentMap.hasLeftoverRows(compactedUpTo: acceptor.compactedUpTo))
         guard end > acceptor.compactedUpTo,
-            acceptor.compactedUpTo.distance(to: end) >= (compaction.isLowOnSpace ? 1 : atLeast)
+            acceptor.compactedUpTo.distance(to: end) >= (compaction.mustReclaimSpace ? 1 : atLeast)
         else { return nil }
         // An oversized log loses even entries that peers may still need. Keep such a step small, so that it drops no more than necessary.
-        return try makeCompactionStep(through: compaction.isLogTooLarge ? min(end, lastSlotWithinCompactionLimit(alongside: entries)) : end)
+        return try makeCompactionStep(through: compaction.isLogTooLarge ? min(end, lastSlotCompactableInOneStep(alongside: entries)) : end)
     }
 
     borrowing func makeCompactionStep(through slot: Slot) throws(StorageError) -> CompactionStep {
@@ -122,18 +124,18 @@ extension LedgerFile {
 
     /// Returns the last slot of a compaction step that is small enough not to delay the commit that it is part of. The limit grows with the
     /// `entries` that this commit writes.
-    private borrowing func lastSlotWithinCompactionLimit(alongside entries: [SlottedEntry]) throws(StorageError) -> Slot {
+    private borrowing func lastSlotCompactableInOneStep(alongside entries: [SlottedEntry]) throws(StorageError) -> Slot {
         let first = acceptor.compactedUpTo.next
         guard let segment = segmentMap.segments(from: first).first else { return first }
         let start = max(first, segmentMap.firstSlot(of: segment))
-        let last = try lastRowIDWithinCompactionLimit(
+        let last = try lastRowIDCompactableInOneStep(
             segmentMap.rowID(of: start, in: segment)..<segmentMap.rowIDs(of: segment).upperBound, alongside: entries)
         return start.advanced(by: Int(last - segmentMap.rowID(of: start, in: segment)))
     }
 
     /// Returns the last row id in `range` that one compaction step can cover, counting rows and bytes from the start of `range`. The limits
     /// grow with the `entries` that the same commit writes.
-    private borrowing func lastRowIDWithinCompactionLimit(_ range: Range<Int64>, alongside entries: [SlottedEntry]) throws(StorageError)
+    private borrowing func lastRowIDCompactableInOneStep(_ range: Range<Int64>, alongside entries: [SlottedEntry]) throws(StorageError)
         -> Int64
     {
         let countMax = max(compaction.slotsPerStep.upperBound, 2 * entries.count)
@@ -153,37 +155,37 @@ extension LedgerFile {
 
     /// Deletes some compacted rows, few enough not to delay a commit. Before it commits, the caller must write `next` and `segmentMap`,
     /// which record that these rows are compacted.
-    borrowing func deleteCompactedRows(
+    borrowing func deleteSomeLeftoverRows(
         _ segmentMap: inout LogSegmentMap, _ next: AcceptorRow, alongside entries: [SlottedEntry] = []
     ) throws(StorageError) {
         invariant(connection.isInTransaction, "rows are deleted in the transaction that records their compaction")
         guard let dead = segmentMap.nextRowIDsToDelete(compactedUpTo: next.compactedUpTo) else { return }
-        let last = try lastRowIDWithinCompactionLimit(dead, alongside: entries)
+        let last = try lastRowIDCompactableInOneStep(dead, alongside: entries)
         try connection.execute("DELETE FROM log_rows WHERE place BETWEEN \(dead.lowerBound) AND \(last)")
         if last + 1 == dead.upperBound { segmentMap.recordRowsDeleted(dead, compactedUpTo: next.compactedUpTo) }
     }
 
-    /// Before new entries overwrite the row ids in `places`, deletes the old rows there that are much longer than average. An example is an
-    /// entry that removes many expired keys, among ordinary writes.
+    /// The log reuses the row ids of compacted entries. Before it reuses `places`, this deletes the old rows there that are much longer
+    /// than average, such as the removal of many expired keys.
     ///
     /// This keeps the file from growing. A long row makes SQLite split a page, and SQLite merges pages again after a delete, but not when a
     /// short row replaces the long one. Each reuse would add more such splits at other row ids.
-    mutating func deleteLongRowsBeforeReuse(at places: Range<Int64>) throws(StorageError) {
+    mutating func deleteLongLeftoverRows(at places: Range<Int64>) throws(StorageError) {
         let rows: String = "FROM log_rows WHERE place >= \(places.lowerBound) AND place < \(places.upperBound)"
         let sizes = try connection.rows("SELECT avg(length(payload)), max(length(payload)) \(rows)") { ($0.integer(0), $0.integer(1)) }
         guard let (average, longest) = sizes.first else { return }
-        compaction.reusedSegmentWithLongRows = average >= DatabaseKind.pageBytes / 4 ? (places, Int(longest)) : nil
-        let least: Int64 = max(2 * average, LogCompaction.longRowPayloadByteRange.lowerBound)
+        compaction.longRowsBeingOverwritten = average >= DatabaseKind.pageBytes / 4 ? (places, Int(longest)) : nil
+        let least: Int64 = max(2 * average, LogCompaction.payloadSizesToDeleteBeforeReuse.lowerBound)
         guard longest >= least else { return }
         try connection.execute(
-            "DELETE \(rows) AND length(payload) BETWEEN \(least) AND \(LogCompaction.longRowPayloadByteRange.upperBound)")
+            "DELETE \(rows) AND length(payload) BETWEEN \(least) AND \(LogCompaction.payloadSizesToDeleteBeforeReuse.upperBound)")
     }
 
     /// Deletes the old row at `place` if `entry`, which is about to replace it, is at most half as long. Otherwise the short row would
     /// occupy a nearly empty page. This handles segments in which most old rows are long, as after pipelined writes: deleting all of those
     /// together would delay a commit.
-    borrowing func deleteOldRowIfMuchLonger(at place: Int64, before entry: Entry) throws(StorageError) {
-        guard let sparse = compaction.reusedSegmentWithLongRows, sparse.places.contains(place), 2 * entry.byteCount <= sparse.rowBytesMax
+    borrowing func deleteLeftoverRow(at place: Int64, ifMuchLongerThan entry: Entry) throws(StorageError) {
+        guard let sparse = compaction.longRowsBeingOverwritten, sparse.places.contains(place), 2 * entry.byteCount <= sparse.rowBytesMax
         else {
             return
         }
@@ -193,19 +195,19 @@ extension LedgerFile {
     /// Does one small step of maintenance in a transaction of its own: it compacts the log, deletes compacted rows, or vacuums free pages.
     /// Returns whether there may be more to do. `isIdle` means that nothing was committed since the last step, and `isLongIdle` that
     /// nothing was for seconds. An idle ledger deletes and vacuums more.
-    mutating func runMaintenanceStep(isIdle: Bool, isLongIdle: Bool, on executor: any StorageExecutor) throws(StorageError) -> Bool {
+    mutating func runMaintenanceStepIfAny(isIdle: Bool, isLongIdle: Bool, on executor: any StorageExecutor) throws(StorageError) -> Bool {
         try compaction.refreshPageCounts(connection)
         // Compact even a single slot here. Commits compact only many slots at a time, but a few slots can hold a lot of data.
-        let step = isIdle || !compaction.isLowOnSpace ? try dueCompactionStep(atLeast: 1) : nil
-        let isWanted = compaction.isLowOnSpace ? isIdle : segmentMap.hasTooManyBlocksWithOldRows(isLongIdle: isLongIdle)
-        let deletes = isWanted && segmentMap.hasCompactedRows(compactedUpTo: acceptor.compactedUpTo)
+        let step = isIdle || !compaction.mustReclaimSpace ? try nextCompactionStepIfDue(slotCountMin: 1) : nil
+        let isWanted = compaction.mustReclaimSpace ? isIdle : segmentMap.hasTooManyLeftoverBlocks(isLongIdle: isLongIdle)
+        let deletes = isWanted && segmentMap.hasLeftoverRows(compactedUpTo: acceptor.compactedUpTo)
         if step != nil || deletes {
             let transaction = try connection.begin()
             var next = acceptor
             if let step { next.compact(step) }
             var segmentMap = segmentMap
             segmentMap.compact(through: next.compactedUpTo)
-            if deletes { try deleteCompactedRows(&segmentMap, next) }
+            if deletes { try deleteSomeLeftoverRows(&segmentMap, next) }
             try writeMetadataAndCommit(transaction, next, segmentMap)
             return true
         }

@@ -10,10 +10,10 @@ extension ReplicaDirectory {
     ///
     /// The rewrite is needed if an earlier process exited after a failed `fsync`. The kernel's page cache then holds the whole log with its
     /// pages marked clean, so another `fsync` would not write what the disk lacks. Rewriting the log makes the pages dirty again.
-    static func rewriteWALInPlace(ofLedger ledgerPath: String, _ fileSystem: any StorageFileSystem) throws(StorageError) -> Bool {
+    static func rewriteWALAndDetectTornTail(ofLedger ledgerPath: String, _ fileSystem: any StorageFileSystem) throws(StorageError) -> Bool {
         let logPath = ledgerPath + "-wal"
         var log = WriteAheadLog()
-        if try fileSystem.readAndRewriteUnchanged(logPath, { log.parse($0) }) { try fileSystem.sync(logPath) }
+        if try fileSystem.rewriteInPlaceIfExists(logPath, { log.parse($0) }) { try fileSystem.sync(logPath) }
         try checkNoSyncedCommitIsLost(log, ofLedger: ledgerPath, fileSystem)
         try invalidateWALIndex(of: ledgerPath, fileSystem)
         return log.hasTornTail
@@ -61,7 +61,7 @@ extension ReplicaDirectory {
     ) throws(StorageError) -> WriteAheadLog {
         let logPath = path + "-wal"
         var log = WriteAheadLog()
-        guard try fileSystem.readAndRewriteUnchanged(logPath, { log.parse($0) }) else { return log }
+        guard try fileSystem.rewriteInPlaceIfExists(logPath, { log.parse($0) }) else { return log }
         executor.enqueue {
             do throws(StorageError) {
                 do throws(StorageError) {

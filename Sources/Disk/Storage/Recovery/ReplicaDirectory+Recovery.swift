@@ -25,9 +25,9 @@ extension ReplicaDirectory {
         let files = TableFiles(path, environment.fileSystem)
         // Check this before SQLite opens the ledger: it would create the missing file, and delete the write-ahead log that is left.
         guard try !Self.hasLostLedger(path, environment.fileSystem) else { throw .lostLedger(Self.ledgerPath(path)) }
-        let hasTornTail = try Self.rewriteWALInPlace(ofLedger: Self.ledgerPath(path), environment.fileSystem)
+        let hasTornTail = try Self.rewriteWALAndDetectTornTail(ofLedger: Self.ledgerPath(path), environment.fileSystem)
         let fresh = LedgerFile.InitialState(
-            incarnation: Incarnation(random: random(), isWitness: isNewReplicaWitness),
+            incarnation: Incarnation(random: random(), isWitness: createsReplicaAsWitness),
             bootstrapStage: replacesLostReplica ? .notMember : .bootstrapping,
             tableGeneration: try files.nextGeneration(above: 0))
         var ledger = try LedgerFile(
@@ -40,20 +40,21 @@ extension ReplicaDirectory {
             writerExecutor: writerExecutor,
             handlers: handlers)
         let recovered = try recovery.recover(&ledger)
-        files.pointTableSymlink(to: ledger.acceptor.tableGeneration, noticed: handlers.onOperatorNotice)
+        files.pointTableSymlink(to: ledger.acceptor.tableGeneration, onFailure: handlers.onOperatorNotice)
         // Delete the tables of other generations only if this replica is a member and its own table is complete. Otherwise an old table may
         // be the group's last copy of the data.
-        if ledger.acceptor.bootstrapStage == .bootstrapped, recovered.neededPeerSnapshotSlot == nil {
+        if ledger.acceptor.bootstrapStage == .bootstrapped, recovered.requiredPeerSnapshotSlotMin == nil {
             try files.deleteGenerations { [current = ledger.acceptor.tableGeneration] in $0 != current }
         }
-        let memory = recovered.unwrittenReplayState.nonRowState
-        let postponed = recovered.entriesToApplyAfterStart
+        let memory = recovered.unflushedReplayChanges.nonRowState
+        let postponed = recovered.entriesForBackgroundReplay
         let applied = AppliedTable(
-            path: recovered.file.path, checksums: recovered.file.checksums, recovered.unwrittenReplayState, rest: postponed,
+            path: recovered.file.path, checksums: recovered.file.checksums, recovered.unflushedReplayChanges, rest: postponed,
             environment: environment,
             slotsPerTableHash: hashEvery)
-        let appliedUpTo = postponed.last?.slot ?? memory.state.appliedUpTo
-        let state = try initialLedgerState(ledger, memory.state, appliedUpTo: appliedUpTo, leastSlot: recovered.neededPeerSnapshotSlot)
+        let appliedUpTo = postponed.last?.slot ?? memory.tableState.appliedUpTo
+        let state = try initialLedgerState(
+            ledger, memory.tableState, appliedUpTo: appliedUpTo, leastSlot: recovered.requiredPeerSnapshotSlotMin)
         let file = recovered.file
         let tableState = file.state
         ledger.connection.setBusyTimeout(milliseconds: Int32(Database.busyTimeoutMilliseconds))
@@ -73,7 +74,7 @@ extension ReplicaDirectory {
             table: tableStore,
             ledger: ledgerStore, environment: environment, executor: snapshotExecutor, handlers: handlers)
         return OpenReplica(
-            ledgerState: state, slotAfterBackgroundReplay: appliedUpTo, appliedUpToAtOpen: memory.state.appliedUpTo,
+            ledgerState: state, backgroundReplayLastSlot: appliedUpTo, appliedUpToAtOpen: memory.tableState.appliedUpTo,
             keyTransfers: memory.machine.transfers,
             ledger: ledgerStore,
             table: tableStore, snapshots: snapshots)

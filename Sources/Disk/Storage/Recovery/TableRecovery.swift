@@ -23,12 +23,12 @@ struct TableRecovery: Sendable {
     struct RecoveredTable: ~Copyable {
         let file: TableFile
         /// The in-memory changes of the replayed entries, which are not written to the table's file yet.
-        let unwrittenReplayState: AppliedTable.StateAfterReplay
+        let unflushedReplayChanges: AppliedTable.StateAfterReplay
         /// The last chosen entries, which the table applies only after the replica has started. Applying them is slow while the file is not
         /// cached, so postponing them lets the group elect a leader in the meantime.
-        let entriesToApplyAfterStart: [SlottedEntry]
+        let entriesForBackgroundReplay: [SlottedEntry]
         /// If a gap in the log keeps the table from catching up, the lowest slot at which a peer's snapshot bridges it. Otherwise nil.
-        let neededPeerSnapshotSlot: Slot?
+        let requiredPeerSnapshotSlotMin: Slot?
     }
 
     /// Opens the table file that the ledger refers to, and applies the chosen entries that it lacks, except for the last few. If a page
@@ -57,11 +57,11 @@ struct TableRecovery: Sendable {
             let applied = table.appliedTable.appliedUpTo
             var entries = try nextEntriesToReplay(after: applied, in: ledger, isMemoryFull: table.appliedTable.isNextBatchFull)
             guard let last = entries.last else {
-                leastSlot = try slotOfNeededSnapshot(ledger, above: applied)
+                leastSlot = try snapshotSlotToBridgeLogGap(ledger, above: applied)
                 break
             }
             if last.slot == chosenUpTo {
-                let postponedCount = countReplayableAfterStart(of: entries, isMemoryFull: table.appliedTable.isNextBatchFull)
+                let postponedCount = backgroundReplayEntryCount(of: entries, isMemoryFull: table.appliedTable.isNextBatchFull)
                 guard postponedCount < entries.count else {
                     postponed = entries
                     break
@@ -81,8 +81,8 @@ struct TableRecovery: Sendable {
             }
         }
         return RecoveredTable(
-            file: table.file, unwrittenReplayState: table.appliedTable.stateAfterReplay, entriesToApplyAfterStart: postponed,
-            neededPeerSnapshotSlot: leastSlot)
+            file: table.file, unflushedReplayChanges: table.appliedTable.stateAfterReplay, entriesForBackgroundReplay: postponed,
+            requiredPeerSnapshotSlotMin: leastSlot)
     }
 
     /// Reads the next chunk of chosen entries to replay. The log's last entries are returned as one chunk, so that the caller can postpone
@@ -109,7 +109,7 @@ struct TableRecovery: Sendable {
 
     /// How many entries at the end of `entries` can be left to apply after the replica has started. The limit on them counts commands, of
     /// which one entry can hold several.
-    private func countReplayableAfterStart(of entries: [SlottedEntry], isMemoryFull: Bool) -> Int {
+    private func backgroundReplayEntryCount(of entries: [SlottedEntry], isMemoryFull: Bool) -> Int {
         var entriesLeft = max(isMemoryFull ? environment.limits.entriesPerBatchMax : 0, environment.limits.logReplayChunkEntriesMax)
         var count = 0
         for slotted in entries.reversed() where entriesLeft > 0 {
@@ -121,7 +121,7 @@ struct TableRecovery: Sendable {
 
     /// Handles a log that lacks an intact entry right after `slot`. Returns the lowest slot at which a peer's snapshot bridges the gap, and
     /// throws if the group has no peer.
-    private func slotOfNeededSnapshot(_ ledger: borrowing LedgerFile, above slot: Slot) throws(StorageError) -> Slot {
+    private func snapshotSlotToBridgeLogGap(_ ledger: borrowing LedgerFile, above slot: Slot) throws(StorageError) -> Slot {
         if try isOnlyMember(ledger) {
             throw .soleReplicaDamaged("\(ledger.path) has no sound row at slot \(slot.next)", inReplica: replicaDirectory)
         }
@@ -143,7 +143,7 @@ struct TableRecovery: Sendable {
             return try createTable(expectedTableState(generation, ledger))
         }
         guard exists else {
-            try checkNoLaterTableIsAheadOfLog(ledger)
+            try checkLedgerIsNotBehindNewestTable(ledger)
             let former = try tableFiles.generationsOnDisk().max().map { ReplicaDirectory.tablePath(replicaDirectory, generation: $0) }
             return try rebuildTable(&ledger, because: "\(path) is missing" + (former.map { ", and \($0) was given up" } ?? ""))
         }
@@ -217,7 +217,7 @@ struct TableRecovery: Sendable {
         let least = max(ledger.acceptor.compactedUpTo, Slot(1))
         while let offer = snapshotFolder.newestConfirmedByQuorum(atLeast: least) {
             try checkLedgerIsNotBehindTable(ledger, appliedUpTo: offer.slot, of: snapshotFolder.filePath(offer.slot))
-            guard try snapshotFolder.verifyOrDelete(offer), let contents = try copySnapshotForInstall(offer) else {
+            guard try snapshotFolder.keepOnlyIfIntact(offer), let contents = try copySnapshotForInstall(offer) else {
                 try snapshotFolder.delete(offer.slot)
                 continue
             }
@@ -228,7 +228,7 @@ struct TableRecovery: Sendable {
             let state = try tableFiles.convertSnapshotToNextTable(
                 snapshotFolder.snapshotBeingInstalledPath, checksums: checksums, as: own, environment)
             let adoption = SnapshotInstallRecord(
-                slot: offer.slot, lastEntryStamp: contents.tableState.lastAppliedStamp, configurationHistory: contents.groupRecord,
+                slot: offer.slot, lastEntryStamp: contents.tableState.lastAppliedStamp, configurationHistory: contents.configurationHistory,
                 tableGeneration: state.fileGeneration,
                 isFromPeer: false)
             try ledger.recordSnapshotInstall(adoption)
@@ -269,7 +269,7 @@ struct TableRecovery: Sendable {
 
     /// Throws if there is a later table file than the one that the ledger refers to, and it has applied slots beyond the end of the log.
     /// The ledger was then replaced with an old copy. Peers would detect that, so only a group of one member needs this check.
-    private func checkNoLaterTableIsAheadOfLog(_ ledger: borrowing LedgerFile) throws(StorageError) {
+    private func checkLedgerIsNotBehindNewestTable(_ ledger: borrowing LedgerFile) throws(StorageError) {
         guard let newest = try tableFiles.generationsOnDisk().max(), newest > ledger.acceptor.tableGeneration, try isOnlyMember(ledger)
         else { return }
         let path = ReplicaDirectory.tablePath(replicaDirectory, generation: newest)

@@ -75,7 +75,7 @@ package struct DamagedTable {
         let connection = try Database.connect(":memory:", .readWrite, vfs: nil)
         try connection.execute("CREATE TABLE state (\(names.joined(separator: ", ")))")
         let insert = try connection.prepare("INSERT INTO state VALUES (\(names.map { _ in "?" }.joined(separator: ", ")))")
-        try record.bind(to: insert, count: names.count, hasText: true)
+        try record.bind(to: insert, columnCount: names.count, keepsTextType: true)
         try insert.run()
         let machineHash = record.isNull(stateRowColumnNames.count) ? nil : record.integer(stateRowColumnNames.count)
         do throws(StorageError) { return try TableState.readUnchecked(connection).map { ($0.state, $0.isIntact, machineHash) } } catch {

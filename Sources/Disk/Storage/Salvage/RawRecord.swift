@@ -61,7 +61,7 @@ struct RawRecord {
     func text(_ index: Int) -> String { String(decoding: bytes(index), as: UTF8.self) }
 
     /// Binds the record's first `count` columns to the statement's parameters `?1`, `?2` and so on.
-    func bind(to statement: borrowing Statement, count: Int = .max, hasText: Bool = false) throws(StorageError) {
+    func bind(to statement: borrowing Statement, columnCount count: Int = .max, keepsTextType hasText: Bool = false) throws(StorageError) {
         for (index, column) in columns.prefix(count).enumerated() {
             let parameter = Int32(index + 1)
             switch column.typeLetter {

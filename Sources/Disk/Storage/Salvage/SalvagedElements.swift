@@ -23,7 +23,7 @@ struct SalvagedElements: ~Copyable {
         self.selectElements = select
     }
 
-    func add(_ row: RawRecord, isDoubtful: Bool, _ connection: borrowing Connection) throws(StorageError) {
+    func add(_ row: RawRecord, isPossiblyDeleted isDoubtful: Bool, _ connection: borrowing Connection) throws(StorageError) {
         try row.bind(to: insertElement)
         guard try insertElement.runCounting() > 0, isDoubtful else { return }
         try connection.prepare("INSERT INTO doubtful_elements VALUES (?1, ?2)").run(with: row.integer(0), row.bytes(1))
@@ -35,15 +35,15 @@ struct SalvagedElements: ~Copyable {
     }
 
     /// If the collection's elements do not match its hash, deletes those that may not belong to it. Returns whether the rest matches.
-    func removeStrayElements(_ collection: Collection, _ connection: borrowing Connection) throws(StorageError) -> Bool {
-        guard case let excess = try checksumTotalMinusRecordedHash(of: collection), excess != 0 else { return true }
+    func tryRepairByRemovingStrays(_ collection: Collection, _ connection: borrowing Connection) throws(StorageError) -> Bool {
+        guard case let excess = try checksumDiscrepancy(of: collection), excess != 0 else { return true }
         let delete = "DELETE FROM element_rows WHERE collection = ?1 AND"
         // If one element's checksum equals the whole difference, delete that element. It may belong to another collection, since no
         // checksum protects an element's collection id against a flipped bit.
         if let excess { try connection.prepare("\(delete) checksum = ?2").run(with: collection.id, excess) }
-        guard try self.checksumTotalMinusRecordedHash(of: collection) != 0 else { return true }
+        guard try self.checksumDiscrepancy(of: collection) != 0 else { return true }
         try connection.prepare("\(delete) place IN (SELECT place FROM doubtful_elements WHERE collection = ?1)").run(with: collection.id)
-        return try self.checksumTotalMinusRecordedHash(of: collection) == 0
+        return try self.checksumDiscrepancy(of: collection) == 0
     }
 
     /// Drops the keys whose collections are incomplete, and the elements that belong to no key. It keeps `drafts`: intact collections that
@@ -59,7 +59,7 @@ struct SalvagedElements: ~Copyable {
         while try rows.step() {
             // Only the collection's id and hash are needed, so any kind will do for decoding it.
             if let own = Collection(kind: .set, bytes: rows.bytes(2)),
-                try removeStrayElements(drafts.first { $0.id == own.id } ?? own, connection)
+                try tryRepairByRemovingStrays(drafts.first { $0.id == own.id } ?? own, connection)
             {
                 try keep.bind(own.id, at: 1)
                 // If two keys refer to one collection, keep only the newest key. The other is its name from before a `RENAME`, on an
@@ -81,7 +81,7 @@ struct SalvagedElements: ~Copyable {
 
     /// Returns the sum of the elements' checksums minus the collection's hash, which is 0 if they match. Returns nil if an element is
     /// damaged.
-    private func checksumTotalMinusRecordedHash(of collection: Collection) throws(StorageError) -> UInt64? {
+    private func checksumDiscrepancy(of collection: Collection) throws(StorageError) -> UInt64? {
         defer { selectElements.reset() }
         try selectElements.bind(collection.id, at: 1)
         var sum: UInt64 = 0

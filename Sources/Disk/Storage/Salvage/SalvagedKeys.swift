@@ -36,13 +36,13 @@ struct SalvagedKeys: ~Copyable {
     }
 
     /// Copies a key's row. Of two rows with the same key or id, the one that was written at the later slot stays.
-    mutating func add(_ row: RawRecord, isDoubtful: Bool, _ connection: borrowing Connection) throws(StorageError) {
+    mutating func add(_ row: RawRecord, isPossiblyDeleted isDoubtful: Bool, _ connection: borrowing Connection) throws(StorageError) {
         try row.bind(to: insertKey)
         if try insertKey.runCounting() == 0 {
             hasDuplicateKeys = hasDuplicateKeys || !isDoubtful
             let older = try connection.prepare(
                 "DELETE FROM key_values WHERE (id = ?1 OR key = ?2) AND modified_slot < ?3 RETURNING checksum")
-            try row.bind(to: older, count: 2)
+            try row.bind(to: older, columnCount: 2)
             try older.bind(row.integer(5), at: 3)
             while try older.step() { copiedRowsHash &-= older.unsigned(0) }
             try row.bind(to: insertKey)

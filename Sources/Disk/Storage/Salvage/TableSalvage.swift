@@ -58,7 +58,7 @@ package struct TableSalvage: ~Copyable {
     }
 
     /// The damaged table's state row. Nil if it is damaged, or outdated: a salvaged key was written at a later slot.
-    private var stateRowIfCurrent: TableState? {
+    private var stateRowUnlessStale: TableState? {
         source.state.flatMap { $0.appliedUpTo.rawValue >= keys.highestKeyModifiedSlot ? $0 : nil }
     }
 
@@ -71,7 +71,7 @@ package struct TableSalvage: ~Copyable {
         // If the file has a write-ahead log, a damaged b-tree does not prove that rows were destroyed. The file may just be too old for
         // that log, which also breaks b-trees, but leaves outdated rows.
         let hasDestroyedRows = scan.isTreeDamaged("key_values") && !source.pages.hasWALPages
-        let statedCount = stateRowIfCurrent.map { Int($0.keyCount) }
+        let statedCount = stateRowUnlessStale.map { Int($0.keyCount) }
         var losses = try keys.reconcileWithStateRowAndIndex(
             statedHash: source.recordedKeyRowsHash, statedCount: statedCount, hasDestroyedRows: hasDestroyedRows, connection)
         try verifyAuxiliaryTablesHash(mayHaveStaleKeys: losses.mayHaveOutdatedValues, connection)
@@ -81,7 +81,7 @@ package struct TableSalvage: ~Copyable {
         // With an empty one it serves them all.
         if damagedAuxiliaryTables.contains(.keyTransfer) { try KeyTransferTable.write([], connection) }
         losses.warnings = AuxiliaryTable.allCases.filter(damagedAuxiliaryTables.contains).map(\.damageWarning)
-        if try writeStateRow(slot: slot, lastCollection: lastCollection, connection) != stateRowIfCurrent?.appliedUpTo {
+        if try writeStateRow(slot: slot, lastCollection: lastCollection, connection) != stateRowUnlessStale?.appliedUpTo {
             losses.warnings.append("its state row is damaged or of another time, so its last writes MAY BE MISSING")
         }
         return Outcome(losses: losses, aclUsersJSON: aclUsersJSON)
@@ -93,14 +93,14 @@ package struct TableSalvage: ~Copyable {
             damagedAuxiliaryTables.insert(expected)
         }
         switch kind {
-        case .keyRow: try keys.add(record, isDoubtful: false, connection)
+        case .keyRow: try keys.add(record, isPossiblyDeleted: false, connection)
         case .damagedKeyRow: try keys.record(damagedRow: record, connection)
         // Skip the index of function library names, whose entries have the same column types as those of the keys' index.
         case .keyIndexEntry: if tree != "sqlite_autoindex_function_libraries_1" { try keys.record(indexEntry: record) }
-        case .collectionElement: try elements.add(record, isDoubtful: false, connection)
+        case .collectionElement: try elements.add(record, isPossiblyDeleted: false, connection)
         case .longValue: try elements.add(longValue: record)
         case .auxiliaryTableRow(let row): try Self.insert(record, as: row, connection)
-        case .migrationRow: try throwIfFromNewerRelease(ifNewer: record)
+        case .migrationRow: try throwIfFromNewerRelease(migration: record)
         case .aclUsersRow: if tree == "saved_users" || aclUsersJSON == nil { aclUsersJSON = record.text(0) }
         case .stateRow, nil: break
         }
@@ -108,8 +108,8 @@ package struct TableSalvage: ~Copyable {
 
     private mutating func copyRecord(possiblyDeleted record: RawRecord, _ connection: borrowing Connection) throws(StorageError) {
         switch RecordKind(record) {
-        case .keyRow: if keys.copiedRowsHash != source.recordedKeyRowsHash { try keys.add(record, isDoubtful: true, connection) }
-        case .collectionElement: try elements.add(record, isDoubtful: true, connection)
+        case .keyRow: if keys.copiedRowsHash != source.recordedKeyRowsHash { try keys.add(record, isPossiblyDeleted: true, connection) }
+        case .collectionElement: try elements.add(record, isPossiblyDeleted: true, connection)
         case .longValue: try elements.add(longValue: record)
         case .auxiliaryTableRow(let row):
             // Accept possibly deleted rows only for sessions and function libraries. Reviving the row of a finished command or transaction
@@ -125,13 +125,13 @@ package struct TableSalvage: ~Copyable {
     private static func insert(_ record: RawRecord, as row: AuxiliaryTable, _ connection: borrowing Connection) throws(StorageError) {
         let parameters = try connection.rows("PRAGMA table_info(\(row.rawValue))") { _ in "?" }
         let insert = try connection.prepare("INSERT OR IGNORE INTO \(row.rawValue) VALUES (\(parameters.joined(separator: ", ")))")
-        try record.bind(to: insert, hasText: row == .transactionParticipant)
+        try record.bind(to: insert, keepsTextType: row == .transactionParticipant)
         try insert.run()
     }
 
     /// Throws if this row of `migrations` is from a newer release, whose rows a salvage would mistake for damage. The number in the
     /// migration's name has to match its id, so that one flipped bit does not look like a newer release.
-    private func throwIfFromNewerRelease(ifNewer migration: RawRecord) throws(StorageError) {
+    private func throwIfFromNewerRelease(migration: RawRecord) throws(StorageError) {
         guard migration.unsignedRowID > Migration.table.count, UInt64(migration.text(1).dropFirst().prefix(4)) == migration.unsignedRowID
         else { return }
         throw StorageError(.newerVersion, "\(source.path) is of a newer release: salvage it with decree \(migration.text(4)) or newer")
@@ -143,7 +143,7 @@ package struct TableSalvage: ~Copyable {
     private mutating func verifyAuxiliaryTablesHash(mayHaveStaleKeys hasOlderKeys: Bool, _ connection: borrowing Connection)
         throws(StorageError)
     {
-        guard stateRowIfCurrent != nil, let expected = source.recordedAuxiliaryTablesHash else {
+        guard stateRowUnlessStale != nil, let expected = source.recordedAuxiliaryTablesHash else {
             // There is no hash to check against. If some keys are outdated, assume that the function libraries may be too.
             if hasOlderKeys { damagedAuxiliaryTables.insert(.functionLibrary) }
             return
@@ -160,7 +160,7 @@ package struct TableSalvage: ~Copyable {
     private mutating func salvageUnfinishedCommands(_ connection: borrowing Connection) throws(StorageError) -> [Collection] {
         if let drafts = try DeferredCommandTable.readIfIntact(connection)?.drafts {
             var wholeCount = 0
-            for draft in drafts where try elements.removeStrayElements(draft, connection) { wholeCount += 1 }
+            for draft in drafts where try elements.tryRepairByRemovingStrays(draft, connection) { wholeCount += 1 }
             if wholeCount == drafts.count { return drafts }
         }
         damagedAuxiliaryTables.insert(.deferred)
@@ -178,10 +178,11 @@ package struct TableSalvage: ~Copyable {
         guard var state = try TableState.read(connection) else { throw .missingRow(id: 1, of: "state", in: connection.path) }
         switch slot {
         case .exactly(let slot): state.appliedUpTo = slot
-        case .atLeast(let slot): state.appliedUpTo = stateRowIfCurrent?.appliedUpTo ?? max(slot, Slot(max(keys.highestKeyModifiedSlot, 1)))
+        case .atLeast(let slot):
+            state.appliedUpTo = stateRowUnlessStale?.appliedUpTo ?? max(slot, Slot(max(keys.highestKeyModifiedSlot, 1)))
         }
         let lastStamp = try SessionTable.read(connection).map(\.lastStamp).max()
-        state.lastAppliedStamp = stateRowIfCurrent?.lastAppliedStamp ?? Stamp(rawValue: lastStamp ?? 0)
+        state.lastAppliedStamp = stateRowUnlessStale?.lastAppliedStamp ?? Stamp(rawValue: lastStamp ?? 0)
         state.expiryClockMilliseconds = source.state?.expiryClockMilliseconds ?? 0
         state.largestRowID = max(source.state?.largestRowID ?? 0, lastCollection)
         try TableCheck.recountRows(connection, state).state.updateRow(with: try connection.prepare(TableState.updateSQL))

@@ -25,7 +25,7 @@ enum Database {
         try Schema.upgrade(connection, kind)
         // Drop any indexes and `ANALYZE` statistics that a person has added. If there were any, open the file again, since this connection
         // has cached the statistics.
-        if try ManualSchemaAdditions.drop(connection) { return try open(path, kind, vfs: vfs, checksums: checksums) }
+        if try ManualSchemaAdditions.dropIfAny(connection) { return try open(path, kind, vfs: vfs, checksums: checksums) }
         return connection
     }
 
@@ -38,7 +38,7 @@ enum Database {
     }
 
     /// Copies the whole write-ahead log into the file, and truncates it. False if another program or a full disk prevents that.
-    static func truncateWAL(_ connection: borrowing Connection) throws(StorageError) -> Bool {
+    static func tryTruncateWAL(_ connection: borrowing Connection) throws(StorageError) -> Bool {
         connection.setBusyTimeout(milliseconds: 0)
         defer { connection.setBusyTimeout(milliseconds: Int32(busyTimeoutMilliseconds)) }
         do throws(StorageError) {

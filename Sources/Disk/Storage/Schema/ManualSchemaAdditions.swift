@@ -26,7 +26,7 @@ enum ManualSchemaAdditions {
     /// Drops all added indexes and statistics, and returns whether there were any. If a lock or a full disk prevents that, it returns
     /// false, and they stay until the next call.
     @discardableResult
-    static func drop(_ connection: borrowing Connection) throws(StorageError) -> Bool {
+    static func dropIfAny(_ connection: borrowing Connection) throws(StorageError) -> Bool {
         let all = try connection.rows(selectAdditionsSQL) { $0.text(0) }
         do throws(StorageError) {
             for addition in all { try connection.execute("DROP \(addition)") }

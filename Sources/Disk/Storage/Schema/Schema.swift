@@ -94,7 +94,7 @@ enum Schema {
         switch (kind, migration.number) {
         case (.ledger, 2): try LedgerChecksum.addMissingChecksums(connection)
         case (.ledger, 3): try LogSegmentMap.backfillChecksum(connection)
-        case (.ledger, 5): try BootHistoryTable.completeMigratedRow(connection)
+        case (.ledger, 5): try BootHistoryTable.backfillChecksum(connection)
         case (.table, 2): try RowChecksum.addMissingChecksums(connection)
         case (.table, 18): try TableState.backfillTTLCounts(connection)
         case (.table, 19): try TableState.backfillChecksum(connection)

@@ -28,7 +28,7 @@ enum SnapshotFile {
 
     /// Creates a witness's table at `path`, where no file exists yet. The table records `slot`, and has no keys.
     @discardableResult
-    static func makeWitnessTable(_ path: String, of witness: TableState, at slot: Slot, _ environment: StorageEnvironment)
+    static func createEmptyWitnessTable(_ path: String, of witness: TableState, at slot: Slot, _ environment: StorageEnvironment)
         throws(StorageError)
         -> TableState
     {

@@ -16,7 +16,7 @@ struct SnapshotFolder: Sendable {
     let fileSystem: any StorageFileSystem
     /// The complete snapshots in the folder, newest first.
     private(set) var snapshots: [SnapshotOffer] = []
-    private var usageBySlot: [Slot: SnapshotUsage] = [:]
+    private var retentionStateBySlot: [Slot: SnapshotRetentionState] = [:]
 
     /// The path of the table's copy while a snapshot is being made.
     var snapshotInProgressPath: String { path + "/making.sqlite" }
@@ -24,7 +24,7 @@ struct SnapshotFolder: Sendable {
     var snapshotBeingInstalledPath: String { path + "/adopting.sqlite" }
 
     func filePath(_ slot: Slot) -> String { "\(path)/\(slot.rawValue).sqlite" }
-    private func hashPath(_ slot: Slot) -> String { "\(path)/\(slot.rawValue).hash" }
+    private func hashFilePath(_ slot: Slot) -> String { "\(path)/\(slot.rawValue).hash" }
 
     /// Deletes what an earlier process has left unfinished, except for a snapshot that was being received.
     init(path: String, _ fileSystem: any StorageFileSystem) throws(StorageError) {
@@ -61,14 +61,14 @@ struct SnapshotFolder: Sendable {
         snapshots.first { $0.slot >= slot && $0.rowsHashAwaitingQuorum == nil }
     }
 
-    subscript(slot: Slot) -> SnapshotUsage {
-        get { usageBySlot[slot] ?? SnapshotUsage() }
-        set { usageBySlot[slot] = newValue }
+    subscript(slot: Slot) -> SnapshotRetentionState {
+        get { retentionStateBySlot[slot] ?? SnapshotRetentionState() }
+        set { retentionStateBySlot[slot] = newValue }
     }
 
     /// Whether the snapshot's file exists. If the lookup fails, the file counts as existing: it may be the only copy of its writes, and
     /// must not be deleted as missing.
-    func exists(_ slot: Slot) -> Bool {
+    func snapshotFileExists(_ slot: Slot) -> Bool {
         if fileSystem.fileIdentity(of: filePath(slot)) != nil { return true }
         do { return try fileSystem.byteCount(of: filePath(slot)) != nil } catch { return true }
     }
@@ -81,16 +81,16 @@ struct SnapshotFolder: Sendable {
         -> SnapshotOffer
     {
         let slot = state.appliedUpTo
-        let rows = TableHash(slot: slot, value: state.keyRowsChecksum, isOfUnverifiedPeerCopy: state.isUnverifiedCopyFromPeer)
+        let rows = TableHash(slot: slot, value: state.keyRowsChecksum, isFromUnverifiedSnapshot: state.isUnverifiedCopyFromPeer)
         let offer = SnapshotOffer(slot: slot, byteCount: size, fileHash: hash, rowsHashAwaitingQuorum: rows)
         try delete(slot)
-        try fileSystem.write(SnapshotHashFile(describedSnapshot: offer).bytes, to: hashPath(slot), at: 0)
-        try fileSystem.sync(hashPath(slot))
+        try fileSystem.write(SnapshotHashFile(describedSnapshot: offer).bytes, to: hashFilePath(slot), at: 0)
+        try fileSystem.sync(hashFilePath(slot))
         try fileSystem.rename(snapshotInProgressPath, to: filePath(slot))
         try fileSystem.syncDirectory(path)
         snapshots.append(offer)
         snapshots.sort { $0.slot > $1.slot }
-        usageBySlot[slot] = SnapshotUsage(hasTableReachedSnapshotSlot: true)
+        retentionStateBySlot[slot] = SnapshotRetentionState(isCoveredByTable: true)
         let agreed = newestConfirmedByQuorum(atLeast: .none)?.slot
         for old in snapshots.dropFirst(max(1, countMax)) where old.slot < slot && old.slot != agreed {
             if !self[old.slot].isInTransfer { try delete(old.slot) }
@@ -104,21 +104,21 @@ struct SnapshotFolder: Sendable {
         let offer = SnapshotOffer(slot: slot, byteCount: snapshots[index].byteCount, fileHash: snapshots[index].fileHash)
         // Overwrite the hash file in place: the new line is longer, so nothing of the old one remains. A torn write leaves an invalid line,
         // and the next start then deletes the snapshot.
-        try fileSystem.write(SnapshotHashFile(describedSnapshot: offer).bytes, to: hashPath(slot), at: 0)
-        try fileSystem.sync(hashPath(slot))
+        try fileSystem.write(SnapshotHashFile(describedSnapshot: offer).bytes, to: hashFilePath(slot), at: 0)
+        try fileSystem.sync(hashFilePath(slot))
         snapshots[index] = offer
     }
 
     mutating func delete(_ slot: Slot) throws(StorageError) {
         // A crash between the two deletions does no harm: the next start deletes whichever file is left.
         try fileSystem.delete(filePath(slot))
-        try fileSystem.delete(hashPath(slot))
+        try fileSystem.delete(hashFilePath(slot))
         snapshots.removeAll { $0.slot == slot }
-        usageBySlot[slot] = nil
+        retentionStateBySlot[slot] = nil
     }
 
     /// Reads the whole snapshot, and returns whether it still has its size and hash. If not, it also deletes the snapshot.
-    mutating func verifyOrDelete(_ offer: SnapshotOffer) throws(StorageError) -> Bool {
+    mutating func keepOnlyIfIntact(_ offer: SnapshotOffer) throws(StorageError) -> Bool {
         guard try fileSystem.byteCount(of: filePath(offer.slot)) == offer.byteCount,
             try SnapshotHash.ofFile(filePath(offer.slot), byteCount: offer.byteCount, fileSystem) == offer.fileHash
         else {
@@ -132,7 +132,7 @@ struct SnapshotFolder: Sendable {
     mutating func readChunk(_ offer: SnapshotOffer, at offset: UInt64) throws(StorageError) -> [UInt8]? {
         // A snapshot is normally verified when it is offered. A peer that resumes a download after this node's restart skips that step, so
         // verify the file here.
-        if self[offer.slot].transferStage == .unused, try !verifyOrDelete(offer) { return nil }
+        if self[offer.slot].transferStage == .unused, try !keepOnlyIfIntact(offer) { return nil }
         let bytes: [UInt8] = try fileSystem.read(filePath(offer.slot), at: offset, count: SnapshotChunk.bytesMax)
         let end: UInt64 = offset + UInt64(bytes.count)
         guard end == min(offer.byteCount, offset + UInt64(SnapshotChunk.bytesMax)) else {
@@ -148,8 +148,8 @@ struct SnapshotFolder: Sendable {
     mutating func deleteObsoleteSnapshots(tableAppliedUpTo coveredUpTo: Slot, compactedUpTo: Slot) throws(StorageError) {
         for slot in snapshots.map(\.slot) {
             self[slot].retentionChecksSinceLastUse += 1
-            if slot <= coveredUpTo { self[slot].hasTableReachedSnapshotSlot = true }
-            if !exists(slot) || self[slot].hasTableReachedSnapshotSlot && self[slot].isLongUnused && slot < compactedUpTo {
+            if slot <= coveredUpTo { self[slot].isCoveredByTable = true }
+            if !snapshotFileExists(slot) || self[slot].isCoveredByTable && self[slot].isLongUnused && slot < compactedUpTo {
                 try delete(slot)
             }
         }
@@ -157,10 +157,10 @@ struct SnapshotFolder: Sendable {
 
     /// The snapshots that may be deleted to free disk space, because the table has all their writes. The oldest comes first.
     func deletableSnapshots(onNotice noticed: @escaping @Sendable (String) -> Void) -> [SnapshotSpaceAllocator.DeletableSnapshot] {
-        snapshots.reversed().filter { self[$0.slot].hasTableReachedSnapshotSlot }.map {
+        snapshots.reversed().filter { self[$0.slot].isCoveredByTable }.map {
             SnapshotSpaceAllocator.DeletableSnapshot(
                 path: filePath($0.slot), byteCount: $0.byteCount, isInTransfer: self[$0.slot].isInTransfer,
-                isOfferedForTransfer: self[$0.slot].isOfferedButUnread, logDeletion: noticed)
+                isOfferedForTransfer: self[$0.slot].isOfferedButUnread, reportDeletion: noticed)
         }
     }
 }

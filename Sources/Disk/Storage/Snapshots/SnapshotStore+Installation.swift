@@ -14,7 +14,7 @@ extension SnapshotStore {
                 do throws(StorageError) {
                     let (contents, checksums) = try verifyReceivedSnapshot(slot, &state)
                     state.isInstalling = true
-                    return .success(Installation(slot: slot, replayThrough: replayThrough, contents: contents, checksums: checksums))
+                    return .success(Installation(slot: slot, replayThrough: replayThrough, metadata: contents, pageChecksums: checksums))
                 } catch {
                     guard error.kind != .inputOutput else { throw error }
                     return .failure(error)
@@ -31,9 +31,9 @@ extension SnapshotStore {
     private struct Installation: Sendable {
         let slot: Slot
         let replayThrough: Slot
-        let contents: VerifiedSnapshotMetadata
+        let metadata: VerifiedSnapshotMetadata
         /// The file's page checksums, computed in the same pass that checked the file against the hash sent by the peer.
-        let checksums: PageChecksums
+        let pageChecksums: PageChecksums
     }
 
     /// Checks that the received file matches the peer's hash, and belongs to this shard and slot. It moves the file to
@@ -99,11 +99,11 @@ extension SnapshotStore {
         executor.assertCallerIsOnExecutor()
         var copy = tableStateAtOpen
         copy.isUnverifiedCopyFromPeer = true
-        let adopted = state.performReturningTransientError { [copy] (state) throws(StorageError) -> (TableState, PageChecksums)? in
+        let adopted = state.performCatchingFullOrBusy { [copy] (state) throws(StorageError) -> (TableState, PageChecksums)? in
             do throws(StorageError) {
                 let files = TableFiles(replicaDirectory, environment.fileSystem)
                 let tableState = try files.convertSnapshotToNextTable(
-                    state.folder.snapshotBeingInstalledPath, checksums: installation.checksums, as: copy, environment)
+                    state.folder.snapshotBeingInstalledPath, checksums: installation.pageChecksums, as: copy, environment)
                 let path = ReplicaDirectory.tablePath(replicaDirectory, generation: tableState.fileGeneration)
                 return (
                     tableState,
@@ -127,9 +127,10 @@ extension SnapshotStore {
 
     private func commitAndSwitchTable(_ installation: Installation, to tableState: TableState, _ checksums: PageChecksums) {
         executor.assertCallerIsOnExecutor()
-        let contents = installation.contents
+        let contents = installation.metadata
         let adoption = SnapshotInstallRecord(
-            slot: installation.slot, lastEntryStamp: contents.tableState.lastAppliedStamp, configurationHistory: contents.groupRecord,
+            slot: installation.slot, lastEntryStamp: contents.tableState.lastAppliedStamp,
+            configurationHistory: contents.configurationHistory,
             tableGeneration: tableState.fileGeneration,
             isFromPeer: true)
         ledger.perform(
@@ -155,7 +156,7 @@ extension SnapshotStore {
         executor.assertCallerIsOnExecutor()
         _ = state.perform { (state) throws(StorageError) in
             TableFiles(replicaDirectory, environment.fileSystem).pointTableSymlink(
-                to: tableState.fileGeneration, noticed: handlers.onOperatorNotice)
+                to: tableState.fileGeneration, onFailure: handlers.onOperatorNotice)
             try TableFiles(replicaDirectory, environment.fileSystem).deleteGenerations { $0 < tableState.fileGeneration }
             state.isInstalling = false
         }
@@ -163,14 +164,14 @@ extension SnapshotStore {
     }
 
     /// The replay after an installation reads at most this many log rows at a time, so that the ledger can commit in between.
-    private static let logRowsPerReplayReadMax = 4096
+    private static let replayChunkEntriesMax = 4096
 
     private func replayLog(_ installation: Installation, from slot: Slot) {
         ledger.perform(
             { [limits = environment.limits] (file) throws(StorageError) in
                 try file.readIntactEntries(
                     from: slot.next, through: installation.replayThrough, byteLimit: limits.logReplayChunkBytesMax,
-                    countLimit: min(limits.logReplayChunkEntriesMax, Self.logRowsPerReplayReadMax))
+                    countLimit: min(limits.logReplayChunkEntriesMax, Self.replayChunkEntriesMax))
             },
             then: { [self] entries in
                 table.replay(entries) { [self] slot, stamp in
@@ -182,7 +183,7 @@ extension SnapshotStore {
     private func reportInstalled(_ installation: Installation, _ appliedUpTo: Slot, _ stamp: Stamp) {
         ledger.perform(
             { (file) throws(StorageError) in
-                let group = installation.contents.groupRecord
+                let group = installation.metadata.configurationHistory
                 return InstalledSnapshot(
                     slot: installation.slot, appliedUpTo: appliedUpTo, stamp: stamp, configurations: group.configurations,
                     settings: group.settings, membership: try file.membership())

@@ -17,32 +17,32 @@ extension SnapshotStore {
                 state.pendingChunks.append(chunk)
             }
             storePendingChunks()
-            scheduleTransferCheck()
+            scheduleTransferTimeoutCheck()
         }
     }
 
     /// Schedules the next periodic check of an unfinished download, unless one is scheduled. The check retries the chunks that did not fit
     /// on the disk, and renews the reservation of disk space even if no chunks arrive.
-    func scheduleTransferCheck() {
+    func scheduleTransferTimeoutCheck() {
         let isDue: Bool? = state.perform { (state) throws(StorageError) in
             (!state.pendingChunks.isEmpty || state.receiver.incoming?.isComplete == false)
-                && !exchange(&state.isTransferCheckScheduled, with: true)
+                && !exchange(&state.isTimeoutCheckScheduled, with: true)
         }
         guard isDue == true else { return }
         executor.enqueue(after: Self.fullDiskRetryInterval) { [weak self] in
             guard let self else { return }
             if let event = state.perform(abandonTransferIfStuck), let event { handlers.onCompletion(event) }
             storePendingChunks()
-            scheduleTransferCheck()
+            scheduleTransferTimeoutCheck()
         }
     }
 
     private func abandonTransferIfStuck(_ state: inout SnapshotStoreState) throws(StorageError) -> StorageEvent? {
-        state.isTransferCheckScheduled = false
-        state.transferChecksSinceLastChunk += 1
+        state.isTimeoutCheckScheduled = false
+        state.timeoutChecksSinceLastChunk += 1
         let partial: SnapshotReceiver.IncomingSnapshot? = state.receiver.incoming.flatMap { $0.isComplete ? nil : $0 }
         guard let slot = partial?.offer.slot ?? state.pendingChunks.first.map({ Slot($0.slot) }) else { return nil }
-        guard state.transferChecksSinceLastChunk < Self.idleChecksBeforeTransferTimeout else {
+        guard state.timeoutChecksSinceLastChunk < Self.idleChecksBeforeTransferTimeout else {
             return try abandonTransfer(slot, "its transfer has not moved for five minutes", &state)
         }
         guard let partial, let shortage = claimDiskSpace(partial.offer.byteCount, state) else { return nil }
@@ -75,7 +75,7 @@ extension SnapshotStore {
         do throws(StorageError) {
             let upTo: UInt64 = try state.receiver.store(chunk)
             state.pendingChunks.removeFirst()
-            state.transferChecksSinceLastChunk = 0
+            state.timeoutChecksSinceLastChunk = 0
             if upTo == offer.byteCount {
                 snapshotSpace.releaseClaimedSpace(state.folder.snapshotBeingInstalledPath)
             } else {
@@ -105,7 +105,7 @@ extension SnapshotStore {
 
     func discardIncomingSnapshot(_ state: inout SnapshotStoreState) throws(StorageError) {
         try state.receiver.discardTransfer()
-        state.transferChecksSinceLastChunk = 0
+        state.timeoutChecksSinceLastChunk = 0
         snapshotSpace.releaseClaimedSpace(state.folder.snapshotBeingInstalledPath)
     }
 }

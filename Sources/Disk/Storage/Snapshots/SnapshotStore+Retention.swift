@@ -36,6 +36,6 @@ extension SnapshotStore {
     func publishDeletableSnapshots(_ state: inout SnapshotStoreState) {
         snapshotSpace.setDeletableSnapshots(state.folder.deletableSnapshots(onNotice: handlers.onOperatorNotice), in: state.folder.path)
         guard state.hasSnapshotFiles, !exchange(&state.isRetentionCheckScheduled, with: true) else { return }
-        executor.enqueue(after: SnapshotUsage.retentionCheckInterval) { [weak self] in self?.runRetentionCheck() }
+        executor.enqueue(after: SnapshotRetentionState.retentionCheckInterval) { [weak self] in self?.runRetentionCheck() }
     }
 }

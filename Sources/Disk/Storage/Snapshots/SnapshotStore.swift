@@ -43,7 +43,7 @@ package final class SnapshotStore: SnapshotPort, Sendable {
         self.state = GuardedFile(state, onFailure: handlers.onFailure)
         guard hasFiles else { return }
         runRetentionCheck()
-        scheduleTransferCheck()
+        scheduleTransferTimeoutCheck()
     }
 
     package func findOrMakeSnapshot(atLeast: Slot, mustBeNew isFresh: Bool) {
@@ -51,7 +51,9 @@ package final class SnapshotStore: SnapshotPort, Sendable {
             guard !tableStateAtOpen.incarnation.isWitness else { return handlers.onCompletion(.snapshotReadyToSend(nil)) }
             // Requests for snapshots have to be answered in order, so offer an existing snapshot only if no earlier request is waiting.
             let found: SnapshotOffer?? = state.perform { (state) throws(StorageError) in
-                if !isFresh, state.minimumSlotsOfWaitingRequests.isEmpty, let offer = try offerIntactSnapshot(atLeast: atLeast, &state) {
+                if !isFresh, state.minimumSlotsOfWaitingRequests.isEmpty,
+                    let offer = try offerNewestIntactSnapshot(atLeast: atLeast, &state)
+                {
                     return offer
                 }
                 state.minimumSlotsOfWaitingRequests.append(atLeast)
@@ -79,7 +81,7 @@ package final class SnapshotStore: SnapshotPort, Sendable {
     package func recordVerificationResult(_ slot: Slot, _ judgement: SnapshotVerificationResult) {
         executor.enqueue { [self] in
             // A full disk is not fatal here: the confirmation is just not recorded, as if no quorum had given it.
-            let isOpen: Result<Void, StorageError>? = state.performReturningTransientError { (state) throws(StorageError) in
+            let isOpen: Result<Void, StorageError>? = state.performCatchingFullOrBusy { (state) throws(StorageError) in
                 switch judgement {
                 case .confirmedByQuorum: try state.folder.markConfirmedByQuorum(at: slot)
                 case .disputedWithoutQuorum, .contradictedByQuorum: try state.folder.delete(slot)
@@ -105,21 +107,21 @@ package final class SnapshotStore: SnapshotPort, Sendable {
         }
     }
 
-    private func offerIntactSnapshot(atLeast: Slot, _ state: inout SnapshotStoreState) throws(StorageError) -> SnapshotOffer? {
+    private func offerNewestIntactSnapshot(atLeast: Slot, _ state: inout SnapshotStoreState) throws(StorageError) -> SnapshotOffer? {
         while let offer = state.folder.newestConfirmedByQuorum(atLeast: atLeast) {
-            if try verifyExistingSnapshot(offer, &state) { return offer }
+            if try offerIfIntactElseDelete(offer, &state) { return offer }
         }
         return nil
     }
 
     /// Verifies an existing snapshot before it is offered again to a peer or a backup. If it is damaged, deletes it and returns false.
-    private func verifyExistingSnapshot(_ offer: SnapshotOffer, _ state: inout SnapshotStoreState) throws(StorageError) -> Bool {
+    private func offerIfIntactElseDelete(_ offer: SnapshotOffer, _ state: inout SnapshotStoreState) throws(StorageError) -> Bool {
         let slot: Slot = offer.slot
         let isOffered: Bool? = try withSnapshotFile(offer, &state) { (state) throws(StorageError) in
-            guard try state.folder.verifyOrDelete(offer) else { return nil }
+            guard try state.folder.keepOnlyIfIntact(offer) else { return nil }
             // A snapshot from before this process started may have been made by an older release, which could copy damaged pages from its
             // table. The file's hash does not show such damage, so check the contents too.
-            let isInherited = state.folder[slot].transferStage == .unused && state.folder[slot].hasTableReachedSnapshotSlot
+            let isInherited = state.folder[slot].transferStage == .unused && state.folder[slot].isCoveredByTable
             if isInherited, try findDamage(in: state.folder.filePath(slot), isFileHashVerified: true) != nil { return nil }
             state.folder[slot].transferStage = .offered
             return true
@@ -134,16 +136,16 @@ package final class SnapshotStore: SnapshotPort, Sendable {
     ) throws(StorageError) -> Value? {
         defer { publishDeletableSnapshots(&state) }
         do throws(StorageError) {
-            if state.folder.exists(offer.slot) {
+            if state.folder.snapshotFileExists(offer.slot) {
                 if let value = try body(&state) { return value }
                 handlers.onOperatorNotice(
                     "\(state.folder.filePath(offer.slot)) is not what was written, and is gone: a new snapshot will be made when needed")
             }
         } catch {
-            if state.folder.exists(offer.slot) {
+            if state.folder.snapshotFileExists(offer.slot) {
                 // The error is fatal to the process. Delete the snapshot, so that it does not fail again after the restart, unless it has
                 // writes that the table lacks.
-                if state.folder[offer.slot].hasTableReachedSnapshotSlot { try? state.folder.delete(offer.slot) }
+                if state.folder[offer.slot].isCoveredByTable { try? state.folder.delete(offer.slot) }
                 throw error
             }
         }
@@ -157,7 +159,7 @@ package final class SnapshotStore: SnapshotPort, Sendable {
     private func verifySnapshotRows(at slot: Slot, _ state: inout SnapshotStoreState) throws(StorageError) {
         guard let offer = state.folder.snapshot(at: slot) else { return }
         _ = try withSnapshotFile(offer, &state) { (state) throws(StorageError) -> Bool? in
-            guard try state.folder.verifyOrDelete(offer) else { return nil }
+            guard try state.folder.keepOnlyIfIntact(offer) else { return nil }
             guard let damage = try findDamage(in: state.folder.filePath(slot)) else { return true }
             table.damageReporter.reportSuspectedDamage("its copy is damaged: \(damage)")
             return nil
@@ -200,7 +202,7 @@ package final class SnapshotStore: SnapshotPort, Sendable {
 
     private func finishSnapshot(_ copy: FinishedTableCopy, _ group: ConfigurationHistory) {
         executor.assertCallerIsOnExecutor()
-        let outcome = state.performReturningTransientError { (state) throws(StorageError) -> Result<SnapshotOffer, SnapshotFailure> in
+        let outcome = state.performCatchingFullOrBusy { (state) throws(StorageError) -> Result<SnapshotOffer, SnapshotFailure> in
             do throws(StorageError) {
                 return try saveAsSnapshot(copy, group, &state)
             } catch {
@@ -222,7 +224,7 @@ package final class SnapshotStore: SnapshotPort, Sendable {
         let tableState = copy.state
         let path: String = state.folder.snapshotInProgressPath
         // If a snapshot at this slot exists already, keep it and discard the new copy, since a peer may be downloading the existing file.
-        if let offer = state.folder.snapshot(at: tableState.appliedUpTo), try verifyExistingSnapshot(offer, &state) {
+        if let offer = state.folder.snapshot(at: tableState.appliedUpTo), try offerIfIntactElseDelete(offer, &state) {
             try state.folder.deleteUnfinishedSnapshot()
             return .success(offer)
         }
@@ -280,9 +282,9 @@ struct SnapshotStoreState: Sendable {
     /// For each request that waits for a snapshot, the lowest snapshot slot that it accepts.
     var minimumSlotsOfWaitingRequests: [Slot] = []
     var isRetentionCheckScheduled: Bool = false
-    var isTransferCheckScheduled: Bool = false
+    var isTimeoutCheckScheduled: Bool = false
     /// How many periodic checks of the incoming transfer have run since its last chunk was stored.
-    var transferChecksSinceLastChunk: Int = 0
+    var timeoutChecksSinceLastChunk: Int = 0
 
     var hasSnapshotFiles: Bool { !folder.snapshots.isEmpty || receiver.incoming != nil }
 }

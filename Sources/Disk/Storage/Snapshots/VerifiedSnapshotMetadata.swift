@@ -5,7 +5,7 @@ import DecreeShardState
 /// The metadata of a snapshot's file. Creating this value verifies that the file is intact.
 struct VerifiedSnapshotMetadata: Sendable {
     let tableState: TableState
-    let groupRecord: ConfigurationHistory
+    let configurationHistory: ConfigurationHistory
     /// The hash of the table's rows and sessions. Replicas compare their hashes at the same slot to detect divergence.
     let tableHash: UInt64
 
@@ -23,7 +23,7 @@ struct VerifiedSnapshotMetadata: Sendable {
         guard let state = try TableState.read(connection) else { throw StorageError(.damaged, "\(path) has no state row") }
         guard !state.incarnation.isWitness else { throw StorageError(.foreign, "\(path) is the table of a witness, which has no keys") }
         self.tableState = state
-        groupRecord = try ConfigurationHistory.read(connection)
+        configurationHistory = try ConfigurationHistory.read(connection)
         tableHash = try SessionTable.read(connection).reduce(state.keyRowsChecksum) { $0 &+ RowChecksum.of($1) }
     }
 
@@ -34,8 +34,8 @@ struct VerifiedSnapshotMetadata: Sendable {
             throw StorageError(.damaged, "\(path) does not say where the log of a witness begins")
         }
         try environment.fileSystem.delete(path)
-        tableState = try SnapshotFile.makeWitnessTable(path, of: witness, at: start.slot, environment)
-        groupRecord = ConfigurationHistory(configurations: start.configurations, settings: start.settings)
+        tableState = try SnapshotFile.createEmptyWitnessTable(path, of: witness, at: start.slot, environment)
+        configurationHistory = ConfigurationHistory(configurations: start.configurations, settings: start.settings)
         tableHash = 0
     }
 }

@@ -76,7 +76,7 @@ package final class KeyChangeTracer {
         }
     }
 
-    func didWrite(_ mutation: Mutation, at slot: Slot, isLast: Bool, _ rows: inout OverlaidRows) throws {
+    func didApplyWrite(_ mutation: Mutation, at slot: Slot, isLast: Bool, _ rows: inout OverlaidRows) throws {
         if !isLast, case .write(let write) = mutation, (write.operation as? Flush)?.database == DecreeRows.Database(of: key) {
             lastFlushCommandEntry = originsBySlot[slot] ?? currentEntry
         }
@@ -93,7 +93,7 @@ package final class KeyChangeTracer {
         if isDeferred { originsBySlot[currentEntry.slot] = originsBySlot[currentEntry.slot] ?? currentEntry }
         // Skip a command that goes on at later entries and whose first step is already recorded, or its change would be reported as
         // complete.
-        if !isDeferred || unfinishedLongCommandChange == nil { try didWrite(mutation, at: currentEntry.slot, isLast: true, &rows) }
+        if !isDeferred || unfinishedLongCommandChange == nil { try didApplyWrite(mutation, at: currentEntry.slot, isLast: true, &rows) }
         if hasRow, doesShardServeKey, !rows.memory.rowsHiddenByFlush.isEmpty, try !hasRow(in: rows) {
             try reportChange(.write(Flush(database: DecreeRows.Database(of: key))), from: lastFlushCommandEntry ?? currentEntry, [], rows)
         }

@@ -19,7 +19,7 @@ final class TableDamageReporter: Sendable {
     }
 
     /// Switches to the snapshot file that replaces the table, so that later damage is reported for that file.
-    func replaceTable(_ path: String, _ checksums: PageChecksums) { currentTableFile.withLock { $0 = (path, checksums) } }
+    func setCurrentTableFile(_ path: String, _ checksums: PageChecksums) { currentTableFile.withLock { $0 = (path, checksums) } }
 
     var path: String { currentTableFile.withLock { $0.path } }
 

@@ -4,11 +4,11 @@ import DecreeSQLite
 extension TableStore {
     /// If the table's share of cache memory shrinks by at least this much, free memory is returned to the system. Less is not worth a walk
     /// through the heap.
-    private static let cacheShrinkToReturnMemoryBytes = 4 << 20
+    private static let heapTrimThresholdBytes = 4 << 20
 
     /// Records that the table is in use. If it was idle, this starts the periodic recomputation of its share of the node's cache memory.
     func recordCacheUse() {
-        guard let share = writer.cacheShare, share.recordTableAccess() else { return }
+        guard let share = writer.cacheShare, share.recordUseAndClaimRenewalTimer() else { return }
         executor.enqueue { [self] in rebalanceCacheMemory(share) }
     }
 
@@ -20,13 +20,13 @@ extension TableStore {
             // Ignore errors, since the file sizes only weight the table's share of cache memory. If the disk fails, the next read or write
             // reports it.
             let sizes = [table.path, table.path + "-wal"].compactMap { try? environment.fileSystem.byteCount(of: $0) }
-            let goesOn = share.rebalance(fileBytes: Int(clamping: sizes.reduce(0, +)))
+            let goesOn = share.tryRenewShare(fileBytes: Int(clamping: sizes.reduce(0, +)))
             try table.resizeCaches(byteCount: share.bytesPerCache, isIdle: !goesOn)
             return goesOn
         }
-        if before - share.bytesPerCache >= Self.cacheShrinkToReturnMemoryBytes { FreeMemory.giveBackSoon() }
+        if before - share.bytesPerCache >= Self.heapTrimThresholdBytes { FreeMemory.giveBackSoon() }
         if goesOn == true {
-            executor.enqueue(after: TableCacheShare.rebalanceInterval) { [weak self] in self?.rebalanceCacheMemory(share) }
+            executor.enqueue(after: TableCacheShare.renewalInterval) { [weak self] in self?.rebalanceCacheMemory(share) }
         }
     }
 }

@@ -17,7 +17,7 @@ extension TableStore {
         switch writer.copySnapshotStep(step, to: path) {
         case nil: return
         case .hasMorePages: writer.executor.enqueue { [self] in copySnapshotStep(.next, to: path, then) }
-        case .needsNewestChangesWritten: writeLastBatchForSnapshot { [self] in copySnapshotStep(.last(atLeast: $0), to: path, then) }
+        case .needsBatchWriteBeforeLastStep: writeBatchToCompleteSnapshot { [self] in copySnapshotStep(.last(atLeast: $0), to: path, then) }
         case .awaitsStalledBatchWrite:
             writer.executor.enqueue(after: TableWriter.stalledWriteRetryInterval) { [self] in copySnapshotStep(step, to: path, then) }
         case .ended(let result): then(result)
@@ -55,7 +55,7 @@ extension TableStore {
     /// The table is paused, so it makes no more batches. If the writer still has a batch that waits for a lock or for disk space, that
     /// batch is dropped with the old file.
     func switchToSnapshotFile(to path: String, checksums: PageChecksums, _ expected: TableState, then: @escaping @Sendable () -> Void) {
-        damageReporter.replaceTable(path, checksums)
+        damageReporter.setCurrentTableFile(path, checksums)
         writer.switchToSnapshotFile(to: path, checksums: checksums, expected) { [self] state, machine in
             executor.enqueue { [self] in
                 let isOpen: Void? = table.perform { (table) throws(StorageError) in

@@ -20,9 +20,9 @@ package final class TableStore: TablePort, TableMaintenanceHooks, Sendable {
     let damageReporter: TableDamageReporter
     private let longReadRunner: LongReadRunner
     private let reportsChangedKeys = Atomic(false)
-    /// Copies of the table's `keyCount` and `hasAssignedKeyRange`, which other threads read without taking the table's lock.
+    /// Copies of the table's `keyCount` and `knowsServedKeyRange`, which other threads read without taking the table's lock.
     private let appliedKeyCount = Atomic<UInt64>(0)
-    private let isKeyRangeAssigned: Atomic<Bool>
+    private let cachedKnowsServedKeyRange: Atomic<Bool>
     /// Whether a write to the file that `makeDurable` has forced is still in flight.
     private let isForcedWriteInFlight = Atomic(false)
 
@@ -50,7 +50,7 @@ package final class TableStore: TablePort, TableMaintenanceHooks, Sendable {
         damageReporter = TableDamageReporter(
             path: file.path, checksums: file.checksums, ledger: ledger, environment.fileSystem, handlers: handlers)
         let failed: @Sendable (StorageError) -> Void = damageReporter.report
-        isKeyRangeAssigned = Atomic(table.hasAssignedKeyRange)
+        cachedKnowsServedKeyRange = Atomic(table.knowsServedKeyRange)
         let guarded = GuardedFile(table, onFailure: failed)
         self.table = guarded
         writer = TableWriter(
@@ -68,10 +68,10 @@ package final class TableStore: TablePort, TableMaintenanceHooks, Sendable {
     /// The number of keys in all databases. It may lag slightly behind what has been applied.
     package var keyCount: UInt64 { appliedKeyCount.load(ordering: .relaxed) }
 
-    package var knowsServedKeyRange: Bool { isKeyRangeAssigned.load(ordering: .relaxed) }
+    package var knowsServedKeyRange: Bool { cachedKnowsServedKeyRange.load(ordering: .relaxed) }
 
-    private func publishWhetherKeyRangeIsAssigned(of table: borrowing AppliedTable) {
-        if !knowsServedKeyRange, table.hasAssignedKeyRange { isKeyRangeAssigned.store(true, ordering: .relaxed) }
+    private func cacheKnowsServedKeyRange(of table: borrowing AppliedTable) {
+        if !knowsServedKeyRange, table.knowsServedKeyRange { cachedKnowsServedKeyRange.store(true, ordering: .relaxed) }
     }
 
     /// The path of the table's file. It changes when the table is rebuilt or replaced by a snapshot.
@@ -83,7 +83,7 @@ package final class TableStore: TablePort, TableMaintenanceHooks, Sendable {
     package func apply(_ entries: [SlottedEntry]) {
         // Only commands count as use of the table. Otherwise the no-ops of elections would give cache memory to a thousand idle tables.
         if entries.contains(where: { if case .command = $0.entry.content { true } else { false } }) { recordCacheUse() }
-        guard !entries.isEmpty, !applyInline(entries) else { return }
+        guard !entries.isEmpty, !tryApplyInline(entries) else { return }
         executor.enqueue { [self] in
             isPollingForDiskPages.store(false, ordering: .relaxed)
             withTableLocked { (table, after) throws(StorageError) in
@@ -93,13 +93,13 @@ package final class TableStore: TablePort, TableMaintenanceHooks, Sendable {
         }
     }
 
-    package func findExpiredKeys(at time: UInt64, includingReported fromStart: Bool, onlyToKeepUp onlyDebt: Bool = false) {
-        executor.enqueue { [self] in performOrQueue(.findExpiredKeys(time, fromStart: fromStart, onlyDebt: onlyDebt)) }
+    package func findExpiredKeys(at time: UInt64, includingReported fromStart: Bool, onlyToOffsetTTLWrites onlyDebt: Bool = false) {
+        executor.enqueue { [self] in performOrQueue(.findExpiredKeys(time, includingReported: fromStart, onlyToKeepUp: onlyDebt)) }
     }
 
     package func read(_ queries: [Query], at time: ReadTime) {
         recordCacheUse()
-        guard !queries.isEmpty, !answerAllInline(queries, at: time) else { return }
+        guard !queries.isEmpty, !tryAnswerAllInline(queries, at: time) else { return }
         executor.enqueue { [self] in performOrQueue(.read(queries, time)) }
     }
 
@@ -108,7 +108,7 @@ package final class TableStore: TablePort, TableMaintenanceHooks, Sendable {
     package func dropLongReads(throughReadNumber number: UInt64) { longReadRunner.cancelQueries(through: number) }
 
     package func answerInline(_ query: Query, at point: InlineReadRequirements) -> Outcome? {
-        tryInlineRead { $0.answerOnCallerThread(query, at: point) }
+        tryInlineRead { $0.answerInline(query, at: point) }
     }
 
     package func withStringValue(of key: Key, at point: InlineReadRequirements, to body: (UnsafeRawBufferPointer?) -> Void) -> Bool {
@@ -159,7 +159,7 @@ package final class TableStore: TablePort, TableMaintenanceHooks, Sendable {
     package func openRowsView() { executor.enqueue { [self] in performOrQueue(.openRowsView) } }
 
     /// Answers the queries on the caller's thread if all of them are short, and no other work waits. Returns whether it has answered.
-    private func answerAllInline(_ queries: [Query], at time: ReadTime) -> Bool {
+    private func tryAnswerAllInline(_ queries: [Query], at time: ReadTime) -> Bool {
         guard queries.count <= AppliedTable.inlineCommandsMax else { return false }
         return executor.runReadOnlyIfIdle {
             let answers = withTableIfLockIsFree { table -> [Outcome]? in
@@ -167,7 +167,7 @@ package final class TableStore: TablePort, TableMaintenanceHooks, Sendable {
                 var answers: [Outcome] = []
                 answers.reserveCapacity(queries.count)
                 for query in queries {
-                    guard let answer = table.answerOnCallerThread(query, at: InlineReadRequirements(readTime: time)) else { return nil }
+                    guard let answer = table.answerInline(query, at: InlineReadRequirements(readTime: time)) else { return nil }
                     answers.append(answer)
                 }
                 return answers
@@ -179,18 +179,18 @@ package final class TableStore: TablePort, TableMaintenanceHooks, Sendable {
 
     /// Applies a few small entries on the caller's thread if no other work waits, since two thread switches would take longer than the
     /// work. Returns whether it has applied them.
-    private func applyInline(_ entries: [SlottedEntry]) -> Bool {
+    private func tryApplyInline(_ entries: [SlottedEntry]) -> Bool {
         guard entries.count <= AppliedTable.inlineCommandsMax, entries.commandCount <= AppliedTable.inlineCommandsMax else { return false }
         return executor.runIfIdle {
             let after = table.perform { (table) throws(StorageError) -> ActionsAfterUnlock? in
                 guard table.canApplyInline(entries) else { return nil }
                 var after = ActionsAfterUnlock()
                 try applyEntries(entries, isAnswered: true, &table, &after)
-                publishWhetherKeyRangeIsAssigned(of: table)
+                cacheKnowsServedKeyRange(of: table)
                 // If a batch is due, let the table's thread form it. Forming it may free the previous batch, which is too slow for the
                 // caller's thread.
                 if table.isBatchDue { after.callbacks.append { [self] in executor.enqueue { [self] in drainBacklog() } } }
-                after.mustStartBatchTimer = table.startBatchTimerIfNeeded()
+                after.mustStartBatchTimer = table.claimBatchTimerStart()
                 return after
             }
             guard let after, let after else { return false }
@@ -202,10 +202,10 @@ package final class TableStore: TablePort, TableMaintenanceHooks, Sendable {
     package func setKeyChangeReporting(_ isWanted: Bool) { reportsChangedKeys.store(isWanted, ordering: .relaxed) }
 
     package func checkForDamage(_ missing: MissingRows) {
-        executor.enqueue { [self] in _ = table.perform { (table) throws(StorageError) in try table.checkForDamage(missing) } }
+        executor.enqueue { [self] in _ = table.perform { (table) throws(StorageError) in try table.throwIfCausedByDamage(missing) } }
     }
 
-    package func hashRows(at slot: Slot) {
+    package func requestTableHash(at slot: Slot) {
         executor.enqueue { [self] in
             let hash = table.perform { (table) throws(StorageError) in table.rowsHash(at: slot) }
             if let hash { handlers.onCompletion(.requestedTableHashReady(hash)) }
@@ -242,9 +242,9 @@ package final class TableStore: TablePort, TableMaintenanceHooks, Sendable {
 
     /// Has the newest changes written as soon as possible, for the snapshot that is being copied. The last slot of that batch becomes the
     /// snapshot's slot. `then` gets it on the writer's executor, between that batch and the next.
-    func writeLastBatchForSnapshot(then: @escaping @Sendable (Slot) -> Void) {
+    func writeBatchToCompleteSnapshot(then: @escaping @Sendable (Slot) -> Void) {
         executor.enqueue { [self] in
-            withTableLocked { (table, _) throws(StorageError) in table.onLastBatchForSnapshot = then }
+            withTableLocked { (table, _) throws(StorageError) in table.onSnapshotBatchWritten = then }
         }
     }
 
@@ -253,11 +253,11 @@ package final class TableStore: TablePort, TableMaintenanceHooks, Sendable {
     /// Writes and checkpoints the table while the disk is full, so that the ledger can compact its log and free space. The ledger calls
     /// this repeatedly, so a call starts no new write while the previous one is in flight.
     func flushAndCheckpoint() {
-        writer.executor.enqueue { [writer] in writer.checkpointOnFullDisk() }
+        writer.executor.enqueue { [writer] in writer.checkpointDespiteFullDisk() }
         guard !isForcedWriteInFlight.exchange(true, ordering: .relaxed) else { return }
         writeAppliedChangesToFile { [self] in
             isForcedWriteInFlight.store(false, ordering: .relaxed)
-            writer.checkpointOnFullDisk()
+            writer.checkpointDespiteFullDisk()
         }
     }
 
@@ -286,14 +286,14 @@ package final class TableStore: TablePort, TableMaintenanceHooks, Sendable {
             isPollingForDiskPages.store(
                 table.waitingReads.waitReason == .diskRead || table.backlog.threadYield?.keysAwaitingDisk.isEmpty == false,
                 ordering: .relaxed)
-            if let parts = table.takeTransactionRecordChanges() { after.addEvent(parts) }
+            if let parts = table.takeTransactionRecordChanges() { after.insertRecordChangesEvent(parts) }
             appliedKeyCount.store(table.keyCount, ordering: .relaxed)
-            publishWhetherKeyRangeIsAssigned(of: table)
-            after.callbacks += table.takeSatisfiedWriteWaiters().map { done in { [writer] in writer.executor.enqueue(done) } }
+            cacheKnowsServedKeyRange(of: table)
+            after.callbacks += table.takeReadyFileWriteWaiters().map { done in { [writer] in writer.executor.enqueue(done) } }
             if let batch = table.takeBatchIfDue() { after.batchesToWrite = [batch] }
-            if !table.hasUnbatchedChanges, let seal = table.onLastBatchForSnapshot.take() {
+            if !table.hasUnbatchedChanges, let seal = table.onSnapshotBatchWritten.take() {
                 let slot: Slot = table.appliedUpTo
-                after.events.append(.snapshotSlotFixed(slot))
+                after.events.append(.snapshotSlotDetermined(slot))
                 after.callbacks.append { [writer] in writer.executor.enqueue { seal(slot) } }
             }
             // The changes in memory have just moved into a batch, so work that waited for free memory can continue.
@@ -301,13 +301,13 @@ package final class TableStore: TablePort, TableMaintenanceHooks, Sendable {
                 try performWork(table.backlog.takeAll(), &table, &after)
                 try table.endReadTransaction()
             }
-            after.mustStartBatchTimer = table.startBatchTimerIfNeeded()
-            if let delay = table.takeDelayUntilDiskPoll() {
+            after.mustStartBatchTimer = table.claimBatchTimerStart()
+            if let delay = table.claimNextDiskPollDelay() {
                 after.callbacks.append { [self] in enqueueUnlessClosing(after: delay, pollForRequestedPages) }
             }
             // Put this event before `applied`, or the leader would propose another step for a long command that needs none.
-            if let wants = table.takeLongCommandStepRequest() { after.events.insert(.longCommandNeedsStep(wants), at: 0) }
-            for (read, source) in table.recorder.longReadViews.takeReadsToStart() {
+            if let wants = table.takeNeedsCommandStepIfChanged() { after.events.insert(.longCommandNeedsStep(wants), at: 0) }
+            for (read, source) in table.eventRecorder.longReadViews.takeReadsToStart() {
                 after.callbacks.append { [self] in startLongRead(read, from: source) }
             }
             return after
@@ -335,7 +335,7 @@ package final class TableStore: TablePort, TableMaintenanceHooks, Sendable {
                 guard !table.isClosing else { return }
                 withTableLocked { (table, after) throws(StorageError) in
                     if let error { throw error }
-                    table.recorder.longReadViews.finishOldestRead()
+                    table.eventRecorder.longReadViews.finishOldestRead()
                     if table.waitingReads.waitReason == .tooManyLongReads {
                         table.waitingReads.waitReason = nil
                         try performWork(.resumeWaitingReads, &table, &after)
@@ -358,7 +358,7 @@ package final class TableStore: TablePort, TableMaintenanceHooks, Sendable {
         }
         if after.mustStartBatchTimer {
             scheduleBatchTimerTicks(
-                environment.batchWritePacer.registerWaitingTable(), tickCount: environment.limits.idleChecksPerBatchInterval)
+                environment.batchWritePacer.registerPendingBatch(), tickCount: environment.limits.writePauseChecksPerBatchDelay)
         }
         for work in after.callbacks { work() }
     }
@@ -372,12 +372,12 @@ package final class TableStore: TablePort, TableMaintenanceHooks, Sendable {
 
     /// Runs one interval of the batch timer, divided into ticks. Each tick checks whether writes have paused, and the last one ends the
     /// interval.
-    private func scheduleBatchTimerTicks(_ wait: BatchWritePacer.WaitingTableToken, tickCount looks: Int) {
+    private func scheduleBatchTimerTicks(_ wait: BatchWritePacer.PendingBatchToken, tickCount looks: Int) {
         let whole = Self.batchTimerInterval * Int64(wait.batchDelayFactor)
-        executor.enqueue(after: TimeSpan(nanoseconds: whole.nanoseconds / Int64(environment.limits.idleChecksPerBatchInterval))) {
+        executor.enqueue(after: TimeSpan(nanoseconds: whole.nanoseconds / Int64(environment.limits.writePauseChecksPerBatchDelay))) {
             [weak self] in
             self?.withTableLocked { (table, _) throws(StorageError) in
-                if looks > 1 { table.checkForPauseInWrites() } else { table.endBatchTimerIntervals(wait.batchDelayFactor) }
+                if looks > 1 { table.checkForPauseInWrites() } else { table.recordElapsedTimerIntervals(wait.batchDelayFactor) }
             }
             if looks > 1 { self?.scheduleBatchTimerTicks(wait, tickCount: looks - 1) }
         }
@@ -418,7 +418,8 @@ package final class TableStore: TablePort, TableMaintenanceHooks, Sendable {
             after.events.append(.tableJobDone)
         case .openRowsView: after.events.append(table.openRowsView())
         case .findExpiredKeys(let time, let fromStart, let onlyDebt):
-            after.events.append(.keyExpiryReported(try table.findExpiredKeys(at: time, fromStart: fromStart, onlyDebt: onlyDebt)))
+            after.events.append(
+                .keyExpiryReported(try table.findExpiredKeys(at: time, includingReported: fromStart, onlyToKeepUp: onlyDebt)))
         case .reportStartupReplayDone(let slot): after.events.append(.entriesApplied(upTo: slot, []))
         case .runCallback(let body): after.callbacks.append(body)
         }
@@ -430,7 +431,7 @@ package final class TableStore: TablePort, TableMaintenanceHooks, Sendable {
     ) throws(StorageError) -> Int {
         // First report changes to the records of cross-shard transactions, since the replica has to know which of them are open at this
         // read.
-        if let parts = table.takeTransactionRecordChanges() { after.addEvent(parts) }
+        if let parts = table.takeTransactionRecordChanges() { after.insertRecordChangesEvent(parts) }
         let answers = try table.answerQueries(queries, at: time)
         if !answers.isEmpty { after.events.append(.readsAnswered(answers)) }
         return answers.count
@@ -439,14 +440,14 @@ package final class TableStore: TablePort, TableMaintenanceHooks, Sendable {
     /// Ends the reads' time slice, and schedules the next one if reads still wait. New reads then wait for that slice too. Otherwise
     /// hundreds of them, already queued on the executor, could run before the next entry is applied.
     private func endReadTimeSlice(_ applied: inout AppliedTable, _ after: inout ActionsAfterUnlock) {
-        guard let delay = applied.endReadTimeSlice() else { return }
+        guard let delay = applied.endReadSliceReturningDelay() else { return }
         after.callbacks.append { [self] in enqueueUnlessClosing(after: delay) { [self] in performOrQueue(.resumeWaitingReads) } }
     }
 
     private func applyEntries(
         _ entries: [SlottedEntry], isAnswered: Bool, _ table: inout AppliedTable, _ after: inout ActionsAfterUnlock
     ) throws(StorageError) {
-        table.configureApplying(isAnswered: isAnswered, notesChanges: reportsChangedKeys.load(ordering: .relaxed))
+        table.setApplyReporting(answersClients: isAnswered, tracksKeyChanges: reportsChangedKeys.load(ordering: .relaxed))
         // Skip entries that are already applied: a snapshot that includes them may have replaced the table since they were queued.
         let applied = table.appliedUpTo
         let rest = entries.drop { $0.slot <= applied }
@@ -462,8 +463,8 @@ package final class TableStore: TablePort, TableMaintenanceHooks, Sendable {
         guard isAnswered, let last = waiting.isEmpty ? entries.last?.slot : table.appliedUpTo else { return }
         if count > 0 || waiting.isEmpty { after.events.append(.entriesApplied(upTo: last, outcomes)) }
         after.events += hashes.map(StorageEvent.periodicTableHashReady)
-        for line in table.recorder.takeOperatorNotices() { after.callbacks.append { [handlers] in handlers.onOperatorNotice(line) } }
-        if let expiry = table.takeReportIfExpiryIsSooner() { after.events.append(.keyExpiryReported(expiry)) }
+        for line in table.eventRecorder.takeOperatorNotices() { after.callbacks.append { [handlers] in handlers.onOperatorNotice(line) } }
+        if let expiry = table.takeReportIfExpiryMovedEarlier() { after.events.append(.keyExpiryReported(expiry)) }
     }
 }
 
@@ -478,7 +479,7 @@ enum TableWork: Sendable {
     case dropOldestReads(keeping: Int)
     case runJob(any TableJob)
     case openRowsView
-    case findExpiredKeys(UInt64, fromStart: Bool, onlyDebt: Bool)
+    case findExpiredKeys(UInt64, includingReported: Bool, onlyToKeepUp: Bool)
     /// Tells the replica that the entries that startup had left unapplied are now applied, up to this slot.
     case reportStartupReplayDone(to: Slot)
     /// Calls the closure once all earlier work is done.
@@ -496,7 +497,7 @@ private struct ActionsAfterUnlock: Sendable {
     /// Inserts an event with changed records of cross-shard transactions, ahead of the `applied` event of the entries that changed them.
     /// The leader has to know that a transaction has locked keys before it tells the coordinator so, since the coordinator's prepare
     /// request may follow immediately.
-    mutating func addEvent(_ parts: TransactionRecordChanges) {
+    mutating func insertRecordChangesEvent(_ parts: TransactionRecordChanges) {
         let start: Int = events.lastIndex { if case .transactionRecordsChanged = $0 { true } else { false } } ?? 0
         events.insert(
             .transactionRecordsChanged(parts),

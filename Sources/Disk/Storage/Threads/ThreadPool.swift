@@ -57,7 +57,7 @@ package final class ThreadPool: Sendable {
     private func runQueues(startingWith first: SerialQueue, on thread: SerialThread) {
         var queue = first
         while true {
-            let hasMore = queue.runPendingWork()
+            let hasMore = queue.runPendingWorkAndCheckForMore()
             let next = state.withLock { state -> SerialQueue? in
                 // A queue with more work goes behind the waiting queues, so that it can't starve them.
                 if hasMore { state.queuesWaitingForThread.append(queue) }
@@ -95,10 +95,10 @@ package final class SerialQueue: StorageExecutor {
 
     package var isCallerOnExecutor: Bool { threadRunningWork.load(ordering: .relaxed) == pthread_self() }
 
-    package func enqueue(_ work: @escaping @Sendable () -> Void) { enqueue(work, isLast: false) }
+    package func enqueue(_ work: @escaping @Sendable () -> Void) { enqueue(work, thenStop: false) }
 
     package func enqueue(after delay: TimeSpan, _ work: @escaping @Sendable () -> Void) {
-        pool.timerThread.enqueue(after: delay) { [weak self] in self?.enqueue(work, isLast: false) }
+        pool.timerThread.enqueue(after: delay) { [weak self] in self?.enqueue(work, thenStop: false) }
     }
 
     package func runIfIdle(_ work: () -> Bool) -> Bool {
@@ -109,7 +109,7 @@ package final class SerialQueue: StorageExecutor {
             return true
         }
         guard isIdle else { return false }
-        defer { if releaseThreadUnlessWorkIsLeft() { pool.assignThread(to: self) } }
+        defer { if keepThreadIfWorkIsLeft() { pool.assignThread(to: self) } }
         return runOnCurrentThread(work)
     }
 
@@ -121,11 +121,11 @@ package final class SerialQueue: StorageExecutor {
     package func stop() {
         invariant(!isCallerOnExecutor, "a queue's work does not wait for the queue to stop")
         let done = DispatchSemaphore(value: 0)
-        enqueue({ done.signal() }, isLast: true)
+        enqueue({ done.signal() }, thenStop: true)
         done.wait()
     }
 
-    private func enqueue(_ work: @escaping @Sendable () -> Void, isLast: Bool) {
+    private func enqueue(_ work: @escaping @Sendable () -> Void, thenStop isLast: Bool) {
         let needsThread = state.withLock { state in
             guard !state.hasStopped else { return false }
             state.hasStopped = isLast
@@ -138,13 +138,13 @@ package final class SerialQueue: StorageExecutor {
     }
 
     /// Runs the queued work. Returns whether more has arrived meanwhile.
-    fileprivate func runPendingWork() -> Bool {
+    fileprivate func runPendingWorkAndCheckForMore() -> Bool {
         let work = state.withLock { state in
             defer { state.pendingWork = [] }
             return state.pendingWork
         }
         runOnCurrentThread { for item in work { item() } }
-        return releaseThreadUnlessWorkIsLeft()
+        return keepThreadIfWorkIsLeft()
     }
 
     private func runOnCurrentThread<Result>(_ work: () -> Result) -> Result {
@@ -156,7 +156,7 @@ package final class SerialQueue: StorageExecutor {
 
     /// Lets the current thread leave this queue. Returns true if more closures were enqueued meanwhile, so that the queue still needs a
     /// thread.
-    private func releaseThreadUnlessWorkIsLeft() -> Bool {
+    private func keepThreadIfWorkIsLeft() -> Bool {
         state.withLock { state in
             state.hasThread = !state.pendingWork.isEmpty
             isIdle.store(!state.hasThread && !state.hasStopped, ordering: .releasing)

@@ -16,7 +16,7 @@ struct ACLSelector: Hashable, Sendable {
 
     /// The commands that this selector allows, each identified by its `CommandSpecification` object. `commandRules` keeps the rules that
     /// produced this set, such as `+get`, for printing.
-    private(set) var allowedCommands: Set<ObjectIdentifier> = []
+    private(set) var allowedCommandIdentities: Set<ObjectIdentifier> = []
     private var commandRules = ["-@all"]
     /// The first arguments with which an otherwise forbidden command is allowed, in lower case. For example, `+select|0` allows only
     /// `SELECT 0`.
@@ -30,7 +30,8 @@ struct ACLSelector: Hashable, Sendable {
     private var allowedDatabases: Set<Int64>?
 
     static let unrestricted = ACLSelector(
-        allowedCommands: allCommands, commandRules: ["+@all"], keyPatterns: [.allKeys], allowsAllKeys: true, channelPatterns: ["*"])
+        allowedCommandIdentities: allCommands, commandRules: ["+@all"], keyPatterns: [.allKeys], allowsAllKeys: true, channelPatterns: ["*"]
+    )
 
     /// The command rules as `ACL GETUSER` prints them. `keyRulesText` and `channelRulesText` do the same for keys and channels.
     var commandRulesText: String { commandRules.joined(separator: " ") }
@@ -69,11 +70,11 @@ struct ACLSelector: Hashable, Sendable {
         let rest = String(rule.dropFirst())
         switch (word, rule.first) {
         case ("allcommands", _), ("+@all", _):
-            allowedCommands = Self.allCommands
+            allowedCommandIdentities = Self.allCommands
             allowedFirstArguments = [:]
             commandRules = ["+@all"]
         case ("nocommands", _), ("-@all", _):
-            allowedCommands = []
+            allowedCommandIdentities = []
             allowedFirstArguments = [:]
             commandRules = ["-@all"]
         case ("allkeys", _): try allowKeyPattern("*", .readWrite)
@@ -109,21 +110,23 @@ struct ACLSelector: Hashable, Sendable {
         let affected: [CommandSpecification]
         if subject.hasPrefix("@"), let category = CommandDescription.Category(rawValue: String(subject.dropFirst())) {
             affected = CommandTable.allWithSubcommands.filter { $0.categories.contains(category) }
-        } else if let command = CommandTable.named(subject) {
+        } else if let command = CommandTable.findByFullName(subject) {
             affected = [command] + command.subcommands
         } else if let (name, argument) = Self.commandAndFirstArgument(in: subject) {
             guard isAllowed else { throw RuleProblem("a first argument can only be allowed: write -\(name) +\(name)|ARGUMENT") }
             guard !argument.isEmpty, !argument.contains(where: { $0 <= UInt8(ascii: " ") || $0 == UInt8(ascii: "|") }) else {
                 throw RuleProblem("write one first argument without spaces, as in +select|0")
             }
-            if let command = CommandTable.named(name) { allowedFirstArguments[ObjectIdentifier(command), default: []].insert(argument) }
+            if let command = CommandTable.findByFullName(name) {
+                allowedFirstArguments[ObjectIdentifier(command), default: []].insert(argument)
+            }
             affected = []
         } else {
             guard UnsupportedRedisCommands.contains(subject) else { throw RuleProblem("there is no such command or category") }
             affected = []
         }
         let identifiers = affected.map(ObjectIdentifier.init)
-        if isAllowed { allowedCommands.formUnion(identifiers) } else { allowedCommands.subtract(identifiers) }
+        if isAllowed { allowedCommandIdentities.formUnion(identifiers) } else { allowedCommandIdentities.subtract(identifiers) }
         for identifier in identifiers { allowedFirstArguments[identifier] = nil }
         commandRules.removeAll { $0.dropFirst() == subject || $0.dropFirst().hasPrefix(subject + "|") }
         commandRules.append((isAllowed ? "+" : "-") + subject)
@@ -136,7 +139,7 @@ struct ACLSelector: Hashable, Sendable {
             return nil
         }
         let name = String(subject[..<bar])
-        guard CommandTable.named(name)?.subcommands.isEmpty ?? UnsupportedRedisCommands.contains(name) else { return nil }
+        guard CommandTable.findByFullName(name)?.subcommands.isEmpty ?? UnsupportedRedisCommands.contains(name) else { return nil }
         return (name, Bytes(subject[bar...].utf8.dropFirst()))
     }
 
@@ -168,7 +171,7 @@ struct ACLSelector: Hashable, Sendable {
     func denial(of command: CommandSpecification, _ arguments: Arguments, in database: Database) -> ACLDenial? {
         // Commands flagged `noAuth`, such as `AUTH`, `HELLO` and `QUIT`, are always allowed, so that any client can log in and leave.
         guard
-            allowedCommands.contains(ObjectIdentifier(command)) || command.flags.contains(.noAuth)
+            allowedCommandIdentities.contains(ObjectIdentifier(command)) || command.flags.contains(.noAuth)
                 || allowsFirstArgument(of: command, arguments)
         else { return .command(command.name) }
         if let allowedDatabases,

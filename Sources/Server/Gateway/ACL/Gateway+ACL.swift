@@ -11,7 +11,7 @@ extension Gateway {
     /// Replaces the ACL users on all event loops. Connected clients continue under the new rules. A client is disconnected if its user is
     /// deleted or disabled, or if the new rules forbid its subscriptions, monitoring or tracking. If `endsWait` is true, the commands that
     /// have been waiting for the users to load (`holdCommandsUntilUsersLoad`) resume.
-    package func setUsers(_ users: Users, endsWait: Bool = true) {
+    package func setUsers(_ users: Users, releasesHeldCommands endsWait: Bool = true) {
         let log = NIOLoopBound<(ACLDenial, String) -> Void>(
             { [weak self] in self?.recordDenial($0.aclLogFields.reason, $0.aclLogFields.object, nil, user: $1, in: .script) },
             eventLoop: eventLoop)
@@ -28,14 +28,14 @@ extension Gateway {
     package func holdCommandsUntilUsersLoad() {
         shared.options.withLock { $0.awaitsACLUsersFromCluster = true }
         sharedStateChanged()
-        onEveryLoop { $0.timeOutWaitsForUsersToLoad() }
+        onEveryLoop { $0.expireCommandsAwaitingUsers() }
     }
 
-    private func timeOutWaitsForUsersToLoad() {
+    private func expireCommandsAwaitingUsers() {
         guard options.awaitsACLUsersFromCluster else { return }
         let time: NIODeadline = eventLoop.now - .nanoseconds(settings.requestTimeout.nanoseconds)
-        for handler in handlers.values { handler.timeOutWaitForUsersToLoad(ifReceivedBy: time) }
-        eventLoop.assumeIsolated().scheduleTask(in: .milliseconds(100)) { [weak self] in self?.timeOutWaitsForUsersToLoad() }
+        for handler in handlersByClientID.values { handler.failCommandAwaitingUsers(ifReceivedBy: time) }
+        eventLoop.assumeIsolated().scheduleTask(in: .milliseconds(100)) { [weak self] in self?.expireCommandsAwaitingUsers() }
     }
 
     private func reauthorizeClients(_ users: Users) {
@@ -54,7 +54,7 @@ extension Gateway {
             }
             guard client.user?.selectors != former?.selectors else { continue }
             if aclStillAllowsPushMessages(client) {
-                trackingClientACLChanged(client)
+                updateTrackingAfterACLChange(client)
                 handler.reauthorizeWaitingRequests()
             } else {
                 handler.closeAndDropRequests()
@@ -74,7 +74,7 @@ extension Gateway {
     func logIn(_ client: ClientState, as user: User) {
         let isOther = client.user !== user
         client.user = user
-        if isOther { trackingClientACLChanged(client) }
+        if isOther { updateTrackingAfterACLChange(client) }
         // While no users are defined, any password is accepted. Do not count that as authentication, so that the client has to log in again
         // once users are defined.
         client.hasAuthenticated = !users.hasNoConfiguredUsers
@@ -87,12 +87,12 @@ extension Gateway {
         for (kind, names) in client.subscriptions { requests += names.map { [Array(kind.commandNames.subscribed.utf8), $0] } }
         if shared.clients.withLock({ $0.monitorClientIDs.contains(client.id) }) { requests.append([Array("monitor".utf8)]) }
         if client.tracking != nil { requests.append(["client", "tracking", "on"].map { Array($0.utf8) }) }
-        return requests.allSatisfy { checkPermissions(of: CopiedArguments($0), from: client, in: .topLevel) == nil }
+        return requests.allSatisfy { checkACLAndLogDenial(of: CopiedArguments($0), from: client, in: .topLevel) == nil }
     }
 
     /// Checks a request against the ACL rules of the client's user. Returns the error for the client, or nil if the request is allowed. A
     /// denial is counted, and recorded for `ACL LOG`.
-    func checkPermissions(
+    func checkACLAndLogDenial(
         of command: CommandSpecification, _ arguments: Arguments, from client: ClientState, in context: ACLLog.CommandContext,
         database: Database? = nil
     )
@@ -106,23 +106,25 @@ extension Gateway {
     }
 
     /// Checks a request that was accepted earlier against the present ACL rules. Returns the error, or nil if it is still allowed.
-    func checkPermissions(
+    func checkACLAndLogDenial(
         of request: CopiedArguments, from client: ClientState, in context: ACLLog.CommandContext, database: Database? = nil
     )
         -> RequestError?
     {
         request.with { arguments in
             (try? CommandTable.command(of: arguments)).flatMap {
-                checkPermissions(of: $0, arguments, from: client, in: context, database: database)
+                checkACLAndLogDenial(of: $0, arguments, from: client, in: context, database: database)
             }
         }
     }
 
     /// Checks each queued request of a transaction against the present ACL rules. At the first denial, clears the client's watched keys and
     /// returns the error for `EXEC`.
-    func checkPermissions(of transaction: QueuedTransaction, from client: ClientState) -> RequestError? {
+    func checkACLAndLogDenial(of transaction: QueuedTransaction, from client: ClientState) -> RequestError? {
         for request in transaction.requests {
-            guard let refusal = checkPermissions(of: request.originalArguments, from: client, in: .transaction, database: request.database)
+            guard
+                let refusal = checkACLAndLogDenial(
+                    of: request.originalArguments, from: client, in: .transaction, database: request.database)
             else { continue }
             client.unwatch()
             return RequestError("EXECABORT Transaction discarded because of: \(refusal.text)")

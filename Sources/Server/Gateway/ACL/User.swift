@@ -56,7 +56,7 @@ package final class User: Sendable {
     var mayAccessAllKeys: Bool { selectors.contains(where: \.allowsAllKeys) }
 
     /// Whether any key pattern of the user matches the key, for reading or for writing.
-    func mayAccessKey(_ key: [UInt8]) -> Bool { selectors.contains { $0.allowsKey(key, []) } }
+    func mayReadOrWriteKey(_ key: [UInt8]) -> Bool { selectors.contains { $0.allowsKey(key, []) } }
 
     /// The user's definition as one line of a Redis ACL file, which is also what `ACL LIST` shows.
     var aclLine: String {
@@ -106,14 +106,14 @@ struct UserDefinition {
                 var selector = ACLSelector()
                 for word in rule.dropFirst().dropLast().split(separator: " ") { try selector.apply(String(word)) }
                 additionalSelectors.append(selector)
-            } else if try !applyPasswordRule(rule) {
+            } else if try !applyIfPasswordRule(rule) {
                 try rootSelector.apply(rule)
             }
         }
     }
 
     /// Applies a rule that adds or removes a password or its hash. Returns false if the rule is of another kind.
-    private mutating func applyPasswordRule(_ rule: String) throws(RuleProblem) -> Bool {
+    private mutating func applyIfPasswordRule(_ rule: String) throws(RuleProblem) -> Bool {
         let rest = String(rule.dropFirst())
         switch rule.first {
         case ">", "<":
@@ -139,7 +139,7 @@ struct UserDefinition {
 extension UserDefinition {
     /// Rules that show that Redis or Valkey wrote an ACL line, and not a person: `ACL SAVE` and `ACL LIST` put at least one of them into
     /// every line.
-    private static let rulesMarkingGeneratedLines: Set<String> = [
+    private static let rulesTypicalOfACLSave: Set<String> = [
         "sanitize-payload", "skip-sanitize-payload", "resetchannels", "alldbs", "&*",
     ]
 
@@ -153,7 +153,7 @@ extension UserDefinition {
         guard words.first?.lowercased() == "user", words.count > 1 else { throw RuleProblem("a user's line begins with: user NAME") }
         self.init(name: words[1])
         for index in words.indices.dropFirst(2) {
-            do throws(RuleProblem) { try apply(words[index], read: read) } catch {
+            do throws(RuleProblem) { try apply(words[index], readingPasswordWith: read) } catch {
                 // Quote the bad rule only if it is clearly about commands, keys or channels. Any other word may be a mistyped password, or
                 // the rest of a password with a space, and must not reach the log.
                 let isShown: Bool =
@@ -163,12 +163,12 @@ extension UserDefinition {
         }
         // An enabled user without a password can't log in, so reject the line as a mistake. But accept it if Redis or Valkey generated it,
         // so that their ACL files load unchanged.
-        if isEnabled, !acceptsAnyPassword, passwordHashes.isEmpty, Self.rulesMarkingGeneratedLines.isDisjoint(with: words) {
+        if isEnabled, !acceptsAnyPassword, passwordHashes.isEmpty, Self.rulesTypicalOfACLSave.isDisjoint(with: words) {
             throw RuleProblem("user \(redactedName) is on and has no password: write one as #HASH, or nopass, or off")
         }
     }
 
-    private mutating func apply(_ rule: String, read: PasswordSource.Reader) throws(RuleProblem) {
+    private mutating func apply(_ rule: String, readingPasswordWith read: PasswordSource.Reader) throws(RuleProblem) {
         guard let source = try PasswordSource(rule: rule) else { return try apply(rule) }
         let password: String
         do { password = try read(source) } catch { throw RuleProblem("\(error)") }

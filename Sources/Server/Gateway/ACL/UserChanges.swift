@@ -31,7 +31,7 @@ package struct UserChanges: Codable, Hashable, Sendable {
 
     /// Records the effect of `ACL SETUSER`, `ACL DELUSER` or `ACL LOAD`, and returns the reply for the client. `files` are the users of the
     /// configuration files.
-    package mutating func apply(_ request: UsersRequest, files: Users) throws(RequestError) -> Reply {
+    package mutating func apply(_ request: UsersRequest, usersFromFiles files: Users) throws(RequestError) -> Reply {
         let users: Users = applied(to: files)
         var reply: Reply = .ok
         switch request {

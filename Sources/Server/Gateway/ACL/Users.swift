@@ -78,10 +78,10 @@ package struct Users: Sendable {
         let named: User? = login.flatMap { login in
             byName[login.name].flatMap { login.password.withUnsafeBytes($0.acceptsPassword) ? $0 : nil }
         }
-        guard let user = login == nil ? unauthenticatedClientUser : named, let status = CommandTable.named("decree|status") else {
+        guard let user = login == nil ? unauthenticatedClientUser : named, let status = CommandTable.findByFullName("decree|status") else {
             return false
         }
-        return user.selectors.contains { $0.allowedCommands.contains(ObjectIdentifier(status)) }
+        return user.selectors.contains { $0.allowedCommandIdentities.contains(ObjectIdentifier(status)) }
     }
 
     subscript(name: String) -> User? { byName[name] }

@@ -19,7 +19,7 @@ struct WaitingRequests {
     mutating func keepArgumentsForACLRecheck(_ arguments: Arguments, of action: Action, _ gateway: Gateway) {
         let mayLast: Bool =
             switch action {
-            case .blockingCommand, .subscription, .relayConnection: true
+            case .blockingCommand, .changeSubscriptions, .relayConnection: true
             default: gateway.mayPauseOrRefuseCommands
             }
         lastParsedArguments = mayLast ? CopiedArguments(arguments) : nil
@@ -39,7 +39,7 @@ struct WaitingRequests {
 
 extension ClientHandler {
     /// Fails this connection's request that waits for the node to load its ACL users. Does nothing if the request arrived after `time`.
-    func timeOutWaitForUsersToLoad(ifReceivedBy time: NIODeadline) {
+    func failCommandAwaitingUsers(ifReceivedBy time: NIODeadline) {
         guard waitingRequests.actionWaitingToStart?.mayReadOrWriteData == true, let client, client.lastRequestAt <= time else { return }
         waitingRequests.actionWaitingToStart = .error(
             "UNAVAILABLE this node has not reached its cluster yet, and nothing has happened: decree status says what is missing")
@@ -50,14 +50,14 @@ extension ClientHandler {
     func reauthorizeWaitingRequests() {
         guard let client else { return }
         if isRelaying, let request = waitingRequests.lastParsedArguments,
-            gateway.checkPermissions(of: request, from: client, in: .topLevel) != nil
+            gateway.checkACLAndLogDenial(of: request, from: client, in: .topLevel) != nil
         {
             return closeAndDropRequests()
         }
         if let action = waitingRequests.actionWaitingToStart {
-            var refusal = waitingRequests.lastParsedArguments.flatMap { gateway.checkPermissions(of: $0, from: client, in: .topLevel) }
+            var refusal = waitingRequests.lastParsedArguments.flatMap { gateway.checkACLAndLogDenial(of: $0, from: client, in: .topLevel) }
             if case .executeTransaction(let transaction) = action {
-                refusal = gateway.checkPermissions(of: transaction, from: client) ?? refusal
+                refusal = gateway.checkACLAndLogDenial(of: transaction, from: client) ?? refusal
             }
             if let refusal {
                 waitingRequests.actionWaitingToStart = .error(refusal.text)
@@ -65,7 +65,7 @@ extension ClientHandler {
             }
         }
         if let blocked = waitingRequests.blockedCommand, let request = waitingRequests.blockedCommandArguments,
-            let refusal = gateway.checkPermissions(of: request, from: client, in: .topLevel)
+            let refusal = gateway.checkACLAndLogDenial(of: request, from: client, in: .topLevel)
         {
             blocked.abortWait(refusal)
         }
@@ -74,7 +74,7 @@ extension ClientHandler {
     /// Closes the connection immediately, and drops the requests that the client has already sent. This is used, for example, when its ACL
     /// user is deleted.
     func closeAndDropRequests() {
-        stop()
+        closeGracefully()
         waitingRequests.blockedCommand?.clientDisconnected()
         closeNow()
     }

@@ -60,7 +60,7 @@ final class BlockedCommand {
     fileprivate static let noElementOutcome: Outcome = .items([])
     /// The extra time that a client waits for the leader to wake it, if an element is present at its timeout. It does not pop that element
     /// immediately, because the leader may have reserved it for a client that blocked earlier.
-    private static let graceAfterTimeout: TimeAmount = .milliseconds(250)
+    private static let gracePeriodAfterTimeout: TimeAmount = .milliseconds(250)
     private static let putBackAttemptsMax: Int = 600
 
     private let gateway: Gateway
@@ -68,23 +68,23 @@ final class BlockedCommand {
     private let completion: (Result<ServiceReply, RequestError>) -> Void
     private var connection: ConnectionID = .nodeInternal
     private var nonBlockingCommand: Command
-    private var awaitRequest: AwaitElements
+    private var leaderWaitRequest: AwaitElements
     private var timer: Scheduled<Void>?
     private var state: State = .waitingForElement
     /// Whether the leader has this client in its queue of blocked clients, or may have reserved an element for it. `state` does not tell
-    /// this: after `graceAfterTimeout`, the non-blocking command is sent while the client is still queued.
+    /// this: after `gracePeriodAfterTimeout`, the non-blocking command is sent while the client is still queued.
     private var isQueuedAtLeader: Bool = false
     /// Whether the client's timeout has passed. That alone does not end the command: a last attempt to find an element has to fail first.
     private var hasTimedOut: Bool = false
     /// The error that `abortWait` was given, for example after a change of the ACLs. If the non-blocking command is already in flight, the
     /// client gets this error only if that command finds no element.
     private var abortError: RequestError?
-    /// Sends the `CLIENT TRACKING` invalidation that `deferInvalidation` has postponed until after this command's reply.
+    /// Sends the `CLIENT TRACKING` invalidation that `tryDeferInvalidation` has postponed until after this command's reply.
     private var sendDeferredInvalidation: (() -> Void)?
 
-    var keys: [Key] { awaitRequest.keys }
+    var keys: [Key] { leaderWaitRequest.keys }
     /// Whether the command is `XREADGROUP`. Its client is also woken when the key no longer exists, and then gets an error.
-    var isConsumerGroupRead: Bool { if case .groupEntries = awaitRequest.awaited { true } else { false } }
+    var isConsumerGroupRead: Bool { if case .groupEntries = leaderWaitRequest.awaited { true } else { false } }
 
     /// `completion` is called once with the command's result. It is never called if the client disconnects first.
     init(_ request: BlockingRequest, gateway: Gateway, completion: @escaping (Result<ServiceReply, RequestError>) -> Void) {
@@ -92,8 +92,9 @@ final class BlockedCommand {
         self.completion = completion
         nonBlockingCommand = request.nonBlockingCommand
         timeoutMilliseconds = request.waitCondition.timeoutMilliseconds
-        awaitRequest = AwaitElements(
-            request.waitCondition, arrival: gateway.takeUniqueBlockingStartTime(at: Int64(clamping: gateway.wallClockMicroseconds())))
+        leaderWaitRequest = AwaitElements(
+            request.waitCondition, arrival: gateway.makeUniqueBlockingStartTime(notBefore: Int64(clamping: gateway.wallClockMicroseconds()))
+        )
     }
 
     func begin(for client: ClientState) {
@@ -106,7 +107,7 @@ final class BlockedCommand {
                 if state == .waitingForElement { checkForElementAfterTimeout() }
             }
         }
-        if case .entries(let ids) = awaitRequest.awaited, ids.contains(.last) { return resolveLastStreamIDs(ids) }
+        if case .entries(let ids) = leaderWaitRequest.awaited, ids.contains(.last) { return resolveLastStreamIDs(ids) }
         // `XREADGROUP` is run once without blocking before it waits, because waiting alone does not register the consumer with its group.
         // That run is skipped if the client made the same one within the last second, to save a busy consumer an extra write each time.
         let isKnown: Bool =
@@ -120,13 +121,13 @@ final class BlockedCommand {
     /// Replaces each `$` in `XREAD` with its stream's current last ID, and then starts to wait. This has to be done now, since `$` means
     /// the last ID at the time when the client blocks.
     private func resolveLastStreamIDs(_ ids: [StreamID]) {
-        let read = StreamLastIDs(keys: awaitRequest.keys)
+        let read = StreamLastIDs(keys: leaderWaitRequest.keys)
         state = .resolvingLastStreamIDs
         gateway.service.execute(.command(.query(.read(read)))) { [self] reply in
             if state == .resolvingLastStreamIDs { state = .waitingForElement }
             guard case .outcome(let outcome) = reply, let last = read.ids(in: outcome) else { return end(with: reply) }
             func resolved(_ ids: [StreamID]) -> [StreamID] { zip(ids, last).map { $0 == .last ? $1 : $0 } }
-            awaitRequest.awaited = .entries(resolved(ids))
+            leaderWaitRequest.awaited = .entries(resolved(ids))
             if var read = nonBlockingCommand.operation as? StreamRead {
                 read.ids = resolved(read.ids)
                 nonBlockingCommand = .query(.read(read))
@@ -139,14 +140,14 @@ final class BlockedCommand {
     private func waitAtLeader() {
         guard state.needsReply else { return }
         isQueuedAtLeader = true
-        gateway.service.execute(.command(.query(.read(awaitRequest)))) { [self] reply in
+        gateway.service.execute(.command(.query(.read(leaderWaitRequest)))) { [self] reply in
             guard state.needsReply else { return }
             isQueuedAtLeader = false
             guard state.isWaiting else { return }
             switch reply {
             case .outcome(.integer(0)) where state == .awaitingWrongTypeCheck: end(with: .outcome(Self.noElementOutcome))
             case .outcome(.integer(0)):
-                awaitRequest.hasWaited = true
+                leaderWaitRequest.hasWaited = true
                 waitAtLeader()
             // The answer -1 means that the leader has not looked at the keys. Wait again, but leave `hasWaited` unset, so that a key of the
             // wrong type is still reported.
@@ -162,28 +163,28 @@ final class BlockedCommand {
     private func checkForElementAfterTimeout() {
         invariant(hasTimedOut, "only a timeout leads to the last check")
         guard state.needsReply else { return }
-        var waited = awaitRequest
+        var waited = leaderWaitRequest
         waited.hasWaited = true
-        let question = Transaction(conditions: [], commands: [.query(.read(waited)), .query(.read(awaitRequest))])
+        let question = Transaction(conditions: [], commands: [.query(.read(waited)), .query(.read(leaderWaitRequest))])
         gateway.service.execute(.command(.query(.transaction(question)))) { [self] reply in
             guard state.isWaiting else { return }
             guard case .outcome(.transaction(let outcomes?)) = reply, case .integers(let counts)? = outcomes.first,
                 case .integers(let firstCounts)? = outcomes.last
             else { return end(with: reply) }
             guard counts.contains(where: { $0 != 0 }) else {
-                return endAfterWrongTypeCheck(of: zip(keys, firstCounts).filter { $1 == nil }.map(\.0))
+                return endTimedOutWait(wrongTypeKeys: zip(keys, firstCounts).filter { $1 == nil }.map(\.0))
             }
-            timer = gateway.eventLoop.assumeIsolated().scheduleTask(in: Self.graceAfterTimeout) { [self] in sendNonBlockingCommand() }
+            timer = gateway.eventLoop.assumeIsolated().scheduleTask(in: Self.gracePeriodAfterTimeout) { [self] in sendNonBlockingCommand() }
         }
     }
 
     /// Ends a wait that has timed out without an element. `keys` are the keys that now have the wrong type. That is an error only if the
     /// type was wrong already when the client blocked, which the leader's answer to the pending wait request tells. `StopAwaiting` makes
     /// the leader send that answer, if it has not done so yet.
-    private func endAfterWrongTypeCheck(of keys: [Key]) {
-        guard !keys.isEmpty, !awaitRequest.hasWaited else { return end(with: .outcome(Self.noElementOutcome)) }
+    private func endTimedOutWait(wrongTypeKeys keys: [Key]) {
+        guard !keys.isEmpty, !leaderWaitRequest.hasWaited else { return end(with: .outcome(Self.noElementOutcome)) }
         state = .awaitingWrongTypeCheck
-        gateway.service.execute(.command(.query(.read(StopAwaiting(keys: keys, arrival: awaitRequest.arrival))))) { _ in }
+        gateway.service.execute(.command(.query(.read(StopAwaiting(keys: keys, arrival: leaderWaitRequest.arrival))))) { _ in }
     }
 
     private func sendNonBlockingCommand() {
@@ -193,14 +194,14 @@ final class BlockedCommand {
             defer { sendDeferredInvalidation.take()?() }
             if state == .commandInFlightAfterDisconnect {
                 state = .ended
-                return putBackElement(reply)
+                return putBackPoppedElement(reply)
             }
             state = .waitingForElement
             guard reply == .outcome(Self.noElementOutcome) || reply == .outcome(.value(nil)) else {
                 // If the command has failed, or may have popped from another of its keys, the element that the leader reserved for this
                 // client can still be reserved. Setting `isQueuedAtLeader` makes `end` tell the leader to release it.
                 let hasFailed = if case .outcome(.failed) = reply { true } else { false }
-                if awaitRequest.takesElement, awaitRequest.keys.count > 1 || hasFailed { isQueuedAtLeader = true }
+                if leaderWaitRequest.takesElement, leaderWaitRequest.keys.count > 1 || hasFailed { isQueuedAtLeader = true }
                 return end(with: reply)
             }
             if let abortError { return end(with: .failure(abortError)) }
@@ -214,20 +215,22 @@ final class BlockedCommand {
         guard state.needsReply else { return }
         invariant(state.isWaiting, "a client is not answered while its command may take an element")
         state = .ended
-        stopWaiting()
+        cancelTimerAndLeaderWait()
         completion(result)
     }
 
-    private func stopWaiting() {
+    private func cancelTimerAndLeaderWait() {
         timer?.cancel()
         guard isQueuedAtLeader else { return }
         isQueuedAtLeader = false
-        gateway.service.execute(.command(.query(.read(StopAwaiting(keys: awaitRequest.keys, arrival: awaitRequest.arrival))))) { _ in }
+        gateway.service.execute(.command(.query(.read(StopAwaiting(keys: leaderWaitRequest.keys, arrival: leaderWaitRequest.arrival))))) {
+            _ in
+        }
     }
 
     /// Postpones a `CLIENT TRACKING` invalidation until after this command's reply, if the non-blocking command is in flight and may have
     /// caused it. Returns whether it was postponed. Nothing is postponed while the client only waits for an element.
-    func deferInvalidation(of keys: [Key]?, send: @escaping () -> Void) -> Bool {
+    func tryDeferInvalidation(of keys: [Key]?, send: @escaping () -> Void) -> Bool {
         guard state.isCommandInFlight, sendDeferredInvalidation == nil, nonBlockingCommand.write != nil, let keys else { return false }
         guard Set(nonBlockingCommand.keys.all).isSuperset(of: keys) else { return false }
         sendDeferredInvalidation = send
@@ -235,7 +238,7 @@ final class BlockedCommand {
     }
 
     /// Implements `CLIENT UNBLOCK`. Returns false if it is too late: the command has ended, or its non-blocking form is already in flight.
-    func unblock(withError: Bool) -> Bool {
+    func tryUnblock(withError: Bool) -> Bool {
         guard state.isWaiting else { return false }
         end(
             with: withError
@@ -253,18 +256,18 @@ final class BlockedCommand {
     /// Ends the wait without a reply, since the connection has closed.
     func clientDisconnected() {
         state = state.isCommandInFlight ? .commandInFlightAfterDisconnect : .ended
-        stopWaiting()
+        cancelTimerAndLeaderWait()
     }
 
     /// Pushes back the element that the command has popped for a client that has disconnected.
-    private func putBackElement(_ reply: ServiceReply) {
+    private func putBackPoppedElement(_ reply: ServiceReply) {
         guard case .outcome(let outcome) = reply, let push = nonBlockingCommand.write?.operation.undoing(outcome) else { return }
-        putBackWithRetries(.mutation(.write(push)), attemptsLeft: Self.putBackAttemptsMax)
+        sendPutBackCommand(.mutation(.write(push)), attemptsLeft: Self.putBackAttemptsMax)
     }
 
     /// Sends the list push that puts a popped element back. After a failure that certainly wrote nothing, such as a locked key, it retries
     /// every second, because the client is gone and can't retry.
-    private func putBackWithRetries(_ push: Command, attemptsLeft: Int) {
+    private func sendPutBackCommand(_ push: Command, attemptsLeft: Int) {
         gateway.service.execute(.command(push), connection: connection) { [self] reply in
             switch reply {
             case .failed(let failure) where failure.isDefinitelyNotApplied: break
@@ -273,7 +276,7 @@ final class BlockedCommand {
             }
             guard attemptsLeft > 1 else { return }
             gateway.eventLoop.assumeIsolated().scheduleTask(in: .seconds(1)) { [self] in
-                putBackWithRetries(push, attemptsLeft: attemptsLeft - 1)
+                sendPutBackCommand(push, attemptsLeft: attemptsLeft - 1)
             }
         }
     }

@@ -7,7 +7,7 @@ struct ClientTracking {
     struct Mode: Hashable {
         enum Kind: Hashable {
             /// The keys that the client has read are tracked.
-            case allReads
+            case everyKeyRead
             /// Only the keys that the client reads right after `CLIENT CACHING YES` are tracked.
             case optIn
             /// The keys that the client reads are tracked, except right after `CLIENT CACHING NO`.
@@ -20,10 +20,10 @@ struct ClientTracking {
         /// The id of the client that gets the invalidations instead of this one (`REDIRECT`).
         var redirectClientID: UInt64?
         /// Whether the next command's keys are cached, as chosen by `CLIENT CACHING`. Nil if the client has made no choice.
-        var cachesNextCommand: Bool?
-        /// Whether the next command resets `cachesNextCommand`. It is set when a command begins, because `CLIENT CACHING` applies to one
+        var cachingChoice: Bool?
+        /// Whether the next command resets `cachingChoice`. It is set when a command begins, because `CLIENT CACHING` applies to one
         /// command only.
-        var expiresCachingAtNextCommand: Bool = false
+        var isCachingChoiceUsedUp: Bool = false
         /// Whether the client wants no invalidations for its own writes (`NOLOOP`).
         var ignoresOwnWrites: Bool = false
         /// A random number that the client's scripts carry into the log, so that `NOLOOP` can recognize the changes that they make. The
@@ -35,8 +35,8 @@ struct ClientTracking {
         /// Called when a command or transaction begins. Resets a `CLIENT CACHING YES|NO` that applied to the previous one, even if that one
         /// read no key.
         mutating func expireCachingChoice() {
-            if expiresCachingAtNextCommand { cachesNextCommand = nil }
-            expiresCachingAtNextCommand = true
+            if isCachingChoiceUsedUp { cachingChoice = nil }
+            isCachingChoiceUsedUp = true
         }
     }
 
@@ -77,7 +77,7 @@ struct ClientTracking {
 
     /// Starts tracking the keys that a script has read. Keys that may have changed since the script was sent are returned instead, for the
     /// caller to invalidate. `mark` is the counter of `recentChanges` from when the script was sent.
-    mutating func trackKeysReadByScript(_ client: UInt64, _ keys: [Key], since mark: UInt64) -> [Key] {
+    mutating func trackScriptKeysAndListChanged(_ client: UInt64, _ keys: [Key], since mark: UInt64) -> [Key] {
         var changed: [Key] = []
         for key in keys {
             if recentChanges.mayHaveChanged(key, since: mark, for: client) {
@@ -92,7 +92,7 @@ struct ClientTracking {
 
     /// Returns the tracked keys beyond `keysMax`, which the caller evicts by invalidating them. A `keysMax` of 0 allows any number, as in
     /// Redis.
-    func keysToEvict(over keysMax: Int) -> [[UInt8]] {
+    func keysToEvict(beyondLimit keysMax: Int) -> [[UInt8]] {
         keysMax > 0 && keyCount > keysMax ? Array(trackedKeys.clientsByKey.keys.prefix(keyCount - keysMax)) : []
     }
 
@@ -108,7 +108,7 @@ struct ClientTracking {
     /// Stops tracking these changed keys, and returns the invalidations to send. A client gets none for keys that its ACL rules forbid.
     /// `writer` is the `NOLOOP` client that made the change: it gets none either, and keeps tracking the keys, since it may have cached
     /// what it wrote.
-    mutating func takeInvalidations(_ keys: [[UInt8]], by writer: UInt64? = nil) -> [(client: UInt64, keys: [[UInt8]])] {
+    mutating func takeInvalidations(_ keys: [[UInt8]], changedBy writer: UInt64? = nil) -> [(client: UInt64, keys: [[UInt8]])] {
         var read: [UInt64: [[UInt8]]] = [:]
         for key in keys {
             for client in trackedKeys.removeAllClients(of: key) where broadcastPrefixesByClient[client] == nil {
@@ -126,7 +126,7 @@ struct ClientTracking {
         guard !keyRestrictedUsersByClient.isEmpty else { return invalidations }
         return invalidations.compactMap { client, keys -> (client: UInt64, keys: [[UInt8]])? in
             guard let user = keyRestrictedUsersByClient[client] else { return (client, keys) }
-            let allowed = keys.filter { user.mayAccessKey(Database.name(of: $0)) }
+            let allowed = keys.filter { user.mayReadOrWriteKey(Database.name(of: $0)) }
             return allowed.isEmpty ? nil : (client, allowed)
         }
     }

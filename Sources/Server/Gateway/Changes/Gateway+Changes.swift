@@ -15,17 +15,17 @@ extension Gateway {
         guard let changes else { return invalidateAllClientCaches() }
         if !options.keyspaceEvents.isOff {
             for change in changes.changes {
-                for publication in options.keyspaceEvents.publications(change) { _ = deliverToLocalSubscribers(publication) }
+                for publication in options.keyspaceEvents.publications(change) { _ = deliverLocallyAndCountReceivers(publication) }
             }
         }
         withClientDirectory { clients in
             guard !clients.tracking.modesByClient.isEmpty else { return }
             if changes.isFlushed { clients.invalidateAllClientCaches() }
             let writer: UInt64? =
-                clients.tracking.noLoopWrites.takeWritingClientID(of: changes) ?? Self.noLoopClientOfScript(of: changes, clients.tracking)
+                clients.tracking.noLoopWrites.takeWriterID(of: changes) ?? Self.noLoopClientID(whoseScriptMade: changes, clients.tracking)
             let keys: [Key] = changes.changes.map(\.key)
             clients.tracking.recentChanges.add(keys, by: writer)
-            clients.invalidate(keys, by: writer)
+            clients.invalidate(keys, changedBy: writer)
         }
     }
 
@@ -33,16 +33,16 @@ extension Gateway {
     /// contact with its peers, every shard triggers this. So further calls within 50 ms are combined into one later invalidation.
     private func invalidateAllClientCaches() {
         guard shared.clients.withLock({ !$0.tracking.modesByClient.isEmpty }) else { return }
-        deferredClientCacheFlushCount = deferredClientCacheFlushCount.map { $0 + 1 } ?? 0
-        guard deferredClientCacheFlushCount == 0 else { return }
+        postponedInvalidateAllCount = postponedInvalidateAllCount.map { $0 + 1 } ?? 0
+        guard postponedInvalidateAllCount == 0 else { return }
         withClientDirectory { $0.invalidateAllClientCaches() }
         eventLoop.assumeIsolated().scheduleTask(in: .milliseconds(50)) { [weak self] in
-            if let count = self?.deferredClientCacheFlushCount.take(), count > 0 { self?.invalidateAllClientCaches() }
+            if let count = self?.postponedInvalidateAllCount.take(), count > 0 { self?.invalidateAllClientCaches() }
         }
     }
 
     /// If a script made these changes, and its client has `CLIENT TRACKING … NOLOOP` on, returns that client's id.
-    private static func noLoopClientOfScript(of changes: KeyChanges, _ tracking: ClientTracking) -> UInt64? {
+    private static func noLoopClientID(whoseScriptMade changes: KeyChanges, _ tracking: ClientTracking) -> UInt64? {
         guard !tracking.noLoopClientsByScriptToken.isEmpty, case .transaction(let effects)? = changes.cause.command as? Mutation,
             let reply = effects.reply,
             let reads = try? ProcedureReply(bytes: reply).reads
@@ -80,7 +80,7 @@ extension Gateway {
     func setTracking(_ client: ClientState, _ mode: ClientTracking.Mode?) {
         // Do not start tracking for a closed connection. This can happen because a `CLIENT TRACKING ON` within `MULTI` runs after the
         // commit, and the client may have disconnected by then.
-        guard mode == nil || handlers[client.id] != nil else { return }
+        guard mode == nil || handlersByClientID[client.id] != nil else { return }
         withClientDirectory { $0.tracking.set(mode, for: client.id, of: client.user) }
         client.tracking = mode
         sharedStateChanged()
@@ -88,7 +88,7 @@ extension Gateway {
 
     /// Updates a `CLIENT TRACKING` client after its ACL rules have changed. If the new rules forbid some keys, the client's whole cache is
     /// invalidated, because it will get no more invalidations for the forbidden keys.
-    func trackingClientACLChanged(_ client: ClientState) {
+    func updateTrackingAfterACLChange(_ client: ClientState) {
         guard let mode = client.tracking else { return }
         withClientDirectory { clients in
             clients.tracking.set(mode, for: client.id, of: client.user)
@@ -98,34 +98,34 @@ extension Gateway {
 
     /// Returns whether the client caches what the current command reads, and resets its `CLIENT CACHING YES|NO`, which applies to one
     /// command only. `keys` is nil if the keys are not known yet, as for a script.
-    private func consumeClientCachingChoice(_ keys: [Key]?, _ client: ClientState) -> Bool {
+    private func takeShouldTrackKeys(_ keys: [Key]?, _ client: ClientState) -> Bool {
         guard var mode = client.tracking else { return false }
         let isWanted: Bool =
             switch mode.kind {
-            case .allReads: true
-            case .optIn: mode.cachesNextCommand == true
-            case .optOut: mode.cachesNextCommand != false
+            case .everyKeyRead: true
+            case .optIn: mode.cachingChoice == true
+            case .optOut: mode.cachingChoice != false
             // Even in broadcast mode, the keys of a read are tracked until its reply. If their invalidation overtakes the reply, it can
             // then be sent again after the reply.
             case .broadcast(let prefixes): keys?.contains { key in prefixes.contains { key.starts(with: $0) } } ?? true
             }
-        mode.cachesNextCommand = nil
+        mode.cachingChoice = nil
         client.tracking = mode
         return isWanted
     }
 
     /// Returns the node's counter of key changes, or nil if the client does not cache what it reads. It is read before a script is sent, so
-    /// that `trackKeysReadByScript` can later tell which keys have changed while the script ran.
-    func beginTrackingScriptRun(_ client: ClientState) -> UInt64? {
-        consumeClientCachingChoice(nil, client) ? shared.clients.withLock { $0.tracking.recentChanges.recordFromCurrentCounter() } : nil
+    /// that `trackScriptKeysAndListChanged` can later tell which keys have changed while the script ran.
+    func markScriptStartForTracking(_ client: ClientState) -> UInt64? {
+        takeShouldTrackKeys(nil, client) ? shared.clients.withLock { $0.tracking.recentChanges.startRecordingAndGetCounter() } : nil
     }
 
     /// Starts `CLIENT TRACKING` for the keys that a script has read. Returns those that may have changed since the script was sent, which
-    /// the caller has to invalidate. `mark` is the result of `beginTrackingScriptRun`.
-    func trackKeysReadByScript(_ keys: [Key], since mark: UInt64, _ client: ClientState) -> [Key] {
+    /// the caller has to invalidate. `mark` is the result of `markScriptStartForTracking`.
+    func trackScriptKeysAndListChanged(_ keys: [Key], since mark: UInt64, _ client: ClientState) -> [Key] {
         withClientDirectory { clients in
-            let changed: [Key] = clients.tracking.trackKeysReadByScript(client.id, keys, since: mark)
-            clients.evictTrackedKeys(over: options.trackedKeysMax)
+            let changed: [Key] = clients.tracking.trackScriptKeysAndListChanged(client.id, keys, since: mark)
+            clients.evictTrackedKeys(beyondLimit: options.trackedKeysMax)
             return changed
         }
     }
@@ -133,10 +133,10 @@ extension Gateway {
     /// Tracks the keys of a read if the client caches them, and returns whether it does. This happens before the read is sent, so that no
     /// change is missed.
     func trackKeysIfClientCaches(_ keys: [[UInt8]], _ client: ClientState) -> Bool {
-        guard consumeClientCachingChoice(keys, client) else { return false }
+        guard takeShouldTrackKeys(keys, client) else { return false }
         withClientDirectory { clients in
             clients.tracking.trackRead(client.id, keys)
-            clients.evictTrackedKeys(over: options.trackedKeysMax)
+            clients.evictTrackedKeys(beyondLimit: options.trackedKeysMax)
         }
         return true
     }

@@ -6,7 +6,7 @@ import DecreeShardState
 struct KeyspaceEventFlags: Hashable {
     /// The event letters for which `A` is an alias, in the order in which Redis prints them.
     private static let letters = "g$lshzxetd"
-    private static let lettersNotInAliasA = "KEmn"
+    private static let lettersNotImpliedByA = "KEmn"
 
     private let letters: Set<Character>
 
@@ -16,12 +16,12 @@ struct KeyspaceEventFlags: Hashable {
     /// Parses a value of `notify-keyspace-events`. Returns nil if it has an unknown letter.
     init?(_ text: String) {
         letters = Set(text.flatMap { $0 == "A" ? Self.letters : String($0) })
-        guard letters.isSubset(of: Self.letters + Self.lettersNotInAliasA) else { return nil }
+        guard letters.isSubset(of: Self.letters + Self.lettersNotImpliedByA) else { return nil }
     }
 
     var configValue: String {
         let hasAll = letters.isSuperset(of: Self.letters)
-        return (hasAll ? "A" : Self.letters.filter(letters.contains)) + Self.lettersNotInAliasA.filter(letters.contains)
+        return (hasAll ? "A" : Self.letters.filter(letters.contains)) + Self.lettersNotImpliedByA.filter(letters.contains)
     }
 
     var isOff: Bool { letters.isDisjoint(with: "KE") || letters.isDisjoint(with: Self.letters + "n") }

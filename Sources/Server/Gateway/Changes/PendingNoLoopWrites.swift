@@ -31,7 +31,7 @@ struct PendingNoLoopWrites {
     /// Returns the id of the client whose recorded write has caused `changes`, and removes that write and the key's earlier ones. If no
     /// write matches, all recorded writes of the changed keys are removed, so that a write which had no effect can't be matched with a
     /// later change.
-    mutating func takeWritingClientID(of changes: KeyChanges) -> UInt64? {
+    mutating func takeWriterID(of changes: KeyChanges) -> UInt64? {
         guard !writes.isEmpty else { return nil }
         if changes.changes.count == 1, let key = changes.changes.first?.key, let cause = changes.cause.command as? Mutation,
             let index = writes[key]?.firstIndex(where: { $0.mutation == cause })

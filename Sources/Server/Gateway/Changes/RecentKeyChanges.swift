@@ -16,7 +16,7 @@ struct RecentKeyChanges {
 
     /// Starts recording if necessary, and returns the current `changeCounter`, to be passed to `mayHaveChanged` later. It is called before
     /// a script is sent, so that every change during the script's run has a higher counter.
-    mutating func recordFromCurrentCounter() -> UInt64 {
+    mutating func startRecordingAndGetCounter() -> UInt64 {
         if lastChangeByKey == nil { lastChangeByKey = [:] }
         return changeCounter
     }

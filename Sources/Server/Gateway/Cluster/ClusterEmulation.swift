@@ -26,7 +26,7 @@ struct ClusterEmulation {
 
     /// Whether this node is the one that the client is told is its primary. If so, the `READONLY` command is ignored, because some
     /// libraries send it on every connection and still expect the newest data from their primary.
-    var isThisNodeClientsPrimary: Bool {
+    var isClientAssignedToThisNode: Bool {
         slotMap.map { $0.topology.hasAssignedPrimary && $0.topology.primary.node == $0.topology.memberForThisNode.node } ?? false
     }
 
@@ -37,11 +37,11 @@ struct ClusterEmulation {
     /// Assigns a primary node to the client's machine if it has none. The reply is delayed until the other nodes have had time to learn of
     /// that, so that all of them name the same primary.
     func replyAfterAssigningPrimary(_ reply: @escaping (SlotMap) -> Reply) -> Action {
-        .gatheringFromAllLoops { completion in
+        .replyFromAllLoops { completion in
             gateway.sentinelEmulation.whenNodeHasStarted {
                 _ = gateway.sentinelEmulation.assignPrimaryIfNeeded(for: client)
                 whenNodesAgreeOnPrimary {
-                    if isThisNodeClientsPrimary { client.readsFromLocalReplica = false }
+                    if isClientAssignedToThisNode { client.readsFromLocalReplica = false }
                     completion(replyFromCurrentSlotMap(reply))
                 }
             }
@@ -64,7 +64,7 @@ struct ClusterEmulation {
     /// data from arbitrary nodes.
     func redirectWriteOnReadonlyConnection(_ command: CommandSpecification, _ arguments: Arguments) -> Action? {
         guard let map = slotMap, map.topology.hasAssignedPrimary, let key = command.usedKeys(arguments).uses.first?.key else { return nil }
-        if isThisNodeClientsPrimary { client.readsFromLocalReplica = false }
+        if isClientAssignedToThisNode { client.readsFromLocalReplica = false }
         return .reply(map.movedError(key))
     }
 
@@ -74,7 +74,7 @@ struct ClusterEmulation {
         guard let view = gateway.options.sentinel, view.canOwnNodeServeClients, let primary = slotMap?.topology.primary.node,
             primary != view.ownNode,
             !view.reachablePeers.contains(primary.id)
-        else { return gateway.sentinelEmulation.whenPeersKnowClientsPrimary(for: client, body) }
+        else { return gateway.sentinelEmulation.afterPeerPropagationDelay(for: client, body) }
         gateway.eventLoop.assumeIsolated().scheduleTask(in: Self.expectedFailoverDuration, body)
     }
 

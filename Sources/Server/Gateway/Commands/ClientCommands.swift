@@ -11,7 +11,7 @@ enum ClientCommands {
     private static let subcommands: [CommandSpecification] = [
         TrackingCommands.cachingCommand,
         CommandSpecification(
-            "client|getname", arity: 2, .noScriptLoadingOrStale, .connection, since: "2.6.9", "Returns the name of the connection."
+            "client|getname", arity: 2, .anyServerStateNoScript, .connection, since: "2.6.9", "Returns the name of the connection."
         ) { _, client, _ in .reply(client.name.isEmpty ? .null : .text(client.name)) },
         TrackingCommands.getRedirectCommand,
         .helpSubcommand("client", .connection, categories: [.connection]),
@@ -19,10 +19,10 @@ enum ClientCommands {
             "client|kill", arity: -3, .administrative, .connection, since: "2.4.0", complexity: "O(N)",
             "Closes connections of this node: one by its address, or all that match.", handler: killClients),
         CommandSpecification(
-            "client|id", arity: 2, .noScriptLoadingOrStale, .connection, since: "5.0.0", "Returns the identifier of the connection."
+            "client|id", arity: 2, .anyServerStateNoScript, .connection, since: "5.0.0", "Returns the identifier of the connection."
         ) { _, client, _ in .reply(.integer(Int64(client.id))) },
         CommandSpecification(
-            "client|info", arity: 2, .noScriptLoadingOrStale, .connection, tips: [.anyOutput], since: "6.2.0",
+            "client|info", arity: 2, .anyServerStateNoScript, .connection, tips: [.anyOutput], since: "6.2.0",
             "Returns information about the connection."
         ) { _, client, gateway in .reply(.verbatim(client.clientListLine(at: gateway.eventLoop.now) + "\n")) },
         CommandSpecification(
@@ -30,10 +30,10 @@ enum ClientCommands {
             "Lists the open connections of this node, or those of a TYPE, or with an ID.", handler: listClients),
         CommandSpecification(
             "client|no-evict", arity: 3, .administrative, .connection, since: "7.0.0", "Accepted; nothing is evicted.",
-            handler: handleIgnoredOnOffOption),
+            handler: validateOnOffAndIgnore),
         CommandSpecification(
-            "client|no-touch", arity: 3, .noScriptLoadingOrStale, .connection, since: "7.2.0", "Accepted; reads touch nothing.",
-            handler: handleIgnoredOnOffOption),
+            "client|no-touch", arity: 3, .anyServerStateNoScript, .connection, since: "7.2.0", "Accepted; reads touch nothing.",
+            handler: validateOnOffAndIgnore),
         // Syntax: `CLIENT PAUSE milliseconds [WRITE | ALL]`.
         CommandSpecification(
             "client|pause", arity: -3, .administrative, .connection, since: "2.9.50",
@@ -48,12 +48,13 @@ enum ClientCommands {
                 throw RequestError("ERR CLIENT PAUSE mode must be WRITE or ALL")
             }
             // Cap the pause at about 70 years, so that its deadline fits the event loop's timers.
-            gateway.pause(for: .milliseconds(min(span, .max / 4_000_000)), onlyWrites: arguments.count == 4 && arguments.isWord(3, "WRITE"))
+            gateway.pauseClients(
+                for: .milliseconds(min(span, .max / 4_000_000)), onlyWrites: arguments.count == 4 && arguments.isWord(3, "WRITE"))
             return .reply(.ok)
         },
         // Syntax: `CLIENT REPLY <ON | OFF | SKIP>`.
         CommandSpecification(
-            "client|reply", arity: 3, .noScriptLoadingOrStale, .connection, since: "3.2.0", "Says whether the connection wants replies."
+            "client|reply", arity: 3, .anyServerStateNoScript, .connection, since: "3.2.0", "Says whether the connection wants replies."
         ) { arguments, client, _ in
             if arguments.isWord(2, "ON") {
                 client.replyMode = .on
@@ -79,9 +80,10 @@ enum ClientCommands {
             }
             let id = try arguments.number(at: 2)
             let withError = arguments.count == 4 && arguments.isWord(3, "ERROR")
-            return .gatheringFromAllLoops { reply in
+            return .replyFromAllLoops { reply in
                 gateway.gather { gateway in
-                    gateway.handlers[UInt64(clamping: id)]?.waitingRequests.blockedCommand?.unblock(withError: withError) ?? false
+                    gateway.handlersByClientID[UInt64(clamping: id)]?.waitingRequests.blockedCommand?.tryUnblock(withError: withError)
+                        ?? false
                 } completion: { areUnblocked in
                     reply(.integer(areUnblocked.contains(true) ? 1 : 0))
                 }
@@ -90,32 +92,32 @@ enum ClientCommands {
         CommandSpecification(
             "client|unpause", arity: 2, .administrative, .connection, since: "6.2.0", complexity: "O(N)", "Ends a pause."
         ) { _, _, gateway in
-            gateway.endPause()
+            gateway.endClientPause()
             return .reply(.ok)
         },
         // Syntax: `CLIENT SETINFO <LIB-NAME name | LIB-VER version>`.
         CommandSpecification(
-            "client|setinfo", arity: 4, .noScriptLoadingOrStale, .connection, since: "7.2.0",
+            "client|setinfo", arity: 4, .anyServerStateNoScript, .connection, since: "7.2.0",
             "Sets the name or version of the client's library."
         ) { arguments, client, _ in
             if arguments.isWord(2, "LIB-NAME") {
-                client.libraryName = try validatedClientOrLibraryName(arguments, 3, "lib-name")
+                client.clientLibraryName = try validatedClientOrLibraryName(arguments, 3, "lib-name")
             } else if arguments.isWord(2, "LIB-VER") {
-                client.libraryVersion = try validatedClientOrLibraryName(arguments, 3, "lib-ver")
+                client.clientLibraryVersion = try validatedClientOrLibraryName(arguments, 3, "lib-ver")
             } else {
                 throw RequestError("ERR Unrecognized option '\(arguments.text(2))'")
             }
             return .reply(.ok)
         },
         CommandSpecification(
-            "client|setname", arity: 3, .noScriptLoadingOrStale, .connection, since: "2.6.9", "Sets the name of the connection."
+            "client|setname", arity: 3, .anyServerStateNoScript, .connection, since: "2.6.9", "Sets the name of the connection."
         ) { arguments, client, _ in
             client.name = try validatedClientOrLibraryName(arguments, 2)
             return .reply(.ok)
         },
     ]
 
-    private static func handleIgnoredOnOffOption(_ arguments: Arguments, _: ClientState, _: Gateway) throws(RequestError) -> Action {
+    private static func validateOnOffAndIgnore(_ arguments: Arguments, _: ClientState, _: Gateway) throws(RequestError) -> Action {
         guard arguments.isWord(2, "ON") || arguments.isWord(2, "OFF") else { throw .syntax }
         return .reply(.ok)
     }
@@ -148,9 +150,9 @@ enum ClientCommands {
     }
 
     private static func listMatchingClients(_ gateway: Gateway, where isWanted: @escaping ClientFilter) -> Action {
-        .gatheringFromAllLoops { reply in
+        .replyFromAllLoops { reply in
             gateway.gather { gateway in
-                gateway.handlers.values.compactMap(\.client).filter(isWanted).map {
+                gateway.handlersByClientID.values.compactMap(\.client).filter(isWanted).map {
                     (id: $0.id, text: $0.clientListLine(at: gateway.eventLoop.now))
                 }
             } completion: { lines in
@@ -205,7 +207,7 @@ enum ClientCommands {
     private static func killMatchingClients(
         _ client: ClientState, _ gateway: Gateway, where isWanted: @escaping ClientFilter, reply: @escaping (Int) -> Reply
     ) -> Action {
-        .gatheringFromAllLoops(isLast: isWanted(client)) { completion in
+        .replyFromAllLoops(closesConnection: isWanted(client)) { completion in
             gateway.gather { [own = client.id] gateway -> Int in
                 let found = gateway.connections.filter { $0.client.map(isWanted) ?? false }
                 for handler in found where handler.client?.id != own { handler.closeNow() }

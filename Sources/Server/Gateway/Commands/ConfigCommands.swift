@@ -29,7 +29,7 @@ enum ConfigCommands {
         ) { _, _, gateway in
             gateway.onEveryLoop { gateway in
                 gateway.counters = GatewayCounters()
-                gateway.clock.resetStatistics()
+                gateway.latencyRecorder.resetStatistics()
             }
             gateway.service.resetStatistics()
             return .reply(.ok)
@@ -45,7 +45,7 @@ enum ConfigCommands {
             gateway.sharedStateChanged()
             let options = gateway.options
             gateway.shared.slowLog.withLock { $0.trim(toEntryCount: options.slowLog.entriesMax) }
-            gateway.withClientDirectory { $0.evictTrackedKeys(over: options.trackedKeysMax) }
+            gateway.withClientDirectory { $0.evictTrackedKeys(beyondLimit: options.trackedKeysMax) }
             return .reply(.ok)
         },
     ]
@@ -60,13 +60,13 @@ enum ConfigCommands {
             ("cluster-enabled", settings.clusterMode == .emulated ? "yes" : "no"),
             ("databases", String(Database.count)),
             ("key-bytes", String(settings.keyBytesMax)),
-            ("latency-monitor-threshold", String(gateway.options.slowLog.latencyMonitorMilliseconds)),
+            ("latency-monitor-threshold", String(gateway.options.slowLog.latencyMonitorThresholdMilliseconds)),
             ("maxclients", String(gateway.options.clientsMax)),
             ("maxmemory", "0"),
             ("maxmemory-policy", "noeviction"),
             ("notify-keyspace-events", gateway.options.keyspaceEvents.configValue),
             ("port", String(gateway.clientPortAddress.port)),
-            ("proto-max-bulk-len", String(gateway.limits.request.requestBytesMax)),
+            ("proto-max-bulk-len", String(gateway.limits.requestParsing.requestBytesMax)),
             ("reads", gateway.readConsistencyName),
             ("request-timeout", String(settings.requestTimeout.nanoseconds / 1_000_000)),
             ("save", ""),
@@ -104,8 +104,8 @@ enum ConfigCommands {
             switch name {
             case "maxclients": options.clientsMax = try number(in: 1...gateway.limits.clientsMax)
             case "tracking-table-max-keys": options.trackedKeysMax = try number(in: 0...Int.max)
-            case "latency-monitor-threshold": options.slowLog.latencyMonitorMilliseconds = try number(in: 0...Int.max)
-            case "slowlog-max-len": options.slowLog.entriesMax = try number(in: 0...SlowLog.configurableEntriesMax)
+            case "latency-monitor-threshold": options.slowLog.latencyMonitorThresholdMilliseconds = try number(in: 0...Int.max)
+            case "slowlog-max-len": options.slowLog.entriesMax = try number(in: 0...SlowLog.entriesMaxUpperBound)
             case "slowlog-log-slower-than":
                 let threshold = try number(in: -1...Int.max / 1000)
                 options.slowLog.slowerThanMicroseconds = threshold < 0 ? nil : Int64(threshold)

@@ -9,7 +9,7 @@ import DecreeSharding
 enum ConnectionCommands {
     static let all: [CommandSpecification] = [
         CommandSpecification(
-            "echo", arity: 2, .fastWhileLoadingOrStale, .connection, since: "1.0.0", "Returns the given string.",
+            "echo", arity: 2, .anyServerStateFast, .connection, since: "1.0.0", "Returns the given string.",
             scriptRole: .reply({ arguments, _ in echo(arguments) }), makeTransactionStep: { arguments, _, _ in .reply(echo(arguments)) }
         ) { arguments, _, _ in .reply(echo(arguments)) },
         CommandSpecification(
@@ -35,11 +35,11 @@ enum ConnectionCommands {
             traits: [.bypassesMultiQueue, .isAllowedToSubscribers]
         ) { _, _, _ in .replyAndClose(.ok) },
         CommandSpecification(
-            "readonly", arity: 1, .fastWhileLoadingOrStale, .cluster, categories: [.connection], since: "3.0.0",
+            "readonly", arity: 1, .anyServerStateFast, .cluster, categories: [.connection], since: "3.0.0",
             "Lets this connection's queries be answered by the node's own datacenter, with bounded staleness."
-        ) { _, client, gateway in setAllowsStaleLocalReads(ClusterEmulation(gateway, client)?.isThisNodeClientsPrimary != true, client) },
+        ) { _, client, gateway in setAllowsStaleLocalReads(ClusterEmulation(gateway, client)?.isClientAssignedToThisNode != true, client) },
         CommandSpecification(
-            "readwrite", arity: 1, .fastWhileLoadingOrStale, .cluster, categories: [.connection], since: "3.0.0", "Takes READONLY back."
+            "readwrite", arity: 1, .anyServerStateFast, .cluster, categories: [.connection], since: "3.0.0", "Takes READONLY back."
         ) { _, client, _ in setAllowsStaleLocalReads(false, client) },
         CommandSpecification(
             "reset", arity: 1, .allowedBeforeAuthentication, .connection, since: "6.2.0", "Resets the connection.",
@@ -55,7 +55,7 @@ enum ConnectionCommands {
             return .reply(.simple("RESET"))
         },
         CommandSpecification(
-            "select", arity: 2, .fastWhileLoadingOrStale, .connection, since: "1.0.0", "Changes the selected database.", scriptRole: .select
+            "select", arity: 2, .anyServerStateFast, .connection, since: "1.0.0", "Changes the selected database.", scriptRole: .select
         ) { arguments, client, _ in
             client.database = try Database(selectedBy: arguments)
             return .reply(.ok)
@@ -67,7 +67,7 @@ enum ConnectionCommands {
             "Returns on how many other nodes each write is durable at least when it is answered.", scriptRole: .node
         ) { arguments, _, gateway in
             try validateWaitArguments(arguments)
-            return .replyAfterEarlierWrites(.integer(Int64(gateway.service.followersWithEachWriteMin)))
+            return .replyAfterEarlierWrites(.integer(Int64(gateway.service.guaranteedFollowerAckCount)))
         },
         CommandSpecification(
             "waitaof", arity: 4, [], .generic, categories: [.connection], tips: [.askAllShards, .minimum], since: "7.2.0",
@@ -75,7 +75,7 @@ enum ConnectionCommands {
         ) { arguments, _, gateway in
             try validateWaitArguments(arguments)
             guard arguments.integer(1) ?? 0 <= 1 else { throw RequestError("ERR value is out of range, value must between 0 and 1") }
-            return .replyAfterEarlierWrites(.array([.integer(1), .integer(Int64(gateway.service.followersWithEachWriteMin))]))
+            return .replyAfterEarlierWrites(.array([.integer(1), .integer(Int64(gateway.service.guaranteedFollowerAckCount))]))
         },
     ]
 
@@ -98,7 +98,7 @@ enum ConnectionCommands {
 
     /// Returns the reply to `WAIT` or `WAITAOF` inside a script. It always reports 0 replicas, because a script can't block, and its writes
     /// are not replicated until it ends.
-    static func waitReplyInScript(_ arguments: Arguments) -> Reply {
+    static func replyToWaitCommandInScript(_ arguments: Arguments) -> Reply {
         do { try validateWaitArguments(arguments) } catch { return .error(error.text) }
         return arguments.isWord(0, "WAIT") ? .integer(0) : .array([.integer(0), .integer(0)])
     }

@@ -61,7 +61,7 @@ enum DecreeCommands {
         CommandSpecification(
             "decree|middle", arity: 3, .administrative, .server, since: "7.2.0",
             "Returns the key that halves this node's replica of a shard by size."
-        ) { arguments, _, _ in .administration(.nodeWide(.findMiddleKey(shard: arguments.text(2)))) },
+        ) { arguments, _, _ in .administration(.nodeWide(.findMedianKey(shard: arguments.text(2)))) },
         CommandSpecification(
             "decree|members", arity: -4, .administrative, .server, since: "7.2.0",
             "Changes which nodes have replicas of a shard; asked of the shard's leader, again until it is done."
@@ -104,7 +104,7 @@ enum DecreeCommands {
             if arguments.count == 3 { return .administration(.makeSnapshot(shard: arguments.text(2))) }
             if arguments.isWord(2, "SAVED"), arguments.count == 4 {
                 guard let age = UInt32(exactly: try arguments.number(at: 3) as Int64) else { throw RequestError.notAnInteger }
-                return .administration(.nodeWide(.recordBackupCoverage(millisecondsAgo: age)))
+                return .administration(.nodeWide(.recordBackupRecoveryPoint(millisecondsAgo: age)))
             }
             if arguments.isWord(2, "CHECK"), arguments.count == 5 {
                 guard let slot = UInt64(exactly: try arguments.number(at: 4) as Int64) else { throw RequestError.notAnInteger }
@@ -127,14 +127,14 @@ enum DecreeCommands {
         CommandSpecification(
             "decree|split", arity: 3, .administrative, .server, since: "7.2.0", complexity: "O(N)",
             "Moves a shard's keys there from the one that the cluster file names; asked of that one's leader, again until OK."
-        ) { arguments, _, _ in .administration(.moveKeysIntoSplitShard(shard: arguments.text(2))) },
+        ) { arguments, _, _ in .administration(.moveKeysIntoNewShard(shard: arguments.text(2))) },
         CommandSpecification(
-            "decree|status", arity: 2, .noScriptLoadingOrStale, .server, since: "7.2.0", "Returns the node's view of the cluster as JSON."
-        ) { _, _, gateway in .gatheringFromAllLoops { reply in gateway.service.statusJSON { reply(.text($0)) } } },
+            "decree|status", arity: 2, .anyServerStateNoScript, .server, since: "7.2.0", "Returns the node's view of the cluster as JSON."
+        ) { _, _, gateway in .replyFromAllLoops { reply in gateway.service.statusJSON { reply(.text($0)) } } },
         CommandSpecification(
             "decree|waits", arity: 2, .administrative, .server, since: "7.2.0", complexity: "O(N)",
             "Lists the commands that wait at this node, oldest first: where, for what, and for how long."
-        ) { _, _, gateway in .gatheringFromAllLoops { WaitingCommandsReport.buildReplyFromAllEventLoops(gateway, completion: $0) } },
+        ) { _, _, gateway in .replyFromAllLoops { WaitingCommandsReport.buildReplyFromAllEventLoops(gateway, completion: $0) } },
         CommandSpecification(
             "decree|trust", arity: 4, .administrative, .server, since: "7.2.0",
             "Of a shard's tables that differ, takes this node's for right; asked where status shows them."

@@ -15,11 +15,11 @@ enum FunctionCommands {
             container: "function", .scripting, since: "7.0.0", "A container for commands about functions.", subcommands),
     ]
 
-    private static let askAllShardsCommandTips: [CommandDescription.Tip] = [.askAllShards, .allSucceed]
+    private static let allShardsRoutingTips: [CommandDescription.Tip] = [.askAllShards, .allSucceed]
 
     private static let subcommands: [CommandSpecification] = [
         CommandSpecification(
-            "function|delete", arity: 3, [.noscript, .write], .scripting, tips: askAllShardsCommandTips, since: "7.0.0",
+            "function|delete", arity: 3, [.noscript, .write], .scripting, tips: allShardsRoutingTips, since: "7.0.0",
             "Deletes a library and its functions."
         ) { arguments, _, _ in .mutation(.changeLibraries(.delete(name: arguments.copy(2))), .ok) },
         CommandSpecification(
@@ -27,7 +27,7 @@ enum FunctionCommands {
             "Returns all libraries as one payload."
         ) { _, _, _ in replyFromStoredLibraries { .bulk(LibraryDump.encode($0)) } },
         CommandSpecification(
-            "function|flush", arity: -2, [.noscript, .write], .scripting, tips: askAllShardsCommandTips, since: "7.0.0", complexity: "O(N)",
+            "function|flush", arity: -2, [.noscript, .write], .scripting, tips: allShardsRoutingTips, since: "7.0.0", complexity: "O(N)",
             "Deletes all libraries and functions."
         ) { arguments, _, _ in
             guard arguments.count <= 3 else { throw tooManyArgumentsError(arguments) }
@@ -45,16 +45,16 @@ enum FunctionCommands {
             "Returns information about all libraries.", handler: listLibraries),
         // Syntax: `FUNCTION LOAD [REPLACE] source`.
         CommandSpecification(
-            "function|load", arity: -3, [.noscript, .write, .denyoom], .scripting, tips: askAllShardsCommandTips, since: "7.0.0",
+            "function|load", arity: -3, [.noscript, .write, .denyoom], .scripting, tips: allShardsRoutingTips, since: "7.0.0",
             "Creates a library."
         ) { arguments, _, _ in
             for index in 2..<arguments.count - 1 where !arguments.isWord(index, "REPLACE") {
                 throw RequestError("ERR Unknown option given: \(arguments.prefix(index))")
             }
-            return .loadLibraries([arguments.copy(arguments.count - 1)], arguments.count > 3 ? .replace : .append, answersName: true)
+            return .loadLibraries([arguments.copy(arguments.count - 1)], arguments.count > 3 ? .replace : .append, repliesWithName: true)
         },
         CommandSpecification(
-            "function|restore", arity: -3, [.noscript, .write, .denyoom], .scripting, tips: askAllShardsCommandTips, since: "7.0.0",
+            "function|restore", arity: -3, [.noscript, .write, .denyoom], .scripting, tips: allShardsRoutingTips, since: "7.0.0",
             complexity: "O(N)", "Creates the libraries of a payload.", handler: restoreLibraries),
         CommandSpecification(
             "function|stats", arity: 2, [.noscript, .allowBusy], .scripting, tips: [.anyOutput, .askAllShards, .answerSpecially],
@@ -153,10 +153,10 @@ enum FunctionCommands {
             }
         }
         if let libraries = LibraryDump.decode(arguments.copy(2)) {
-            return .loadLibraries(libraries.map(\.source), policy, answersName: false)
+            return .loadLibraries(libraries.map(\.source), policy, repliesWithName: false)
         }
         let sources: [Bytes] = try DumpPayload.librarySources(in: arguments.copy(2), bytesMax: gateway.limits.commandBytesMax)
-        return .loadLibraries(sources, policy, answersName: false)
+        return .loadLibraries(sources, policy, repliesWithName: false)
     }
 }
 

@@ -28,7 +28,8 @@ enum IntrospectionCommands {
         ) { arguments, _, _ in
             guard arguments.count - 2 <= commandNamesPerRequestMax else { return tooManyNamesError }
             let commands =
-                arguments.count > 2 ? (2..<arguments.count).compactMap { CommandTable.named(arguments.text($0)) } : CommandTable.all
+                arguments.count > 2
+                ? (2..<arguments.count).compactMap { CommandTable.findByFullName(arguments.text($0)) } : CommandTable.all
             return .reply(.map(commands.flatMap { [.text($0.name), $0.commandDocsReply] }))
         },
         // Syntax: `COMMAND GETKEYS command [argument …]`.
@@ -54,7 +55,7 @@ enum IntrospectionCommands {
         ) { arguments, _, _ in
             guard arguments.count - 2 <= commandNamesPerRequestMax else { return tooManyNamesError }
             guard arguments.count > 2 else { return .reply(.array(CommandTable.all.map(\.commandInfoReply))) }
-            return .reply(.array((2..<arguments.count).map { CommandTable.named(arguments.text($0))?.commandInfoReply ?? .null }))
+            return .reply(.array((2..<arguments.count).map { CommandTable.findByFullName(arguments.text($0))?.commandInfoReply ?? .null }))
         },
         CommandSpecification(
             "command|list", arity: -2, [.loading, .stale], .server, categories: [.connection], tips: [.anyOrder], since: "7.0.0",
@@ -133,21 +134,21 @@ extension KeyPositions.Run {
             .text("begin_search"),
             .map([
                 .text("type"), .text(isAfterStreams ? "keyword" : "index"), .text("spec"),
-                .map(isAfterStreams ? keywordBeginSearchFields : indexBeginSearchFields),
+                .map(isAfterStreams ? beginSearchAtKeywordSpecification : beginSearchAtIndexSpecification),
             ]),
             .text("find_keys"),
             .map([
                 .text("type"), .text(isCounted ? "keynum" : "range"), .text("spec"),
-                .map(isCounted ? keyCountFindKeysFields : rangeFindKeysFields),
+                .map(isCounted ? findKeysByKeyCountSpecification : findKeysByRangeSpecification),
             ]
             ),
         ])
     }
 
-    private var indexBeginSearchFields: [Reply] { [.text("index"), .integer(Int64(first))] }
-    private var keywordBeginSearchFields: [Reply] { [.text("keyword"), .text("STREAMS"), .text("startfrom"), .integer(1)] }
+    private var beginSearchAtIndexSpecification: [Reply] { [.text("index"), .integer(Int64(first))] }
+    private var beginSearchAtKeywordSpecification: [Reply] { [.text("keyword"), .text("STREAMS"), .text("startfrom"), .integer(1)] }
 
-    private var rangeFindKeysFields: [Reply] {
+    private var findKeysByRangeSpecification: [Reply] {
         [
             .text("lastkey"), .integer(Int64(isAfterStreams ? -1 : last < 0 ? last : last - first)), .text("keystep"),
             .integer(Int64(step)),
@@ -155,7 +156,7 @@ extension KeyPositions.Run {
         ]
     }
 
-    private var keyCountFindKeysFields: [Reply] {
+    private var findKeysByKeyCountSpecification: [Reply] {
         [.text("keynumidx"), .integer(0), .text("firstkey"), .integer(1), .text("keystep"), .integer(Int64(step))]
     }
 }

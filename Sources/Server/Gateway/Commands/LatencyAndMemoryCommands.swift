@@ -12,7 +12,7 @@ enum LatencyAndMemoryCommands {
         CommandSpecification(container: "memory", .server, since: "4.0.0", "A container for commands about memory.", memorySubcommands),
     ]
 
-    private static let askAllNodesCommandTips: [CommandDescription.Tip] = [.anyOutput, .askAllNodes, .answerSpecially]
+    private static let allNodesRoutingTips: [CommandDescription.Tip] = [.anyOutput, .askAllNodes, .answerSpecially]
 
     private static let latencySubcommands: [CommandSpecification] = [
         latencySubcommand("doctor", arity: 2, "Says in words how slow commands have been.") { _, events, gateway in
@@ -30,13 +30,13 @@ enum LatencyAndMemoryCommands {
         .helpSubcommand("latency", .server, since: "2.8.13"),
         // Syntax: `LATENCY HISTOGRAM [command …]`.
         CommandSpecification(
-            "latency|histogram", arity: -2, .administrative, .server, tips: askAllNodesCommandTips, since: "7.0.0", complexity: "O(N)",
+            "latency|histogram", arity: -2, .administrative, .server, tips: allNodesRoutingTips, since: "7.0.0", complexity: "O(N)",
             "Returns for each command how many calls took at most 1, 2, 4 … microseconds."
         ) { arguments, _, gateway in
             let names = Set<String>((2..<arguments.count).map { arguments.text($0).lowercased() })
-            return .gatheringFromAllLoops { reply in
+            return .replyFromAllLoops { reply in
                 gateway.gather {
-                    $0.clock.commandStatistics
+                    $0.latencyRecorder.commandStatistics
                 } completion: { loops in
                     reply(loops.reduce(into: PerCommandStatistics()) { $0.add($1) }.latencyHistogramReply(of: names))
                 }
@@ -67,7 +67,7 @@ enum LatencyAndMemoryCommands {
     ]
 
     private static func latencySubcommand(
-        _ name: String, arity: Int, tips: [CommandDescription.Tip] = askAllNodesCommandTips, _ summary: String,
+        _ name: String, arity: Int, tips: [CommandDescription.Tip] = allNodesRoutingTips, _ summary: String,
         reply: @escaping @Sendable (Arguments, LatencyEvents, Gateway) -> Reply
     ) -> CommandSpecification {
         CommandSpecification("latency|\(name)", arity: arity, .administrative, .server, tips: tips, since: "2.8.13", summary) {
@@ -76,7 +76,7 @@ enum LatencyAndMemoryCommands {
     }
 
     private static func latencyDoctorText(_ events: LatencyEvents, _ gateway: Gateway) -> String {
-        let threshold: Int = gateway.options.slowLog.latencyMonitorMilliseconds
+        let threshold: Int = gateway.options.slowLog.latencyMonitorThresholdMilliseconds
         guard !events.samples.isEmpty else {
             return threshold == 0
                 ? "Nothing is measured. CONFIG SET latency-monitor-threshold MILLISECONDS begins that.\n"
@@ -115,13 +115,13 @@ enum LatencyAndMemoryCommands {
         reply: @escaping @Sendable (MemoryUsage) -> Reply
     ) -> CommandSpecification {
         CommandSpecification("memory|\(name)", arity: 2, [], .server, tips: tips, since: "4.0.0", summary) { _, _, gateway in
-            .gatheringFromAllLoops { completion in
+            .replyFromAllLoops { completion in
                 gateway.info.countKeys(gateway) { counts in
                     gateway.service.info { sections in
                         func number(_ name: String) -> Int {
                             sections.lazy.flatMap(\.fields).first { $0.0 == name }.flatMap { Int($0.1) } ?? 0
                         }
-                        let memory: ClientMemoryTotals = gateway.shared.memory
+                        let memory: ClientMemoryTotals = gateway.shared.clientMemory
                         let clients: Int = memory.incompleteRequestBytes + memory.requestLimit.usedBytes + memory.unsentReplyBytes
                         completion(reply((number("used_memory_peak"), number("used_memory"), clients, Int(counts.keyCount))))
                     }

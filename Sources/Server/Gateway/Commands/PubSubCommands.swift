@@ -37,7 +37,7 @@ enum PubSubCommands {
 
     private static func subscribeCommand(_ kind: SubscriptionKind, since: String, _ summary: String) -> CommandSpecification {
         CommandSpecification(
-            kind.commandNames.subscribed, arity: -2, [.pubsub] + .noScriptLoadingOrStale,
+            kind.commandNames.subscribed, arity: -2, [.pubsub] + .anyServerStateNoScript,
             keys: kind == .shardChannel ? .all(.notKey) : .none, .pubsub,
             since: since, complexity: "O(N)", summary,
             traits: [.isAllowedToSubscribers, kind == .pattern ? .argumentsAreChannelPatterns : .argumentsAreChannels],
@@ -46,16 +46,18 @@ enum PubSubCommands {
                 return nil
             },
             handler: { arguments, client, gateway in
-                .subscription(.subscribe(try validatedChannelsOrPatterns(arguments, client, gateway)), kind)
+                .changeSubscriptions(.subscribe(try validatedChannelsOrPatterns(arguments, client, gateway)), kind)
             })
     }
 
     private static func unsubscribeCommand(_ kind: SubscriptionKind, since: String, _ summary: String) -> CommandSpecification {
         CommandSpecification(
-            kind.commandNames.unsubscribed, arity: -1, [.pubsub] + .noScriptLoadingOrStale,
+            kind.commandNames.unsubscribed, arity: -1, [.pubsub] + .anyServerStateNoScript,
             keys: kind == .shardChannel ? .all(.notKey) : .none, .pubsub,
             since: since, complexity: "O(N)", summary, traits: .isAllowedToSubscribers
-        ) { arguments, client, gateway in .subscription(.unsubscribe(try validatedChannelsOrPatterns(arguments, client, gateway)), kind) }
+        ) { arguments, client, gateway in
+            .changeSubscriptions(.unsubscribe(try validatedChannelsOrPatterns(arguments, client, gateway)), kind)
+        }
     }
 
     private static func publishCommand(_ name: String, isSharded: Bool, since: String, complexity: String, _ summary: String)
@@ -68,7 +70,7 @@ enum PubSubCommands {
             return try Publication(request: arguments, isSharded: isSharded)
         }
         return CommandSpecification(
-            name, arity: 3, [.pubsub] + .fastWhileLoadingOrStale, keys: isSharded ? .one(.notKey) : .none, .pubsub, since: since,
+            name, arity: 3, [.pubsub] + .anyServerStateFast, keys: isSharded ? .one(.notKey) : .none, .pubsub, since: since,
             complexity: complexity,
             summary, traits: .firstArgumentIsChannel, scriptRole: .publish(isSharded: isSharded),
             makeTransactionStep: { arguments, _, gateway in (try? publication(arguments, gateway)).map { .publication($0) } },
@@ -84,7 +86,7 @@ enum PubSubCommands {
             // In cluster mode, report 0 subscribers on a connection that uses this node as a replica. Socket.IO adds up the counts of all
             // nodes, and the primary's count already covers the whole cluster.
             guard name.hasSuffix("numsub"), client.readsFromLocalReplica,
-                ClusterEmulation(gateway, client)?.isThisNodeClientsPrimary == false
+                ClusterEmulation(gateway, client)?.isClientAssignedToThisNode == false
             else {
                 return .reply(pubSubSubcommandReply(to: arguments, gateway.shared))
             }

@@ -23,14 +23,14 @@ enum ScriptCommands {
             "script|exists", arity: -3, [.noscript], .scripting, tips: [.askAllShards, .logicalAnd], since: "2.6.0", complexity: "O(N)",
             "Says which scripts EVALSHA would find."
         ) { arguments, _, gateway in
-            .reply(.array((2..<arguments.count).map { .integer(gateway.scripts.source(named: arguments.text($0)) == nil ? 0 : 1) }))
+            .reply(.array((2..<arguments.count).map { .integer(gateway.scripts.source(forHash: arguments.text($0)) == nil ? 0 : 1) }))
         },
         CommandSpecification(
             "script|flush", arity: -2, [.noscript], .scripting, tips: [.askAllNodes, .allSucceed], since: "2.6.0", complexity: "O(N)",
             "Forgets all scripts, on all nodes."
         ) { arguments, _, gateway in
             guard hasValidFlushArguments(arguments) else { throw RequestError("ERR SCRIPT FLUSH only support SYNC|ASYNC option") }
-            gateway.scripts.flush()
+            gateway.scripts.removeAllScripts()
             return .reply(.ok)
         },
         .helpSubcommand("script", .scripting, categories: [.scripting]),
@@ -40,13 +40,13 @@ enum ScriptCommands {
         CommandSpecification(
             "script|load", arity: 3, [.noscript, .stale], .scripting, tips: [.askAllNodes, .allSucceed], since: "2.6.0",
             complexity: "O(N)", "Keeps a script for EVALSHA, on all nodes, and returns the SHA-1 of its source.",
-            makeTransactionStep: queueScriptLoad
+            makeTransactionStep: recordScriptLoadInTransaction
         ) { arguments, _, gateway in
             guard let engine = gateway.scripts.engine else { return .error("ERR this node runs no scripts") }
             let source: Bytes = arguments.copy(2)
             let hash: Bytes = SHA1.hexadecimal(source)
             // Hold the client's next request until the script is compiled and cached, since it may be an `EVALSHA` of this script.
-            return .gatheringFromAllLoops { reply in
+            return .replyFromAllLoops { reply in
                 engine.compile(source, hash: hash, on: gateway.eventLoop).assumeIsolated().whenSuccess { error in
                     if error == nil { gateway.scripts.add(source) }
                     reply(error.map { .written($0) } ?? .bulk(hash))
@@ -56,7 +56,7 @@ enum ScriptCommands {
         CommandSpecification(
             "script|show", arity: 3, [.noscript], .scripting, since: "8.0.0", "Returns the source of a script."
         ) { arguments, _, gateway in
-            guard let source = gateway.scripts.source(named: arguments.text(2)) else { throw RequestError.noScript }
+            guard let source = gateway.scripts.source(forHash: arguments.text(2)) else { throw RequestError.noScript }
             return .reply(.bulk(source))
         },
     ]
@@ -73,7 +73,9 @@ enum ScriptCommands {
 
     /// Handles `SCRIPT LOAD` inside `MULTI`. The script enters the nodes' script caches only after the commit, so the transaction keeps a
     /// copy, which an `EVALSHA` later in the same transaction can use.
-    private static func queueScriptLoad(_ arguments: Arguments, _ client: ClientState, _: Gateway) -> QueuedTransaction.ExecStep? {
+    private static func recordScriptLoadInTransaction(_ arguments: Arguments, _ client: ClientState, _: Gateway) -> QueuedTransaction
+        .ExecStep?
+    {
         client.transaction?.recordScriptLoad(source: arguments.copy(2))
         return nil
     }

@@ -12,7 +12,7 @@ enum SentinelCommands {
 
     /// Which nodes the reply to a subcommand names. A reply that names the primary or the replicas is delayed until the other nodes have
     /// had time to learn this client's primary.
-    private enum NodesNamedInReply { case nothing, primary, replicas }
+    private enum ReplySubject { case nothing, primary, replicas }
 
     static let parentCommand = CommandSpecification(
         container: "sentinel", .server, since: "2.8.4", "A container for the questions that clients ask a Sentinel.", subcommands)
@@ -67,22 +67,22 @@ enum SentinelCommands {
     /// Defines a `SENTINEL` subcommand that tells a client about its primary, its replicas or the Sentinels. It is not flagged as
     /// administrative, so that an application's ACL user may send it.
     private static func topologySubcommand(
-        _ name: String, takesName: Bool = true, about subject: NodesNamedInReply, otherwise: Reply = noSuchPrimaryError, _ summary: String,
+        _ name: String, takesName: Bool = true, about subject: ReplySubject, otherwise: Reply = noSuchPrimaryError, _ summary: String,
         reply: @escaping @Sendable (ClientTopology, ListenerKind) -> Reply
     ) -> CommandSpecification {
         CommandSpecification(
-            "sentinel|\(name)", arity: takesName ? 3 : 2, .noScriptLoadingOrStale, .server, categories: [.connection], since: "2.8.4",
+            "sentinel|\(name)", arity: takesName ? 3 : 2, .anyServerStateNoScript, .server, categories: [.connection], since: "2.8.4",
             summary
         ) {
             arguments, client, gateway in
             // StackExchange.Redis sends `SENTINEL MASTERS` on every connection, and treats any server that answers as a Sentinel. So refuse
             // it on the client port.
-            if name == "masters", client.listenerKind != .sentinel, client.isStackExchange {
+            if name == "masters", client.listenerKind != .sentinel, client.usesStackExchangeRedis {
                 return .error("ERR for StackExchange.Redis, only the port that the cluster file gives as sentinel: is a Sentinel")
             }
             guard let view = gateway.options.sentinel else { return .reply(peersUnknownError) }
             guard !takesName || arguments.text(2) == view.clusterName else { return .reply(otherwise) }
-            return .gatheringFromAllLoops { completion in
+            return .replyFromAllLoops { completion in
                 waitForSentinelsToAgree(on: subject, client, gateway) {
                     completion(
                         gateway.sentinelEmulation.currentTopology(for: client).map { reply($0, client.listenerKind) } ?? peersUnknownError)
@@ -92,13 +92,13 @@ enum SentinelCommands {
     }
 
     private static func waitForSentinelsToAgree(
-        on subject: NodesNamedInReply, _ client: ClientState, _ gateway: Gateway, then answer: @escaping () -> Void
+        on subject: ReplySubject, _ client: ClientState, _ gateway: Gateway, then answer: @escaping () -> Void
     ) {
         guard subject != .nothing else { return answer() }
         gateway.sentinelEmulation.whenNodeHasStarted {
             _ = gateway.sentinelEmulation.assignPrimaryIfNeeded(for: client, mayFailBack: client.listenerKind != .sentinel)
-            if subject == .replicas { ClientRoleReporter(gateway, client).recordClientAskedForReplicas() }
-            gateway.sentinelEmulation.whenPeersKnowClientsPrimary(for: client, answer)
+            if subject == .replicas { ClientRoleReporter(gateway, client).acquireReplicaRoleLease() }
+            gateway.sentinelEmulation.afterPeerPropagationDelay(for: client, answer)
         }
     }
 

@@ -4,13 +4,13 @@ import DecreeRESP
 /// The subcommands of `CLIENT` for client-side caching.
 enum TrackingCommands {
     static let trackingCommand = CommandSpecification(
-        "client|tracking", arity: -3, .noScriptLoadingOrStale, .connection, since: "6.0.0",
+        "client|tracking", arity: -3, .anyServerStateNoScript, .connection, since: "6.0.0",
         "Tells the client when a key changes that it has read.",
         handler: handleTracking)
 
     /// `CLIENT CACHING <YES | NO>` turns tracking on or off for the keys of the client's next command.
     static let cachingCommand = CommandSpecification(
-        "client|caching", arity: 3, .noScriptLoadingOrStale, .connection, since: "6.0.0",
+        "client|caching", arity: 3, .anyServerStateNoScript, .connection, since: "6.0.0",
         "Says whether the client keeps what the next command reads."
     ) { arguments, client, _ in
         guard var mode = client.tracking, mode.kind == .optIn || mode.kind == .optOut else {
@@ -23,33 +23,33 @@ enum TrackingCommands {
             let (word, needed) = isCached ? ("YES", "OPTIN") : ("NO", "OPTOUT")
             throw RequestError("ERR CLIENT CACHING \(word) is only valid when tracking is enabled in \(needed) mode.")
         }
-        mode.cachesNextCommand = isCached
-        mode.expiresCachingAtNextCommand = false
+        mode.cachingChoice = isCached
+        mode.isCachingChoiceUsedUp = false
         client.tracking = mode
         return .reply(.ok)
     }
 
     static let getRedirectCommand = CommandSpecification(
-        "client|getredir", arity: 2, .noScriptLoadingOrStale, .connection, since: "6.0.0",
+        "client|getredir", arity: 2, .anyServerStateNoScript, .connection, since: "6.0.0",
         "Returns which client is told of changed keys instead of this one."
     ) { _, client, _ in .reply(redirectIDReply(of: client)) }
 
     static let trackingInfoCommand = CommandSpecification(
-        "client|trackinginfo", arity: 2, .noScriptLoadingOrStale, .connection, since: "6.2.0",
+        "client|trackinginfo", arity: 2, .anyServerStateNoScript, .connection, since: "6.2.0",
         "Returns what the connection has said about tracking."
     ) { _, client, gateway in
         var flags: [String] = []
         var prefixes: [[UInt8]] = []
         switch client.tracking?.kind {
         case nil: flags = ["off"]
-        case .allReads: flags = ["on"]
+        case .everyKeyRead: flags = ["on"]
         case .optIn: flags = ["on", "optin"]
         case .optOut: flags = ["on", "optout"]
         case .broadcast(let all):
             flags = ["on", "bcast"]
             prefixes = all
         }
-        if let next = client.tracking?.cachesNextCommand { flags.append(next ? "caching-yes" : "caching-no") }
+        if let next = client.tracking?.cachingChoice { flags.append(next ? "caching-yes" : "caching-no") }
         if client.tracking?.ignoresOwnWrites == true { flags.append("noloop") }
         if let redirect = client.tracking?.redirectClientID, !gateway.isClientConnected(redirect) { flags.append("broken_redirect") }
         return .reply(
@@ -111,7 +111,7 @@ enum TrackingCommands {
             let earlier: [[UInt8]] = if case .broadcast(let prefixes)? = before { prefixes } else { [] }
             kind = .broadcast(prefixes: try mergedBroadcastPrefixes(earlier, prefixes))
         } else {
-            kind = isOptIn ? .optIn : isOptOut ? .optOut : .allReads
+            kind = isOptIn ? .optIn : isOptOut ? .optOut : .everyKeyRead
         }
         let switchesBroadcast = client.tracking.map { $0.isBroadcast != isBroadcast } ?? false
         if switchesBroadcast || isOptIn && before == .optOut || isOptOut && before == .optIn {

@@ -3,7 +3,7 @@ import DecreeRESP
 
 /// The commands `MULTI`, `EXEC`, `DISCARD`, `WATCH` and `UNWATCH`. `TransactionBuilder` queues the commands between `MULTI` and `EXEC`.
 enum TransactionCommands {
-    private static let commonCommandFlags: [CommandDescription.Flag] = .noScriptLoadingOrStale + [.fast, .allowBusy]
+    private static let commonCommandFlags: [CommandDescription.Flag] = .anyServerStateNoScript + [.fast, .allowBusy]
 
     static let all: [CommandSpecification] = [
         CommandSpecification(
@@ -25,7 +25,7 @@ enum TransactionCommands {
                 throw RequestError("EXECABORT Transaction discarded because of previous errors.")
             }
             // The user's ACL rules may have changed since the commands were queued.
-            if !client.skipsACLChecks, let refusal = gateway.checkPermissions(of: transaction, from: client) { throw refusal }
+            if !client.skipsACLChecks, let refusal = gateway.checkACLAndLogDenial(of: transaction, from: client) { throw refusal }
             return .executeTransaction(transaction)
         },
         CommandSpecification(

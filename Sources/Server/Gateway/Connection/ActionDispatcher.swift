@@ -41,21 +41,21 @@ struct ActionDispatcher {
         case .gatheredReply(let gathered, let isLast):
             answerWhenGathered(gathered)
             if isLast { return .closeAfterReplies }
-        case .hangUp: return .closeAfterReplies
-        case .query(let request, let form, let words): return startQuery(request, form, orElse: words)
+        case .closeWithoutReply: return .closeAfterReplies
+        case .query(let request, let form, let words): return startQuery(request, form, procedureFallback: words)
         case .mutation(let mutation, let form): return startMutation(mutation, form)
-        case .blockingCommand(let request): return makeBlockedCommand(request)
+        case .blockingCommand(let request): return dispatchBlockingRequest(request)
         case .replyAfterEarlierWrites(let reply): return answerNow(orderedAs: .query) { [reply] }
         case .publish(let publication)
         where handler.pipelineOrder.orderingOfCommandsInFlight == .mutation && handler.pipelineOrder.mayInterleaveReadsWithWrites:
             return beginCommand(.mutation, as: .other) { _ in handler.pipelineOrder.holdBack(publication) }
         case .publish(let publication):
-            let wasHolding: Bool = replies.holdPushes()
+            let wasHolding: Bool = replies.holdPushesAndGetWasHolding()
             defer { if !wasHolding { replies.releasePushes() } }
-            return answerNow(orderedAs: .query) { [.integer(Int64(gateway.publish(publication)))] }
+            return answerNow(orderedAs: .query) { [.integer(Int64(gateway.publishAndCountReceivers(publication)))] }
         // Subscribe only after all earlier commands are answered. Otherwise a RESP2 client could mistake a published message for the reply
         // to one of them.
-        case .subscription(let change, let kind):
+        case .changeSubscriptions(let change, let kind):
             return answerNow(orderedAs: .barrier) { gateway.changeSubscriptions(change, kind, of: client) }
         case .watch(let keys): return TransactionExecutor(handler: handler).watch(keys, self)
         case .executeTransaction(let transaction): return TransactionExecutor(handler: handler).execute(transaction, self)
@@ -64,14 +64,16 @@ struct ActionDispatcher {
             return beginCommand(pipelineOrdering(of: procedure), as: .script) { run(PendingScript(procedure, $0)) }
         case .loadLibraries(let sources, let policy, let answersName):
             // Later commands wait for this one, since a write could otherwise overtake it while the libraries are being compiled.
-            return beginCommand(.barrier, as: .write) { loadLibraries(sources[...], after: [], policy, answersName: answersName, $0) }
+            return beginCommand(.barrier, as: .write) {
+                loadLibraries(sources[...], alreadyCompiled: [], policy, repliesWithName: answersName, $0)
+            }
         case .administration(let request):
             // An administration request is ordered like a read: it waits for the client's earlier writes, and later writes wait for it.
             return beginCommand(.query, as: .other) { [handler] sequence in
                 gateway.service.administer(request) { handler.commandCompleted(sequence, withGatewayReply: Reply($0)) }
             }
         case .relayConnection(let address):
-            guard let sequence = reserveReply(.barrier, as: .other, .value) else { return .mustWaitForEarlierCommands }
+            guard let sequence = tryReserveReplySlot(.barrier, as: .other, .value) else { return .mustWaitForEarlierCommands }
             NodeRelay.open(to: address, for: handler, sequence)
             return .relayingToOtherNode
         // Later commands wait for `KEYS`, because it scans in several round trips, and a later read could otherwise overtake it.
@@ -83,10 +85,10 @@ struct ActionDispatcher {
 
     // MARK: - Reads and writes
 
-    private func startQuery(_ request: ServiceRequest, _ form: ReplyForm, orElse words: CopiedArguments?) -> DispatchResult {
+    private func startQuery(_ request: ServiceRequest, _ form: ReplyForm, procedureFallback words: CopiedArguments?) -> DispatchResult {
         if case .command(.query(let query)) = request, words == nil, client.tracking == nil,
-            sender.sendsReadThroughLog(query, of: query.keys.all),
-            reserveReply(.mutation, as: .read, form) != nil
+            sender.shouldSendReadThroughLog(query, of: query.keys.all),
+            tryReserveReplySlot(.mutation, as: .read, form) != nil
         {
             handler.pipelineOrder.holdBack(query)
             return .started
@@ -101,11 +103,11 @@ struct ActionDispatcher {
         }
         return beginCommand(pipelineOrdering(ofRead: request), as: .read, form) { sequence in
             if client.tracking != nil {
-                replies.owedReplies.attachTrackingState(TrackingClientCommand(reading: request.keys, client, gateway), of: sequence)
+                replies.owedReplies.attachTrackingState(CommandTrackingState(reading: request.keys, client, gateway), of: sequence)
             }
             let fallback = words.map { PendingScript(makeProcedure(ProcedureRequest(arguments: $0, keys: request.keys)), sequence) }
             sender.execute(request, sequence) { [handler] reply in
-                if let fallback, reply == .outcome(.failed(.needsProcedure)) { return handler.sender.run(fallbackForRead: fallback) }
+                if let fallback, reply == .outcome(.failed(.needsProcedure)) { return handler.sender.resendRead(asProcedure: fallback) }
                 handler.commandCompleted(sequence, reply, isQuery: true)
             }
         }
@@ -116,7 +118,7 @@ struct ActionDispatcher {
         beginCommand(mutation.isClusterWide ? .barrier : pipelineOrdering(ofWrite: mutation.keys, [.mutation(mutation)]), as: .write, form)
         { sequence in
             if client.tracking != nil {
-                replies.owedReplies.attachTrackingState(TrackingClientCommand(writing: mutation, client, gateway), of: sequence)
+                replies.owedReplies.attachTrackingState(CommandTrackingState(writing: mutation, client, gateway), of: sequence)
             }
             let ownKey: Key? = client.tracking?.ignoresOwnWrites == true ? gateway.recordNoLoopWrite(mutation, client) : nil
             sender.execute(.command(.mutation(mutation)), sequence) { [handler] reply in
@@ -126,9 +128,9 @@ struct ActionDispatcher {
         }
     }
 
-    private func makeBlockedCommand(_ request: BlockingRequest) -> DispatchResult {
+    private func dispatchBlockingRequest(_ request: BlockingRequest) -> DispatchResult {
         // A blocked command does not count against the admission control limit, since it puts no load on its shard while it waits.
-        guard let sequence = reserveReply(.barrier, as: .other, request.replyFormAfterWaiting, isWork: false) else {
+        guard let sequence = tryReserveReplySlot(.barrier, as: .other, request.replyFormAfterWaiting, countsAsLoad: false) else {
             return .mustWaitForEarlierCommands
         }
         let command = BlockedCommand(request, gateway: gateway) { [handler] result in
@@ -146,7 +148,7 @@ struct ActionDispatcher {
         let collection = KeysCommandScan(
             gateway: gateway, pattern: pattern, in: database, allowsStaleLocalReads: client.readsFromLocalReplica,
             isReplyStillWanted: isWanted
-        ) { [handler] in handler.commandCompleted(sequence, ReplyRing.Answer.readyReply($0), isQuery: true) }
+        ) { [handler] in handler.commandCompleted(sequence, ReplyRing.Answer.fromGateway($0), isQuery: true) }
         collection.begin()
     }
 
@@ -164,7 +166,7 @@ struct ActionDispatcher {
         let sequence: Int = replies.reserveReplySlot(client.protocolVersion)
         replies.holdRequests(until: sequence)
         // This bypasses the memory limit on replies, since `INFO` has to work when memory is short.
-        gathered.completion = { [handler] in handler.storeReply(sequence, .readyReply($0)) }
+        gathered.completion = { [handler] in handler.storeReply(sequence, .fromGateway($0)) }
     }
 
     // MARK: - Scripts
@@ -174,7 +176,7 @@ struct ActionDispatcher {
         if let mode = client.tracking {
             script.procedure.tracker = mode.noLoopScriptToken
             replies.owedReplies.attachTrackingState(
-                TrackingClientCommand(running: script.procedure, client, gateway), of: script.replySequence)
+                CommandTrackingState(running: script.procedure, client, gateway), of: script.replySequence)
         }
         sender.run(script)
     }
@@ -189,7 +191,8 @@ struct ActionDispatcher {
 
     /// Compiles the libraries of `FUNCTION LOAD` or `FUNCTION RESTORE` one after the other, and then stores them all with one command.
     private func loadLibraries(
-        _ sources: ArraySlice<Bytes>, after loaded: [FunctionLibrary], _ policy: LibraryChange.Policy, answersName: Bool, _ sequence: Int
+        _ sources: ArraySlice<Bytes>, alreadyCompiled loaded: [FunctionLibrary], _ policy: LibraryChange.Policy,
+        repliesWithName answersName: Bool, _ sequence: Int
     ) {
         guard let engine = gateway.scripts.engine else {
             return handler.commandCompleted(sequence, withGatewayReply: .error("ERR this node runs no scripts"))
@@ -216,7 +219,7 @@ struct ActionDispatcher {
             switch $0 {
             case .error(let error): handler.commandCompleted(sequence, withGatewayReply: .written(error))
             case .library(let library):
-                loadLibraries(sources.dropFirst(), after: loaded + [library], policy, answersName: answersName, sequence)
+                loadLibraries(sources.dropFirst(), alreadyCompiled: loaded + [library], policy, repliesWithName: answersName, sequence)
             }
         }
     }
@@ -228,13 +231,15 @@ struct ActionDispatcher {
     func beginCommand(
         _ kind: PipelineOrder.OrderingClass, as counted: CommandLatencyClass, _ form: ReplyForm = .value, start: (Int) -> Void
     ) -> DispatchResult {
-        guard let sequence = reserveReply(kind, as: counted, form) else { return .mustWaitForEarlierCommands }
-        if kind == .mutation { sender.sendHeldCommandsBeforeWrite() }
+        guard let sequence = tryReserveReplySlot(kind, as: counted, form) else { return .mustWaitForEarlierCommands }
+        if kind == .mutation { sender.sendHeldReadsAndScripts() }
         start(sequence)
         return .started
     }
 
-    private func reserveReply(_ order: PipelineOrder.OrderingClass, as kind: CommandLatencyClass, _ form: ReplyForm, isWork: Bool = true)
+    private func tryReserveReplySlot(
+        _ order: PipelineOrder.OrderingClass, as kind: CommandLatencyClass, _ form: ReplyForm, countsAsLoad isWork: Bool = true
+    )
         -> Int?
     {
         guard handler.pipelineOrder.tryBeginCommand(order, sequence: replies.owedReplies.nextSequence) else { return nil }
@@ -243,9 +248,9 @@ struct ActionDispatcher {
         let command = CommandInFlight(
             startedAt: handler.reader.currentRequest.startedAt, kind: kind, commandTableIndex: client.lastCommand?.statisticsIndex ?? 0,
             shardIndex: nil,
-            estimatedProcessingCost: work,
+            admissionWorkUnits: work,
             requestCopyForSlowLog: handler.reader.currentRequest.takeArgumentsForSlowLog())
-        if kind == .read { handler.pipelineOrder.recordReadCommand(commandOrdinal: command.commandTableIndex) }
+        if kind == .read { handler.pipelineOrder.markReadCommandSeen(commandOrdinal: command.commandTableIndex) }
         return replies.reserveReplySlot(for: command, form, client.protocolVersion)
     }
 

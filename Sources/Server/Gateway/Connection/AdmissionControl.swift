@@ -12,7 +12,7 @@ final class AdmissionControl {
         var commandCount: Int = 0
 
         /// Adds a command that costs `change` work units, or removes one if `change` is negative.
-        mutating func addOrRemoveCommand(_ change: Int) {
+        mutating func adjustByWorkUnits(_ change: Int) {
             workUnits = workUnits + change
             commandCount = commandCount + change.signum()
         }
@@ -37,12 +37,13 @@ final class AdmissionControl {
     private var loadByShard: [Load] = []
     private var totalLoad = Load()
     /// How many connections have commands in flight.
-    private var busyConnectionCount: Int = 0
+    private var activeConnectionCount: Int = 0
 
     /// Divides the node's limit on work in flight among its event loops. Each loop gets at least enough for one connection's full pipeline
     /// of short commands.
     init(_ limits: GatewayLimits, loopCount: Int) {
-        workUnitsPerShardMax = max(limits.workUnitsPerShardMax / loopCount, min(limits.workUnitsPerShardMax, limits.unansweredPerClientMax))
+        workUnitsPerShardMax = max(
+            limits.workUnitsPerShardMax / loopCount, min(limits.workUnitsPerShardMax, limits.inFlightCommandsPerClientMax))
     }
 
     /// Estimates a request's cost in work units. A short `SET` costs 1. Every two further arguments add about 1, and so does every 2 KiB.
@@ -57,7 +58,7 @@ final class AdmissionControl {
         // since connections that started when there were fewer may still hold more than their share.
         guard shard.commandCount + own.commandCount < workUnitsPerShardMax / 2 * 3 else { return false }
         return shard.workUnits + own.workUnits < workUnitsPerShardMax / 2
-            || share.workUnitsInFlight * busyConnectionCount < workUnitsPerShardMax
+            || share.workUnitsInFlight * activeConnectionCount < workUnitsPerShardMax
     }
 
     func commandBegan(_ work: Int, _ share: inout ConnectionLoad) { adjustWorkUnits(work, at: nil, &share) }
@@ -66,20 +67,20 @@ final class AdmissionControl {
         share.shardOfLastCommand = shard
         guard let shard else { return }
         while loadByShard.count <= shard { loadByShard.append(Load()) }
-        share.loadWithoutKnownShard.addOrRemoveCommand(-work)
-        loadByShard[shard].addOrRemoveCommand(work)
+        share.loadWithoutKnownShard.adjustByWorkUnits(-work)
+        loadByShard[shard].adjustByWorkUnits(work)
     }
 
     func commandEnded(_ command: CommandInFlight, _ share: inout ConnectionLoad) {
-        if command.estimatedProcessingCost > 0 { adjustWorkUnits(-command.estimatedProcessingCost, at: command.shardIndex, &share) }
+        if command.admissionWorkUnits > 0 { adjustWorkUnits(-command.admissionWorkUnits, at: command.shardIndex, &share) }
     }
 
     private func adjustWorkUnits(_ change: Int, at shard: Int?, _ share: inout ConnectionLoad) {
-        if share.workUnitsInFlight > 0 { busyConnectionCount -= 1 }
+        if share.workUnitsInFlight > 0 { activeConnectionCount -= 1 }
         share.workUnitsInFlight += change
         invariant(share.workUnitsInFlight >= 0, "a command's work is released once")
-        if share.workUnitsInFlight > 0 { busyConnectionCount += 1 }
-        totalLoad.addOrRemoveCommand(change)
-        if let shard { loadByShard[shard].addOrRemoveCommand(change) } else { share.loadWithoutKnownShard.addOrRemoveCommand(change) }
+        if share.workUnitsInFlight > 0 { activeConnectionCount += 1 }
+        totalLoad.adjustByWorkUnits(change)
+        if let shard { loadByShard[shard].adjustByWorkUnits(change) } else { share.loadWithoutKnownShard.adjustByWorkUnits(change) }
     }
 }

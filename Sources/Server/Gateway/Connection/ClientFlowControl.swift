@@ -15,7 +15,7 @@ package struct ClientFlowControl {
         /// moment later, so that other clients get a turn.
         case yieldingToOtherClients
         /// The connection accepts no more requests, as after `QUIT`, and closes once its replies are sent.
-        case requestsStopped
+        case acceptsNoMoreRequests
     }
 
     private let unansweredCommandsMax: Int
@@ -50,7 +50,7 @@ package struct ClientFlowControl {
 
     /// Starts throttling, and returns true, if every command of this socket read was answered `-BUSY`. The socket is then not read until
     /// `endThrottling`.
-    package mutating func throttleIfAllCommandsRefused() -> Bool {
+    package mutating func throttleIfAllRepliesWereBusy() -> Bool {
         guard requestsSinceSocketRead > 0, busyRepliesSinceSocketRead == requestsSinceSocketRead, !isThrottled else { return false }
         isThrottled = true
         return true
@@ -70,7 +70,7 @@ package struct ClientFlowControl {
     /// further limits, such as the memory for replies.
     package func reasonToPause(awaitsEarlierCommands awaitsOtherKind: Bool, owedReplies: Int) -> PauseReason? {
         if requestsSinceSocketRead - requestCountAtBatchStart >= unansweredCommandsMax { return .yieldingToOtherClients }
-        if hasStoppedTakingRequests { return .requestsStopped }
+        if hasStoppedTakingRequests { return .acceptsNoMoreRequests }
         if awaitsOtherKind { return .awaitingEarlierCommands }
         return owedReplies >= unansweredCommandsMax ? .tooManyUnansweredCommands : nil
     }
@@ -91,12 +91,12 @@ package struct ClientFlowControl {
     /// Whether the gateway may read more input from the client's socket. `allowsMore` tells whether the node-wide limit on buffered
     /// requests allows more for this client.
     package func mayReadFromSocket(bufferedBytes waitingBytes: Int, allowsMore: () -> Bool) -> Bool {
-        if isThrottled, pauseReason != .requestsStopped { return false }
+        if isThrottled, pauseReason != .acceptsNoMoreRequests { return false }
         return switch pauseReason {
         case .awaitingInput: true
         case .awaitingEarlierCommands, .tooManyUnansweredCommands, .yieldingToOtherClients: waitingBytes < pausedInputBytesMax
         // Input of a client that is being closed is read without limit, since it is discarded.
-        case .requestsStopped: true
+        case .acceptsNoMoreRequests: true
         // Keep reading while memory allows. Many clients write their whole pipeline before they read any reply, so client and gateway would
         // deadlock if the gateway stopped reading.
         case .replyBacklog: allowsMore()

@@ -24,13 +24,13 @@ package final class ClientHandler: ChannelDuplexHandler {
     let replies: ReplyWriter
     private(set) lazy var inlineReads = InlineReadPath(gateway, replies: replies) { [unowned self] in
         updateMemoryAccount()
-        return hasMemoryForReply(for: $0)
+        return hasMemoryForReply(byteCount: $0)
     }
     /// Turns this client's requests into actions. Nil until the gateway has admitted the connection.
     private(set) var interpreter: CommandInterpreter?
 
     private(set) var connection: ConnectionID = .nodeInternal
-    private(set) var flow: ClientFlowControl
+    private(set) var flowControl: ClientFlowControl
     var pipelineOrder = PipelineOrder()
     var waitingRequests = WaitingRequests()
     /// Whether the client has sent `DECREE RELAY`, after which all its input is forwarded to another node.
@@ -55,9 +55,10 @@ package final class ClientHandler: ChannelDuplexHandler {
         self.isOnlyChannelHandler = isOnlyChannelHandler
         reader = RequestReader(gateway)
         replies = ReplyWriter(gateway)
-        flow = ClientFlowControl(
-            unansweredCommandsMax: gateway.limits.unansweredPerClientMax, pausedInputBytesMax: gateway.limits.pausedClientInputBytesMax)
-        memoryAccount = ConnectionMemoryAccount(replyEstimate: gateway.replyEstimate)
+        flowControl = ClientFlowControl(
+            unansweredCommandsMax: gateway.limits.inFlightCommandsPerClientMax,
+            pausedInputBytesMax: gateway.limits.pausedClientInputBytesMax)
+        memoryAccount = ConnectionMemoryAccount(replySizeEstimate: gateway.replySizeEstimate)
     }
 
     var isOpen: Bool { context != nil }
@@ -74,12 +75,12 @@ package final class ClientHandler: ChannelDuplexHandler {
 
     package func channelActive(context: ChannelHandlerContext) {
         gateway.loop.takePosted()
-        if let client = gateway.admit(self, context.channel) {
+        if let client = gateway.admitClient(self, context.channel) {
             interpreter = CommandInterpreter(gateway: gateway, client: client)
             replies.client = client
             connection = client.connectionID
         } else {
-            endConnection(withError: "ERR max number of clients reached")
+            closeAfterReplies(withError: "ERR max number of clients reached")
             processRequestsAndReplies()
         }
     }
@@ -102,7 +103,7 @@ package final class ClientHandler: ChannelDuplexHandler {
                 flush()
                 return context.close(promise: nil)
             }
-            flow.inputClosed()
+            flowControl.inputClosed()
             processRequestsAndReplies()
         }
     }
@@ -111,11 +112,11 @@ package final class ClientHandler: ChannelDuplexHandler {
         gateway.loop.takePosted()
         var bytes: ByteBuffer = unwrapInboundIn(data)
         gateway.counters.inputBytes += UInt64(bytes.readableBytes)
-        guard !flow.hasStoppedTakingRequests else { return }
+        guard !flowControl.hasStoppedTakingRequests else { return }
         if let relay { return relay.send(bytes) }
         processingState.isReadingFromSocket = true
         stalledClientTimer.hasClientSentInput = true
-        flow.inputReceived()
+        flowControl.inputReceived()
         reader.append(&bytes)
         dispatchBufferedRequests()
         updateMemoryAccount()
@@ -126,10 +127,10 @@ package final class ClientHandler: ChannelDuplexHandler {
         // If no bytes were read, this may be the end of the input, at which NIO forbids a handler to close the channel. Processing could
         // close it, so only schedule that for later.
         guard exchange(&processingState.isReadingFromSocket, with: false) else { return scheduleProcessing() }
-        if flow.throttleIfAllCommandsRefused() { gateway.scheduler.throttle(self) }
+        if flowControl.throttleIfAllRepliesWereBusy() { gateway.scheduler.throttle(self) }
         // If other connections are active too, postpone sending the replies until the event loop has read from them all. That batches the
         // sends, each of which wakes a client and costs more than answering a `GET`.
-        let isAlone: Bool = gateway.scheduler.recordSocketRead(by: self)
+        let isAlone: Bool = gateway.scheduler.recordReadAndCheckIfConsecutive(by: self)
         if replies.output.isEmpty || isAlone { processRequestsAndReplies() } else { scheduleProcessing() }
     }
 
@@ -140,7 +141,7 @@ package final class ClientHandler: ChannelDuplexHandler {
     package func channelWritabilityChanged(context: ChannelHandlerContext) {
         replies.output.isChannelWritable = context.channel.isWritable
         if replies.output.isChannelWritable {
-            if !flow.isClosing { stalledClientTimer.cancel() }
+            if !flowControl.isClosing { stalledClientTimer.cancel() }
             scheduleProcessing()
         } else {
             startStalledClientTimer(context)
@@ -154,15 +155,15 @@ package final class ClientHandler: ChannelDuplexHandler {
         processingState.beginProcessing()
         guard isOpen else { return }
         dispatchBufferedRequests()
-        sender.sendDueHeldCommands()
+        sender.sendHeldCommandsIfReady()
         if waitingRequests.actionWaitingToStart == nil { pipelineOrder.resetReadCreditsIfIdle() }
         flush()
         updateMemoryAccount()
         // The flush may have closed the connection.
         guard let context else { return }
-        if memoryAccount.hasExceededReplyLimit { return dropConnection(context) }
-        if flow.pauseReason == .replyBacklog { isReplyBacklogTooLarge ? waitForMemory(context) : scheduleProcessing() }
-        if flow.pauseReason == .yieldingToOtherClients { gateway.scheduler.yieldToOthers(self) }
+        if memoryAccount.hasExceededReplyLimit { return disconnectForUnreadReplies(context) }
+        if flowControl.pauseReason == .replyBacklog { isReplyBacklogTooLarge ? waitForMemory(context) : scheduleProcessing() }
+        if flowControl.pauseReason == .yieldingToOtherClients { gateway.scheduler.yieldToOthers(self) }
         closeIfDone(context)
         relay?.forwardHalfCloseAndResumeReading()
         if isSocketReadDeferred, mayReadFromSocket {
@@ -172,13 +173,13 @@ package final class ClientHandler: ChannelDuplexHandler {
     }
 
     func scheduleProcessing() {
-        guard isOpen, processingState.markQueuedIfNeeded() else { return }
+        guard isOpen, processingState.tryMarkQueued() else { return }
         gateway.scheduler.schedule(self)
     }
 
     /// Takes no further request, answers the outstanding ones, and then closes the connection.
-    func stop() {
-        flow.stopTakingRequests()
+    func closeGracefully() {
+        flowControl.stopTakingRequests()
         waitingRequests.actionWaitingToStart = nil
         reader.discardInput()
         updateMemoryAccount()
@@ -186,16 +187,17 @@ package final class ClientHandler: ChannelDuplexHandler {
     }
 
     func endThrottling() {
-        flow.endThrottling()
+        flowControl.endThrottling()
         processRequestsAndReplies()
     }
 
     func closeNow() { context?.close(promise: nil) }
 
     private var mayReadFromSocket: Bool {
-        if let relay, !flow.hasStoppedTakingRequests { return relay.canForwardClientInput }
-        return flow.mayReadFromSocket(bufferedBytes: reader.bufferedBytes) {
-            memory.requestLimit.allowsClientMore(thanBytes: reader.bufferedBytes, clientCount: gateway.connectedClientCount)
+        if let relay, !flowControl.hasStoppedTakingRequests { return relay.canForwardClientInput }
+        return flowControl.mayReadFromSocket(bufferedBytes: reader.bufferedBytes) {
+            nodeMemoryTotals.requestLimit.mayClientBufferMore(
+                bufferedBytes: reader.bufferedBytes, clientCount: gateway.connectedClientCount)
         }
     }
 
@@ -204,39 +206,39 @@ package final class ClientHandler: ChannelDuplexHandler {
     private func dispatchBufferedRequests() {
         // Return early if there is no request to start. That is the usual case, since the connection is mostly processed only to send a
         // reply.
-        if reader.bufferedBytes == 0, waitingRequests.actionWaitingToStart == nil, flow.pauseReason == .awaitingInput { return }
+        if reader.bufferedBytes == 0, waitingRequests.actionWaitingToStart == nil, flowControl.pauseReason == .awaitingInput { return }
         guard !processingState.isDispatchingRequests, isOpen, let interpreter else { return }
         processingState.isDispatchingRequests = true
         defer { processingState.isDispatchingRequests = false }
         reader.currentRequest.startedAt = gateway.eventLoop.now
-        flow.beginRequestBatch()
+        flowControl.beginRequestBatch()
         let dispatcher = ActionDispatcher(handler: self, client: interpreter.client)
         let reads: InlineReadPath = inlineReads
         reads.discardLeaseCheck()
         var isWaiting: Bool = waitingRequests.actionWaitingToStart != nil
         requests: repeat {
-            let limit: ClientFlowControl.PauseReason? = flow.reasonToPause(
+            let limit: ClientFlowControl.PauseReason? = flowControl.reasonToPause(
                 awaitsEarlierCommands: isWaiting && pipelineOrder.inFlightCommandCount > 0, owedReplies: replies.owedReplies.count)
-            flow.setPauseReason(limit ?? pauseReasonFromLoad ?? pauseReasonFromMemory ?? .awaitingInput)
-            guard flow.pauseReason == .awaitingInput else { break }
+            flowControl.setPauseReason(limit ?? overloadPauseReason ?? replyMemoryPauseReason ?? .awaitingInput)
+            guard flowControl.pauseReason == .awaitingInput else { break }
             let waited: RequestReader.NextRequest? =
                 isWaiting ? waitingRequests.actionWaitingToStart.take().map(RequestReader.NextRequest.action) : nil
             switch waited ?? reader.takeRequest(interpreter, for: self) {
             case .incompleteOrBeingParsed: break requests
             case .emptyRequest: isWaiting = false
             case .answeredInline:
-                flow.countRequest()
+                flowControl.countRequest()
                 updateReplySizeEstimates(reads.lastReplyByteCount, isQuery: true)
             case .action(let action):
                 reads.discardLeaseCheck()
                 // After a half-close, run a blocking command such as `BLPOP` without blocking: the client may be gone, and an element
                 // popped for it later would be lost.
-                start(flow.isInputClosed ? action.nonBlockingVariant : action, dispatcher)
+                start(flowControl.isInputClosed ? action.nonBlockingVariant : action, dispatcher)
                 isWaiting = waitingRequests.actionWaitingToStart != nil
             }
         } while !isWaiting
-        if isWaiting || areRequestsHeldBack { flow.pauseForEarlierCommands() }
-        if reader.bufferedBytes == 0 || flow.hasStoppedTakingRequests { reader.discardInput() }
+        if isWaiting || areRequestsHeldBack { flowControl.pauseForEarlierCommands() }
+        if reader.bufferedBytes == 0 || flowControl.hasStoppedTakingRequests { reader.discardInput() }
     }
 
     private func start(_ action: Action, _ dispatcher: ActionDispatcher) {
@@ -244,18 +246,18 @@ package final class ClientHandler: ChannelDuplexHandler {
             waitingRequests.actionWaitingToStart = action
             return gateway.scheduler.pause(self)
         }
-        flow.countRequest()
+        flowControl.countRequest()
         replies.decideReplySuppression(of: dispatcher.client)
         switch dispatcher.dispatch(action) {
         case .started: break
         case .mustWaitForEarlierCommands: waitingRequests.actionWaitingToStart = action
-        case .closeAfterReplies: flow.stopTakingRequests()
+        case .closeAfterReplies: flowControl.stopTakingRequests()
         case .relayingToOtherNode: isRelaying = true
         case .blocked(let command):
             waitingRequests.beginBlocking(command)
             command.begin(for: dispatcher.client)
         }
-        replies.endReplySuppression(isDeferred: waitingRequests.actionWaitingToStart != nil)
+        replies.requestDispatchEnded(wasDeferred: waitingRequests.actionWaitingToStart != nil)
     }
 
     func relayOpened(_ opened: NodeRelay) {
@@ -266,7 +268,7 @@ package final class ClientHandler: ChannelDuplexHandler {
 
     /// Why the next request has to wait for this connection's earlier commands or for an overloaded event loop, or nil if it need not. It
     /// always waits behind a blocked command such as `BLPOP`, because it could be an `AUTH` that changes that command's user.
-    private var pauseReasonFromLoad: ClientFlowControl.PauseReason? {
+    private var overloadPauseReason: ClientFlowControl.PauseReason? {
         if areRequestsHeldBack || pipelineOrder.isAtProcedureLimit || waitingRequests.blockedCommand != nil
             || !replies.passesAdmissionControl
         {
@@ -275,7 +277,7 @@ package final class ClientHandler: ChannelDuplexHandler {
         return gateway.loop.all.isAnyBehind ? .yieldingToOtherClients : nil
     }
 
-    private var pauseReasonFromMemory: ClientFlowControl.PauseReason? {
+    private var replyMemoryPauseReason: ClientFlowControl.PauseReason? {
         guard isReplyBacklogTooLarge else { return nil }
         // If the limit is reached only by the estimated size of replies that are still to come, the client is not slow. Just wait for those
         // replies: their arrival resumes the connection.
@@ -286,35 +288,37 @@ package final class ClientHandler: ChannelDuplexHandler {
         let bytes: Int = replies.unsentBytes + expectedReplyBytes
         guard bytes > NodeWideMemoryLimit.exemptBytesPerClient else { return false }
         updateMemoryAccount()
-        return !memory.replyLimit.allowsClientMore(thanBytes: bytes, clientCount: gateway.connectedClientCount)
+        return !nodeMemoryTotals.replyLimit.mayClientBufferMore(bufferedBytes: bytes, clientCount: gateway.connectedClientCount)
     }
 
     /// Ends this connection with `-BUSY` if it has a partly received request, and all clients' partly received requests together exceed the
     /// node's limit.
     private func enforceIncompleteRequestLimit() {
         guard memoryAccount.lastReportedUsage.incompleteRequestBytes > 0,
-            memory.incompleteRequestBytes > gateway.limits.incompleteRequestBytesMax,
-            !flow.hasStoppedTakingRequests
+            nodeMemoryTotals.incompleteRequestBytes > gateway.limits.incompleteRequestBytesMax,
+            !flowControl.hasStoppedTakingRequests
         else {
             return
         }
-        endConnection(withError: "BUSY unfinished requests of all clients take more than \(gateway.limits.incompleteRequestBytesMax) bytes")
+        closeAfterReplies(
+            withError: "BUSY unfinished requests of all clients take more than \(gateway.limits.incompleteRequestBytesMax) bytes")
         reader.discardInput()
         updateMemoryAccount()
     }
 
     // MARK: - Accounting for the client's memory
 
-    private var memory: ClientMemoryTotals { gateway.shared.memory }
+    private var nodeMemoryTotals: ClientMemoryTotals { gateway.shared.clientMemory }
 
-    private func hasMemoryForReply(for byteCount: Int) -> Bool {
-        memory.hasCapacityForReply(of: byteCount, besides: replies.unsentBytes, clientCount: gateway.connectedClientCount)
+    private func hasMemoryForReply(byteCount: Int) -> Bool {
+        nodeMemoryTotals.hasCapacityForReply(
+            of: byteCount, clientBufferedBytes: replies.unsentBytes, clientCount: gateway.connectedClientCount)
     }
 
     /// The estimated size of the replies to commands in flight. A blocked command such as `BLPOP` does not count, so that idle blocked
     /// clients do not use up the memory budget for other clients' replies.
     private var expectedReplyBytes: Int {
-        waitingRequests.blockedCommand == nil ? pipelineOrder.inFlightCommandCount * memoryAccount.replyEstimate.nextReplyBytes : 0
+        waitingRequests.blockedCommand == nil ? pipelineOrder.inFlightCommandCount * memoryAccount.replySizeEstimate.nextReplyBytes : 0
     }
 
     /// Updates the node-wide memory totals with the current size of this connection's buffered requests and replies.
@@ -326,7 +330,7 @@ package final class ClientHandler: ChannelDuplexHandler {
                 held.expectedReplyBytes = expectedReplyBytes
             }
             if reader.bufferedBytes > gateway.limits.pausedClientInputBytesMax {
-                if flow.pauseReason == .awaitingInput {
+                if flowControl.pauseReason == .awaitingInput {
                     held.incompleteRequestBytes = reader.bufferedBytes
                 } else {
                     held.bufferedRequestBytes = reader.bufferedBytes
@@ -335,7 +339,7 @@ package final class ClientHandler: ChannelDuplexHandler {
         }
         guard held != memoryAccount.lastReportedUsage else { return }
         client?.memoryUsage = held
-        if memoryAccount.report(held, to: memory) { gateway.onEveryLoop { $0.scheduler.memoryFreed() } }
+        if memoryAccount.reportAndCheckIfFreed(held, to: nodeMemoryTotals) { gateway.onEveryLoop { $0.scheduler.memoryFreed() } }
     }
 
     private func waitForMemory(_ context: ChannelHandlerContext) {
@@ -360,19 +364,19 @@ package final class ClientHandler: ChannelDuplexHandler {
     /// it says nothing about the size of a shard's answers.
     func commandCompleted(_ sequence: Int, withGatewayReply reply: Reply) {
         pipelineOrder.commandCompleted()
-        storeReply(sequence, .readyReply(reply), reply.byteCount, isQuery: true)
+        storeReply(sequence, .fromGateway(reply), reply.byteCount, isQuery: true)
     }
 
     func commandCompleted(_ sequence: Int, _ answer: ReplyRing.Answer, isQuery: Bool) {
         // Encode a reply with many items on the worker thread, to keep the event loop free. Skip that for a reply above the memory limit:
         // it will be refused anyway, and encoding would copy items that so far share their memory.
-        if answer.hasItems(atLeast: gateway.limits.workerEncodingItemsMin), answer.byteCount <= gateway.limits.totalUnsentReplyBytesMax,
+        if answer.hasItems(atLeast: gateway.limits.replyItemsMinForOffload), answer.byteCount <= gateway.limits.totalUnsentReplyBytesMax,
             let work = WorkerOffload(gateway),
             let slot = replies.owedReplies.unansweredSlot(sequence)
         {
             return work.encode(answer, for: slot) { [self] in commandCompleted(sequence, .encoded($0), isQuery: isQuery) }
         }
-        if case .fromCommandService(.failed(.busy)) = answer { flow.countBusyReply() }
+        if case .fromCommandService(.failed(.busy)) = answer { flowControl.countBusyReply() }
         pipelineOrder.commandCompleted()
         let byteCount: Int = answer.byteCount
         updateReplySizeEstimates(byteCount, isQuery: isQuery)
@@ -381,8 +385,8 @@ package final class ClientHandler: ChannelDuplexHandler {
 
     /// Updates the estimates of the next replies' sizes with the size of a shard's answer.
     private func updateReplySizeEstimates(_ byteCount: Int, isQuery: Bool) {
-        memoryAccount.replyEstimate.recordReplySize(byteCount)
-        gateway.replyEstimate.recordReplySize(byteCount)
+        memoryAccount.replySizeEstimate.recordReplySize(byteCount)
+        gateway.replySizeEstimate.recordReplySize(byteCount)
         if isQuery { pipelineOrder.recordReadReplySize(byteCount: byteCount) }
     }
 
@@ -392,15 +396,15 @@ package final class ClientHandler: ChannelDuplexHandler {
         guard replies.unsentBytes + byteCount > NodeWideMemoryLimit.exemptBytesPerClient else { return storeReply(sequence, answer) }
         updateMemoryAccount()
         // A small reply is always accepted, since an error in its place would take as much memory.
-        if byteCount <= 128 || hasMemoryForReply(for: byteCount) { return storeReply(sequence, answer) }
+        if byteCount <= 128 || hasMemoryForReply(byteCount: byteCount) { return storeReply(sequence, answer) }
         guard isQuery else {
             memoryAccount.hasExceededReplyLimit = true
             return storeReply(sequence, answer)
         }
         // Answer "too large" and not `-BUSY`, which would invite a retry. A reply of this size could fit only if the node had no other
         // client.
-        guard byteCount <= memory.replyLimit.bytesMax else {
-            let text: String = "a reply of \(byteCount) bytes is over the limit of \(memory.replyLimit.bytesMax): ask for less"
+        guard byteCount <= nodeMemoryTotals.replyLimit.bytesMax else {
+            let text: String = "a reply of \(byteCount) bytes is over the limit of \(nodeMemoryTotals.replyLimit.bytesMax): ask for less"
             return storeReply(sequence, .fromCommandService(.failed(.tooLarge(text))))
         }
         let text: String =
@@ -409,14 +413,14 @@ package final class ClientHandler: ChannelDuplexHandler {
     }
 
     func storeReply(_ sequence: Int, _ answer: ReplyRing.Answer) {
-        guard isOpen else { return sender.sendDueHeldCommands() }
+        guard isOpen else { return sender.sendHeldCommandsIfReady() }
         scheduleProcessing()
         replies.fillReplySlot(sequence, answer)
     }
 
     /// Takes no further request, and makes this error the connection's last reply.
-    private func endConnection(withError error: String) {
-        flow.stopTakingRequests()
+    private func closeAfterReplies(withError error: String) {
+        flowControl.stopTakingRequests()
         replies.append(.error(error), client?.protocolVersion ?? .resp2)
     }
 
@@ -424,7 +428,7 @@ package final class ClientHandler: ChannelDuplexHandler {
         guard let context, !replies.output.isEmpty else { return }
         let byteCount: Int = replies.output.flush(context) { [self] in
             updateMemoryAccount()
-            if flow.pauseReason == .replyBacklog { scheduleProcessing() }
+            if flowControl.pauseReason == .replyBacklog { scheduleProcessing() }
         }
         gateway.counters.outputBytes += UInt64(byteCount)
     }
@@ -440,28 +444,28 @@ package final class ClientHandler: ChannelDuplexHandler {
     /// Sends the client an encoded push, such as a Pub/Sub message, between two of its replies. A client with too large a backlog is
     /// disconnected instead.
     func push(_ message: ByteBuffer) {
-        guard isOpen, !flow.hasStoppedTakingRequests, relay == nil else { return }
+        guard isOpen, !flowControl.hasStoppedTakingRequests, relay == nil else { return }
         if replies.unsentBytes + message.readableBytes > NodeWideMemoryLimit.exemptBytesPerClient {
             updateMemoryAccount()
             let isWithinLimit: Bool = replies.unsentBytes + message.readableBytes <= gateway.limits.subscriberBacklogBytesMax
-            guard isWithinLimit, hasMemoryForReply(for: message.readableBytes) else { return dropSlowSubscriber() }
+            guard isWithinLimit, hasMemoryForReply(byteCount: message.readableBytes) else { return disconnectSlowSubscriber() }
         }
         replies.push(message)
         scheduleProcessing()
     }
 
-    private func dropSlowSubscriber() {
-        gateway.counters.droppedSlowSubscribers += 1
-        dropSubscriber(
-            with:
+    private func disconnectSlowSubscriber() {
+        gateway.counters.disconnectsForUnreadMessages += 1
+        disconnectSubscriber(
+            withError:
                 "ERR more than \(gateway.limits.subscriberBacklogBytesMax) bytes of messages were waiting for this client: it has missed some"
         )
     }
 
     /// Unsubscribes the client and ends its connection. It still gets the buffered messages, and then an error that says why no more come.
-    func dropSubscriber(with error: String) {
+    func disconnectSubscriber(withError error: String) {
         if let client { gateway.unsubscribeFromAll(client) }
-        endConnection(withError: error)
+        closeAfterReplies(withError: error)
         scheduleProcessing()
     }
 
@@ -470,8 +474,8 @@ package final class ClientHandler: ChannelDuplexHandler {
     private func closeIfDone(_ context: ChannelHandlerContext) {
         // A connection that is relayed to another node (`DECREE RELAY`) stays open after the client's half-close, since that node still
         // owes replies.
-        guard relay == nil || flow.hasStoppedTakingRequests else { return }
-        guard flow.beginClosingIfDone(hasReplies: !replies.owedReplies.isEmpty || !replies.output.isEmpty) else { return }
+        guard relay == nil || flowControl.hasStoppedTakingRequests else { return }
+        guard flowControl.beginClosingIfDone(hasReplies: !replies.owedReplies.isEmpty || !replies.output.isEmpty) else { return }
         startStalledClientTimer(context)
         // Close only after all is sent, since closing drops the bytes that the socket has not accepted yet.
         replies.output.afterAllSent(context) { [self] in closeNow() }
@@ -480,22 +484,23 @@ package final class ClientHandler: ChannelDuplexHandler {
     /// Closes a client that reads none of its replies for a while, unless it keeps sending and the gateway keeps reading.
     private func startStalledClientTimer(_ context: ChannelHandlerContext) {
         stalledClientTimer.start(context, replies.output, for: gateway.limits.stalledClientTimeout) { [self] isTaking in
-            guard let context = self.context, flow.isClosing || flow.pauseReason == .replyBacklog || !replies.output.isChannelWritable
+            guard let context = self.context,
+                flowControl.isClosing || flowControl.pauseReason == .replyBacklog || !replies.output.isChannelWritable
             else {
                 return
             }
             // Keep a client that reads no replies only if it is still sending. If the gateway itself stopped reading the socket, the client
             // had no chance to send, so it counts as sending. Neither helps if memory is still too short for the gateway to go on with this
             // client.
-            let isHeldBack: Bool = flow.pauseReason == .replyBacklog && isReplyBacklogTooLarge && !mayReadFromSocket
+            let isHeldBack: Bool = flowControl.pauseReason == .replyBacklog && isReplyBacklogTooLarge && !mayReadFromSocket
             let isSending: Bool = (stalledClientTimer.hasClientSentInput || isSocketReadDeferred) && !isHeldBack
-            guard isTaking || isSending else { return dropConnection(context) }
+            guard isTaking || isSending else { return disconnectForUnreadReplies(context) }
             startStalledClientTimer(context)
             scheduleProcessing()
         }
     }
 
-    private func dropConnection(_ context: ChannelHandlerContext) {
+    private func disconnectForUnreadReplies(_ context: ChannelHandlerContext) {
         gateway.counters.disconnectsForUnreadReplies += 1
         // Free the client's memory now, without waiting for the close, because other clients may be about to be closed for lack of memory.
         releaseResources()
@@ -505,7 +510,7 @@ package final class ClientHandler: ChannelDuplexHandler {
     private func releaseResources() {
         waitingRequests.blockedCommand?.clientDisconnected()
         waitingRequests.endBlocking()
-        flow.stopTakingRequests()
+        flowControl.stopTakingRequests()
         if isOpen { replies.releaseAdmissionControlLoad() }
         context = nil
         relay.take()?.close()
@@ -514,6 +519,6 @@ package final class ClientHandler: ChannelDuplexHandler {
         waitingRequests.actionWaitingToStart = nil
         updateMemoryAccount()
         stalledClientTimer.cancel()
-        sender.sendDueHeldCommands()
+        sender.sendHeldCommandsIfReady()
     }
 }

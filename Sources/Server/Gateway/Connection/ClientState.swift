@@ -19,8 +19,8 @@ final class ClientState {
     var lastCommand: CommandSpecification?
     var protocolVersion = ProtocolVersion.resp2
     var name = ""
-    var libraryName = ""
-    var libraryVersion = ""
+    var clientLibraryName = ""
+    var clientLibraryVersion = ""
     /// The size of the client's buffered requests and unsent replies. Amounts that are too small to count against the node's limits are
     /// left at 0.
     var memoryUsage = ClientMemoryUsage()
@@ -49,7 +49,7 @@ final class ClientState {
     }
 
     /// Returns whether `CLIENT REPLY` suppresses the reply to the command that begins now, and counts that command as skipped.
-    func consumeClientReplyMode() -> Bool {
+    func takeShouldSuppressReply() -> Bool {
         switch replyMode {
         case .on: return false
         case .off: return true
@@ -82,7 +82,7 @@ final class ClientState {
 
     /// The count in a reply to `SUBSCRIBE` and its relatives. As in Redis, channels and patterns count together, and shard channels
     /// separately.
-    func subscriptionCount(with kind: SubscriptionKind) -> Int {
+    func subscriptionCount(reportedFor kind: SubscriptionKind) -> Int {
         if kind == .shardChannel { return subscriptions[.shardChannel]?.count ?? 0 }
         return (subscriptions[.channel]?.count ?? 0) + (subscriptions[.pattern]?.count ?? 0)
     }
@@ -139,7 +139,7 @@ final class ClientState {
             + " multi=\(transaction?.requests.count ?? -1) qbuf=\(held) qbuf-free=0 argv-mem=0"
             + " multi-mem=\(transaction?.requestByteCount ?? 0) rbs=0 rbp=0 obl=0 oll=0 omem=\(memoryUsage.unsentReplyBytes) tot-mem=\(held + memoryUsage.unsentReplyBytes)"
             + " events=r cmd=\(lastCommand?.name ?? "NULL") user=\(PrintableText.line(user?.name ?? "default")) redir=\(tracking?.redirectClientID.map { String($0) } ?? "-1")"
-            + " resp=\(protocolVersion.rawValue) lib-name=\(libraryName) lib-ver=\(libraryVersion) watch=\(watchedKeyVersions.count)"
+            + " resp=\(protocolVersion.rawValue) lib-name=\(clientLibraryName) lib-ver=\(clientLibraryVersion) watch=\(watchedKeyVersions.count)"
     }
 }
 

@@ -19,7 +19,7 @@ struct CommandSender {
 
     /// Whether a read of these keys should be sent through the Paxos log, like a write. It then stays ordered behind the connection's
     /// earlier writes without waiting for their replies. `query` is nil for a read-only transaction.
-    func sendsReadThroughLog(_ query: Query? = nil, of keys: @autoclosure () -> [Key]) -> Bool {
+    func shouldSendReadThroughLog(_ query: Query? = nil, of keys: @autoclosure () -> [Key]) -> Bool {
         guard handler.pipelineOrder.mayInterleaveReadsWithWrites, case let keys = keys(), let first = keys.first else { return false }
         // A node that stores no copy of the shard gets the answer from the leader, which requires a higher feature level of the shard.
         // `GET` needs level 5: below it, the leader applies the size limit for a write's answer. Other reads need level 6: every replica
@@ -28,7 +28,7 @@ struct CommandSender {
         let needed: FeatureLevel = service.hasLocalTable(for: first) ? .v3 : isGet ? .v5 : .v6
         let hasCredit =
             service.hasLocalTable(for: first)
-            || handler.pipelineOrder.hasCreditForReadThroughLog(commandOrdinal: handler.client?.lastCommand?.statisticsIndex ?? 0)
+            || handler.pipelineOrder.hasLoggedReadCredit(commandOrdinal: handler.client?.lastCommand?.statisticsIndex ?? 0)
         guard hasCredit, query?.isLong != true else { return false }
         return service.featureLevel(of: first) >= needed.rawValue && service.shardPlacement(of: keys) == .oneShard
     }
@@ -50,18 +50,18 @@ struct CommandSender {
         handler.commandRouted(sequence, to: service.execute(request, connection: connection, completion: completion))
     }
 
-    func sendHeldCommandsBeforeWrite() { while let step = handler.pipelineOrder.takeInstructionBeforeWrite() { perform(step) } }
+    func sendHeldReadsAndScripts() { while let step = handler.pipelineOrder.takeReadOrScriptInstruction() { perform(step) } }
 
     /// Sends the held-back commands that no longer have to wait for earlier ones. Scripts and cross-shard commands are sent even if the
     /// connection has closed, since a client may disconnect right after sending its writes and still expect them to run.
-    func sendDueHeldCommands() {
+    func sendHeldCommandsIfReady() {
         guard handler.pipelineOrder.inFlightCommandCount > 0 else { return }
-        if let commands = handler.pipelineOrder.takeDueCrossShardCommands(isPlainRead: { service.isSingleShardRead($0) }) {
+        if let commands = handler.pipelineOrder.takeReadyCrossShardCommands(isPlainRead: { service.isSingleShardRead($0) }) {
             service.execute(inOrder: commands, connection: connection)
         }
         while let step = handler.pipelineOrder.takeNextScriptInstruction() { perform(step) }
         while handler.isOpen,
-            let step = handler.pipelineOrder.takeDueInstruction(oldestOwedReply: handler.replies.owedReplies.oldestSequence)
+            let step = handler.pipelineOrder.takeReadyInstruction(oldestOwedReply: handler.replies.owedReplies.oldestSequence)
         { perform(step) }
     }
 
@@ -72,17 +72,17 @@ struct CommandSender {
             for (query, sequence) in reads {
                 execute(.command(.query(query)), sequence) { handler.commandCompleted(sequence, $0, isQuery: true) }
             }
-            sendDueHeldCommands()
+            sendHeldCommandsIfReady()
         case .sendScriptThroughLog(let script, let position):
             script.procedure.position = position
             send(.command(.mutation(.procedure(script.procedure))), for: script)
         case .tryScriptAsReadOnly(let script): tryAsReadOnly(script)
         case .deliverScriptReply(let script, let reply): handleReply(reply, for: script)
         case .runAcrossShards(let script):
-            script.isAcrossShards = true
+            script.runsAcrossShards = true
             send(.crossShardProcedure(script.procedure), for: script)
         case .publish(let publication, let sequence):
-            handler.commandCompleted(sequence, withGatewayReply: .integer(Int64(gateway.publish(publication))))
+            handler.commandCompleted(sequence, withGatewayReply: .integer(Int64(gateway.publishAndCountReceivers(publication))))
         }
     }
 
@@ -103,7 +103,7 @@ struct CommandSender {
     }
 
     private func finish(_ reads: [PipelineOrder.HeldRead], with reply: ServiceReply) {
-        handler.pipelineOrder.readsThroughLogAnswered(count: reads.count)
+        handler.pipelineOrder.loggedReadsCompleted(count: reads.count)
         for (index, read) in reads.enumerated() {
             var readReply = reply.withIndeterminateAsUnavailable
             if case .outcome(.transaction(let outcomes?)) = reply, index < outcomes.count { readReply = .outcome(outcomes[index]) }
@@ -118,17 +118,17 @@ struct CommandSender {
     func run(_ script: PendingScript) {
         let record = gateway.scripts.runHistory[script.procedure.name]
         let keepsOrder = shardKeepsPipelineOrder(of: script.procedure)
-        script.procedure.notes = gateway.requestedScriptReplyDetails
+        script.procedure.notes = gateway.procedureNotesToRequest
         script.hasNeverRunBefore =
             record.runsUntilPresumedReadOnly == nil && !script.procedure.isTransaction
             && !script.procedure.scriptHashesAndFunctionNames.isEmpty
-        script.isAcrossShards =
+        script.runsAcrossShards =
             handler.pipelineOrder.orderingOfCommandsInFlight == .barrier && service.shardPlacement(of: script.procedure.keys) != .oneShard
-        if keepsOrder, !script.isAcrossShards, record.isPresumedReadOnly || script.hasNeverRunBefore { script.state = .probablyReadOnly }
+        if keepsOrder, !script.runsAcrossShards, record.isPresumedReadOnly || script.hasNeverRunBefore { script.state = .probablyReadOnly }
         handler.pipelineOrder.scriptBegan(script)
 
-        if !keepsOrder, let older = legacyFormat(of: script.procedure) {
-            sendHeldCommandsBeforeWrite()
+        if !keepsOrder, let older = olderShardFormat(of: script.procedure) {
+            sendHeldReadsAndScripts()
             send(.command(.mutation(.procedure(older))), for: script)
         } else if handler.pipelineOrder.orderingOfCommandsInFlight == .mutation {
             perform(.sendScriptThroughLog(script, at: .amongCommands))
@@ -144,7 +144,7 @@ struct CommandSender {
 
     /// Resends a read that was too costly for the normal path, as a procedure that the leader runs like a script. The connection's later
     /// writes wait for its answer.
-    func run(fallbackForRead script: PendingScript) {
+    func resendRead(asProcedure script: PendingScript) {
         handler.pipelineOrder.scriptBegan(script)
         perform(.sendScriptThroughLog(script, at: nil))
     }
@@ -152,7 +152,7 @@ struct CommandSender {
     /// Converts the procedure for an older shard (below feature level 3), where each script call has to carry its source. Returns nil if
     /// the result is too large and the shard's level is known. The caller then sends the current format, which is delayed until the shard
     /// reaches level 3, as a new shard soon does.
-    private func legacyFormat(of procedure: Procedure) -> Procedure? {
+    private func olderShardFormat(of procedure: Procedure) -> Procedure? {
         let older = procedure.withSourcesInRequests
         let fits = Command.mutation(.procedure(older)).byteCount <= gateway.limits.commandBytesMax
         return fits || service.featureLevel(of: procedure.keys.first) == 0 ? older : nil
@@ -168,7 +168,7 @@ struct CommandSender {
             case .outcome(.value), .failed(.unavailable): handler.pipelineOrder.readOnlyAttemptEnded(script, with: reply)
             default: handler.pipelineOrder.readOnlyAttemptEnded(script, with: nil)
             }
-            if handler.isOpen { handler.scheduleProcessing() } else { sendDueHeldCommands() }
+            if handler.isOpen { handler.scheduleProcessing() } else { sendHeldCommandsIfReady() }
         }
         handler.commandRouted(script.replySequence, to: shard)
     }
@@ -190,7 +190,7 @@ struct CommandSender {
             }
         }
         guard hasStrayed else { return finish(script, with: reply) }
-        if handler.pipelineOrder.holdForCrossShardRetry(script: script) { return handler.scheduleProcessing() }
+        if handler.pipelineOrder.tryHoldForCrossShardRetry(script: script) { return handler.scheduleProcessing() }
         let text = "the script has needed another shard for the first time, with later commands behind it: nothing happened, send it again"
         finish(script, with: .failed(.unavailable(text)))
     }
@@ -203,19 +203,21 @@ struct CommandSender {
         }
         // Remember whether this run was read-only, to choose how the script is sent next time. For a run across shards, the transaction's
         // coordinator records that instead.
-        if !script.isAcrossShards { gateway.scripts.runHistory.update(script.procedure.name) { $0.recordRun(isRead: answer.couldBeRead) } }
+        if !script.runsAcrossShards {
+            gateway.scripts.runHistory.update(script.procedure.name) { $0.recordRun(isRead: answer.couldBeRead) }
+        }
         gateway.sendScriptCommandsToMonitors(from: answer)
         if let reads = answer.reads {
-            handler.replies.owedReplies.unansweredSlot(script.replySequence)?.trackedCommand?.keysReadByScript = reads.keys
+            handler.replies.owedReplies.unansweredSlot(script.replySequence)?.trackingState?.keysReadByScript = reads.keys
         }
-        let wasHolding: Bool = handler.replies.holdPushes()
+        let wasHolding: Bool = handler.replies.holdPushesAndGetWasHolding()
         defer { if !wasHolding { handler.replies.releasePushes() } }
-        handler.pipelineOrder.replyEstimate.recordReplySize(answer.reply.count)
+        handler.pipelineOrder.readReplySizeEstimate.recordReplySize(answer.reply.count)
         let steps = script.transactionSteps(of: answer)
         if steps == nil || answer.origins.isEmpty {
-            for publication in answer.publications { _ = gateway.publish(publication) }
+            for publication in answer.publications { _ = gateway.publishAndCountReceivers(publication) }
         }
-        guard let steps else { return handler.commandCompleted(script.replySequence, .readyReply(.written(answer.reply)), isQuery: false) }
+        guard let steps else { return handler.commandCompleted(script.replySequence, .fromGateway(.written(answer.reply)), isQuery: false) }
         TransactionExecutor(handler: handler).transactionCompleted(
             script.replySequence, .outcome(.transaction([])), of: steps, isQuery: false)
     }

@@ -1,19 +1,19 @@
 /// Tracks how much one connection contributes to the node-wide totals of client memory (`ClientMemoryTotals`).
 struct ConnectionMemoryAccount {
     /// The expected size of the connection's next reply.
-    var replyEstimate: ReplySizeEstimate
+    var replySizeEstimate: ReplySizeEstimate
     /// Whether the reply to a write has exceeded the memory limit on replies. The connection then has to close: the write has taken effect,
     /// so its reply can't be replaced by an error.
     var hasExceededReplyLimit: Bool = false
     /// The usage that the node-wide memory totals currently include for this connection.
     private(set) var lastReportedUsage = ClientMemoryUsage()
 
-    init(replyEstimate: ReplySizeEstimate) { self.replyEstimate = replyEstimate }
+    init(replySizeEstimate: ReplySizeEstimate) { self.replySizeEstimate = replySizeEstimate }
 
     /// Updates the node-wide memory totals with this connection's current usage. Returns true if that has freed enough memory to wake the
     /// connections that wait for it.
-    mutating func report(_ held: ClientMemoryUsage, to memory: ClientMemoryTotals) -> Bool {
+    mutating func reportAndCheckIfFreed(_ held: ClientMemoryUsage, to memory: ClientMemoryTotals) -> Bool {
         let earlier: ClientMemoryUsage = exchange(&lastReportedUsage, with: held)
-        return memory.replaceClientUsage(held, insteadOf: earlier)
+        return memory.updateAndCheckIfFreed(held, replacing: earlier)
     }
 }

@@ -9,7 +9,7 @@ struct ConnectionProcessingState {
     private var isQueuedWithScheduler: Bool = false
 
     /// Marks the connection as queued, and returns true if the caller has to queue it. Returns false if it is about to be processed anyway.
-    mutating func markQueuedIfNeeded() -> Bool {
+    mutating func tryMarkQueued() -> Bool {
         guard !isQueuedWithScheduler, !isReadingFromSocket, !isDispatchingRequests else { return false }
         isQueuedWithScheduler = true
         return true

@@ -3,7 +3,7 @@ import NIOCore
 /// Decides when each connection of an event loop next gets its turn to start requests and send replies.
 final class ConnectionScheduler {
     private let eventLoop: any EventLoop
-    private let clock: CommandLatencyRecorder
+    private let latencyRecorder: CommandLatencyRecorder
     private let throttleDuration: TimeAmount
     private var readyConnections: [ClientHandler] = []
     /// The connections that are being processed. This array is swapped with `readyConnections`, so that neither has to be allocated again.
@@ -14,12 +14,12 @@ final class ConnectionScheduler {
     /// The connections that `CLIENT PAUSE` holds up, by their clients' ids. `position` is the order in which they were paused, and will
     /// resume.
     private var pausedConnections: [UInt64: (position: Int, handler: ClientHandler)] = [:]
-    private var pauseOrderCounter: Int = 0
+    private var lastPausePosition: Int = 0
     private var waitingForMemory: [UInt64: ClientHandler] = [:]
 
-    init(eventLoop: any EventLoop, clock: CommandLatencyRecorder, throttleDuration: TimeAmount) {
+    init(eventLoop: any EventLoop, latencyRecorder: CommandLatencyRecorder, throttleDuration: TimeAmount) {
         self.eventLoop = eventLoop
-        self.clock = clock
+        self.latencyRecorder = latencyRecorder
         self.throttleDuration = throttleDuration
     }
 
@@ -27,7 +27,7 @@ final class ConnectionScheduler {
 
     /// Records that this connection's socket was just read. Returns true if the event loop's previous read was from the same socket. The
     /// connection is then probably the only active one, and gains nothing from delaying its replies to batch them.
-    func recordSocketRead(by handler: ClientHandler) -> Bool {
+    func recordReadAndCheckIfConsecutive(by handler: ClientHandler) -> Bool {
         exchange(&lastConnectionReadFrom, with: ObjectIdentifier(handler)) == ObjectIdentifier(handler)
     }
 
@@ -37,7 +37,7 @@ final class ConnectionScheduler {
         readyConnections.append(handler)
         guard readyConnections.count == 1 else { return }
         eventLoop.assumeIsolated().execute { [self] in
-            clock.discardCachedClockReading()
+            latencyRecorder.discardCachedClockReading()
             swap(&readyConnections, &connectionsBeingProcessed)
             for handler in connectionsBeingProcessed { handler.processRequestsAndReplies() }
             connectionsBeingProcessed.removeAll(keepingCapacity: true)
@@ -66,8 +66,8 @@ final class ConnectionScheduler {
 
     func pause(_ handler: ClientHandler) {
         guard let client = handler.client, pausedConnections[client.id] == nil else { return }
-        pauseOrderCounter += 1
-        pausedConnections[client.id] = (position: pauseOrderCounter, handler: handler)
+        lastPausePosition += 1
+        pausedConnections[client.id] = (position: lastPausePosition, handler: handler)
     }
 
     /// Schedules all paused connections, in the order in which they were paused. A connection that still has to wait will pause itself

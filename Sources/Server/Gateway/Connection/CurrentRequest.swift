@@ -15,13 +15,13 @@ struct CurrentRequest {
 
     /// Copies the request for the slow log. `isOnlyRequest` says that all earlier requests are answered, so that their copies can be
     /// discarded.
-    mutating func copyForSlowLog(of arguments: Arguments, isOnlyRequest: Bool) {
+    mutating func copyForSlowLog(of arguments: Arguments, discardsEarlierCopies isOnlyRequest: Bool) {
         if isOnlyRequest {
             slowLogArgumentBuffer.removeAll()
         } else if slowLogArgumentBuffer.isFull {
             slowLogArgumentBuffer = SlowLogRequestBuffer()
         }
-        argumentsForSlowLog = slowLogArgumentBuffer.copy(arguments)
+        argumentsForSlowLog = slowLogArgumentBuffer.storeTruncatedCopy(arguments)
     }
 
     mutating func takeArgumentsForSlowLog() -> SlowLogRequestBuffer.RequestHandle? { argumentsForSlowLog.take() }

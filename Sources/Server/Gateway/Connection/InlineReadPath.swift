@@ -16,7 +16,7 @@ final class InlineReadPath {
 
     private let gateway: Gateway
     private let replies: ReplyWriter
-    private var checkedLeaderLease: CachedLeaseCheck?
+    private var lastLeaseCheck: CachedLeaseCheck?
     /// Holds the key of the current `GET`. It is reused, so that a `GET` allocates nothing.
     private var keyBuffer: [UInt8] = []
     /// Returns whether the node's memory limit allows a reply of this size. It is not called while the client's buffered replies are too
@@ -32,14 +32,14 @@ final class InlineReadPath {
     }
 
     /// The index of the shard that answered the last inline read.
-    var shardOfLastRead: Int? { checkedLeaderLease?.shardOrdinal }
+    var shardOfLastRead: Int? { lastLeaseCheck?.shardOrdinal }
 
     /// Makes the next read check the leader's lease again. One check covers only the reads that had arrived before it. So it is discarded
     /// before each batch of requests, and before each command that takes the normal path.
-    func discardLeaseCheck() { checkedLeaderLease = nil }
+    func discardLeaseCheck() { lastLeaseCheck = nil }
 
     /// Answers `GET` by writing the value straight from storage to the output buffer, without an intermediate copy.
-    func answerGet(key argument: UnsafeRawBufferPointer, _ client: ClientState) -> Bool {
+    func tryAnswerGet(key argument: UnsafeRawBufferPointer, _ client: ClientState) -> Bool {
         guard argument.count <= min(Self.keyBytesMax, gateway.parser.keyBytesMax), canAnswerInline(for: client),
             fitsInOutput(InlineReadRequirements.borrowedValueBytesMax)
         else { return false }
@@ -49,36 +49,38 @@ final class InlineReadPath {
             keyBuffer.withUnsafeMutableBytes { $0.copyMemory(from: argument) }
         }
         let key: Key = client.database.stored(keyBuffer)
-        gateway.service.checkReadLease(of: key, &checkedLeaderLease)
-        guard let table = checkedLeaderLease?.readableTable else { return false }
+        gateway.service.updateCachedLeaseCheck(of: key, &lastLeaseCheck)
+        guard let table = lastLeaseCheck?.readableTable else { return false }
         let version: ProtocolVersion = client.protocolVersion
-        return table.lendString(of: key) { value in
+        return table.withStringValue(of: key) { value in
             gateway.counters.countKeyspaceLookup(isHit: value != nil)
             lastReplyByteCount = value?.count ?? 0
             replies.append(string: value, version)
         }
     }
 
-    func answer(_ parsed: ParsedCommand, _ client: ClientState) -> Bool {
+    func tryAnswer(_ parsed: ParsedCommand, _ client: ClientState) -> Bool {
         switch parsed {
-        case .get(let key): return canAnswerInline(for: client) && answer(.get(key: key), of: key, .value, client)
+        case .get(let key): return canAnswerInline(for: client) && tryAnswer(.get(key: key), of: key, .value, client)
         case .read(let read, let form):
             guard canAnswerInline(for: client), !read.hasProcedureFallback, let key = firstKey(ifAllInOneShard: read.routedKeys) else {
                 return false
             }
-            return answer(.read(read), of: key, form, client)
+            return tryAnswer(.read(read), of: key, form, client)
         case .write, .blocking, .keyspace, .reply: return false
         }
     }
 
-    private func answer(_ query: Query, of key: Key, _ form: ReplyForm, _ client: ClientState) -> Bool {
-        gateway.service.checkReadLease(of: key, &checkedLeaderLease)
-        guard let outcome = checkedLeaderLease?.readableTable?.answer(query) else { return false }
+    private func tryAnswer(_ query: Query, of key: Key, _ form: ReplyForm, _ client: ClientState) -> Bool {
+        gateway.service.updateCachedLeaseCheck(of: key, &lastLeaseCheck)
+        guard let outcome = lastLeaseCheck?.readableTable?.answer(query) else { return false }
         lastReplyByteCount = ServiceReply.outcome(outcome).byteCount
         guard fitsInOutput(lastReplyByteCount) else { return false }
         gateway.counters.countHitOrMiss(of: outcome)
         let reply: Reply = form.reply(to: outcome)
-        if case .error(let text) = reply { gateway.clock.countErrorReply(text.utf8, command: client.lastCommand?.statisticsIndex) }
+        if case .error(let text) = reply {
+            gateway.latencyRecorder.countErrorReply(text.utf8, command: client.lastCommand?.statisticsIndex)
+        }
         replies.append(reply, client.protocolVersion)
         return true
     }

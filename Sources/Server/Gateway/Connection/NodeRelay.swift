@@ -35,7 +35,7 @@ final class NodeRelay: ChannelDuplexHandler {
         func fail(_ text: String) {
             shared.relayedConnectionCount.subtract(1, ordering: .relaxed)
             client.commandCompleted(sequence, withGatewayReply: .error(text))
-            client.stop()
+            client.closeGracefully()
         }
         guard shared.relayedConnectionCount.add(1, ordering: .relaxed).newValue <= concurrentRelaysMax else {
             return fail("BUSY this node relays \(concurrentRelaysMax) connections already")
@@ -44,15 +44,17 @@ final class NodeRelay: ChannelDuplexHandler {
             return fail("ERR this node has no sockets")
         }
         bootstrap.connectTimeout(connectTimeout).connect(host: address.host, port: address.port).assumeIsolated().whenComplete { result in
-            do { try NodeRelay(client, result.get()).start(sequence) } catch { fail("UNAVAILABLE \(address): \(failureReason(error))") }
+            do { try NodeRelay(client, result.get()).beginRelayingAndReplyOK(sequence) } catch {
+                fail("UNAVAILABLE \(address): \(failureReason(error))")
+            }
         }
     }
 
-    private func start(_ sequence: Int) throws {
+    private func beginRelayingAndReplyOK(_ sequence: Int) throws {
         try otherNodeChannel.pipeline.syncOperations.addHandler(self)
         otherNodeChannel.closeFuture.assumeIsolated().whenComplete { [client] _ in
             client.gateway.shared.relayedConnectionCount.subtract(1, ordering: .relaxed)
-            client.stop()
+            client.closeGracefully()
         }
         client.commandCompleted(sequence, withGatewayReply: .ok)
         client.relayOpened(self)
@@ -75,7 +77,7 @@ final class NodeRelay: ChannelDuplexHandler {
     func close() { otherNodeChannel.close(promise: nil) }
 
     func forwardHalfCloseAndResumeReading() {
-        if client.flow.isInputClosed, !exchange(&hasForwardedHalfClose, with: true) {
+        if client.flowControl.isInputClosed, !exchange(&hasForwardedHalfClose, with: true) {
             // Pass the client's half-close on once all its bytes are sent. An empty write completes after all writes before it.
             otherNodeChannel.writeAndFlush(ByteBuffer()).whenComplete { [otherNodeChannel] _ in
                 otherNodeChannel.close(mode: .output, promise: nil)
@@ -91,7 +93,7 @@ final class NodeRelay: ChannelDuplexHandler {
     }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
-        guard !client.flow.hasStoppedTakingRequests else { return }
+        guard !client.flowControl.hasStoppedTakingRequests else { return }
         client.replies.push(unwrapInboundIn(data))
         client.scheduleProcessing()
     }

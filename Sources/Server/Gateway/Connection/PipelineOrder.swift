@@ -45,13 +45,13 @@ package struct PipelineOrder {
     static let readsPerLogEntryMax: Int = 8
     /// Limits the estimated total size of the replies to the reads and scripts that one connection sends through the log. The limit is
     /// needed because every replica computes those replies, and keeps them in memory while it applies a batch of entries.
-    private static let replyBytesThroughLogMax: Int = 8 << 20
+    private static let loggedReplyBytesMax: Int = 8 << 20
     /// How many scripts one connection may have in flight. A leader runs scripts one at a time, so more would keep other clients' scripts
     /// waiting for too long.
     private static let proceduresInFlightMax: Int = 96
-    /// A read command that this connection has not used lately is sent through the log only while `creditsForReadsThroughLog` is at most
+    /// A read command that this connection has not used lately is sent through the log only while `loggedReadCredits` is at most
     /// this. So it can't spend many credits that another command has earned: small replies to `GET` say nothing about those to `LRANGE`.
-    private static let newCommandReadCreditsMax = 12
+    private static let creditsMaxForUnseenCommand = 12
 
     private(set) var orderingOfCommandsInFlight: OrderingClass = .query
     /// How many commands have begun and are not answered, including those that are still held back and unsent.
@@ -59,20 +59,20 @@ package struct PipelineOrder {
     private var inFlightProcedureCount: Int = 0
     /// How many unanswered scripts have to go through the log, because they may write. While there is one, read-only scripts go through the
     /// log too, to stay in order with it.
-    private var proceduresNeedingLogCount = 0
-    private var readsSentThroughLogCount: Int = 0
+    private var logBoundProcedureCount = 0
+    private var inFlightLoggedReadCount: Int = 0
     /// The sequence number of the last command that has begun, which is its position in the connection's order of replies.
     private var lastCommandSequence: Int = 0
-    /// The estimated size of a reply to a read or a script. It starts at 256 KiB, so that `replyBytesThroughLogMax` lets a new connection
+    /// The estimated size of a reply to a read or a script. It starts at 256 KiB, so that `loggedReplyBytesMax` lets a new connection
     /// send about 32 reads or scripts between its writes.
-    var replyEstimate = ReplySizeEstimate(valueBytesMax: 256 << 10)
+    var readReplySizeEstimate = ReplySizeEstimate(valueBytesMax: 256 << 10)
     /// How many more reads the connection may send through the log, if this node stores no copy of the shard. The leader then sends their
     /// replies over the link that also carries the results of all writes, where large replies would delay those. So small replies earn
     /// credits, and a large one cancels them all.
-    private var creditsForReadsThroughLog: Int = 1
+    private var loggedReadCredits: Int = 1
     /// Which read commands (`GET`, `LRANGE`, …) the connection has used since its last large reply. Each has the bit
     /// `statisticsIndex % 64`.
-    private var recentReadCommandsBitmap: UInt64 = 0
+    private var seenReadCommandOrdinalBits: UInt64 = 0
 
     private var heldReads: [HeldRead] = []
     private var heldScripts: Deque<PendingScript> = []
@@ -83,16 +83,16 @@ package struct PipelineOrder {
     /// A command that spans shards, and the commands that follow it. They are held back until all earlier commands are answered.
     private var heldCrossShardCommands: [PipelinedCommand] = []
     /// Whether a command that spans shards is held back, or might still be in flight. Later commands are then held back behind it.
-    private var mayHaveCrossShardCommand: Bool = false
+    private var isBehindCrossShardCommand: Bool = false
     /// A script that has turned out to need keys of another shard. It runs again, across shards, once all earlier commands are answered.
-    private var scriptNeedingOtherShard: PendingScript?
+    private var scriptToRetryAcrossShards: PendingScript?
 
     package init() {}
 
     var isAtProcedureLimit: Bool { inFlightProcedureCount >= Self.proceduresInFlightMax }
 
     /// Whether the connection has writes in flight, or has only unsent scripts, which can still be sent in order with writes.
-    private var hasWritesInFlight: Bool {
+    private var canWriteJoinCommandsInFlight: Bool {
         inFlightCommandCount > 0
             && (orderingOfCommandsInFlight == .mutation
                 || orderingOfCommandsInFlight == .procedure && inFlightCommandCount == heldScripts.count)
@@ -101,30 +101,31 @@ package struct PipelineOrder {
     /// Whether one more read or script may be sent through the log between the writes in flight. If not, it waits for their replies, which
     /// slows down a client with large replies.
     var mayInterleaveReadsWithWrites: Bool {
-        hasWritesInFlight
-            && (heldReads.count + readsSentThroughLogCount + inFlightProcedureCount) * replyEstimate.nextReplyBytes
-                < Self.replyBytesThroughLogMax
+        canWriteJoinCommandsInFlight
+            && (heldReads.count + inFlightLoggedReadCount + inFlightProcedureCount) * readReplySizeEstimate.nextReplyBytes
+                < Self.loggedReplyBytesMax
     }
 
     /// Whether an actual write is in flight, and not only reads and scripts that were sent through the log. A new read goes through the log
     /// only behind an actual write. Otherwise each read on a busy connection would follow the previous one into the log, for ever.
     var hasWriteCommandInFlight: Bool {
         orderingOfCommandsInFlight == .mutation
-            && inFlightCommandCount > heldReads.count + readsSentThroughLogCount + inFlightProcedureCount
+            && inFlightCommandCount > heldReads.count + inFlightLoggedReadCount + inFlightProcedureCount
     }
 
     /// Whether a `PUBLISH` is held back behind earlier writes. A later script or transaction then has to wait, because its own messages
     /// could otherwise be published before that one.
     var hasHeldBackPublish: Bool { !heldPublications.isEmpty }
 
-    func hasCreditForReadThroughLog(commandOrdinal ordinal: Int) -> Bool {
-        creditsForReadsThroughLog > 0
-            && (creditsForReadsThroughLog <= Self.newCommandReadCreditsMax || recentReadCommandsBitmap & (1 &<< UInt64(ordinal)) != 0)
+    func hasLoggedReadCredit(commandOrdinal ordinal: Int) -> Bool {
+        loggedReadCredits > 0
+            && (loggedReadCredits <= Self.creditsMaxForUnseenCommand || seenReadCommandOrdinalBits & (1 &<< UInt64(ordinal)) != 0)
     }
 
     /// Whether a command of this ordering class can start now, without waiting for the commands in flight.
     func canStartWithoutWaiting(_ next: OrderingClass) -> Bool {
-        inFlightCommandCount == 0 || next == orderingOfCommandsInFlight && next != .barrier || next == .mutation && hasWritesInFlight
+        inFlightCommandCount == 0 || next == orderingOfCommandsInFlight && next != .barrier
+            || next == .mutation && canWriteJoinCommandsInFlight
     }
 
     // MARK: Recording commands as they begin, are held back and end
@@ -132,7 +133,7 @@ package struct PipelineOrder {
     /// Counts a command as in flight. Returns false instead if it has to wait for earlier commands.
     package mutating func tryBeginCommand(_ next: OrderingClass, sequence: Int) -> Bool {
         guard canStartWithoutWaiting(next) else { return false }
-        if inFlightCommandCount == 0 { mayHaveCrossShardCommand = false }
+        if inFlightCommandCount == 0 { isBehindCrossShardCommand = false }
         orderingOfCommandsInFlight = next
         inFlightCommandCount += 1
         lastCommandSequence = sequence
@@ -146,13 +147,13 @@ package struct PipelineOrder {
 
     mutating func scriptBegan(_ script: PendingScript) {
         inFlightProcedureCount += 1
-        if script.state == .needsLogEntry { proceduresNeedingLogCount += 1 }
+        if script.state == .needsLogEntry { logBoundProcedureCount += 1 }
     }
 
     mutating func scriptEnded(_ script: PendingScript) {
         inFlightProcedureCount -= 1
-        if script.state == .needsLogEntry { proceduresNeedingLogCount -= 1 }
-        invariant(0 <= proceduresNeedingLogCount && proceduresNeedingLogCount <= inFlightProcedureCount, "a script ends once")
+        if script.state == .needsLogEntry { logBoundProcedureCount -= 1 }
+        invariant(0 <= logBoundProcedureCount && logBoundProcedureCount <= inFlightProcedureCount, "a script ends once")
     }
 
     /// Records the result of a script that was sent as a read, bypassing the log. `reply` is nil if that attempt has failed, for example
@@ -167,30 +168,30 @@ package struct PipelineOrder {
     private mutating func requeueReadOnlyScriptsForLog() {
         while let script = scriptsSentAsReads.popLast() {
             script.state = .needsLogEntry
-            proceduresNeedingLogCount += 1
+            logBoundProcedureCount += 1
             heldScripts.prepend(script)
         }
     }
 
-    mutating func recordReadCommand(commandOrdinal ordinal: Int) { recentReadCommandsBitmap |= 1 &<< UInt64(ordinal) }
+    mutating func markReadCommandSeen(commandOrdinal ordinal: Int) { seenReadCommandOrdinalBits |= 1 &<< UInt64(ordinal) }
 
-    mutating func spendCreditForReadThroughLog() { creditsForReadsThroughLog = max(creditsForReadsThroughLog - 1, 0) }
-    mutating func readsThroughLogAnswered(count: Int) {
-        readsSentThroughLogCount -= count
-        invariant(readsSentThroughLogCount >= 0, "a logged read ends once")
+    mutating func spendLoggedReadCredit() { loggedReadCredits = max(loggedReadCredits - 1, 0) }
+    mutating func loggedReadsCompleted(count: Int) {
+        inFlightLoggedReadCount -= count
+        invariant(inFlightLoggedReadCount >= 0, "a logged read ends once")
     }
 
-    mutating func resetReadCreditsIfIdle() { if inFlightCommandCount == 0 { creditsForReadsThroughLog = 1 } }
+    mutating func resetReadCreditsIfIdle() { if inFlightCommandCount == 0 { loggedReadCredits = 1 } }
 
     mutating func recordReadReplySize(byteCount: Int) {
-        replyEstimate.recordReplySize(byteCount)
-        creditsForReadsThroughLog = byteCount > 64 << 10 ? 0 : min(creditsForReadsThroughLog + 4, 256)
-        if creditsForReadsThroughLog == 0 { recentReadCommandsBitmap = 0 }
+        readReplySizeEstimate.recordReplySize(byteCount)
+        loggedReadCredits = byteCount > 64 << 10 ? 0 : min(loggedReadCredits + 4, 256)
+        if loggedReadCredits == 0 { seenReadCommandOrdinalBits = 0 }
     }
 
     mutating func holdBack(_ query: Query) {
         heldReads.append((query, lastCommandSequence))
-        spendCreditForReadThroughLog()
+        spendLoggedReadCredit()
     }
 
     mutating func holdBack(_ script: PendingScript) { heldScripts.append(script) }
@@ -202,18 +203,18 @@ package struct PipelineOrder {
     /// nothing, for any other command.
     mutating func holdBackIfCrossShard(_ command: PipelinedCommand, isPlainRead: (Command) -> Bool) -> Bool {
         guard orderingOfCommandsInFlight == .crossShardWrite || orderingOfCommandsInFlight == .query,
-            mayHaveCrossShardCommand || !isPlainRead(command.command)
+            isBehindCrossShardCommand || !isPlainRead(command.command)
         else { return false }
-        mayHaveCrossShardCommand = true
+        isBehindCrossShardCommand = true
         heldCrossShardCommands.append(command)
         return true
     }
 
     /// Holds back a script that has turned out to need keys of another shard, so that it is run again across shards. Returns false if later
     /// commands have already begun, since the second run would be out of order with them.
-    mutating func holdForCrossShardRetry(script: PendingScript) -> Bool {
+    mutating func tryHoldForCrossShardRetry(script: PendingScript) -> Bool {
         guard script.replySequence == lastCommandSequence else { return false }
-        scriptNeedingOtherShard = script
+        scriptToRetryAcrossShards = script
         orderingOfCommandsInFlight = .barrier
         return true
     }
@@ -225,7 +226,7 @@ package struct PipelineOrder {
         if case .answeredAsReadOnly(let reply)? = scriptsSentAsReads.first?.state {
             return .deliverScriptReply(scriptsSentAsReads.removeFirst(), reply)
         }
-        if orderingOfCommandsInFlight == .mutation || proceduresNeedingLogCount > 0 {
+        if orderingOfCommandsInFlight == .mutation || logBoundProcedureCount > 0 {
             requeueReadOnlyScriptsForLog()
             let position: Procedure.Position = orderingOfCommandsInFlight == .mutation ? .amongCommands : .amongProcedures
             return heldScripts.popFirst().map { .sendScriptThroughLog($0, at: position) }
@@ -241,35 +242,35 @@ package struct PipelineOrder {
 
     /// Returns the next instruction for the held-back scripts and reads that precede a new write, or nil if none is left. They all have to
     /// be sent before that write.
-    mutating func takeInstructionBeforeWrite() -> SenderInstruction? {
+    mutating func takeReadOrScriptInstruction() -> SenderInstruction? {
         if let step = takeNextScriptInstruction() { return step }
         guard !heldReads.isEmpty else { return nil }
-        readsSentThroughLogCount += heldReads.count
+        inFlightLoggedReadCount += heldReads.count
         return .sendReadsThroughLog(exchange(&heldReads, with: []))
     }
 
     /// Returns the next instruction for the held-back commands, or nil if they still have to wait. It is called once the connection has
     /// started all requests that it can. `oldestOwedReply` is the sequence number of the oldest reply that the client has not been sent.
-    mutating func takeDueInstruction(oldestOwedReply firstOwed: Int) -> SenderInstruction? {
-        if scriptNeedingOtherShard?.replySequence == firstOwed {
-            return scriptNeedingOtherShard.take().map(SenderInstruction.runAcrossShards)
+    mutating func takeReadyInstruction(oldestOwedReply firstOwed: Int) -> SenderInstruction? {
+        if scriptToRetryAcrossShards?.replySequence == firstOwed {
+            return scriptToRetryAcrossShards.take().map(SenderInstruction.runAcrossShards)
         }
         if heldPublications.first?.sequence == firstOwed {
             return .publish(heldPublications.removeFirst().publication, sequence: firstOwed)
         }
         guard !heldReads.isEmpty else { return nil }
         guard inFlightCommandCount == heldReads.count else {
-            let followsWrite: Bool = inFlightCommandCount > heldReads.count + readsSentThroughLogCount
-            return followsWrite && heldReads.count <= Self.readsPerLogEntryMax ? takeInstructionBeforeWrite() : nil
+            let followsWrite: Bool = inFlightCommandCount > heldReads.count + inFlightLoggedReadCount
+            return followsWrite && heldReads.count <= Self.readsPerLogEntryMax ? takeReadOrScriptInstruction() : nil
         }
         orderingOfCommandsInFlight = .query
         return .sendReadsBypassingLog(exchange(&heldReads, with: []))
     }
 
     /// Removes and returns `heldCrossShardCommands` once all earlier commands are answered. Returns nil until then.
-    mutating func takeDueCrossShardCommands(isPlainRead: (Command) -> Bool) -> [PipelinedCommand]? {
+    mutating func takeReadyCrossShardCommands(isPlainRead: (Command) -> Bool) -> [PipelinedCommand]? {
         guard !heldCrossShardCommands.isEmpty, inFlightCommandCount == heldCrossShardCommands.count else { return nil }
-        mayHaveCrossShardCommand = heldCrossShardCommands.contains { !isPlainRead($0.command) }
+        isBehindCrossShardCommand = heldCrossShardCommands.contains { !isPlainRead($0.command) }
         return exchange(&heldCrossShardCommands, with: [])
     }
 }

@@ -18,7 +18,7 @@ final class RequestReader {
 
     init(_ gateway: Gateway) {
         self.gateway = gateway
-        scanner = RequestScanner(limits: gateway.limits.request)
+        scanner = RequestScanner(limits: gateway.limits.requestParsing)
     }
 
     var bufferedBytes: Int { input.readableBytes }
@@ -62,7 +62,7 @@ final class RequestReader {
                 return .action(.replyAndClose(.error("ERR Protocol error: \(error.text)")))
             }
             let byteCount: Int = scanner.position
-            if byteCount >= gateway.limits.workerParsingBytesMin, beginParsingOnWorker(for: interpreter.client, handler) {
+            if byteCount >= gateway.limits.requestBytesMinForOffload, beginParsingOnWorker(for: interpreter.client, handler) {
                 return .incompleteOrBeingParsed
             }
             return scanner.withArguments(in: bytes) { interpret($0, byteCount: byteCount, interpreter, handler) }
@@ -93,19 +93,22 @@ final class RequestReader {
         currentRequest.countWorkUnits(of: arguments, byteCount: byteCount, isInTransaction: client.transaction != nil)
         client.lastRequestAt = currentRequest.startedAt
         let reads: InlineReadPath = handler.inlineReads
-        let action: Action? = interpreter.interpret(arguments, parsed: parsedLongRequest.take(), reads: reads)
+        let action: Action? = interpreter.interpret(arguments, parsed: parsedLongRequest.take(), inlineReads: reads)
         if gateway.hasMonitors, client.lastCommand?.flags.contains(.admin) == false { gateway.sendToMonitors(arguments, of: client) }
         guard let action else {
-            currentRequest.startedAt = gateway.clock.recordImmediateReply(
+            currentRequest.startedAt = gateway.latencyRecorder.recordInlineReplyReturningNow(
                 arguments, since: currentRequest.startedAt, client, readFromShard: reads.shardOfLastRead)
             return .answeredInline
         }
         handler.waitingRequests.keepArgumentsForACLRecheck(arguments, of: action, gateway)
-        if case .reply(.error(let text)) = action { gateway.clock.countErrorReply(text.utf8, command: client.lastCommand?.statisticsIndex) }
+        if case .reply(.error(let text)) = action {
+            gateway.latencyRecorder.countErrorReply(text.utf8, command: client.lastCommand?.statisticsIndex)
+        }
         if action.isAnsweredByGateway {
-            currentRequest.startedAt = gateway.clock.recordImmediateReply(arguments, since: currentRequest.startedAt, client)
-        } else if gateway.clock.slowLogSettings.slowerThanMicroseconds != nil {
-            currentRequest.copyForSlowLog(of: arguments, isOnlyRequest: handler.replies.owedReplies.isEmpty)
+            currentRequest.startedAt = gateway.latencyRecorder.recordInlineReplyReturningNow(
+                arguments, since: currentRequest.startedAt, client)
+        } else if gateway.latencyRecorder.slowLogSettings.slowerThanMicroseconds != nil {
+            currentRequest.copyForSlowLog(of: arguments, discardsEarlierCopies: handler.replies.owedReplies.isEmpty)
         }
         return .action(action)
     }

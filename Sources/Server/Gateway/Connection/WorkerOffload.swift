@@ -66,8 +66,8 @@ extension ReplyRing.Answer {
         switch self {
         case .fromCommandService(.outcome(let outcome)): outcome.itemCount(upTo: count) >= count
         case .transaction(let outcomes, _): Outcome.items(outcomes).itemCount(upTo: count) >= count
-        case .readyReply(.array(let items)): items.count >= count
-        case .readyReply(.strings(let strings)): strings.count >= count
+        case .fromGateway(.array(let items)): items.count >= count
+        case .fromGateway(.strings(let strings)): strings.count >= count
         default: false
         }
     }

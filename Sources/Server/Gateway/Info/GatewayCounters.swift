@@ -13,9 +13,9 @@ package struct GatewayCounters: Hashable, Sendable {
     /// The number of clients that were disconnected because they did not read their replies.
     package internal(set) var disconnectsForUnreadReplies: UInt64 = 0
     /// The number of subscribers that were disconnected because they did not read their messages.
-    package internal(set) var droppedSlowSubscribers: UInt64 = 0
+    package internal(set) var disconnectsForUnreadMessages: UInt64 = 0
     /// Subscribers that were disconnected because messages from another node were lost.
-    package internal(set) var subscribersWithLostMessages: UInt64 = 0
+    package internal(set) var disconnectsForLostMessages: UInt64 = 0
     /// The number of connections that were refused because they did not use TLS where it is required.
     package internal(set) var refusedPlaintextConnections: UInt64 = 0
     /// The number of logins that failed because of a wrong user name or password.
@@ -44,7 +44,7 @@ package struct GatewayCounters: Hashable, Sendable {
         let counters: [WritableKeyPath<GatewayCounters, UInt64>] = [
             \.connectionsReceived, \.connectionsOverClientLimit, \.commandsProcessed, \.protocolErrors, \.inputBytes, \.outputBytes,
             \.disconnectsForUnreadReplies,
-            \.droppedSlowSubscribers, \.subscribersWithLostMessages, \.refusedPlaintextConnections, \.failedAuthentications,
+            \.disconnectsForUnreadMessages, \.disconnectsForLostMessages, \.refusedPlaintextConnections, \.failedAuthentications,
             \.aclCommandDenials, \.aclKeyDenials,
             \.aclChannelDenials, \.keyspaceHits,
             \.keyspaceMisses,

@@ -31,7 +31,7 @@ final class ServerInfo {
     private var keyCountRequestsInFlight: Int = 0
 
     private static let keyCountRequestsInFlightMax: Int = 8
-    private static let keyCountTimeout: TimeAmount = .milliseconds(250)
+    private static let keyCountRequestTimeout: TimeAmount = .milliseconds(250)
 
     init(decreeVersion: String, startedAt: NIODeadline) {
         self.decreeVersion = decreeVersion
@@ -42,28 +42,28 @@ final class ServerInfo {
     /// sections, which are all but the per-command statistics.
     func buildInfoText(of sections: Set<String>, _ gateway: Gateway, completion: @escaping (String) -> Void) {
         let showsKeys: Bool = sections.isEmpty || !sections.isDisjoint(with: ["keyspace", "default", "all", "everything"])
-        guard showsKeys else { return buildTextFromAllEventLoops(sections, gateway, completion: completion) }
-        countKeys(gateway) { [self] _ in buildTextFromAllEventLoops(sections, gateway, completion: completion) }
+        guard showsKeys else { return gatherStatisticsAndFormat(sections, gateway, completion: completion) }
+        countKeys(gateway) { [self] _ in gatherStatisticsAndFormat(sections, gateway, completion: completion) }
     }
 
-    private func buildTextFromAllEventLoops(_ sections: Set<String>, _ gateway: Gateway, completion: @escaping (String) -> Void) {
+    private func gatherStatisticsAndFormat(_ sections: Set<String>, _ gateway: Gateway, completion: @escaping (String) -> Void) {
         gateway.gather { gateway in
             EventLoopStatistics(
-                counters: gateway.counters, commandStatistics: gateway.clock.commandStatistics,
-                blockedClients: gateway.handlers.values.compactMap { handler in
+                counters: gateway.counters, commandStatistics: gateway.latencyRecorder.commandStatistics,
+                blockedClients: gateway.handlersByClientID.values.compactMap { handler in
                     if let command = handler.waitingRequests.blockedCommand { return (command.keys, command.isConsumerGroupRead) }
                     // As in Redis, a client that `CLIENT PAUSE` holds up counts as blocked.
                     return handler.waitingRequests.actionWaitingToStart.map(gateway.shouldPause) == true ? ([], false) : nil
                 },
-                subscriberCount: gateway.handlers.values.count { $0.client?.isSubscriber ?? false },
-                clientsWatchingKeysCount: gateway.handlers.values.count { $0.client?.watchedKeyVersions.isEmpty == false },
+                subscriberCount: gateway.handlersByClientID.values.count { $0.client?.isSubscriber ?? false },
+                clientsWatchingKeysCount: gateway.handlersByClientID.values.count { $0.client?.watchedKeyVersions.isEmpty == false },
                 commandsPerSecond: gateway.commandRate.commandsPerSecond(at: gateway.eventLoop.now))
         } completion: { [self] loops in
             gateway.service.info { [self] in completion(formatInfoText(of: sections, loops, gateway, serviceSections: $0)) }
         }
     }
 
-    /// Asks the replicas in this node's datacenter how many keys they have. If they do not answer within `keyCountTimeout`, `completion`
+    /// Asks the replicas in this node's datacenter how many keys they have. If they do not answer within `keyCountRequestTimeout`, `completion`
     /// gets the last known counts, because `INFO` has to work while shards are down.
     func countKeys(_ gateway: Gateway, completion: @escaping (KeyCounts) -> Void) {
         var waiting: ((KeyCounts) -> Void)? = completion
@@ -79,7 +79,7 @@ final class ServerInfo {
             if case .outcome(let outcome) = reply, let counts = KeyCounts(outcome) { gateway.shared.keyCounts.withLock { $0 = counts } }
             finish()
         }
-        if waiting != nil { deadline = gateway.eventLoop.assumeIsolated().scheduleTask(in: Self.keyCountTimeout, finish) }
+        if waiting != nil { deadline = gateway.eventLoop.assumeIsolated().scheduleTask(in: Self.keyCountRequestTimeout, finish) }
     }
 
     private func formatInfoText(
@@ -131,7 +131,7 @@ final class ServerInfo {
     }
 
     private func clientFields(_ loops: [EventLoopStatistics], _ gateway: Gateway) -> Fields {
-        let memory: ClientMemoryTotals = gateway.shared.memory
+        let memory: ClientMemoryTotals = gateway.shared.clientMemory
         let blocked: [(keys: [[UInt8]], awaitsGroup: Bool)] = loops.flatMap(\.blockedClients)
         let numbers: [(String, Int)] = [
             ("connected_clients", gateway.connectedClientCount), ("maxclients", gateway.options.clientsMax),
@@ -178,8 +178,8 @@ final class ServerInfo {
             ("protocol_errors", counters.protocolErrors), ("refused_plain_connections", counters.refusedPlaintextConnections),
             ("acl_access_denied_auth", counters.failedAuthentications), ("acl_access_denied_cmd", counters.aclCommandDenials),
             ("acl_access_denied_key", counters.aclKeyDenials), ("acl_access_denied_channel", counters.aclChannelDenials),
-            ("cut_subscribers", counters.droppedSlowSubscribers),
-            ("client_output_buffer_limit_disconnections", counters.droppedSlowSubscribers + counters.disconnectsForUnreadReplies),
+            ("cut_subscribers", counters.disconnectsForUnreadMessages),
+            ("client_output_buffer_limit_disconnections", counters.disconnectsForUnreadMessages + counters.disconnectsForUnreadReplies),
         ]
         let rates: Fields = [
             ("instantaneous_ops_per_sec", String(loops.reduce(0) { $0 + $1.commandsPerSecond })),

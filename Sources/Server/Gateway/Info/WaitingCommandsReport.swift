@@ -12,7 +12,7 @@ enum WaitingCommandsReport {
 
     static func buildReplyFromAllEventLoops(_ gateway: Gateway, completion: @escaping (Reply) -> Void) {
         gateway.gather { gateway in
-            longestWaits(of: gateway.service.waitingCommands + gateway.handlers.values.compactMap(currentWait))
+            longestWaits(of: gateway.service.waitingCommands + gateway.handlersByClientID.values.compactMap(waitingCommand))
         } completion: { loops in
             completion(.array(longestWaits(of: loops.flatMap(\.self)).map(reply)))
         }
@@ -23,7 +23,7 @@ enum WaitingCommandsReport {
     }
 
     /// Returns what a connection is waiting for, if it is in a blocking command or has requests that it can't start yet. Otherwise nil.
-    private static func currentWait(of handler: ClientHandler) -> WaitingCommand? {
+    private static func waitingCommand(of handler: ClientHandler) -> WaitingCommand? {
         guard let client = handler.client else { return nil }
         let age = TimeSpan(nanoseconds: (handler.gateway.eventLoop.now - client.lastRequestAt).nanoseconds)
         if let blocked = handler.waitingRequests.blockedCommand {
@@ -31,12 +31,12 @@ enum WaitingCommandsReport {
                 .connection, for: .elementForBlockingCommand, timeWaited: age, firstKey: blocked.keys.first, connection: client.connectionID
             )
         }
-        switch handler.flow.pauseReason {
+        switch handler.flowControl.pauseReason {
         case .awaitingEarlierCommands:
             return WaitingCommand(.connection, for: .earlierCommand, timeWaited: age, firstKey: nil, connection: client.connectionID)
         case .tooManyUnansweredCommands, .replyBacklog:
-            return WaitingCommand(.connection, for: .freeCapacity, timeWaited: age, firstKey: nil, connection: client.connectionID)
-        case .awaitingInput, .yieldingToOtherClients, .requestsStopped: return nil
+            return WaitingCommand(.connection, for: .queueCapacity, timeWaited: age, firstKey: nil, connection: client.connectionID)
+        case .awaitingInput, .yieldingToOtherClients, .acceptsNoMoreRequests: return nil
         }
     }
 

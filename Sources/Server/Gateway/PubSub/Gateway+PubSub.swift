@@ -59,11 +59,11 @@ extension Gateway {
     }
 
     private func subscriptionConfirmation(_ word: String, _ name: [UInt8]?, _ kind: SubscriptionKind, _ client: ClientState) -> Reply {
-        .push([.text(word), name.map { .bulk($0) } ?? .null, .integer(Int64(client.subscriptionCount(with: kind)))])
+        .push([.text(word), name.map { .bulk($0) } ?? .null, .integer(Int64(client.subscriptionCount(reportedFor: kind)))])
     }
 
     /// Sends a message to its subscribers on all nodes, and returns how many subscribers there are.
-    func publish(_ publication: Publication) -> Int {
+    func publishAndCountReceivers(_ publication: Publication) -> Int {
         // Drop a message on a Sentinel channel such as `+switch-master`, since it would fake a failover. It can come from a script, if the
         // shard's leader runs an older release that does not forbid those channels.
         guard !publication.isSentinelEvent else { return 0 }
@@ -72,7 +72,7 @@ extension Gateway {
                 if let exchange = gateway.pubSub { exchange.publish(publication) } else { gateway.broadcast(.published(publication)) }
             }
         }
-        return deliverToLocalSubscribers(publication)
+        return deliverLocallyAndCountReceivers(publication)
     }
 
     package func handleBroadcast(_ message: Broadcast) {
@@ -86,7 +86,7 @@ extension Gateway {
         case .published(let publication):
             // Drop the message if the event loops are overloaded. Only nodes on an older release send this form, and they have no flow
             // control that could slow them down.
-            if hasCapacityForPeerMessages { _ = deliverToLocalSubscribers(publication) }
+            if hasCapacityForPeerMessages { _ = deliverLocallyAndCountReceivers(publication) }
         case .pubSub(let packet): pubSub?.handlePacket(packet)
         case .script(let source): scripts.cache.insert(source)
         case .scriptsForgotten: scripts.cache.removeAll()
@@ -97,5 +97,5 @@ extension Gateway {
     /// Whether every event loop's inbox has capacity for messages from other nodes.
     var hasCapacityForPeerMessages: Bool { !(0..<loop.all.count).contains { loop.all.isFull($0) } }
 
-    func deliverToLocalSubscribers(_ publication: Publication) -> Int { withClientDirectory { $0.publish(publication) } }
+    func deliverLocallyAndCountReceivers(_ publication: Publication) -> Int { withClientDirectory { $0.publish(publication) } }
 }

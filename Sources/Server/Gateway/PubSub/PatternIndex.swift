@@ -7,14 +7,14 @@ struct PatternIndex {
     private var patternsByPrefix = PatternsByPrefix()
     private var patternsByReversedSuffix = PatternsByPrefix()
 
-    mutating func insert(_ pattern: Bytes) { withPrefixOrSuffixIndex(pattern) { $0.insert(pattern, $1, literalPrefix: $2) } }
+    mutating func insert(_ pattern: Bytes) { withIndexForLongerAffix(pattern) { $0.insert(pattern, $1, literalPrefix: $2) } }
     mutating func remove(_ pattern: Bytes) {
-        withPrefixOrSuffixIndex(pattern) { index, _, start in index.remove(pattern, literalPrefix: start) }
+        withIndexForLongerAffix(pattern) { index, _, start in index.remove(pattern, literalPrefix: start) }
     }
 
     /// Calls `body` with the prefix index or the suffix index, the compiled pattern, and the pattern's key in that index. The key is the
     /// pattern's literal prefix or suffix, whichever is longer, since a longer key matches fewer channels.
-    private mutating func withPrefixOrSuffixIndex(_ pattern: Bytes, _ body: (inout PatternsByPrefix, Glob, Bytes) -> Void) {
+    private mutating func withIndexForLongerAffix(_ pattern: Bytes, _ body: (inout PatternsByPrefix, Glob, Bytes) -> Void) {
         let glob = Glob(pattern)
         let prefix: Bytes = glob.literalPrefix
         let suffix: Bytes = glob.reversedLiteralSuffix
@@ -22,8 +22,8 @@ struct PatternIndex {
     }
 
     func patterns(matching channel: Bytes) -> [Bytes] {
-        patternsByPrefix.patterns(matching: channel, start: channel)
-            + patternsByReversedSuffix.patterns(matching: channel, start: channel.suffix(PatternsByPrefix.prefixBytesMax).reversed())
+        patternsByPrefix.patterns(matching: channel, lookupKey: channel)
+            + patternsByReversedSuffix.patterns(matching: channel, lookupKey: channel.suffix(PatternsByPrefix.prefixBytesMax).reversed())
     }
 }
 
@@ -52,7 +52,7 @@ private struct PatternsByPrefix {
         invariant(prefixCountsByLength[start.count] >= 0, "each indexed prefix is counted under its length")
     }
 
-    func patterns(matching channel: Bytes, start: @autoclosure () -> Bytes) -> [Bytes] {
+    func patterns(matching channel: Bytes, lookupKey start: @autoclosure () -> Bytes) -> [Bytes] {
         guard !patterns.isEmpty else { return [] }
         let start: Bytes = start()
         var found: [Bytes] = []

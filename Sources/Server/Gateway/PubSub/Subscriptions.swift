@@ -62,7 +62,7 @@ struct Subscriptions {
         return found
     }
 
-    mutating func addRemoteSubscribers(_ count: Int, to topic: Topic) { updateSubscribers(topic) { $0.countOnOtherNodes += count } }
+    mutating func adjustRemoteSubscriberCount(_ count: Int, of topic: Topic) { updateSubscribers(topic) { $0.countOnOtherNodes += count } }
 
     // MARK: Subscribers on this node
 

@@ -18,17 +18,17 @@ struct ProcedureRequest {
 enum Action {
     /// A read. Some costly reads can be refused by the shard, and are then run by the leader like a script. For those, `orElse` keeps the
     /// request's arguments.
-    indirect case query(ServiceRequest, ReplyForm, orElse: CopiedArguments? = nil)
+    indirect case query(ServiceRequest, ReplyForm, procedureFallback: CopiedArguments? = nil)
     indirect case mutation(Mutation, ReplyForm)
     indirect case blockingCommand(BlockingRequest)
     /// `WATCH`: fetches each key's version, which is the log position of its last write, for `EXEC` to compare.
     case watch([[UInt8]])
     indirect case executeTransaction(QueuedTransaction)
-    indirect case subscription(Gateway.SubscriptionChange, SubscriptionKind)
+    indirect case changeSubscriptions(Gateway.SubscriptionChange, SubscriptionKind)
     indirect case publish(Publication)
     indirect case procedure(ProcedureRequest)
     /// `FUNCTION LOAD` or `FUNCTION RESTORE`: compiles and stores the libraries with these sources.
-    case loadLibraries([Bytes], LibraryChange.Policy, answersName: Bool)
+    case loadLibraries([Bytes], LibraryChange.Policy, repliesWithName: Bool)
     /// `KEYS`: collects all matching keys, page after page.
     case listMatchingKeys(pattern: [UInt8], Database)
     indirect case administration(AdministrationRequest)
@@ -36,13 +36,13 @@ enum Action {
     indirect case relayConnection(to: Address)
     case reply(Reply)
     /// A reply that other event loops have to contribute to, as for `CLIENT LIST`. If `isLast` is set, the connection closes after it.
-    case gatheredReply(GatheredReply, isLast: Bool)
+    case gatheredReply(GatheredReply, closesConnection: Bool)
     /// A reply that is given only once the client's earlier writes are answered, as for `WAIT`.
     case replyAfterEarlierWrites(Reply)
     /// Sends the reply, then closes the connection.
     case replyAndClose(Reply)
     /// Closes the connection without an answer.
-    case hangUp
+    case closeWithoutReply
 
     init(_ command: Command, _ form: ReplyForm) {
         if case .mutation(let mutation) = command { self = .mutation(mutation, form) } else { self = .query(.command(command), form) }
@@ -88,7 +88,7 @@ enum Action {
     /// Whether the gateway answers the request itself, without asking a shard.
     var isAnsweredByGateway: Bool {
         switch self {
-        case .reply, .gatheredReply, .replyAndClose, .hangUp, .replyAfterEarlierWrites, .publish, .subscription: true
+        case .reply, .gatheredReply, .replyAndClose, .closeWithoutReply, .replyAfterEarlierWrites, .publish, .changeSubscriptions: true
         default: false
         }
     }

@@ -10,7 +10,7 @@ final class CommandInterpreter {
     let client: ClientState
     /// Whether `EXEC` is running a queued request. Such a request is exempt from the restrictions on subscribers: as in Redis, a
     /// transaction that has subscribed still carries out its other requests.
-    private var isRunningExecRequest: Bool = false
+    private var isInsideExec: Bool = false
 
     init(gateway: Gateway, client: ClientState) {
         self.gateway = gateway
@@ -21,7 +21,7 @@ final class CommandInterpreter {
 
     /// Returns the action for a request, or nil if the fast path `reads` has already answered it. `parsed` is the result of parsing a long
     /// request on the worker thread, if that was done.
-    func interpret(_ arguments: Arguments, parsed: WorkerParseResult? = nil, reads: InlineReadPath? = nil) -> Action? {
+    func interpret(_ arguments: Arguments, parsed: WorkerParseResult? = nil, inlineReads reads: InlineReadPath? = nil) -> Action? {
         gateway.counters.commandsProcessed += 1
         gateway.commandRate.countCommand(at: client.lastRequestAt)
         // Reset this first, so that an unknown command is not attributed to the command before it.
@@ -34,20 +34,22 @@ final class CommandInterpreter {
             }
             client.lastCommand = command
             if !client.skipsACLChecks {
-                if client.listenerKind == .sentinel, let refusal = SentinelPort.refusalIfNotServed(of: command, gateway) { return refusal }
+                if client.listenerKind == .sentinel, let refusal = SentinelPort.refusalIfUnsupportedOrCutOff(for: command, gateway) {
+                    return refusal
+                }
                 try checkACL(command, arguments)
             }
             try checkAllowedToSubscriber(command)
             if client.transaction != nil, !command.traits.contains(.bypassesMultiQueue) {
                 return transactionBuilder.enqueue(command, arguments)
             }
-            if command.traits.contains(.isGetCommand), reads?.answerGet(key: arguments[1], client) == true { return nil }
+            if command.traits.contains(.isGetCommand), reads?.tryAnswerGet(key: arguments[1], client) == true { return nil }
             guard let action = try makeAction(command, arguments, parsed, reads) else { return nil }
             if client.readsFromLocalReplica, let cluster = ClusterEmulation(gateway, client), action.mayWrite {
                 return cluster.redirectWriteOnReadonlyConnection(command, arguments) ?? action
             }
             guard gateway.isRedirectingClientsAway,
-                let refusal = gateway.sentinelEmulation.errorIfClientMustFailOver(of: action, from: client)
+                let refusal = gateway.sentinelEmulation.errorIfClientMustFailOver(for: action, from: client)
             else {
                 return action
             }
@@ -70,14 +72,14 @@ final class CommandInterpreter {
         if let data = command.dataCommand {
             let parsed: ParsedCommand =
                 if let known { try known.result.get() } else { try gateway.parse(data, arguments, in: client.database) }
-            if reads?.answer(parsed, client) == true { return nil }
+            if reads?.tryAnswer(parsed, client) == true { return nil }
             let action = Action(parsed, isLocal: client.readsFromLocalReplica)
             guard parsed.hasProcedureFallback else { return action }
-            if let keys = gateway.keysIfProcedureNeeded(parsed, isInTransaction: false) {
+            if let keys = gateway.keysIfMustRunAsProcedure(parsed, isInTransaction: false) {
                 return .procedure(ProcedureRequest(arguments: CopiedArguments(arguments), keys: keys))
             }
             guard case .query(let request, let form, _) = action else { return action }
-            return .query(request, form, orElse: CopiedArguments(arguments))
+            return .query(request, form, procedureFallback: CopiedArguments(arguments))
         }
         guard let handler = command.handler else { throw .wrongArity(command.name) }
         do { return try handler(arguments, client, gateway) } catch { throw RequestError(thrown: error) }
@@ -85,16 +87,16 @@ final class CommandInterpreter {
 
     /// Runs a keyless command of a transaction, such as `SELECT`, and returns its reply. If the reply needs input from other event loops,
     /// `later` gets the pending reply, and the result is a null placeholder.
-    func runQueuedRequest(arguments: Arguments, later: (GatheredReply) -> Void) -> Reply {
-        isRunningExecRequest = true
-        defer { isRunningExecRequest = false }
+    func runQueuedRequest(arguments: Arguments, onPendingReply later: (GatheredReply) -> Void) -> Reply {
+        isInsideExec = true
+        defer { isInsideExec = false }
         switch interpret(arguments) {
         case .reply(let reply)?, .replyAndClose(let reply)?, .replyAfterEarlierWrites(let reply)?: return reply
         case .gatheredReply(let gathered, _)?:
             later(gathered)
             return .null
         // Subscribe only if the connection is still open, since nothing would remove the subscription of a closed one.
-        case .subscription(let change, let kind)? where gateway.handlers[client.id] != nil:
+        case .changeSubscriptions(let change, let kind)? where gateway.handlersByClientID[client.id] != nil:
             // As in Redis, write one reply for each channel, although the array that `EXEC` returns counts the command as one element.
             return .written(gateway.changeSubscriptions(change, kind, of: client).flatMap { $0.bytes(as: client.protocolVersion) })
         default: return .error("ERR this command can't be part of a transaction")
@@ -104,13 +106,13 @@ final class CommandInterpreter {
     /// Throws if the client's user may not run the command. A denial after `MULTI` also aborts the transaction.
     private func checkACL(_ command: CommandSpecification, _ arguments: Arguments) throws(RequestError) {
         let context: ACLLog.CommandContext = client.transaction == nil ? .topLevel : .transaction
-        guard let refusal = gateway.checkPermissions(of: command, arguments, from: client, in: context) else { return }
+        guard let refusal = gateway.checkACLAndLogDenial(of: command, arguments, from: client, in: context) else { return }
         client.transaction?.isAborted = true
         throw refusal
     }
 
     private func checkAllowedToSubscriber(_ command: CommandSpecification) throws(RequestError) {
-        guard client.protocolVersion == .resp2, client.isSubscriber, !isRunningExecRequest,
+        guard client.protocolVersion == .resp2, client.isSubscriber, !isInsideExec,
             !command.traits.contains(.isAllowedToSubscribers)
         else {
             return
@@ -123,7 +125,7 @@ final class CommandInterpreter {
     private func actionForUnknownCommand(_ arguments: Arguments) -> Action {
         // `POST` and `Host:` begin lines of an HTTP request, which an attacker can make a browser send to this port. Hang up, since the
         // request's body may contain Redis commands.
-        if arguments.isWord(0, "POST") || arguments.isWord(0, "HOST:") { return .hangUp }
+        if arguments.isWord(0, "POST") || arguments.isWord(0, "HOST:") { return .closeWithoutReply }
         var list = ""
         for index in 1..<arguments.count where list.utf8.count < 128 {
             list += "'\(arguments.prefix(index, 128 - list.utf8.count))' "

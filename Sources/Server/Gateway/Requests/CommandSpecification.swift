@@ -84,7 +84,7 @@ final class CommandSpecification: Sendable {
             "\(name)|help", arity: 2, [.loading, .stale], group, categories: categories, since: since, "Returns what the subcommands do."
         ) { _, _, _ in
             var lines = ["\(name.uppercased()) <subcommand> [<arg> ...]. Subcommands are:"]
-            for command in CommandTable.named(name)?.subcommands ?? [] {
+            for command in CommandTable.findByFullName(name)?.subcommands ?? [] {
                 lines += [command.subcommandName.uppercased(), "    " + command.summary]
             }
             return .reply(.array(lines.map { .simple($0) }))
@@ -110,9 +110,9 @@ final class CommandSpecification: Sendable {
 }
 
 extension [CommandDescription.Flag] {
-    static let noScriptLoadingOrStale: Self = [.noscript, .loading, .stale]
-    static let administrative: Self = [.admin] + noScriptLoadingOrStale
-    static let fastWhileLoadingOrStale: Self = [.loading, .stale, .fast]
+    static let anyServerStateNoScript: Self = [.noscript, .loading, .stale]
+    static let administrative: Self = [.admin] + anyServerStateNoScript
+    static let anyServerStateFast: Self = [.loading, .stale, .fast]
     /// The flags of a command that a client may send before it has authenticated, and while the server is busy.
-    static let allowedBeforeAuthentication: Self = noScriptLoadingOrStale + [.fast, .noAuth, .allowBusy]
+    static let allowedBeforeAuthentication: Self = anyServerStateNoScript + [.fast, .noAuth, .allowBusy]
 }

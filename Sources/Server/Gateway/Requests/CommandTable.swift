@@ -41,7 +41,7 @@ enum CommandTable {
     }
 
     /// Finds a command, or a subcommand by its full name: `client|list`.
-    static func named(_ name: String) -> CommandSpecification? {
+    static func findByFullName(_ name: String) -> CommandSpecification? {
         guard let bar = name.firstIndex(of: "|") else { return find(name) }
         return find(String(name[..<bar]))?.subcommands.first { $0.name == name.lowercased() }
     }

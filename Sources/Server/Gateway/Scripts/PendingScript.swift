@@ -21,7 +21,7 @@ final class PendingScript {
     /// Whether this is a single script or function that has never run. It is then sent with its source, since the replica that runs it may
     /// not have that yet.
     var hasNeverRunBefore = false
-    var isAcrossShards = false
+    var runsAcrossShards = false
     var procedure: Procedure
     let replySequence: Int
     /// For a transaction: what the gateway has to do for each queued request after the commit, such as a `SELECT`. An element is nil if the

@@ -29,7 +29,7 @@ final class ScriptCommandTable: CommandPort {
     }
 
     func reply(to arguments: Arguments) -> Reply {
-        if arguments.isWord(0, "WAIT") || arguments.isWord(0, "WAITAOF") { return ConnectionCommands.waitReplyInScript(arguments) }
+        if arguments.isWord(0, "WAIT") || arguments.isWord(0, "WAITAOF") { return ConnectionCommands.replyToWaitCommandInScript(arguments) }
         guard let shared else { return .error("ERR This Redis command is not allowed from script") }
         return arguments.isWord(0, "INFO")
             ? .verbatim(ConstantInfoFields.infoTextInsideScripts(shared.settings.clusterMode))

@@ -39,9 +39,9 @@ package final class ScriptRegistry {
         return hash
     }
 
-    func source(named hash: String) -> [UInt8]? { cache.source(of: Array(hash.lowercased().utf8)) }
+    func source(forHash hash: String) -> [UInt8]? { cache.source(of: Array(hash.lowercased().utf8)) }
 
-    func flush() {
+    func removeAllScripts() {
         cache.removeAll()
         broadcast(.scriptsForgotten)
     }

@@ -32,22 +32,22 @@ struct ClientRoleReporter {
     /// would do, because StackExchange.Redis asks for the role only on a new connection.
     var isReportedRoleOutdated: Bool { client.sentinelState.wasToldNodeIsReplica.map { $0 != (primaryIfPosingAsReplica != nil) } ?? false }
 
-    func recordClientAskedForReplicas(isStackExchange: Bool = false) {
+    func acquireReplicaRoleLease(forStackExchangeRedis isStackExchange: Bool = false) {
         guard client.listenerKind == .sentinel else { return }
-        client.sentinelState.replicaRoleLeaseKeys.insert(replicaRoleLeaseKey(isStackExchange: isStackExchange))
+        client.sentinelState.replicaRoleLeaseKeys.insert(replicaRoleLeaseKey(forStackExchangeRedis: isStackExchange))
         renewReplicaRoleLeases()
     }
 
     func renewReplicaRoleLeases() {
         for audience in client.sentinelState.replicaRoleLeaseKeys {
-            gateway.sentinelEmulation.updateState { $0.renewReplicaRoleLease(of: audience, forHost: clientHost) }
+            gateway.sentinelEmulation.updateState { $0.renewReplicaRoleLease(key: audience, forHost: clientHost) }
         }
     }
 
     func handleRoleCommand() -> Action {
         guard client.listenerKind != .sentinel else { return .reply(SentinelPort.roleReply(gateway)) }
-        return .gatheringFromAllLoops { reply in
-            withRoleToReport { primary in
+        return .replyFromAllLoops { reply in
+            withPrimaryIfPosingAsReplica { primary in
                 guard let primary else { return reply(.array([.text("master"), .integer(0), .array([])])) }
                 reply(.array([.text("slave"), .text(primary.host), .integer(Int64(primary.port)), .text("connected"), .integer(0)]))
             }
@@ -59,11 +59,11 @@ struct ClientRoleReporter {
         guard client.listenerKind != .sentinel else {
             // Recognize StackExchange.Redis by its request for `INFO replication`, a section that real Sentinels do not have. It sends no
             // library name to a Sentinel.
-            if sections == ["replication"] { recordClientAskedForReplicas(isStackExchange: true) }
+            if sections == ["replication"] { acquireReplicaRoleLease(forStackExchangeRedis: true) }
             return .reply(.verbatim(SentinelPort.infoText(sections, client, gateway)))
         }
-        return .gatheringFromAllLoops { reply in
-            withRoleToReport { primary in
+        return .replyFromAllLoops { reply in
+            withPrimaryIfPosingAsReplica { primary in
                 gateway.info.buildInfoText(of: sections, gateway) {
                     reply(.verbatim(Self.rewritingRoleInInfoText($0, asReplicaOf: primary)))
                 }
@@ -73,20 +73,22 @@ struct ClientRoleReporter {
 
     private var clientHost: String { gateway.options.sentinel?.clientHostAddress(of: client) ?? "" }
 
-    private func replicaRoleLeaseKey(isStackExchange: Bool) -> String { isStackExchange ? clientHost + "/SE.Redis" : clientHost }
+    private func replicaRoleLeaseKey(forStackExchangeRedis isStackExchange: Bool) -> String {
+        isStackExchange ? clientHost + "/SE.Redis" : clientHost
+    }
 
     /// The address of the client's primary, if this node is to tell the client that it is a replica of that one. Nil if it calls itself the
     /// primary.
     private var primaryIfPosingAsReplica: Address? {
-        let audience: String = replicaRoleLeaseKey(isStackExchange: client.isStackExchange)
-        guard client.listenerKind == .client, gateway.shared.sentinel.withLock({ $0.clientHostLeaseExpiries[audience] != nil }),
+        let audience: String = replicaRoleLeaseKey(forStackExchangeRedis: client.usesStackExchangeRedis)
+        guard client.listenerKind == .client, gateway.shared.sentinel.withLock({ $0.roleAndPinLeaseExpiries[audience] != nil }),
             let topology = gateway.sentinelEmulation.currentTopology(for: client), topology.primary.node != topology.memberForThisNode.node
         else { return nil }
         return topology.primary.clientAddress
     }
 
-    private func withRoleToReport(_ body: @escaping (_ primary: Address?) -> Void) {
-        guard client.isStackExchange, gateway.options.sentinel?.nodes.contains(where: { $0.sentinel != nil }) == true else {
+    private func withPrimaryIfPosingAsReplica(_ body: @escaping (_ primary: Address?) -> Void) {
+        guard client.usesStackExchangeRedis, gateway.options.sentinel?.nodes.contains(where: { $0.sentinel != nil }) == true else {
             return body(primaryIfPosingAsReplica)
         }
         gateway.sentinelEmulation.whenNodeHasStarted {
@@ -106,7 +108,7 @@ struct ClientRoleReporter {
 extension ClientState {
     /// Whether this is a data connection of StackExchange.Redis. Versions that do not send `CLIENT SETINFO` are recognized by their default
     /// connection name.
-    var isStackExchange: Bool {
-        libraryName.hasPrefix("SE.Redis") || (protocolVersion == .resp2 && name.firstRange(of: "(SE.Redis-") != nil)
+    var usesStackExchangeRedis: Bool {
+        clientLibraryName.hasPrefix("SE.Redis") || (protocolVersion == .resp2 && name.firstRange(of: "(SE.Redis-") != nil)
     }
 }

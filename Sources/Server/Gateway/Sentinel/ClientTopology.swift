@@ -12,14 +12,14 @@ struct ClientTopology {
         let isAlive: Bool
         fileprivate let clusterName: String
         /// The host to report in place of a wildcard such as 0.0.0.0, which would send the client to its own machine.
-        fileprivate let hostReplacingWildcard: String
+        fileprivate let substituteForWildcardHost: String
 
         var id: String { String(decoding: SHA1.hexadecimal(Array("\(clusterName) \(node.name)".utf8)), as: UTF8.self) }
         var clientAddress: Address { replacingWildcardHost(node.client) }
         var sentinelAddress: Address { replacingWildcardHost(node.sentinel ?? node.client) }
 
         private func replacingWildcardHost(_ address: Address) -> Address {
-            address.isWildcard ? Address(host: hostReplacingWildcard, port: address.port) : address
+            address.isWildcard ? Address(host: substituteForWildcardHost, port: address.port) : address
         }
     }
 
@@ -44,7 +44,7 @@ struct ClientTopology {
     var replicas: [Member] { members(except: primary.node) }
 
     func members(except node: NodeDescription) -> [Member] {
-        clusterView.nodes.sortedByDistance(from: node).filter { $0.id != node.id }.map(member)
+        clusterView.nodes.sortedNearestFirst(from: node).filter { $0.id != node.id }.map(member)
     }
 
     func member(_ node: NodeDescription) -> Member {
@@ -52,7 +52,7 @@ struct ClientTopology {
         return Member(
             node: node, canServeClients: serves, isAlive: serves || clusterView.reachablePeers.contains(node.id),
             clusterName: clusterView.clusterName,
-            hostReplacingWildcard: clusterView.nodes.count == 1 || node.peer.isLoopbackOrWildcard
+            substituteForWildcardHost: clusterView.nodes.count == 1 || node.peer.isLoopbackOrWildcard
                 ? connectionLocalIPAddress : node.peer.host)
     }
 }

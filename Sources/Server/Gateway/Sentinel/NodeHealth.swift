@@ -21,18 +21,18 @@ struct NodeHealth {
     private static let firstPeerReportTimeout: TimeAmount = .seconds(1)
     /// How long this node keeps serving clients while a peer reaches more shards than it does. The delay avoids needless failovers, since
     /// nodes notice at different times that a shard is down or back.
-    private static let unreachableShardsGracePeriod: TimeAmount = .seconds(4)
+    private static let unreachableShardsFailoverDelay: TimeAmount = .seconds(4)
     /// A peer that was still reachable this shortly before this node lost the majority is assumed to be alive, on the other side of a
     /// network partition.
-    private static let simultaneousPeerLossWindow: TimeAmount = .seconds(2)
-    private static let fallbackNodeRotationInterval: TimeAmount = .seconds(2)
+    private static let partitionDetectionWindow: TimeAmount = .seconds(2)
+    private static let primaryGuessRotationInterval: TimeAmount = .seconds(2)
 
     private(set) var ownReport: Report?
     private var peerReports: [NodeID: Report] = [:]
     /// The time since which each currently reachable peer has been reachable without interruption.
     private var peerReachableSince: [NodeID: NIODeadline] = [:]
     private var peerLastReachedAt: [NodeID: NIODeadline] = [:]
-    private var previouslyServingPeers: Set<NodeID> = []
+    private var servingPeersAtLastSample: Set<NodeID> = []
     private var peersOnOlderRelease: Set<NodeID> = []
     /// The number of consecutive reachability samples in which this node has reached no majority. Nil during startup, until it first
     /// reaches a majority and has those peers' health reports.
@@ -51,7 +51,9 @@ struct NodeHealth {
     private var isConnectedToMajority: Bool { consecutiveSamplesWithoutMajority ?? .max < 2 }
 
     /// Stores a peer's health report, and returns whether it differs from that peer's previous one.
-    mutating func recordReport(_ report: Report) -> Bool { peerReports.updateValue(report, forKey: report.reportingNode) != report }
+    mutating func recordReportIfChanged(_ report: Report) -> Bool {
+        peerReports.updateValue(report, forKey: report.reportingNode) != report
+    }
 
     /// Takes a new sample of what this node can reach, and returns which nodes are now fit to serve clients. A peer, or the majority,
     /// counts as lost only if it is missing from two samples in a row, because the first sample after a pause of this process finds every
@@ -79,12 +81,12 @@ struct NodeHealth {
         }
         let peers: Set<NodeID> = direct.union(vouched)
         if isConnectedToMajority, !seen.isNodeShuttingDown,
-            now - (reachesFewerShardsThanPeerSince ?? now) < Self.unreachableShardsGracePeriod
+            now - (reachesFewerShardsThanPeerSince ?? now) < Self.unreachableShardsFailoverDelay
         {
             direct.insert(seen.ownNode.id)
         }
         ownReport = Report(reportingNode: seen.ownNode.id, unreachableShardCount: seen.unreachableShardCount, servingNodes: direct)
-        let serving: Set<NodeID> = direct.union(peers).union(exchange(&previouslyServingPeers, with: peers))
+        let serving: Set<NodeID> = direct.union(peers).union(exchange(&servingPeersAtLastSample, with: peers))
         return SentinelClusterView(
             clusterName: seen.cluster.name, ownNode: seen.ownNode, nodes: seen.cluster.nodes, reachablePeers: seen.reachablePeers,
             peersOnOlderRelease: peersOnOlderRelease,
@@ -113,13 +115,13 @@ struct NodeHealth {
     private func guessNodesInMajorityPartition(_ seen: ReachabilitySample, now: NIODeadline) -> [NodeDescription] {
         guard let lostAt = majorityLostAt else { return [] }
         let majority: Int = seen.cluster.nodes.count / 2 + 1
-        let peers: [NodeDescription] = seen.cluster.nodes.sortedByDistance(from: seen.ownNode).filter { $0.id != seen.ownNode.id }
+        let peers: [NodeDescription] = seen.cluster.nodes.sortedNearestFirst(from: seen.ownNode).filter { $0.id != seen.ownNode.id }
         let silent: [NodeDescription] = peers.filter { !seen.reachablePeers.contains($0.id) }
         let recent: [NodeDescription] = silent.filter {
-            peerLastReachedAt[$0.id].map { lostAt - $0 <= Self.simultaneousPeerLossWindow } ?? false
+            peerLastReachedAt[$0.id].map { lostAt - $0 <= Self.partitionDetectionWindow } ?? false
         }
         let candidates: [NodeDescription] = recent.count >= majority ? recent : recent + silent.filter { !recent.contains($0) }
-        let round = Int((now - lostAt).nanoseconds / Self.fallbackNodeRotationInterval.nanoseconds)
+        let round = Int((now - lostAt).nanoseconds / Self.primaryGuessRotationInterval.nanoseconds)
         guard candidates.count > majority, round > 0 else { return candidates }
         // After the first rotation interval, return a single candidate, a different one in each interval. That also moves clients away from
         // their assigned primary, which they have tried by now and which may be dead.

@@ -41,13 +41,13 @@ struct SentinelClusterView: Hashable, Sendable {
     /// Returns the healthy node nearest to `home`: that node itself, else one in its datacenter, else any. The choice is deterministic, so
     /// all nodes that agree on `servingNodes` pick the same one.
     func nearestServingNode(to home: NodeID) -> NodeDescription? {
-        nodes.sortedByDistance(from: node(home)).first { servingNodes.contains($0.id) }
+        nodes.sortedNearestFirst(from: node(home)).first { servingNodes.contains($0.id) }
     }
 }
 
 extension [NodeDescription] {
     /// Returns the nodes ordered by distance from the node `home`: that node, then the rest of its datacenter, then all others.
-    func sortedByDistance(from home: NodeDescription?) -> [NodeDescription] {
+    func sortedNearestFirst(from home: NodeDescription?) -> [NodeDescription] {
         let near: [NodeDescription] = filter { $0.datacenter == home?.datacenter }
         let far: [NodeDescription] = filter { $0.datacenter != home?.datacenter }
         return near.filter { $0 == home } + near.filter { $0 != home } + far

@@ -20,10 +20,10 @@ package struct SentinelEmulation {
     /// leases by which open Sentinel connections keep their machine's primary and reported roles. One event loop calls it periodically, on
     /// behalf of all loops.
     package func handleReachabilitySample(_ seen: ReachabilitySample) {
-        guard updateState({ $0.handleReachabilitySample(seen) }) else { return }
+        guard updateState({ $0.recordSampleReturningRenewalDue(seen) }) else { return }
         gateway.onEveryLoop { gateway in
-            for handler in gateway.handlers.values {
-                if let client = handler.client { gateway.sentinelEmulation.renewClientHostLeases(of: client) }
+            for handler in gateway.handlersByClientID.values {
+                if let client = handler.client { gateway.sentinelEmulation.renewRoleAndPinLeases(of: client) }
             }
         }
     }
@@ -41,7 +41,7 @@ package struct SentinelEmulation {
     /// just after the start, before this node has checked which peers it reaches.
     func assignPrimaryIfNeeded(for client: ClientState, mayFailBack mayReturn: Bool = false) -> ClientTopology? {
         updateState { state in
-            if let host = state.view?.clientHostAddress(of: client) { state.handleRequestForPrimary(from: host, mayFailBack: mayReturn) }
+            if let host = state.view?.clientHostAddress(of: client) { state.handlePrimaryLookup(from: host, mayFailBack: mayReturn) }
         }
         return currentTopology(for: client)
     }
@@ -64,7 +64,7 @@ package struct SentinelEmulation {
 
     /// Runs `body` once the other nodes have had time to learn the primary and roles that this node has chosen for the client's machine. A
     /// client may ask all Sentinels together, and should get the same answer from each.
-    func whenPeersKnowClientsPrimary(for client: ClientState, _ body: @escaping () -> Void) {
+    func afterPeerPropagationDelay(for client: ClientState, _ body: @escaping () -> Void) {
         let host: String = gateway.options.sentinel?.clientHostAddress(of: client) ?? ""
         let time: NIODeadline? = gateway.shared.sentinel.withLock { $0.clientHosts.entriesByHost[host]?.repliesDelayedUntil }
         guard let time, time > gateway.eventLoop.now else { return body() }
@@ -88,7 +88,7 @@ package struct SentinelEmulation {
             gateway.shared.options.withLock { $0.sentinel = after }
             gateway.sharedStateChanged()
         }
-        if let before, let after, after != before || effects.mayChangeReportedRoles || !effects.formerPrimariesByClientHost.isEmpty {
+        if let before, let after, after != before || effects.reportedRolesMayHaveChanged || !effects.formerPrimariesByClientHost.isEmpty {
             let events = SentinelEvents(
                 viewBeforeChange: before, viewAfterChange: after, formerPrimariesByClientHost: effects.formerPrimariesByClientHost)
             gateway.onEveryLoop { $0.sentinelEmulation.notifyClients(events) }
@@ -98,15 +98,15 @@ package struct SentinelEmulation {
 
     /// Returns a `READONLY` error if this node can't serve requests, the client uses Sentinel, and its command needs other nodes. Otherwise
     /// returns nil. Libraries react to this error by asking a Sentinel again, since a demoted Redis primary sends it too.
-    func errorIfClientMustFailOver(of action: Action, from client: ClientState) -> Action? {
+    func errorIfClientMustFailOver(for action: Action, from client: ClientState) -> Action? {
         var needsCluster: Bool = action.mayReadOrWriteData
-        if case .subscription(.subscribe(let names), _) = action { needsCluster = !names.allSatisfy(Self.isSentinelChannel) }
+        if case .changeSubscriptions(.subscribe(let names), _) = action { needsCluster = !names.allSatisfy(Self.isSentinelChannel) }
         guard needsCluster, mustFailOverToAnotherNode(client) else { return nil }
         return .replyAndClose(
             .error("READONLY this node reaches no majority, or not all shards: nothing has happened. Ask a Sentinel for another node"))
     }
 
-    private func renewClientHostLeases(of client: ClientState) {
+    private func renewRoleAndPinLeases(of client: ClientState) {
         ClientRoleReporter(gateway, client).renewReplicaRoleLeases()
         guard client.isSubscriber, client.listenerKind == .sentinel || Self.isSentinelConnection(client),
             let host = gateway.options.sentinel?.clientHostAddress(of: client)
@@ -120,7 +120,7 @@ package struct SentinelEmulation {
             if mustCloseConnection(client, after: events) {
                 handler.closeAndDropRequests()
             } else if ClientRoleReporter(gateway, client).isReportedRoleOutdated {
-                handler.stop()
+                handler.closeGracefully()
             } else if client.isSubscriber {
                 let host: String = events.viewAfterChange.clientHostAddress(of: client)
                 let assignment: PrimaryAssignment? = gateway.shared.sentinel.withLock { $0.clientHosts[host] }

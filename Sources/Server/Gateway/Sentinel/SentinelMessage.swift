@@ -5,11 +5,11 @@ import DecreePaxos
 ///
 ///     HOST                                  a client on this machine has asked for its primary
 ///     primary,HOST,NODE,HOME,EPOCH,TIME     that machine's primary and its preferred node (`PrimaryAssignment`)
-///     roles,KEY                             renews a lease in `SentinelState.clientHostLeaseExpiries`
+///     roles,KEY                             renews a lease in `SentinelState.roleAndPinLeaseExpiries`
 ///     report,NODE,GAPS,SERVING,…            a node's number of unreachable shards, and the healthy nodes (`NodeHealth.Report`)
 struct SentinelMessage {
     var clientHostPrimaries: [(host: String, assignment: PrimaryAssignment?)] = []
-    var renewedClientHostLeases: [String] = []
+    var renewedLeaseKeys: [String] = []
     var healthReport: NodeHealth.Report?
 
     private static let fieldBytesMax: Int = 300
@@ -24,7 +24,7 @@ struct SentinelMessage {
     }
 
     var bytes: [UInt8] {
-        var words: [String] = renewedClientHostLeases.map { "roles,\($0)" }
+        var words: [String] = renewedLeaseKeys.map { "roles,\($0)" }
         for (host, assignment) in clientHostPrimaries {
             words.append(host)
             guard let assignment else { continue }
@@ -43,7 +43,7 @@ struct SentinelMessage {
     private mutating func parseItem(_ fields: [String]) {
         switch (fields.first, fields.count) {
         case (_, 1): clientHostPrimaries.append((fields[0], nil))
-        case ("roles", 2): renewedClientHostLeases.append(fields[1])
+        case ("roles", 2): renewedLeaseKeys.append(fields[1])
         case ("primary", 6):
             guard let node = Self.parseNodeID(fields[2]), let home = Self.parseNodeID(fields[3]), let epoch = UInt32(fields[4]),
                 let time = UInt64(fields[5])

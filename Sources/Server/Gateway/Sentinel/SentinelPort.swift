@@ -11,7 +11,7 @@ enum SentinelPort {
     ]
 
     /// Returns nil if the command may run on the Sentinel port. Otherwise returns what to do instead: send an error, or disconnect.
-    static func refusalIfNotServed(of command: CommandSpecification, _ gateway: Gateway) -> Action? {
+    static func refusalIfUnsupportedOrCutOff(for command: CommandSpecification, _ gateway: Gateway) -> Action? {
         let name: Substring = command.name.prefix { $0 != "|" }
         guard allowedCommands.contains(name) else {
             return .error("ERR unknown command '\(name)' at a Sentinel: send it to the client port, \(gateway.clientPortAddress.port)")
@@ -19,7 +19,7 @@ enum SentinelPort {
         // Close the connection if this node has lost the majority, since it could only guess the primary. An error or an empty reply would
         // not do, because some libraries would then not try their next Sentinel.
         return gateway.options.sentinel?.isCutOffFromServingNodes == true && name != "auth" && command.name != "sentinel|ckquorum"
-            ? .hangUp : nil
+            ? .closeWithoutReply : nil
     }
 
     static func roleReply(_ gateway: Gateway) -> Reply {

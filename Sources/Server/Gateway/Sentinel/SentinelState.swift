@@ -15,7 +15,7 @@ struct SentinelState {
         var messageToPeers = SentinelMessage()
         /// The previous primary of each client host that has just been assigned a new one.
         var formerPrimariesByClientHost: [String: NodeDescription] = [:]
-        var mayChangeReportedRoles: Bool = false
+        var reportedRolesMayHaveChanged: Bool = false
     }
 
     /// How long a Sentinel reply is delayed, so that the other nodes first learn the client's newly assigned primary. It is long enough for
@@ -23,9 +23,9 @@ struct SentinelState {
     static let peerPropagationDelay: TimeAmount = .milliseconds(50)
     /// How long a newly assigned primary is kept although it does not seem to be healthy. News of the assignment can arrive here before the
     /// health reports which show that it is.
-    private static let newPrimaryGracePeriod: TimeAmount = .milliseconds(500)
+    private static let newPrimaryFailoverDelay: TimeAmount = .milliseconds(500)
     private static let healthReportInterval: TimeAmount = .seconds(5)
-    private static let clientHostLeaseDuration: TimeAmount = .seconds(12)
+    private static let roleAndPinLeaseDuration: TimeAmount = .seconds(12)
 
     /// The current monotonic time. This type reads no clock, so the caller sets this and `wallClockMicroseconds` (Unix time) before each
     /// update.
@@ -39,7 +39,7 @@ struct SentinelState {
     private(set) var clientHosts = SentinelClientHosts()
     /// When each lease of a client host expires. There are two kinds. The key `HOST/stays` pins a host to its current primary after a
     /// failover. Any other key makes all nodes but the host's primary tell it that they are replicas (see `ClientRoleReporter`).
-    private(set) var clientHostLeaseExpiries: [String: NIODeadline] = [:]
+    private(set) var roleAndPinLeaseExpiries: [String: NIODeadline] = [:]
     private(set) var health = NodeHealth()
     private var needsHealthReportBroadcast: Bool = false
     private var lastSampleSawBrokenLink: Bool = false
@@ -49,7 +49,7 @@ struct SentinelState {
 
     /// Takes a new sample of what this node can reach, replaces the failed primaries of client hosts, and queues messages for the peers.
     /// Returns true if it is time for open Sentinel connections to renew their hosts' leases.
-    mutating func handleReachabilitySample(_ seen: ReachabilitySample) -> Bool {
+    mutating func recordSampleReturningRenewalDue(_ seen: ReachabilitySample) -> Bool {
         let formerReport: NodeHealth.Report? = health.ownReport
         let next: SentinelClusterView = health.updateClusterView(after: seen, now: now)
         if !next.reachablePeers.isSubset(of: view?.reachablePeers ?? []) { needsFullStateBroadcast = true }
@@ -66,24 +66,24 @@ struct SentinelState {
         // Without a majority, let no lease of a client host expire, because renewals from other nodes can't arrive. On expiry, this node
         // would wrongly tell that host that it is a primary instead of a replica.
         if !next.canReassignPrimaries {
-            clientHostLeaseExpiries = clientHostLeaseExpiries.mapValues { _ in now + Self.clientHostLeaseDuration }
+            roleAndPinLeaseExpiries = roleAndPinLeaseExpiries.mapValues { _ in now + Self.roleAndPinLeaseDuration }
         } else if isDue {
-            removeExpiredHostLeases()
+            removeExpiredLeases()
         }
         if exchange(&needsHealthReportBroadcast, with: false) || isDue || needsFullStateBroadcast || health.ownReport != formerReport {
             pendingNotifications.messageToPeers.healthReport = health.ownReport
         }
         if exchange(&needsFullStateBroadcast, with: false) {
             pendingNotifications.messageToPeers.clientHostPrimaries = clientHosts.entriesByHost.map { ($0.key, $0.value.primaryAssignment) }
-            pendingNotifications.messageToPeers.renewedClientHostLeases = Array(clientHostLeaseExpiries.keys)
+            pendingNotifications.messageToPeers.renewedLeaseKeys = Array(roleAndPinLeaseExpiries.keys)
         }
-        return isDue && !clientHostLeaseExpiries.isEmpty
+        return isDue && !roleAndPinLeaseExpiries.isEmpty
     }
 
     mutating func handlePeerMessage(_ message: SentinelMessage) {
         // If the peer's health report is new, send this node's own report again. The peer may have discarded that one while the two were
         // disconnected.
-        if let report = message.healthReport, health.recordReport(report) { needsHealthReportBroadcast = true }
+        if let report = message.healthReport, health.recordReportIfChanged(report) { needsHealthReportBroadcast = true }
         let passesOn: Bool = health.seesBrokenLinkBetweenNodes
         for (host, assignment) in message.clientHostPrimaries {
             clientHosts.updateEntry(host) { _ in }
@@ -98,47 +98,47 @@ struct SentinelState {
             storePrimaryAssignment(assignment, for: host)
             if passesOn { pendingNotifications.messageToPeers.clientHostPrimaries.append((host, assignment)) }
         }
-        for audience in message.renewedClientHostLeases { extendHostLeaseLocally(of: audience) }
+        for audience in message.renewedLeaseKeys { renewLeaseLocally(key: audience) }
     }
 
     /// Handles a client host's request for its primary, and assigns one if it has none. If `mayReturn` is true, a host that has failed over
     /// is moved back to its preferred node, the one that it asked first. That requires that it has lately asked no other node, and has not
     /// subscribed to Sentinel events.
-    mutating func handleRequestForPrimary(from host: String, mayFailBack mayReturn: Bool) {
+    mutating func handlePrimaryLookup(from host: String, mayFailBack mayReturn: Bool) {
         if clientHosts.entriesByHost[host] == nil { pendingNotifications.messageToPeers.clientHostPrimaries.append((host, nil)) }
         clientHosts.updateEntry(host) { [now] in $0.lastAskedForPrimaryAt = now }
         guard let view, !view.isOwnNodeStarting, let node = view.nearestServingNode(to: view.ownNode.id) else { return }
         if let assignment = clientHosts[host] {
             guard mayReturn, assignment.preferredNode == view.ownNode.id else { return pinToCurrentPrimary(host: host) }
             guard view.canOwnNodeServeClients, assignment.primaryNode != node.id,
-                clientHostLeaseExpiries[Self.primaryPinLeaseKey(of: host)] == nil
+                roleAndPinLeaseExpiries[Self.primaryPinLeaseKey(of: host)] == nil
             else { return }
         }
         assignPrimary(node.id, to: host, preferredNode: view.ownNode.id)
-        delayRepliesUntilPeersKnow(host)
+        delayRepliesForPeerPropagation(host)
     }
 
-    mutating func renewReplicaRoleLease(of audience: String, forHost host: String) {
-        if clientHostLeaseExpiries[audience] == nil { delayRepliesUntilPeersKnow(host) }
-        renewAndBroadcastHostLease(of: audience)
+    mutating func renewReplicaRoleLease(key audience: String, forHost host: String) {
+        if roleAndPinLeaseExpiries[audience] == nil { delayRepliesForPeerPropagation(host) }
+        renewAndBroadcastLease(key: audience)
     }
 
     /// Renews the lease that pins a client host to its current primary after a failover. Without it, the host could be moved back to its
     /// original primary, which its clients would see as a second failover.
     mutating func pinToCurrentPrimary(host: String) {
         if let assignment = clientHosts[host], assignment.primaryNode != assignment.preferredNode {
-            renewAndBroadcastHostLease(of: Self.primaryPinLeaseKey(of: host))
+            renewAndBroadcastLease(key: Self.primaryPinLeaseKey(of: host))
         }
     }
 
     private static func primaryPinLeaseKey(of host: String) -> String { host + "/stays" }
 
-    private mutating func renewAndBroadcastHostLease(of audience: String) {
+    private mutating func renewAndBroadcastLease(key audience: String) {
         // Renew the lease at most once a second. Each renewal is broadcast to all nodes, and some clients trigger one by asking a Sentinel
         // before every connection.
-        guard clientHostLeaseExpiries[audience] ?? now < now + Self.clientHostLeaseDuration - .seconds(1) else { return }
-        extendHostLeaseLocally(of: audience)
-        pendingNotifications.messageToPeers.renewedClientHostLeases.append(audience)
+        guard roleAndPinLeaseExpiries[audience] ?? now < now + Self.roleAndPinLeaseDuration - .seconds(1) else { return }
+        renewLeaseLocally(key: audience)
+        pendingNotifications.messageToPeers.renewedLeaseKeys.append(audience)
     }
 
     /// Implements `SENTINEL RESET`: makes the node that each client host asked first its primary again, or the nearest healthy node if that
@@ -157,7 +157,7 @@ struct SentinelState {
         for (host, entry) in clientHosts.entriesByHost {
             guard let assignment = entry.primaryAssignment, !view.servingNodes.contains(assignment.primaryNode) else { continue }
             let hasJustFailed: Bool = self.view?.servingNodes.contains(assignment.primaryNode) ?? false
-            if !hasJustFailed, now < entry.primaryAssignedAt + Self.newPrimaryGracePeriod {
+            if !hasJustFailed, now < entry.primaryAssignedAt + Self.newPrimaryFailoverDelay {
                 needsCheckForFailedPrimaries = true
             } else if let node = view.nearestServingNode(to: assignment.preferredNode) {
                 assignPrimary(node.id, to: host, preferredNode: assignment.preferredNode)
@@ -179,28 +179,28 @@ struct SentinelState {
             entry.primaryAssignment = assignment
             entry.primaryAssignedAt = now
         }
-        if assignment.primaryNode != assignment.preferredNode { extendHostLeaseLocally(of: Self.primaryPinLeaseKey(of: host)) }
+        if assignment.primaryNode != assignment.preferredNode { renewLeaseLocally(key: Self.primaryPinLeaseKey(of: host)) }
         needsCheckForFailedPrimaries = true
     }
 
-    private mutating func delayRepliesUntilPeersKnow(_ host: String) {
+    private mutating func delayRepliesForPeerPropagation(_ host: String) {
         if view?.reachablePeers.isEmpty == false {
             clientHosts.updateEntry(host) { [now] in $0.repliesDelayedUntil = now + Self.peerPropagationDelay }
         }
     }
 
-    private mutating func extendHostLeaseLocally(of audience: String) {
-        guard clientHostLeaseExpiries.count < SentinelClientHosts.hostCountMax || clientHostLeaseExpiries[audience] != nil else { return }
-        if clientHostLeaseExpiries.updateValue(now + Self.clientHostLeaseDuration, forKey: audience) == nil {
-            pendingNotifications.mayChangeReportedRoles = true
+    private mutating func renewLeaseLocally(key audience: String) {
+        guard roleAndPinLeaseExpiries.count < SentinelClientHosts.hostCountMax || roleAndPinLeaseExpiries[audience] != nil else { return }
+        if roleAndPinLeaseExpiries.updateValue(now + Self.roleAndPinLeaseDuration, forKey: audience) == nil {
+            pendingNotifications.reportedRolesMayHaveChanged = true
         }
-        invariant(clientHostLeaseExpiries.count <= SentinelClientHosts.hostCountMax, "the number of leases stays within its limit")
+        invariant(roleAndPinLeaseExpiries.count <= SentinelClientHosts.hostCountMax, "the number of leases stays within its limit")
     }
 
-    private mutating func removeExpiredHostLeases() {
-        for (audience, end) in clientHostLeaseExpiries where end <= now {
-            clientHostLeaseExpiries[audience] = nil
-            pendingNotifications.mayChangeReportedRoles = true
+    private mutating func removeExpiredLeases() {
+        for (audience, end) in roleAndPinLeaseExpiries where end <= now {
+            roleAndPinLeaseExpiries[audience] = nil
+            pendingNotifications.reportedRolesMayHaveChanged = true
         }
     }
 }

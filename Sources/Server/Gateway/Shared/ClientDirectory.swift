@@ -87,13 +87,13 @@ struct ClientDirectory {
     }
 
     /// Sends invalidations to the clients that track these keys.
-    mutating func invalidate(_ keys: [[UInt8]], by writer: UInt64? = nil) {
-        for (client, keys) in tracking.takeInvalidations(keys, by: writer) { invalidate(keys, for: client) }
+    mutating func invalidate(_ keys: [[UInt8]], changedBy writer: UInt64? = nil) {
+        for (client, keys) in tracking.takeInvalidations(keys, changedBy: writer) { invalidate(keys, for: client) }
     }
 
     /// Stops tracking the keys beyond the limit, and invalidates them. As in Redis, each key gets an invalidation message of its own.
-    mutating func evictTrackedKeys(over keysMax: Int) {
-        for key in tracking.keysToEvict(over: keysMax) { invalidate([key]) }
+    mutating func evictTrackedKeys(beyondLimit keysMax: Int) {
+        for key in tracking.keysToEvict(beyondLimit: keysMax) { invalidate([key]) }
     }
 
     mutating func invalidateAllClientCaches() {
@@ -114,7 +114,9 @@ struct ClientDirectory {
 
     /// Moves the pushes that are queued for the calling event loop into `pushes`. Calls `tell` for each other loop that has new pushes
     /// queued, so that it fetches them too.
-    mutating func takePushes(forLoop own: Int, into pushes: inout [ClientPush], tell: (_ loop: Int, _ byteCount: Int) -> Void) {
+    mutating func takePushes(
+        forLoop own: Int, into pushes: inout [ClientPush], notifyOtherLoop tell: (_ loop: Int, _ byteCount: Int) -> Void
+    ) {
         invariant(pushes.isEmpty, "the array that becomes the loop's queue is empty")
         swap(&pushQueuesByLoop[own].pushes, &pushes)
         for loop in 0..<pushQueuesByLoop.count where pushQueuesByLoop[loop].newBytes > 0 {

@@ -22,7 +22,7 @@ final class ClientMemoryTotals: Sendable {
 
     /// Whether another reply of `byteCount` bytes can be buffered for a client that already has `own` bytes buffered. Once two thirds of
     /// the node's limit are used, that is allowed only within the client's equal share of the limit.
-    func hasCapacityForReply(of byteCount: Int, besides own: Int, clientCount clients: Int) -> Bool {
+    func hasCapacityForReply(of byteCount: Int, clientBufferedBytes own: Int, clientCount clients: Int) -> Bool {
         let bytes = unsentReplyBytes + byteCount
         return bytes <= replyLimit.bytesMax
             || bytes <= totalUnsentReplyBytesMax && own + byteCount <= totalUnsentReplyBytesMax / max(clients, 1)
@@ -30,12 +30,12 @@ final class ClientMemoryTotals: Sendable {
 
     /// Updates the totals when a client's usage changes from `earlier` to `held`. Returns true if that has freed enough memory to wake the
     /// clients that wait for it.
-    func replaceClientUsage(_ held: ClientMemoryUsage, insteadOf earlier: ClientMemoryUsage) -> Bool {
+    func updateAndCheckIfFreed(_ held: ClientMemoryUsage, replacing earlier: ClientMemoryUsage) -> Bool {
         incompleteRequestByteTotal.add(held.incompleteRequestBytes - earlier.incompleteRequestBytes, ordering: .relaxed)
         unsentReplyByteTotal.add(held.unsentReplyBytes - earlier.unsentReplyBytes, ordering: .relaxed)
-        let hasReplyCapacity = replyLimit.replaceClientBytes(
-            held.unsentReplyBytes + held.expectedReplyBytes, insteadOf: earlier.unsentReplyBytes + earlier.expectedReplyBytes)
-        return requestLimit.replaceClientBytes(held.bufferedRequestBytes, insteadOf: earlier.bufferedRequestBytes) || hasReplyCapacity
+        let hasReplyCapacity = replyLimit.updateAndCheckIfFreed(
+            held.unsentReplyBytes + held.expectedReplyBytes, replacing: earlier.unsentReplyBytes + earlier.expectedReplyBytes)
+        return requestLimit.updateAndCheckIfFreed(held.bufferedRequestBytes, replacing: earlier.bufferedRequestBytes) || hasReplyCapacity
     }
 }
 

@@ -32,21 +32,21 @@ extension Gateway {
         switch push {
         case .message(let message, let clients): send(message, to: clients)
         case .disconnectAfterLostMessage(let id):
-            guard let handler = handlers[id], handler.client?.isSubscriber == true else { return }
-            counters.subscribersWithLostMessages += 1
-            handler.dropSubscriber(
-                with: "ERR messages from another node were lost: this client has missed some. Connect and subscribe again")
+            guard let handler = handlersByClientID[id], handler.client?.isSubscriber == true else { return }
+            counters.disconnectsForLostMessages += 1
+            handler.disconnectSubscriber(
+                withError: "ERR messages from another node were lost: this client has missed some. Connect and subscribe again")
         case .invalidation(let keys, let id, let isRedirected):
-            guard let handler = handlers[id], let client = handler.client else { return }
+            guard let handler = handlersByClientID[id], let client = handler.client else { return }
             if client.protocolVersion == .resp3 {
                 let send: () -> Void = { handler.push(.invalidation(of: keys)) }
-                if !isRedirected, handler.waitingRequests.blockedCommand?.deferInvalidation(of: keys, send: send) == true { return }
-                if isRedirected || handler.replies.owedReplies.oldestTrackedCommand?.deferInvalidation(of: keys) != true { send() }
+                if !isRedirected, handler.waitingRequests.blockedCommand?.tryDeferInvalidation(of: keys, send: send) == true { return }
+                if isRedirected || handler.replies.owedReplies.oldestSlotTrackingState?.tryDeferInvalidation(of: keys) != true { send() }
             } else if isRedirected, client.subscriptions[.channel]?.contains(Self.invalidationChannel) ?? false {
                 handler.push(.push([.text("message"), .bulk(Self.invalidationChannel), .keyNames(of: keys)]))
             }
         case .trackingRedirectBroken(let target, let id):
-            guard let handler = handlers[id], handler.client?.protocolVersion == .resp3 else { return }
+            guard let handler = handlersByClientID[id], handler.client?.protocolVersion == .resp3 else { return }
             handler.push(.push([.text("tracking-redir-broken"), .integer(Int64(target))]))
         }
     }
@@ -55,7 +55,7 @@ extension Gateway {
         // The message is encoded once for each protocol version, and not once for each client.
         var written: [ProtocolVersion: ByteBuffer] = [:]
         for id in clients {
-            guard let handler = handlers[id], let version = handler.client?.protocolVersion else { continue }
+            guard let handler = handlersByClientID[id], let version = handler.client?.protocolVersion else { continue }
             if written[version] == nil { written[version, default: ByteBuffer()].write(message, as: version) }
             if let bytes = written[version] { handler.push(bytes) }
         }

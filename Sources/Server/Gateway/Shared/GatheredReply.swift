@@ -11,13 +11,13 @@ final class GatheredReply {
 extension Action {
     /// Returns the action for a reply that `gather` collects from all event loops. If `gather` completes synchronously, as it does with one
     /// event loop, the action is an ordinary reply. If `isLast` is set, the connection closes after the reply.
-    static func gatheringFromAllLoops(isLast: Bool = false, _ gather: (@escaping (Reply) -> Void) -> Void) -> Action {
+    static func replyFromAllLoops(closesConnection isLast: Bool = false, _ gather: (@escaping (Reply) -> Void) -> Void) -> Action {
         let gathered = GatheredReply()
         gather { reply in
             gathered.reply = reply
             gathered.completion(reply)
         }
-        guard let reply = gathered.reply else { return .gatheredReply(gathered, isLast: isLast) }
+        guard let reply = gathered.reply else { return .gatheredReply(gathered, closesConnection: isLast) }
         return isLast ? .replyAndClose(reply) : .reply(reply)
     }
 }

@@ -12,14 +12,14 @@ final class NodeWideMemoryLimit: Sendable {
     static let exemptBytesPerClient = 16 << 10
 
     let bytesMax: Int
-    private let totalBytes = Atomic(0)
+    private let usedByteCounter = Atomic(0)
 
     init(_ bytesMax: Int) { self.bytesMax = bytesMax }
 
-    var usedBytes: Int { totalBytes.load(ordering: .relaxed) }
+    var usedBytes: Int { usedByteCounter.load(ordering: .relaxed) }
 
     /// Whether a client may buffer more. `own` is the number of bytes that it has buffered now, which the total already includes.
-    func allowsClientMore(thanBytes own: Int, clientCount clients: Int) -> Bool {
+    func mayClientBufferMore(bufferedBytes own: Int, clientCount clients: Int) -> Bool {
         if own <= Self.exemptBytesPerClient { return true }
         return switch fillLevel(at: usedBytes) {
         case .belowHalf: true
@@ -30,9 +30,9 @@ final class NodeWideMemoryLimit: Sendable {
 
     /// Updates the total when a client's buffered bytes change from `earlier` to `own`. Returns true if that has freed enough memory to
     /// wake the clients that wait for it.
-    func replaceClientBytes(_ own: Int, insteadOf earlier: Int) -> Bool {
+    func updateAndCheckIfFreed(_ own: Int, replacing earlier: Int) -> Bool {
         guard own != earlier else { return false }
-        let (before, after) = totalBytes.add(own - earlier, ordering: .relaxed)
+        let (before, after) = usedByteCounter.add(own - earlier, ordering: .relaxed)
         return fillLevel(at: after).rawValue < fillLevel(at: before).rawValue
     }
 

@@ -50,7 +50,7 @@ package final class SharedGatewayState: Sendable {
     /// The last timestamp that was given to a blocking command such as `BLPOP`, in microseconds. It is kept so that each one gets a unique
     /// timestamp.
     let lastBlockingStartMicroseconds = Mutex<Int64>(0)
-    let memory: ClientMemoryTotals
+    let clientMemory: ClientMemoryTotals
     /// Parses long requests and encodes long replies. If it is nil, the event loops do that themselves.
     let worker: GatewayWorker?
 
@@ -64,6 +64,6 @@ package final class SharedGatewayState: Sendable {
         let events = KeyspaceEventFlags(settings.keyspaceEvents) ?? KeyspaceEventFlags()
         options = Mutex(RuntimeOptions(clientsMax: limits.clientsMax, trackedKeysMax: limits.trackedKeysMax, keyspaceEvents: events))
         clients = Mutex(ClientDirectory(loopCount: loops.count))
-        memory = ClientMemoryTotals(limits)
+        clientMemory = ClientMemoryTotals(limits)
     }
 }

@@ -13,7 +13,7 @@ struct CommandInFlight {
     var shardIndex: Int?
     /// The command's estimated processing cost, which counts towards the overload limit (`Admission`) until the reply. It is 0 for blocking
     /// commands.
-    let estimatedProcessingCost: Int
+    let admissionWorkUnits: Int
     /// The copy of the command's arguments for the slow log. Nil while the slow log is off.
     let requestCopyForSlowLog: SlowLogRequestBuffer.RequestHandle?
 }
@@ -53,42 +53,49 @@ final class CommandLatencyRecorder {
 
     /// Records the latency of a command whose reply is ready. `isBatchScheduled` says that a flush of replies will run before the event
     /// loop sleeps. One clock reading is then reused for all replies until that flush.
-    func recordCompletedCommand(_ command: CommandInFlight, _ client: ClientState?, isBatchScheduled: Bool) {
+    func recordCompletedCommand(_ command: CommandInFlight, _ client: ClientState?, mayReuseClockReading isBatchScheduled: Bool) {
         let now = isBatchScheduled ? cachedClockReading ?? eventLoop.now : eventLoop.now
         if isBatchScheduled { cachedClockReading = now }
         let nanoseconds = (now - command.startedAt).nanoseconds
         latencyMetrics.add(nanoseconds: nanoseconds, command.kind, shard: command.shardIndex)
-        commandStatistics.add(nanoseconds: nanoseconds, command: command.commandTableIndex)
+        commandStatistics.recordCall(latencyNanoseconds: nanoseconds, commandIndex: command.commandTableIndex)
         // Leave blocking commands such as `BLPOP`, whose cost is 0, out of `LATENCY`, because their clients have asked to wait.
-        if command.estimatedProcessingCost > 0 { recordLatencySample(nanoseconds) }
+        if command.admissionWorkUnits > 0 { recordLatencyEventIfSlow(nanoseconds) }
         if slowLogSettings.isSlow(nanoseconds: nanoseconds), let client, let request = command.requestCopyForSlowLog {
             addToSlowLog(request.arguments, nanoseconds, client)
         }
     }
 
-    private func recordLatencySample(_ nanoseconds: Int64) {
-        guard slowLogSettings.latencyMonitorMilliseconds > 0, nanoseconds / 1_000_000 >= slowLogSettings.latencyMonitorMilliseconds
+    private func recordLatencyEventIfSlow(_ nanoseconds: Int64) {
+        guard slowLogSettings.latencyMonitorThresholdMilliseconds > 0,
+            nanoseconds / 1_000_000 >= slowLogSettings.latencyMonitorThresholdMilliseconds
         else { return }
         let second = Int64(wallClockMicroseconds() / 1_000_000)
-        shared.latencyEvents.withLock { $0.add(second: second, milliseconds: nanoseconds / 1_000_000) }
+        shared.latencyEvents.withLock { $0.record(unixSecond: second, latencyMilliseconds: nanoseconds / 1_000_000) }
     }
 
-    func countErrorReply(_ text: some Swift.Collection<UInt8>, command: Int?) { commandStatistics.add(error: text, command: command) }
+    func countErrorReply(_ text: some Swift.Collection<UInt8>, command: Int?) {
+        commandStatistics.countErrorReply(text: text, commandIndex: command)
+    }
 
     func recordFailure(_ failure: ServiceFailure) { latencyMetrics.addFailure(failure) }
 
     /// Records the latency of a request that was answered as soon as it was parsed, without waiting for anything. Returns the current time,
     /// so that the caller need not read the clock again for the next request.
-    func recordImmediateReply(_ arguments: Arguments, since start: NIODeadline, _ client: ClientState, readFromShard shard: Int? = nil)
+    func recordInlineReplyReturningNow(
+        _ arguments: Arguments, since start: NIODeadline, _ client: ClientState, readFromShard shard: Int? = nil
+    )
         -> NIODeadline
     {
         let now = eventLoop.now
         let nanoseconds = (now - start).nanoseconds
         latencyMetrics.add(nanoseconds: nanoseconds, shard == nil ? .other : .read, shard: shard)
-        if shard != nil { recordLatencySample(nanoseconds) }
-        if let command = client.lastCommand { commandStatistics.add(nanoseconds: nanoseconds, command: command.statisticsIndex) }
+        if shard != nil { recordLatencyEventIfSlow(nanoseconds) }
+        if let command = client.lastCommand {
+            commandStatistics.recordCall(latencyNanoseconds: nanoseconds, commandIndex: command.statisticsIndex)
+        }
         if slowLogSettings.isSlow(nanoseconds: nanoseconds) {
-            addToSlowLog(SlowLogRequestBuffer().copy(arguments).arguments, nanoseconds, client)
+            addToSlowLog(SlowLogRequestBuffer().storeTruncatedCopy(arguments).arguments, nanoseconds, client)
         }
         return now
     }
@@ -96,7 +103,7 @@ final class CommandLatencyRecorder {
     private func addToSlowLog(_ arguments: [[UInt8]], _ nanoseconds: Int64, _ client: ClientState) {
         let seconds = Int64(wallClockMicroseconds() / 1_000_000)
         shared.slowLog.withLock {
-            $0.add(seconds: seconds, nanoseconds: nanoseconds, arguments, client, length: slowLogSettings.entriesMax)
+            $0.add(unixSeconds: seconds, durationNanoseconds: nanoseconds, arguments, client, entriesMax: slowLogSettings.entriesMax)
         }
     }
 }

@@ -8,7 +8,7 @@ import Synchronization
 extension Gateway {
     func startMonitoring(_ client: ClientState) {
         // Ignore a client that has left: `MONITOR` inside a transaction may get here after its connection has closed.
-        guard handlers[client.id] != nil else { return }
+        guard handlersByClientID[client.id] != nil else { return }
         shared.clients.withLock { _ = $0.monitorClientIDs.insert(client.id) }
         sharedStateChanged()
     }
@@ -21,7 +21,7 @@ extension Gateway {
         sendToMonitors(Self.monitorLine(of: arguments, in: client.database, from: client.remoteAddress))
     }
 
-    var requestedScriptReplyDetails: Procedure.Notes { hasMonitors ? [.run, .calls] : .run }
+    var procedureNotesToRequest: Procedure.Notes { hasMonitors ? [.run, .calls] : .run }
 
     func sendScriptCommandsToMonitors(from answer: ProcedureReply) {
         guard hasMonitors else { return }
@@ -36,7 +36,7 @@ extension Gateway {
 
     static func monitorLine(of arguments: Arguments, in database: Database, from source: String) -> String {
         // Long arguments are shortened as in the slow log.
-        let words = SlowLog.withoutSecrets(SlowLogRequestBuffer().copy(arguments).arguments).map(quoted)
+        let words = SlowLog.withoutSecrets(SlowLogRequestBuffer().storeTruncatedCopy(arguments).arguments).map(quoted)
         return "[\(database.number) \(source)] \(words.joined(separator: " "))"
     }
 

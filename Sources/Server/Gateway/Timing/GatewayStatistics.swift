@@ -18,7 +18,7 @@ package struct GatewayStatistics: Sendable {
 extension Gateway {
     package func collectStatistics(completion: @escaping (GatewayStatistics) -> Void) {
         gather { gateway in
-            (counters: gateway.counters, times: gateway.clock.latencyMetrics, transactions: gateway.service.transactionCounts)
+            (counters: gateway.counters, times: gateway.latencyRecorder.latencyMetrics, transactions: gateway.service.transactionCounts)
         } completion: { [self] loops in
             var sum = loops[0]
             for other in loops.dropFirst() {
@@ -31,9 +31,9 @@ extension Gateway {
                     counters: sum.counters, latencyMetrics: sum.times, transactionCounts: sum.transactions,
                     clientCount: connectedClientCount,
                     clientsMax: options.clientsMax,
-                    partlyReceivedRequestBytes: shared.memory.incompleteRequestBytes,
-                    queuedRequestBytes: shared.memory.requestLimit.usedBytes,
-                    unsentReplyBytes: shared.memory.unsentReplyBytes))
+                    partlyReceivedRequestBytes: shared.clientMemory.incompleteRequestBytes,
+                    queuedRequestBytes: shared.clientMemory.requestLimit.usedBytes,
+                    unsentReplyBytes: shared.clientMemory.unsentReplyBytes))
         }
     }
 }

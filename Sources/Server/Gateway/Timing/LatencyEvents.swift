@@ -16,7 +16,7 @@ struct LatencyEvents {
     private(set) var samples: [Sample] = []
     private(set) var longestMilliseconds: Int64 = 0
 
-    mutating func add(second: Int64, milliseconds: Int64) {
+    mutating func record(unixSecond second: Int64, latencyMilliseconds milliseconds: Int64) {
         longestMilliseconds = max(longestMilliseconds, milliseconds)
         guard samples.last?.unixSecond != second else {
             return samples[samples.count - 1].milliseconds = max(samples[samples.count - 1].milliseconds, milliseconds)

@@ -26,13 +26,13 @@ struct PerCommandStatistics {
     private static let bucketsPerCommand: Int = 32
     private static let rejectedCallErrorCodes = ["NOAUTH", "NOPERM"]
 
-    mutating func add(nanoseconds: Int64, command: Int) {
-        add(nanoseconds: nanoseconds, command: command, count: 1)
+    mutating func recordCall(latencyNanoseconds nanoseconds: Int64, commandIndex command: Int) {
+        addToCallCounters(latencyNanoseconds: nanoseconds, commandIndex: command, count: 1)
         let power: Int = Int64.bitWidth - (max(nanoseconds - 1, 0) / 1000).leadingZeroBitCount
         latencyBuckets[command * Self.bucketsPerCommand + min(power, Self.bucketsPerCommand - 1)] += 1
     }
 
-    private mutating func add(nanoseconds: Int64, command: Int, count: UInt64) {
+    private mutating func addToCallCounters(latencyNanoseconds nanoseconds: Int64, commandIndex command: Int, count: UInt64) {
         if command >= countersByCommand.count {
             countersByCommand += Array(repeating: CallCounters(), count: command + 1 - countersByCommand.count)
             latencyBuckets += Array(repeating: 0, count: countersByCommand.count * Self.bucketsPerCommand - latencyBuckets.count)
@@ -41,7 +41,7 @@ struct PerCommandStatistics {
         countersByCommand[command].totalLatencyNanoseconds += nanoseconds
     }
 
-    mutating func add(error text: some Swift.Collection<UInt8>, command: Int?) {
+    mutating func countErrorReply(text: some Swift.Collection<UInt8>, commandIndex command: Int?) {
         errorCount += 1
         // End the code at a space, a colon or a control character, since those would break its line in `INFO`.
         let word = text.prefix(32).prefix { $0 > UInt8(ascii: " ") && $0 < 0x7F && $0 != UInt8(ascii: ":") }
@@ -50,7 +50,7 @@ struct PerCommandStatistics {
             errorCountsByCode[code, default: 0] += 1
         }
         guard let command else { return }
-        add(nanoseconds: 0, command: command, count: 0)
+        addToCallCounters(latencyNanoseconds: 0, commandIndex: command, count: 0)
         if Self.rejectedCallErrorCodes.contains(where: { text.starts(with: $0.utf8) }) {
             countersByCommand[command].rejectedCalls += 1
         } else {
@@ -67,7 +67,7 @@ struct PerCommandStatistics {
             other.latencyBuckets.count == other.countersByCommand.count * Self.bucketsPerCommand,
             "each command with totals has a full histogram")
         for (command, total) in other.countersByCommand.enumerated() {
-            add(nanoseconds: total.totalLatencyNanoseconds, command: command, count: total.calls)
+            addToCallCounters(latencyNanoseconds: total.totalLatencyNanoseconds, commandIndex: command, count: total.calls)
             countersByCommand[command].rejectedCalls += total.rejectedCalls
             countersByCommand[command].failedCalls += total.failedCalls
         }

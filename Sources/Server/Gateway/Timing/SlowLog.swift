@@ -21,7 +21,7 @@ struct SlowLog {
     }
 
     /// The highest value that `slowlog-max-len` may be set to. It bounds the log's memory, since one entry can take about 4 KiB.
-    static let configurableEntriesMax = 10_000
+    static let entriesMaxUpperBound = 10_000
 
     struct Settings {
         /// `slowlog-log-slower-than`, or nil if the slow log is off. The default is above Redis's 10 ms, because Redis counts only its own
@@ -29,7 +29,7 @@ struct SlowLog {
         var slowerThanMicroseconds: Int64? = 100_000
         var entriesMax = 128
         /// The setting `latency-monitor-threshold`. At 0, no latency samples are recorded.
-        var latencyMonitorMilliseconds: Int = 0
+        var latencyMonitorThresholdMilliseconds: Int = 0
 
         func isSlow(nanoseconds: Int64) -> Bool { slowerThanMicroseconds.map { nanoseconds / 1000 >= $0 } ?? false }
     }
@@ -40,7 +40,10 @@ struct SlowLog {
 
     mutating func trim(toEntryCount length: Int) { entries.removeLast(max(0, entries.count - length)) }
 
-    mutating func add(seconds: Int64, nanoseconds: Int64, _ arguments: [[UInt8]], _ client: ClientState, length: Int) {
+    mutating func add(
+        unixSeconds seconds: Int64, durationNanoseconds nanoseconds: Int64, _ arguments: [[UInt8]], _ client: ClientState,
+        entriesMax length: Int
+    ) {
         defer { nextID += 1 }
         guard length > 0 else { return }
         trim(toEntryCount: length - 1)

@@ -29,7 +29,7 @@ final class SlowLogRequestBuffer {
     /// Empties the buffer for reuse. That invalidates all handles, so it is safe only once every copied request has been answered.
     func removeAll() { usedBytes = 0 }
 
-    func copy(_ arguments: Arguments) -> RequestHandle {
+    func storeTruncatedCopy(_ arguments: Arguments) -> RequestHandle {
         let start: Int = usedBytes
         let shown: Range<Int> = 0..<min(arguments.count, Self.keptArgumentsMax)
         usedBytes = shown.reduce(start) { $0 + 4 + min(arguments[$1].count, Self.keptBytesPerArgumentMax) }

@@ -21,7 +21,7 @@ struct TransactionBuilder {
     func enqueue(_ command: CommandSpecification, _ arguments: Arguments) -> Action {
         do throws(RequestError) {
             guard !command.flags.contains(.noMulti) else { throw RequestError("ERR Command not allowed inside a transaction") }
-            do throws(RequestError) { try append(command, arguments) } catch {
+            do throws(RequestError) { try validateAndAppend(command, arguments) } catch {
                 // As in Redis, an error in the arguments only becomes this request's reply in `EXEC`. But exceeding a limit that only
                 // Decree has aborts the whole transaction. Redis would have run every command, so no application is prepared for one of
                 // them to be skipped.
@@ -45,7 +45,7 @@ struct TransactionBuilder {
         }
     }
 
-    private func append(_ command: CommandSpecification, _ arguments: Arguments) throws(RequestError) {
+    private func validateAndAppend(_ command: CommandSpecification, _ arguments: Arguments) throws(RequestError) {
         let copy = CopiedArguments(arguments)
         switch command.scriptRole {
         case .evaluate(let reference)?:
@@ -73,7 +73,7 @@ struct TransactionBuilder {
         if (parsed?.operation as? Flush) != nil { client.transaction?.hasKeyspaceWideCommand = true }
         if case .keyspace(let read, _, _)? = parsed, needsProcedure(read) {
             client.transaction?.append(copy, keys: [], isScript: true)
-        } else if let keys = parsed.flatMap({ gateway.keysIfProcedureNeeded($0, isInTransaction: true) }) {
+        } else if let keys = parsed.flatMap({ gateway.keysIfMustRunAsProcedure($0, isInTransaction: true) }) {
             try checkEveryKeyBelongsToAShard(keys)
             client.transaction?.append(copy, keys: keys, isScript: true)
         } else if case .command(let command, _) = try execStep(command, arguments, parsed) {
@@ -94,7 +94,7 @@ struct TransactionBuilder {
     }
 
     /// Returns the keys that a transaction without scripts reads, so that they can be tracked for client-side caching.
-    func keysRead(of transaction: QueuedTransaction) -> [Key] {
+    func keysRead(by transaction: QueuedTransaction) -> [Key] {
         transaction.requests.flatMap { request in
             request.arguments.with { arguments -> [Key] in
                 guard let command = try? CommandTable.command(of: arguments), !command.flags.contains(.write) else { return [] }

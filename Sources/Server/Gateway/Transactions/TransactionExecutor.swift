@@ -46,7 +46,7 @@ struct TransactionExecutor {
         let isPlain: Bool = !steps.contains(where: \.runsAfterCommit)
         let watched: [WatchedKey] = client.watchedKeyVersions
         var keys: [Key] { queued.keys + watched.map(\.key) }
-        let isLogged: Bool = writes || (isPlain && handler.sender.sendsReadThroughLog(of: keys))
+        let isLogged: Bool = writes || (isPlain && handler.sender.shouldSendReadThroughLog(of: keys))
         // A transaction that subscribes waits for all earlier commands. Otherwise a RESP2 client could mistake a published message for the
         // reply to one of them.
         let mustWait: Bool =
@@ -64,14 +64,14 @@ struct TransactionExecutor {
             if steps.contains(where: \.isKeylessCommand) { handler.replies.holdRequests(until: sequence) }
             let transaction = Transaction(conditions: watched, commands: commands)
             if client.tracking != nil {
-                let read: [Key] = interpreter.transactionBuilder.keysRead(of: queued)
+                let read: [Key] = interpreter.transactionBuilder.keysRead(by: queued)
                 handler.replies.owedReplies.attachTrackingState(
-                    TrackingClientCommand(reading: read, writing: .transaction(transaction), client, gateway), of: sequence)
+                    CommandTrackingState(reading: read, writing: .transaction(transaction), client, gateway), of: sequence)
             }
             guard !commands.isEmpty || !watched.isEmpty else {
                 return transactionCompleted(sequence, .outcome(.transaction([])), of: steps, isQuery: true)
             }
-            if isLogged, !writes { handler.pipelineOrder.spendCreditForReadThroughLog() }
+            if isLogged, !writes { handler.pipelineOrder.spendLoggedReadCredit() }
             let command: Command = isLogged ? .mutation(.transaction(transaction)) : .query(.transaction(transaction))
             handler.sender.execute(.command(command), sequence) {
                 transactionCompleted(sequence, writes ? $0 : $0.withIndeterminateAsUnavailable, of: steps, isQuery: !writes)
@@ -108,7 +108,7 @@ struct TransactionExecutor {
         guard case .outcome(.transaction(let outcomes?)) = reply, let interpreter = handler.interpreter else {
             return handler.commandCompleted(sequence, reply, isQuery: isQuery)
         }
-        let wasHolding: Bool = handler.replies.holdPushes()
+        let wasHolding: Bool = handler.replies.holdPushesAndGetWasHolding()
         defer { if !wasHolding { handler.replies.releasePushes() } }
         var missing: [(index: Int, reply: GatheredReply)] = []
         // The requests without keys run now, after the commit.
@@ -116,9 +116,9 @@ struct TransactionExecutor {
             switch steps[index] {
             case .command(_, let form): return .nextShardOutcome(form)
             case .reply(let reply): return .gatewayReply(reply)
-            case .publication(let publication): return .gatewayReply(.integer(Int64(gateway.publish(publication))))
+            case .publication(let publication): return .gatewayReply(.integer(Int64(gateway.publishAndCountReceivers(publication))))
             case .scriptResult(let reply, let publications):
-                for publication in publications { _ = gateway.publish(publication) }
+                for publication in publications { _ = gateway.publishAndCountReceivers(publication) }
                 return .gatewayReply(reply)
             case .keylessCommand(let request):
                 return .gatewayReply(

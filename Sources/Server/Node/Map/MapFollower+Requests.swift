@@ -15,9 +15,9 @@ extension MapFollower {
             switch request {
             case .clusterMapCommand(let arguments):
                 return try await reply(toMap: arguments.first?.uppercased(), Array(arguments.dropFirst()))
-            case .findMiddleKey(let shard): return .encodedResult(try middle(of: shard))
+            case .findMedianKey(let shard): return .encodedResult(try middle(of: shard))
             case .changeUsers(let request): return await users.reply(to: request)
-            case .recordBackupCoverage(let age):
+            case .recordBackupRecoveryPoint(let age):
                 try await table.noteBackup(millisecondsAgo: UInt64(age))
                 return .done
             case .restartAsSingleNodeCluster:

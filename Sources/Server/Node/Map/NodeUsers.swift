@@ -67,7 +67,7 @@ actor NodeUsers {
         guard ReplicaPaths.isReplica(folder) else { return UserChanges() }
         let replica = try StoredReplica(directory: folder)
         var texts = try StoredACLUsers.json(inClusterMapTable: replica.tablePath).map { [$0] } ?? []
-        try replica.log.forEachEntryBatch(after: try replica.table().appliedUpTo) { texts += StoredACLUsers.usersJSONProposals(in: $0) }
+        try replica.log.forEachEntryBatch(after: try replica.table().appliedUpTo) { texts += StoredACLUsers.jsonWriteAttempts(in: $0) }
         return texts.compactMap(decoded).reduce(UserChanges()) { $1.version > $0.version ? $1 : $0 }
     }
 
@@ -161,7 +161,7 @@ actor NodeUsers {
             }
             var next: UserChanges = changes
             let reply: Reply
-            do { reply = try next.apply(request, files: files) } catch { return .refused(error.text) }
+            do { reply = try next.apply(request, usersFromFiles: files) } catch { return .refused(error.text) }
             if isUpgrading, case .set(let name, _) = request, let rule = next.ruleUnknownToOlderNodes(for: name) {
                 return .refused("ERR the rule \(rule.prefix(128)) needs decree \(FeatureLevel.v4.release): upgrade all nodes first")
             }

@@ -86,7 +86,7 @@ struct NodeMetrics {
             "decree_cross_shard_conflicts_total", "Their attempts that another command has caused to fail.", Double(transactions.conflicts))
         metrics.counter(
             "decree_cross_shard_waits_total", "Their attempts that have waited for locks first.",
-            Double(transactions.attemptsThatLockedFirst))
+            Double(transactions.pessimisticAttempts))
         metrics.counter(
             "decree_requests_total", "Requests of clients that could be read, also those that were refused.",
             Double(report.gateway.counters.commandsProcessed))
@@ -104,8 +104,8 @@ struct NodeMetrics {
             [
                 .init(Double(counters.connectionsOverClientLimit), ("reason", "too_many")),
                 .init(Double(counters.disconnectsForUnreadReplies), ("reason", "replies_not_taken")),
-                .init(Double(counters.droppedSlowSubscribers), ("reason", "messages_not_taken")),
-                .init(Double(counters.subscribersWithLostMessages), ("reason", "messages_lost")),
+                .init(Double(counters.disconnectsForUnreadMessages), ("reason", "messages_not_taken")),
+                .init(Double(counters.disconnectsForLostMessages), ("reason", "messages_lost")),
                 .init(Double(counters.protocolErrors), ("reason", "protocol_error")),
                 .init(Double(counters.refusedPlaintextConnections), ("reason", "not_encrypted")),
             ])
@@ -192,7 +192,7 @@ struct NodeMetrics {
             })
         metrics.gauge(
             "decree_shard_log_memory_bytes", "Entries of the log in memory.",
-            zip(status.shards, report.loads).map { .init(Double($1.paxosGroupLoad.logBytes), ("shard", $0.name)) })
+            zip(status.shards, report.loads).map { .init(Double($1.paxosQueueLengths.logBytes), ("shard", $0.name)) })
     }
 
     private mutating func writeFiles() {
@@ -278,9 +278,9 @@ extension ShardQueueLengths {
         [
             ("proposals", queuedProposals), ("reads", readsWaitingAtReplica), ("ledger_reads", ledgerReadsForPeers),
             ("client_writes", unansweredClientWrites),
-            ("client_queries", unansweredClientReads), ("local_reads", readsFromLocalTable), ("snapshot_pieces", snapshotRequests),
-            ("unapplied_slots", paxosGroupLoad.unapplied),
-            ("open_slots", paxosGroupLoad.open),
+            ("client_queries", unansweredClientReads), ("local_reads", pendingLocalReads), ("snapshot_pieces", snapshotRequests),
+            ("unapplied_slots", paxosQueueLengths.unapplied),
+            ("open_slots", paxosQueueLengths.open),
         ]
     }
 }

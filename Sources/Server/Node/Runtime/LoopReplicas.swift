@@ -49,7 +49,7 @@ final class LoopReplicas {
         var limits = ShardLimits()
         limits.logSlotsKeptForCatchUp = parts.groups.cluster.settings.logSlots
         var group = DecreePaxos.Settings()
-        let share = parts.storage.writeBudget.conservativeBytesPerReplica
+        let share = parts.storage.writeBudget.bytesPerReplicaAllowingForSplits
         group.retainedBytesMax = min(group.retainedBytesMax, share)
         group.laggingBytesMax = 4 * share
         let host = ShardHost(
@@ -91,7 +91,7 @@ extension LoopReplicas: HostPort {
         let timing = LoopTiming(round: round, alarm: alarm)
         timings[ordinal] = timing
         let server = ShardServer(
-            settings: settings, recovered: replica.ledgerState, appliedUpTo: replica.slotAfterBackgroundReplay,
+            settings: settings, recovered: replica.ledgerState, appliedUpTo: replica.backgroundReplayLastSlot,
             rolledUpTo: replica.appliedUpToAtOpen,
             aloneSince: closedAt[ordinal] ?? parts.storage.lockedAt, ledger: replica.ledger, table: replica.table,
             snapshots: replica.snapshots,

@@ -86,7 +86,7 @@ final class NodeRuntime {
                 onStreamsChanged: { shards.streamsChanged(with: $0) },
                 onConnected: {
                     shards.gateway?.scripts.sendScriptsToPeers()
-                    shards.gateway?.pubSub?.handlePeerReconnect()
+                    shards.gateway?.pubSub?.restartProbesOfAllPeers()
                     shards.gateway?.sentinelEmulation.scheduleFullStateBroadcast()
                 }, onClosed: { shards.streamClosed(to: $0) },
                 onRemoved: { [requests = parts.requests] in requests.removed(by: $0, epoch: $1) },
@@ -119,7 +119,7 @@ final class NodeRuntime {
     func checkReadiness(doubts: [String: String], completion: @escaping (Readiness.Gaps?) -> Void) {
         guard let router = shards.router else { return completion(nil) }
         let doubts = doubts.merging(
-            router.sourceByShardAwaitingKeys.mapValues { "no shard serves the keys that it gets from \($0): see decree status" }
+            router.keyMoveSourceByDestination.mapValues { "no shard serves the keys that it gets from \($0): see decree status" }
         ) { own, _ in own }
         router.findUnreadableShards(shards: Set(doubts.keys), within: Readiness.readTimeout) { [gateway] names in
             completion(Readiness.Gaps(shards: names.map { ($0, doubts[$0] ?? "") }, awaitsUsers: gateway.isWaitingForUsersToLoad))

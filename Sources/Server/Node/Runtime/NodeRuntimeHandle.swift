@@ -163,7 +163,7 @@ final class NodeRuntimeHandle: Sendable {
         facts.users = users
         // Under the lock, so that nothing comes to an event loop that has ended.
         return groups.withLock {
-            $0 == nil ? nil : first.eventLoop.submit { [first] in first.value.gateway.setUsers(users, endsWait: endsWait) }
+            $0 == nil ? nil : first.eventLoop.submit { [first] in first.value.gateway.setUsers(users, releasesHeldCommands: endsWait) }
         }
     }
 

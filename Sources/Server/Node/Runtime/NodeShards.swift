@@ -42,7 +42,7 @@ final class NodeShards: LoopMember {
     /// Those with a replica here.
     var servers: [ShardServer] { table.servers.compactMap(\.self) }
 
-    func load(_ ordinal: Int) -> ShardQueueLengths { table.accesses[ordinal]?.load ?? .empty }
+    func load(_ ordinal: Int) -> ShardQueueLengths { table.accesses[ordinal]?.queueLengths ?? .empty }
 
     func server(_ ordinal: Int) -> ShardServer? { table.servers[ordinal] }
     func access(_ ordinal: Int) -> ShardAccess? { table.accesses[ordinal] }

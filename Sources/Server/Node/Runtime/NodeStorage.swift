@@ -91,7 +91,7 @@ final class NodeStorage: Sendable {
             limits.shrinkToFit(writeBudget)
             var replica = try ReplicaDirectory(
                 nodeDirectory: directory, owner: ReplicaOwner(cluster, node, shard), folder: shard.folder,
-                isNewReplicaWitness: isWitness ?? shard.witnesses.contains(node.id))
+                createsReplicaAsWitness: isWitness ?? shard.witnesses.contains(node.id))
             replica.replacesLostReplica = folders.held.contains(shard.name)
             // The map has the hashes of ACL SETUSER. If this fails, `open` says why.
             if shard.isMap { mkdir("\(directory)/\(shard.folder)", 0o700) }

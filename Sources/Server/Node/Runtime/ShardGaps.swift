@@ -32,14 +32,14 @@ final class ShardGaps {
 
     /// The shards that this node leads, and whose keys no shard serves, each with the shard that it expects them from. One failed probe may
     /// have met a hand-over that has ended since.
-    var unservedSources: [String: String] { shards.router?.sourceByShardAwaitingKeys.filter { failedProbes[$0.key] ?? 0 > 1 } ?? [:] }
+    var unservedSources: [String: String] { shards.router?.keyMoveSourceByDestination.filter { failedProbes[$0.key] ?? 0 > 1 } ?? [:] }
 
     /// - Parameter peers: nil if the node reaches too few of them to compare itself. It then only looks for keys that move.
     func checkIfDue(reaching peers: Set<NodeID>?, hasPeerWithGaps: Bool) {
         guard shards.loop.eventLoop.now >= nextCheck else { return }
         nextCheck = .distantFuture
         let reached = peers?.union([node])
-        let awaited = Set((shards.router?.sourceByShardAwaitingKeys ?? [:]).keys)
+        let awaited = Set((shards.router?.keyMoveSourceByDestination ?? [:]).keys)
         shards.gather { own in
             let moving = own.owners.indices.filter { own.owns($0) && awaited.contains(own.groups.all[$0].name) }
             return LoopState(

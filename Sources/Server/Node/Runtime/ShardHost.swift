@@ -119,7 +119,7 @@ package final class ShardHost {
     private func startServer(_ ordinal: Int) {
         table.accesses[ordinal]?.attachReplica { port.makeServer(ordinal, settings: settings(ordinal), client: $0) }
         guard let server = table.accesses[ordinal]?.localReplicaServer else { return }
-        server.executorOfOtherShard = { [weak table] in table?.router?.nonRedirectingExecutor($0) }
+        server.executorOfOtherShard = { [weak table] in table?.router?.directShardExecutor($0) }
         server.onWitnessRoleMismatch = { [weak self] isWitness in
             // The server is still handling a message.
             self?.port.after(.zero) { [weak self] in

@@ -30,7 +30,7 @@ package enum AdministrationRequest: Hashable, Sendable {
     case removeReplica(shard: String)
     /// Moves a new shard's keys into it, from the shard that is being split. The reply is `.done` once they have moved, and `.progressText`
     /// until then.
-    case moveKeysIntoSplitShard(shard: String)
+    case moveKeysIntoNewShard(shard: String)
     /// Moves all keys of a shard into the shard that the cluster file names as its merge target. The reply is `.done` once they have moved,
     /// and `.progressText` until then.
     case mergeShardIntoTarget(shard: String)
@@ -54,11 +54,11 @@ package enum NodeRequest: Hashable, Sendable {
     /// Runs `DECREE MAP`, which shows or changes the cluster's agreed list of nodes and shards, with these arguments.
     case clusterMapCommand([String])
     /// Finds the key that divides this node's replica of the shard into halves. The reply is `.encodedResult`, with that key.
-    case findMiddleKey(shard: String)
+    case findMedianKey(shard: String)
     /// Changes the cluster's ACL users. Nil changes nothing, but tells this node that another node has changed them.
     case changeUsers(UsersRequest?)
     /// Records that a backup contains every write that was acknowledged at least `millisecondsAgo` before now.
-    case recordBackupCoverage(millisecondsAgo: UInt32)
+    case recordBackupRecoveryPoint(millisecondsAgo: UInt32)
     /// For disaster recovery, makes the node restart as a cluster of only itself. It replies `.done` before it stops.
     case restartAsSingleNodeCluster
     /// Asks which data may be missing after the node's last restart as a single-node cluster. The reply is `.encodedResult`, with the
@@ -91,7 +91,7 @@ extension Router {
     package func administer(_ request: AdministrationRequest, completion: @escaping (AdministrationReply) -> Void) {
         switch request {
         case .makeSnapshot(let shard): administerShard(shard, .makeSnapshot, completion)
-        case .verifySnapshot(let shard, let slot): administerShard(shard, .checkSnapshot(slot: Slot(slot)), completion)
+        case .verifySnapshot(let shard, let slot): administerShard(shard, .checkSnapshotForDamage(slot: Slot(slot)), completion)
         case .readSnapshot(let shard, let slot, let offset):
             administerShard(shard, .readSnapshot(slot: Slot(slot), offset: offset), completion)
         case .findLastChosenSlot(let shard): administerShard(shard, .findLogEnd, completion)
@@ -104,7 +104,7 @@ extension Router {
         case .forceTransactionDecision(let shard, let id, let commits):
             administerShard(shard, .decideTransaction(id, commits: commits), completion)
         case .resetShardClocks: resetShardClocks(completion: completion)
-        case .moveKeysIntoSplitShard(let shard):
+        case .moveKeysIntoNewShard(let shard):
             administerSplitSourceShard(of: shard, completion) { .startKeyMove(.split(to: $0.rawValue)) }
         case .cancelSplit(let shard): administerSplitSourceShard(of: shard, completion) { .cancelSplit(split: $0) }
         case .mergeShardIntoTarget(let shard):
@@ -118,7 +118,7 @@ extension Router {
             resolveShardOrdinal(of: shard, completion) { ordinal in
                 let origin: Int? = cluster.history.origins.first.flatMap { cluster.ordinal(owning: cluster.history.firstKey(of: $0)) }
                 guard let origin, paxosGroup(ordinal).isAdded else { return completion(.error("\(shard) does not stand under added:")) }
-                FunctionLibraryCopier(from: executor(ofGroup: origin), to: executor(ofGroup: ordinal)).synchronizeOneLibrary(
+                FunctionLibraryCopier(from: executor(ofGroup: origin), to: executor(ofGroup: ordinal)).synchronizeNextLibrary(
                     completion: completion)
             }
         case .addReplica(let shard, let isWitness):

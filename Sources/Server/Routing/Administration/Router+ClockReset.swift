@@ -10,7 +10,7 @@ extension Router {
     func resetShardClocks(completion: @escaping (AdministrationReply) -> Void) {
         let shards: [ShardDescription] = cluster.shards
         gatherReplies(shards.count) { index, done in
-            guard let shard = nonRedirectingExecutor(shards[index].id) else { return done(.shardNotAnswering) }
+            guard let shard = directShardExecutor(shards[index].id) else { return done(.shardNotAnswering) }
             shard.execute(.query(.transfers), isLocal: false, completion: done)
         } then: { [self] replies in
             for (shard, reply) in zip(shards, replies) {

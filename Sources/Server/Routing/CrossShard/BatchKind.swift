@@ -17,7 +17,7 @@ enum BatchKind {
     static func classify(_ command: Command, _ layout: ShardLayout) -> BatchKind? {
         guard let whole = command.asTransaction, whole.conditions.isEmpty else { return nil }
         switch command {
-        case .query(let query): return query.asTransactionForLog == nil ? nil : .reads
+        case .query(let query): return query.asReadOnlyTransaction == nil ? nil : .reads
         case .mutation(let mutation):
             if (command.operation as? any PopOperation)?.mayAnswerManyElements == false { return .singleElementPops }
             let isShort: Bool = whole.commands.allSatisfy { $0.operation?.hasShortAnswer ?? false }

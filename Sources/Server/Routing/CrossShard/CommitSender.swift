@@ -14,7 +14,7 @@ final class CommitSender {
 
     /// How long the ids of finished transactions are collected before the shards are told to drop their records of them. One log entry then
     /// covers many transactions.
-    private static let forgetRequestDelay: TimeSpan = .milliseconds(50)
+    private static let transactionCleanupDelay: TimeSpan = .milliseconds(50)
 
     private let shardLinks: CoordinatorShardLinks
     private let clock: RouterClock
@@ -44,7 +44,9 @@ final class CommitSender {
         } then: { [self] replies in
             // Let the participants drop their records of the transaction only if all have applied the commit. Otherwise one that has missed
             // the commit would ask the others, and be told that they never prepared the transaction.
-            if replies.allSatisfy({ if case .outcome = $0 { true } else { false } }) { scheduleForgetRequest(id, in: slots.map(\.shard)) }
+            if replies.allSatisfy({ if case .outcome = $0 { true } else { false } }) {
+                scheduleTransactionCleanup(id, in: slots.map(\.shard))
+            }
         }
     }
 
@@ -61,11 +63,11 @@ final class CommitSender {
         }
     }
 
-    private func scheduleForgetRequest(_ id: TransactionID, in shards: [String]) {
+    private func scheduleTransactionCleanup(_ id: TransactionID, in shards: [String]) {
         let isFirst: Bool = finishedTransactionsByShard.isEmpty
         for shard in shards { finishedTransactionsByShard[shard, default: []].append(id) }
         guard isFirst else { return }
-        clock.runAfter(Self.forgetRequestDelay) { [weak self] in
+        clock.runAfter(Self.transactionCleanupDelay) { [weak self] in
             guard let self else { return }
             for (shard, ids) in exchange(&finishedTransactionsByShard, with: [:]).sorted(by: { $0.key < $1.key }) {
                 shardLinks.sendTwoPhaseCommand(.forget(ids), to: shard) { _ in }

@@ -14,7 +14,7 @@ package struct TransactionCounts: Hashable, Sendable {
     /// Attempts that have failed because another command had changed or locked a key.
     package var conflicts: UInt64 = 0
     /// Attempts that have locked their keys up front, instead of running optimistically.
-    package var attemptsThatLockedFirst: UInt64 = 0
+    package var pessimisticAttempts: UInt64 = 0
 
     package init() {}
 
@@ -23,14 +23,14 @@ package struct TransactionCounts: Hashable, Sendable {
         succeededReadOnly += other.succeededReadOnly
         failed += other.failed
         conflicts += other.conflicts
-        attemptsThatLockedFirst += other.attemptsThatLockedFirst
+        pessimisticAttempts += other.pessimisticAttempts
     }
 }
 
 /// An operation in progress at a coordinator, such as a command across shards. It gets timer ticks, and `DECREE WAITS` lists it.
 protocol CoordinatorTask: AnyObject {
     var startedAt: Instant { get }
-    var waitDescription: WaitingCommand { get }
+    var asWaitingCommand: WaitingCommand { get }
     /// Called every 250 ms, starting once the task is 250 ms old, so that it can renew its locks and check its timeouts.
     func tick()
 }
@@ -65,7 +65,7 @@ final class Coordinator {
         self.commandRunner = commandRunner
         self.clock = clock
         self.coordinatorID = coordinatorID
-        shardLinks = CoordinatorShardLinks(clock: clock) { [weak router] in router?.nonRedirectingExecutor(ShardID(name: $0)) }
+        shardLinks = CoordinatorShardLinks(clock: clock) { [weak router] in router?.directShardExecutor(ShardID(name: $0)) }
         commitSender = CommitSender(shardLinks, clock: clock)
         writeQueues.startBatch = { [unowned self] in start($0) }
     }
@@ -73,9 +73,9 @@ final class Coordinator {
     var requestTimeout: TimeSpan { router.cluster.settings.requestTimeout }
     var keyHandOverTimeout: TimeSpan { router.keyHandOverTimeout }
     /// The longest time that a write waits behind earlier writes of its keys. It also limits a script, including its reads of shards.
-    var queueAndScriptTimeout: TimeSpan { requestTimeout * 4 }
+    var extendedRequestTimeout: TimeSpan { requestTimeout * 4 }
 
-    var waitingCommands: [WaitingCommand] { tasks.values.map(\.waitDescription) + writeQueues.waitingCommands(at: clock.now()) }
+    var waitingCommands: [WaitingCommand] { tasks.values.map(\.asWaitingCommand) + writeQueues.waitingCommands(at: clock.now()) }
 
     func currentShardLayout() -> ShardLayout { router.currentShardLayout() }
 
@@ -94,7 +94,7 @@ final class Coordinator {
             return CrossShardCommand(command, of: connection, self, completion: completion).begin()
         }
         let write = PerKeyWriteQueues.Write(mutation, of: connection, currentShardLayout(), arrivedAt: clock.now(), completion: completion)
-        if isReadOnlyScript(command) { startReadOnlyScript(write) } else { enqueue(write) }
+        if isPresumedReadOnlyScript(command) { startReadOnlyScript(write) } else { enqueue(write) }
     }
 
     /// Queues a change of the function libraries (`FUNCTION LOAD` and the like). `apply` is called once this node holds the cluster-wide
@@ -129,7 +129,7 @@ final class Coordinator {
 
     // MARK: Scripts that only read
 
-    func isReadOnlyScript(_ command: Command) -> Bool {
+    func isPresumedReadOnlyScript(_ command: Command) -> Bool {
         command.scriptName.map { commandRunner.runHistory[$0].isPresumedReadOnly } ?? false
     }
 
@@ -141,7 +141,7 @@ final class Coordinator {
     /// If this script is now known to be read-only, takes all its calls out of the write queues and starts them. Read-only calls need not
     /// wait for each other.
     func startQueuedReadOnlyCalls(ofScript command: Command) {
-        guard isReadOnlyScript(command), let name = command.scriptName else { return }
+        guard isPresumedReadOnlyScript(command), let name = command.scriptName else { return }
         for write in writeQueues.removeWrites(where: { Command.mutation($0.mutation).scriptName == name }) { startReadOnlyScript(write) }
     }
 
@@ -150,7 +150,7 @@ final class Coordinator {
     private func startReadOnlyScript(_ write: PerKeyWriteQueues.Write) {
         let command = CrossShardCommand(
             .mutation(write.mutation), of: write.connection, self, completion: write.completion)
-        command.onScriptFoundToWrite = { [self] in enqueue(write) }
+        command.onUnexpectedScriptWrite = { [self] in enqueue(write) }
         command.begin()
     }
 
@@ -176,7 +176,7 @@ final class Coordinator {
         for number in tasks.keys.sorted() {
             if let task = tasks[number], now - task.startedAt >= Self.tickInterval { task.tick() }
         }
-        for write in writeQueues.removeWrites(where: { now - $0.arrivedAt >= queueAndScriptTimeout }) {
+        for write in writeQueues.removeWrites(where: { now - $0.arrivedAt >= extendedRequestTimeout }) {
             transactionCounts.failed += 1
             write.completion(.failed(.busy("earlier commands have used its keys for too long: nothing happened")))
         }

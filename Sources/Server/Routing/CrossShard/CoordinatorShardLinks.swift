@@ -13,7 +13,7 @@ final class CoordinatorShardLinks {
         /// Since when the shard has had requests in flight without answering any. Nil once it has answered the last one.
         var silentSince: Instant?
         var lastReadDuration: TimeSpan = .zero
-        var renewalsInFlight: Int = 0
+        var lockRenewalsInFlight: Int = 0
     }
 
     /// After this time without an answer, a shard counts as unresponsive, and has to answer a test read before it is sent a prepare. A
@@ -40,12 +40,12 @@ final class CoordinatorShardLinks {
 
     /// Renews the transaction's locks or prepare in this shard, by sending an empty read that carries the transaction's id. The answer also
     /// shows that the shard is responsive while another request is still waiting there.
-    func renewLocksOrPrepare(_ id: TransactionID, at shard: String) {
-        guard !isSilent(shard) || stateByShardName[shard]?.renewalsInFlight == 0 else { return }
+    func keepTransactionAlive(_ id: TransactionID, at shard: String) {
+        guard !isSilent(shard) || stateByShardName[shard]?.lockRenewalsInFlight == 0 else { return }
         var renewal = PartRead()
         renewal.holder = id
-        stateByShardName[shard, default: LinkState()].renewalsInFlight += 1
-        read(renewal, at: shard) { [self] _ in stateByShardName[shard]?.renewalsInFlight -= 1 }
+        stateByShardName[shard, default: LinkState()].lockRenewalsInFlight += 1
+        read(renewal, at: shard) { [self] _ in stateByShardName[shard]?.lockRenewalsInFlight -= 1 }
     }
 
     func sendTwoPhaseCommand(_ command: TwoPhaseCommand, to shard: String, completion: @escaping (ServiceReply) -> Void) {
@@ -64,7 +64,7 @@ final class CoordinatorShardLinks {
 
     /// Checks that the shards support two-phase commit and are responsive. `completion` gets nil, or the first failure. A test read goes
     /// only to shards that have stopped answering or whose support is unknown, or to all shards with `asksAll`.
-    func checkAvailability(_ shards: [String], asksAll: Bool = false, completion: @escaping (ServiceReply?) -> Void) {
+    func checkAvailability(_ shards: [String], alwaysProbes asksAll: Bool = false, completion: @escaping (ServiceReply?) -> Void) {
         let doubted: [String] = shards.filter { shard in
             let takesPart: Bool =
                 stateByShardName[shard]?.supportsTransactions == true

@@ -9,7 +9,7 @@ import DecreeShardState
 /// on rows fetched from the shards, and only the resulting writes are sent.
 final class CrossShardCommand: CoordinatorTask {
     /// A command gets at least this many attempts, even after its deadline.
-    private static let attemptsMin: Int = 4
+    private static let guaranteedAttemptCount: Int = 4
     /// After this many conflicts, a command locks whole shards. Locks on single keys do not help a script that uses different keys in each
     /// attempt.
     private static let conflictsBeforeWholeShardLocks: Int = 4
@@ -19,7 +19,7 @@ final class CrossShardCommand: CoordinatorTask {
     var onUnresponsiveShard: (() -> Void)?
     /// Called instead of `completion` if a script that was expected to be read-only turns out to write. The coordinator then queues it as a
     /// write. Nil for all other commands.
-    var onScriptFoundToWrite: (() -> Void)?
+    var onUnexpectedScriptWrite: (() -> Void)?
     private let connection: ConnectionID
     private let command: Command
     private let coordinator: Coordinator
@@ -43,7 +43,7 @@ final class CrossShardCommand: CoordinatorTask {
     /// recent executions wrote nothing.
     private var isExpectedReadOnly: Bool
     /// How many `SCRIPT KILL`s the script engine had received when this script started. If that count has changed, the script is killed.
-    private var scriptKillCountAtStart: Int?
+    private var scriptKillCallsAtStart: Int?
     /// How long an execution at the coordinator may block its thread on a shard that does not answer. It is then abandoned and retried with
     /// twice this timeout, since the shard may just be busy with a long read.
     private var unresponsiveShardTimeout: TimeSpan = CoordinatorShardLinks.unresponsiveThreshold
@@ -64,10 +64,10 @@ final class CrossShardCommand: CoordinatorTask {
         deadline = startedAt + coordinator.requestTimeout
         keysUsedSoFar = Set(command.usedKeys)
         usesWholeKeyspace = command.concernsAllKeys
-        isExpectedReadOnly = if case .query = command { true } else { coordinator.isReadOnlyScript(command) }
+        isExpectedReadOnly = if case .query = command { true } else { coordinator.isPresumedReadOnlyScript(command) }
     }
 
-    var waitDescription: WaitingCommand {
+    var asWaitingCommand: WaitingCommand {
         WaitingCommand(
             .coordinator, for: waitReason, timeWaited: coordinator.clock.now() - startedAt, firstKey: command.usedKeys.first,
             connection: connection)
@@ -75,7 +75,7 @@ final class CrossShardCommand: CoordinatorTask {
 
     private var mayWrite: Bool { if case .mutation = command { true } else { false } }
     private var isScript: Bool { if case .mutation(.procedure) = command { true } else { false } }
-    private var isScriptKilled: Bool { scriptKillCountAtStart.map { $0 != coordinator.commandRunner.scriptKillCallCount } ?? false }
+    private var isScriptKilled: Bool { scriptKillCallsAtStart.map { $0 != coordinator.commandRunner.scriptKillCallCount } ?? false }
 
     /// Whether the next attempt locks its keys before it reads or prepares. A write does so after one conflict. A read does so only after
     /// two, since locks are written to the log, which a read otherwise avoids.
@@ -100,13 +100,13 @@ final class CrossShardCommand: CoordinatorTask {
             onUnresponsiveShard.take()?()
         }
         guard let rowView else { return }
-        if isScript, coordinator.clock.now() - startedAt >= coordinator.queueAndScriptTimeout {
-            let time = Int(coordinator.queueAndScriptTimeout.milliseconds)
+        if isScript, coordinator.clock.now() - startedAt >= coordinator.extendedRequestTimeout {
+            let time = Int(coordinator.extendedRequestTimeout.milliseconds)
             rowView.failAllReads(
                 .finalReply(.scriptError("ERR the script has run for \(time) ms with its reads of other shards: nothing was written")))
         } else if isScriptKilled {
             rowView.failAllReads(.finalReply(.scriptError(Procedure.killedText)))
-        } else if case let silent = rowView.silentShards(ifReadOlderThan: unresponsiveShardTimeout), !silent.isEmpty {
+        } else if case let silent = rowView.shardsStallingRead(forAtLeast: unresponsiveShardTimeout), !silent.isEmpty {
             unresponsiveShardTimeout = unresponsiveShardTimeout * 2
             rowView.failAllReads(.silentShards(silent))
         }
@@ -114,7 +114,7 @@ final class CrossShardCommand: CoordinatorTask {
 
     private func beginAttempt() {
         guard !isScriptKilled else { return finish(.scriptError(Procedure.killedText)) }
-        guard !requeueIfScriptWrites() else { return }
+        guard !tryRequeueAsWrite() else { return }
         attemptCount += 1
         waitReason = .answersFromShards
         let attempt = TransactionAttempt(coordinator)
@@ -128,7 +128,7 @@ final class CrossShardCommand: CoordinatorTask {
                     : coordinator.commitSender.awaitCommits(of: command.usedKeys) { [self] in readSplitTransaction(parts, attempt) }
             } else {
                 coordinator.commitSender.awaitCommits(of: command.usedKeys) { [self] in
-                    checkShardsAndLock(locksBeforeExecution(attempt.shardLayout), attempt) { [self] in fetchRowsAndExecute(attempt) }
+                    lockIfShardsAvailable(locksToTakeUpFront(attempt.shardLayout), attempt) { [self] in fetchRowsAndExecute(attempt) }
                 }
             }
         }
@@ -145,7 +145,7 @@ final class CrossShardCommand: CoordinatorTask {
         let locks: [String: ReadWriteSet] =
             takesLocksUpFront
             ? transactions.filter { $0.key != last || wasBlockedByScript }.mapValues { ReadWriteSet(.query(.transaction($0))) } : [:]
-        checkShardsAndLock(locks, attempt, checking: Array(transactions.keys)) { [self] in
+        lockIfShardsAvailable(locks, attempt, checking: Array(transactions.keys)) { [self] in
             let prepared: [String: TransactionAttempt.ShardTransaction] = Dictionary(
                 uniqueKeysWithValues: transactions.map { ($0, ($1, ranges[$0] ?? [])) })
             attempt.prepareAndCommit(
@@ -155,7 +155,8 @@ final class CrossShardCommand: CoordinatorTask {
 
     private func readSplitTransaction(_ parts: SplitTransaction, _ attempt: TransactionAttempt) {
         let transactions: [String: Transaction] = parts.transactionsByShard
-        checkShardsAndLock(takesLocksUpFront ? transactions.mapValues { ReadWriteSet(.query(.transaction($0))) } : [:], attempt) { [self] in
+        lockIfShardsAvailable(takesLocksUpFront ? transactions.mapValues { ReadWriteSet(.query(.transaction($0))) } : [:], attempt) {
+            [self] in
             let reads: [String: PartRead] = transactions.mapValues { transaction in
                 var read = PartRead()
                 read.holder = attempt.hasLocks ? attempt.id : nil
@@ -180,7 +181,7 @@ final class CrossShardCommand: CoordinatorTask {
 
     // MARK: Commands that the coordinator executes on fetched rows
 
-    private func locksBeforeExecution(_ layout: ShardLayout) -> [String: ReadWriteSet] {
+    private func locksToTakeUpFront(_ layout: ShardLayout) -> [String: ReadWriteSet] {
         guard takesLocksUpFront else { return [:] }
         if usesWholeKeyspace { return layout.rangesByShard.mapValues { _ in .allKeys(isExclusive: !isExpectedReadOnly) } }
         var grouped: [String: [Key]] = [:]
@@ -196,7 +197,7 @@ final class CrossShardCommand: CoordinatorTask {
         // A script that is expected to be read-only is restarted as a write before it changes anything. So its view is only for reading.
         let view = CrossShardRowView(
             attempt, coordinator.shardLinks, firstKey: named.first, mayGuess: isScript,
-            commandMayWrite: mayWrite && onScriptFoundToWrite == nil)
+            commandMayWrite: mayWrite && onUnexpectedScriptWrite == nil)
         self.rowView = view
         // Before the execution starts, fetch the declared keys and those that earlier attempts have used. The executing thread then need
         // not block on them.
@@ -208,7 +209,7 @@ final class CrossShardCommand: CoordinatorTask {
     private func executeCommand(on view: CrossShardRowView, _ attempt: TransactionAttempt) {
         guard view.readFailure == nil else { return handleExecutionResult(nil, view, attempt) }
         let runsSince: Instant = coordinator.clock.now()
-        if isScript { scriptKillCountAtStart = scriptKillCountAtStart ?? coordinator.commandRunner.scriptKillCallCount }
+        if isScript { scriptKillCallsAtStart = scriptKillCallsAtStart ?? coordinator.commandRunner.scriptKillCallCount }
         waitReason = .ownScriptIsRunning
         coordinator.commandRunner.run(command, rows: view) { [self] result in
             longestExecutionTime = max(longestExecutionTime, coordinator.clock.now() - runsSince)
@@ -224,7 +225,7 @@ final class CrossShardCommand: CoordinatorTask {
     private func handleExecutionResult(_ result: CrossShardResult?, _ view: CrossShardRowView, _ attempt: TransactionAttempt) {
         self.rowView = nil
         // Stop watching for `SCRIPT KILL` between executions: it applies to a running script, and not to one that waits for a retry.
-        if !isScriptKilled { scriptKillCountAtStart = nil }
+        if !isScriptKilled { scriptKillCallsAtStart = nil }
         if view.readFailure == nil { view.dropUnusedPrefetchedKeys() }
         keysUsedSoFar.formUnion(view.keysRequestedByCommand)
         usesWholeKeyspace = usesWholeKeyspace || view.hasQueriedWholeKeyspace || result?.writes.contains(where: \.isFlush) == true
@@ -234,8 +235,8 @@ final class CrossShardCommand: CoordinatorTask {
         }
         if isScript { isExpectedReadOnly = result.writes.isEmpty }
         coordinator.recordScriptRun(command, hasWritten: !result.writes.isEmpty)
-        if onScriptFoundToWrite == nil { coordinator.startQueuedReadOnlyCalls(ofScript: command) }
-        guard result.writes.isEmpty || !requeueIfScriptWrites() else { return }
+        if onUnexpectedScriptWrite == nil { coordinator.startQueuedReadOnlyCalls(ofScript: command) }
+        guard result.writes.isEmpty || !tryRequeueAsWrite() else { return }
         // If the command wrote nothing, it is enough to check that its reads are still valid. After repeated conflicts a read is committed
         // like a write instead, unless it has watched keys: the shard would refuse the prepare if one of those had changed.
         guard !result.writes.isEmpty || readNeedsTwoPhaseCommit && view.readsNeedValidation && command.watchedKeys.isEmpty else {
@@ -250,7 +251,7 @@ final class CrossShardCommand: CoordinatorTask {
         let parts: [String: TransactionAttempt.ShardTransaction] = view.transactionsToPrepare(
             writing: result.writes, watched: command.watchedKeys)
         let hasWritten: Bool = !result.writes.isEmpty
-        checkShardsAndLock([:], attempt, checking: Array(parts.keys)) { [self] in
+        lockIfShardsAvailable([:], attempt, checking: Array(parts.keys)) { [self] in
             attempt.prepareAndCommit(
                 parts, mayWait: false, committed: { [self] _ in finish(.outcome(result.outcome), hasWritten: hasWritten) }
             ) {
@@ -264,23 +265,24 @@ final class CrossShardCommand: CoordinatorTask {
 
     // MARK: Locking, retrying and finishing
 
-    private func requeueIfScriptWrites() -> Bool {
-        guard let onScriptFoundToWrite, !coordinator.isReadOnlyScript(command) else { return false }
+    private func tryRequeueAsWrite() -> Bool {
+        guard let onUnexpectedScriptWrite, !coordinator.isPresumedReadOnlyScript(command) else { return false }
         if currentAttempt?.hasSentPrepares == false { currentAttempt?.releaseLocks() }
         coordinator.unregister(task: taskNumber)
-        onScriptFoundToWrite()
+        onUnexpectedScriptWrite()
         return true
     }
 
     /// Checks that the shards answer, takes the locks, and calls `then`. On a failure it releases the locks, and retries or fails the
     /// command instead. `others` are shards that get no lock but will get a prepare, so they have to answer too.
-    private func checkShardsAndLock(
+    private func lockIfShardsAvailable(
         _ locks: [String: ReadWriteSet], _ attempt: TransactionAttempt, checking others: [String] = [], then: @escaping () -> Void
     ) {
-        if !locks.isEmpty { coordinator.transactionCounts.attemptsThatLockedFirst += 1 }
+        if !locks.isEmpty { coordinator.transactionCounts.pessimisticAttempts += 1 }
         // Before a command on all keys, such as `FLUSHALL`, send every shard a test read. If one shard were down, the undecided transaction
         // would keep all keys of the other shards locked.
-        coordinator.shardLinks.checkAvailability(Set(locks.keys).union(others).sorted(), asksAll: usesWholeKeyspace) { [self] failure in
+        coordinator.shardLinks.checkAvailability(Set(locks.keys).union(others).sorted(), alwaysProbes: usesWholeKeyspace) {
+            [self] failure in
             if let failure { return handleSetback(AttemptSetback(failure), releasing: attempt) }
             waitReason = .lockedKeys
             attempt.acquireLocks(locks, expectedRunTime: longestExecutionTime) { [self] setback in
@@ -296,7 +298,7 @@ final class CrossShardCommand: CoordinatorTask {
     }
 
     private func handleSetback(_ setback: AttemptSetback) {
-        let isOver: Bool = attemptCount >= Self.attemptsMin && coordinator.clock.now() >= deadline
+        let isOver: Bool = attemptCount >= Self.guaranteedAttemptCount && coordinator.clock.now() >= deadline
         switch setback {
         case .finalReply(let reply) where reply.isTooLarge && !mayWrite && readNeedsTwoPhaseCommit && !mustRunAtCoordinator:
             mustRunAtCoordinator = true

@@ -23,7 +23,7 @@ final class CrossShardPipeline {
         let hasSilentShard: Bool
         var byteCount: Int
         /// Whether the batch's commands differ in the shards that they use.
-        var commandsDifferInShards: Bool = false
+        var commandsUseDifferentShards: Bool = false
         /// Whether a read in the batch combines keys of several shards, as `SINTER` does. The coordinator then executes all of the batch's
         /// commands itself, and has to fetch the elements of their collections page by page.
         var runsAtCoordinator: Bool = false
@@ -35,7 +35,7 @@ final class CrossShardPipeline {
     private static let batchBytesMax: Int = 1 << 20
     /// The target duration of a batch that the coordinator executes itself. It is kept short, since the retry after a conflict holds locks
     /// on all of the batch's keys for that long.
-    private static let coordinatorBatchTimeTarget: TimeSpan = .milliseconds(500)
+    private static let coordinatorBatchTimeBudget: TimeSpan = .milliseconds(500)
 
     private let commands: [PipelinedCommand]
     private let connection: ConnectionID
@@ -43,14 +43,14 @@ final class CrossShardPipeline {
     private let coordinator: Coordinator
     /// The index in `commands` from which every command is a read of a single shard. Those reads are sent without batching, since each
     /// shard keeps their order.
-    private let trailingSingleShardReadsStart: Int
+    private let firstUnbatchedReadIndex: Int
     private var unsentCommandIndexes: Deque<Int>
     private var runningBatchCount: Int = 0
     /// The most commands that a batch may have. Each failed batch halves the limit, until the command that causes the failure runs alone.
     /// Each success doubles it.
     private var commandsPerBatchMax: Int
     /// The most commands in a batch that the coordinator executes itself. The limit grows while such batches finish within
-    /// `coordinatorBatchTimeTarget`, and shrinks otherwise.
+    /// `coordinatorBatchTimeBudget`, and shrinks otherwise.
     private var commandsPerCoordinatorBatchMax: Int = 2
     /// Whether `startReadyCommands` is running. A batch can finish synchronously and call it again, and this flag prevents that recursion.
     private var isStartingCommands: Bool = false
@@ -60,7 +60,7 @@ final class CrossShardPipeline {
         self.connection = connection
         self.router = router
         self.coordinator = coordinator
-        trailingSingleShardReadsStart = commands.lastIndex { !router.isSingleShardRead($0.command) }.map { $0 + 1 } ?? 0
+        firstUnbatchedReadIndex = commands.lastIndex { !router.isSingleShardRead($0.command) }.map { $0 + 1 } ?? 0
         unsentCommandIndexes = Deque(commands.indices)
         commandsPerBatchMax = commands.count
     }
@@ -89,7 +89,7 @@ final class CrossShardPipeline {
         while let index = unsentCommandIndexes.first {
             let shards: Set<String> = shardNames(ofCommandAt: index, layout)
             let earlier: [Batch] = batches.filter { !$0.shardNames.isDisjoint(with: shards) }
-            if index >= trailingSingleShardReadsStart {
+            if index >= firstUnbatchedReadIndex {
                 guard earlier.isEmpty else { break }
                 plain.append(index)
             } else {
@@ -119,7 +119,8 @@ final class CrossShardPipeline {
             batch.commandIndexes = other.commandIndexes + batch.commandIndexes
             batch.shardNames.formUnion(other.shardNames)
             batch.byteCount += other.byteCount
-            batch.commandsDifferInShards = batch.commandsDifferInShards || other.commandsDifferInShards || other.shardNames != shards
+            batch.commandsUseDifferentShards =
+                batch.commandsUseDifferentShards || other.commandsUseDifferentShards || other.shardNames != shards
             guard batch.kind != nil, batch.kind == other.kind, batch.hasSilentShard == other.hasSilentShard else { return nil }
             guard batch.commandIndexes.count <= commandsPerBatchMax, batch.byteCount <= Self.batchBytesMax else { return nil }
             if batch.runsAtCoordinator, batch.readsCollectionElements || batch.commandIndexes.count > commandsPerCoordinatorBatchMax {
@@ -153,11 +154,11 @@ final class CrossShardPipeline {
         let send: () -> Void = { [self] in
             router.execute(.command(command), connection: connection) { [self] in finish(batch, with: $0, startedAt: startedAt) }
         }
-        guard batch.commandsDifferInShards, batch.kind != .reads else { return send() }
+        guard batch.commandsUseDifferentShards, batch.kind != .reads else { return send() }
         // Check first that every shard answers. If one were down, the undecided transaction would keep all of the batch's keys locked, even
         // those of commands that do not use that shard.
         let holders = Set<String>(command.usedKeys.compactMap(coordinator.currentShardLayout().servingShard))
-        coordinator.shardLinks.checkAvailability(holders.sorted(), asksAll: true) { [self] failure in
+        coordinator.shardLinks.checkAvailability(holders.sorted(), alwaysProbes: true) { [self] failure in
             if let failure { finish(batch, with: failure, startedAt: startedAt) } else { send() }
         }
     }
@@ -166,7 +167,7 @@ final class CrossShardPipeline {
         let replies: [ServiceReply] = batch.commandIndexes.map { commands[$0].command }.repliesPerCommand(from: reply)
         let hasTimedOut: Bool = reply.mayBeCausedByTimeout && coordinator.clock.now() - startedAt >= coordinator.keyHandOverTimeout
         if batch.runsAtCoordinator {
-            let isQuick: Bool = coordinator.clock.now() - startedAt <= Self.coordinatorBatchTimeTarget
+            let isQuick: Bool = coordinator.clock.now() - startedAt <= Self.coordinatorBatchTimeBudget
             commandsPerCoordinatorBatchMax =
                 isQuick ? max(commandsPerCoordinatorBatchMax, 2 * batch.commandIndexes.count) : batch.commandIndexes.count / 2
         }
@@ -189,7 +190,7 @@ final class CrossShardPipeline {
         for index in exchange(&unsentCommandIndexes, with: []) {
             let isAffected =
                 batch.commandIndexes.contains(index)
-                || index < trailingSingleShardReadsStart && !keys.isDisjoint(with: commands[index].command.usedKeys)
+                || index < firstUnbatchedReadIndex && !keys.isDisjoint(with: commands[index].command.usedKeys)
             if isAffected { commands[index].completion(reply) } else { unsentCommandIndexes.append(index) }
         }
     }
@@ -202,7 +203,7 @@ final class CrossShardPipeline {
         let lost: Set<String> = silent.isEmpty ? batch.shardNames : silent
         if case .failed(.busy) = reply, silent.isEmpty { return failUnsentCommands(onKeysOf: batch, reply) }
         for index in exchange(&unsentCommandIndexes, with: []) {
-            if index >= trailingSingleShardReadsStart || lost.isDisjoint(with: shardNames(ofCommandAt: index, layout)) {
+            if index >= firstUnbatchedReadIndex || lost.isDisjoint(with: shardNames(ofCommandAt: index, layout)) {
                 unsentCommandIndexes.append(index)
             } else {
                 commands[index].completion(reply.isDefiniteFailure && batch.commandIndexes.contains(index) ? reply : .shardNotAnswering)

@@ -20,14 +20,14 @@ final class CrossShardRowView: ProcedureRows {
         let versionStamp: Int64?
         /// The row as the command sees it. A collection's id is unique only within its shard, so it is replaced by one that is unique in
         /// this view.
-        let rowForCommand: FetchedRow
+        let rowAsSeenByCommand: FetchedRow
     }
 
     private struct ShardReadRecord {
         /// The shard's clock, against which keys expire, and the largest id that it had assigned, when the view first read it.
         let stateAtFirstRead: PartRead.Moment
         /// The interval from the sending of the first read to its answer, on this node's monotonic clock.
-        let firstReadInterval: ClosedRange<Instant>
+        let firstReadRoundTrip: ClosedRange<Instant>
         var preconditions: Preconditions
         var fetchedKeys: [FetchedKey] = []
     }
@@ -44,18 +44,18 @@ final class CrossShardRowView: ProcedureRows {
     private static let keysPerPrefetchMax: Int = 4096
     /// How many of the view's prefetch requests may be refused before it stops prefetching. One locked key makes a shard refuse a whole
     /// request, which the view then halves repeatedly to get the other keys.
-    private static let prefetchRefusalsMax: Int = 24
+    private static let prefetchRetriesMax: Int = 24
 
     private(set) var readFailure: AttemptSetback?
     /// Whether `readFailure` ends the command. If not, a failure during a prefetch or a dry run (whose result is discarded) is cleared.
-    private var isFailureFinal: Bool = false
+    private var isReadFailureFatal: Bool = false
     /// The keys that the command has asked for, even if the read failed. Requests are not recorded once the execution has become a dry run,
     /// whose result is discarded.
     private(set) var keysRequestedByCommand: Set<Key> = []
     /// The keys that the present execution was told are absent, although they were never fetched. They are fetched together afterwards, and
     /// the script runs again.
     private var keysAssumedAbsent: [Key] = []
-    private var prefetchRefusalsLeft: Int = prefetchRefusalsMax
+    private var prefetchRetriesLeft: Int = prefetchRetriesMax
     private var rowCacheMissCount: Int = 0
     private var dryRunsLeft: Int
     /// The answers to earlier queries, so that a script which is run again on this view need not ask the shards again.
@@ -66,7 +66,7 @@ final class CrossShardRowView: ProcedureRows {
     private let transactionAttempt: TransactionAttempt
     private let shardLinks: CoordinatorShardLinks
     /// A key that selects the shard from which `FCALL` reads the function libraries. If nil, the shard with the lowest key range is used.
-    private let keyOfFunctionLibraryShard: Key?
+    private let functionLibraryRoutingKey: Key?
     private let commandMayWrite: Bool
     private var readRecordByShard: [String: ShardReadRecord] = [:]
     private var fetchedKeys: [Key: FetchedKey] = [:]
@@ -84,7 +84,7 @@ final class CrossShardRowView: ProcedureRows {
         self.commandMayWrite = commandMayWrite
         self.transactionAttempt = attempt
         self.shardLinks = links
-        keyOfFunctionLibraryShard = firstKey
+        functionLibraryRoutingKey = firstKey
         dryRunsLeft = mayGuess ? Self.dryRunsMax : 0
     }
 
@@ -98,15 +98,15 @@ final class CrossShardRowView: ProcedureRows {
     var isDryRun: Bool { !keysAssumedAbsent.isEmpty }
 
     /// Returns the unresponsive shards of the read in flight, if that read has lasted for at least `time`.
-    func silentShards(ifReadOlderThan time: TimeSpan) -> [String] {
+    func shardsStallingRead(forAtLeast time: TimeSpan) -> [String] {
         guard let pendingRead = readInFlight, shardLinks.clock.now() - pendingRead.since >= time else { return [] }
         return pendingRead.shards.filter(shardLinks.isSilent)
     }
 
     /// Fails the read that is in flight, and all later reads of this view, with `setback` as the reason.
     func failAllReads(_ setback: AttemptSetback) {
-        guard !isFailureFinal else { return }
-        if case .finalReply = setback { isFailureFinal = true }
+        guard !isReadFailureFatal else { return }
+        if case .finalReply = setback { isReadFailureFatal = true }
         readFailure = setback
         readInFlight.take()?.orElse()
     }
@@ -119,14 +119,16 @@ final class CrossShardRowView: ProcedureRows {
         let missing: [Key] = keys.filter { fetchedKeys[$0] == nil }
         if !missing.isEmpty { rowCacheMissCount += 1 }
         guard !missing.isEmpty, rowCacheMissCount > Self.rowMissesBeforeDryRun, dryRunsLeft > 0 else {
-            return fetch(keys) { [self] in completion(readFailure == nil ? keys.compactMap { fetchedKeys[$0]?.rowForCommand } : nil) }
+            return fetchUncachedKeys(keys) { [self] in
+                completion(readFailure == nil ? keys.compactMap { fetchedKeys[$0]?.rowAsSeenByCommand } : nil)
+            }
         }
         keysAssumedAbsent += missing
         guard keysAssumedAbsent.count <= Self.keysAssumedAbsentMax else { return completion(nil) }
         let time: UInt64 = readRecordByShard.values.map(\.stateAtFirstRead.time).max() ?? 0
         completion(
             keys.map {
-                fetchedKeys[$0]?.rowForCommand
+                fetchedKeys[$0]?.rowAsSeenByCommand
                     ?? FetchedRow(row: nil, expiryClockMilliseconds: time, prefetchedElements: nil, isDryRunPlaceholder: true)
             })
     }
@@ -134,12 +136,12 @@ final class CrossShardRowView: ProcedureRows {
     /// Fetches rows before the command executes. `keys` are required. `probable` are prefetched, and are skipped if they can't be read.
     func fetchInitialRows(_ keys: [Key], prefetching probable: [Key], then: @escaping () -> Void) {
         keysRequestedByCommand.formUnion(keys)
-        fetch(keys) { [self] in readFailure == nil ? prefetch(probable, then: then) : then() }
+        fetchUncachedKeys(keys) { [self] in readFailure == nil ? prefetch(probable, then: then) : then() }
     }
 
     /// Fetches the keys that the last execution was told are absent without a look-up, so that the script can run again on real data.
     func fetchKeysAssumedAbsent(then: @escaping () -> Void) {
-        if !isFailureFinal { readFailure = nil }
+        if !isReadFailureFatal { readFailure = nil }
         let keys: [Key] = exchange(&keysAssumedAbsent, with: [])
         prefetch(keys) { [self] in
             // A dry run was useful if it collected several keys and all could be fetched. Otherwise cut the remaining dry runs to a
@@ -152,7 +154,7 @@ final class CrossShardRowView: ProcedureRows {
     /// Fetches as many of the keys as possible. A key that is locked or can't be reached is skipped, and does not fail the command.
     private func prefetch(_ keys: [Key], then: @escaping () -> Void) {
         let wanted: [Key] = keys.filter { fetchedKeys[$0] == nil && shardLayout.servingShard(of: $0).map(shardLinks.isSilent) == false }
-        guard !wanted.isEmpty, readFailure == nil, prefetchRefusalsLeft > 0, prefetchedByteCount <= Self.fetchedBytesMax / 2 else {
+        guard !wanted.isEmpty, readFailure == nil, prefetchRetriesLeft > 0, prefetchedByteCount <= Self.fetchedBytesMax / 2 else {
             return then()
         }
         let inHalves: () -> Void = { [self] in
@@ -160,11 +162,11 @@ final class CrossShardRowView: ProcedureRows {
         }
         guard wanted.count <= Self.keysPerPrefetchMax else { return inHalves() }
         let byteCountBefore: Int = fetchedByteCount
-        fetch(wanted) { [self] in
+        fetchUncachedKeys(wanted) { [self] in
             prefetchedByteCount += exchange(&fetchedByteCount, with: byteCountBefore) - byteCountBefore
-            guard readFailure != nil, !isFailureFinal else { return then() }
+            guard readFailure != nil, !isReadFailureFatal else { return then() }
             readFailure = nil
-            prefetchRefusalsLeft -= 1
+            prefetchRetriesLeft -= 1
             if wanted.count > 1 { inHalves() } else { then() }
         }
     }
@@ -181,7 +183,7 @@ final class CrossShardRowView: ProcedureRows {
         }
     }
 
-    private func fetch(_ keys: [Key], then: @escaping () -> Void) {
+    private func fetchUncachedKeys(_ keys: [Key], then: @escaping () -> Void) {
         var seen: Set<Key> = []
         let missing: [Key] = keys.filter { fetchedKeys[$0] == nil && seen.insert($0).inserted }
         guard let grouped = groupByShard(missing), readFailure == nil else { return then() }
@@ -189,7 +191,7 @@ final class CrossShardRowView: ProcedureRows {
             guard case .finalReply(let reply)? = readFailure, reply.isTooLarge, missing.count > 1, fetchedByteCount <= Self.fetchedBytesMax
             else { return then() }
             readFailure = nil
-            fetch(Array(missing.prefix(missing.count / 2))) { [self] in fetch(keys, then: then) }
+            fetchUncachedKeys(Array(missing.prefix(missing.count / 2))) { [self] in fetchUncachedKeys(keys, then: then) }
         }
         sendReads(grouped.mapValues { makeRead(of: $0, wantsRows: true) }, orElse: inHalves) { [self] answers in
             for (shard, answer) in answers.sorted(by: { $0.key < $1.key }) {
@@ -211,7 +213,8 @@ final class CrossShardRowView: ProcedureRows {
         let time: UInt64 = (readRecordByShard[shard]?.stateAtFirstRead ?? answer.moment).time
         let found = FetchedKey(
             key: key, storedRow: row, versionStamp: answer.stamps[index],
-            rowForCommand: FetchedRow(row: shown, expiryClockMilliseconds: time, prefetchedElements: [Element](answer.rows[index].elements))
+            rowAsSeenByCommand: FetchedRow(
+                row: shown, expiryClockMilliseconds: time, prefetchedElements: [Element](answer.rows[index].elements))
         )
         fetchedKeys[key] = found
         readRecordByShard[shard]?.fetchedKeys.append(found)
@@ -252,11 +255,11 @@ final class CrossShardRowView: ProcedureRows {
         case .modifiedSlots(let keys): fetchWatchVersions(of: keys, completion)
         case .libraries:
             let shard: String =
-                keyOfFunctionLibraryShard.flatMap(shardLayout.servingShard) ?? shardLayout.servingShard(of: shardLayout.lowestOwnedKey)
+                functionLibraryRoutingKey.flatMap(shardLayout.servingShard) ?? shardLayout.servingShard(of: shardLayout.lowestOwnedKey)
                 ?? ""
             sendReads([shard: makeRead(of: [], .libraries)], orElse: { completion(nil) }) { [self] answers in
                 let outcome: Outcome? = answers[shard]?.outcomes.first
-                recordPreconditionDigest(of: outcome, \.libraries, in: shard)
+                recordDigestIfUnchanged(of: outcome, \.libraries, in: shard)
                     ? completion(outcome) : recordReadFailure(.conflict) { completion(nil) }
             }
         case .scan(let cursor, let count, let pattern, let kind, let database):
@@ -318,7 +321,7 @@ final class CrossShardRowView: ProcedureRows {
             return read
         }
         sendReads(reads, orElse: { completion(nil) }) { [self] answers in
-            guard answers.allSatisfy({ recordPreconditionDigest(of: $0.value.outcomes[0], \.keySet, in: $0.key) }) else {
+            guard answers.allSatisfy({ recordDigestIfUnchanged(of: $0.value.outcomes[0], \.keySet, in: $0.key) }) else {
                 return recordReadFailure(.conflict) { completion(nil) }
             }
             completion(answers.sorted { $0.key < $1.key }.map { $0.value.outcomes[1] })
@@ -333,7 +336,7 @@ final class CrossShardRowView: ProcedureRows {
 
     /// Records the outcome's digest, which the shard checks again at the commit. Returns false if an earlier read has recorded a different
     /// digest, because the data has changed in between.
-    private func recordPreconditionDigest(of outcome: Outcome?, _ precondition: WritableKeyPath<Preconditions, UInt64?>, in shard: String)
+    private func recordDigestIfUnchanged(of outcome: Outcome?, _ precondition: WritableKeyPath<Preconditions, UInt64?>, in shard: String)
         -> Bool
     {
         let digest: UInt64? = outcome.map(Preconditions.digest)
@@ -376,7 +379,7 @@ final class CrossShardRowView: ProcedureRows {
             for (shard, answer) in answers {
                 if readRecordByShard[shard] == nil {
                     readRecordByShard[shard] = ShardReadRecord(
-                        stateAtFirstRead: answer.moment, firstReadInterval: askedAt...max(askedAt, shardLinks.clock.now()),
+                        stateAtFirstRead: answer.moment, firstReadRoundTrip: askedAt...max(askedAt, shardLinks.clock.now()),
                         preconditions: Preconditions(time: answer.moment.time))
                 }
                 fetchedByteCount += (answer.outcomes + answer.rows.flatMap { [$0.row, $0.elements] }).reduce(0) { $0 + $1.byteCount }
@@ -426,8 +429,8 @@ final class CrossShardRowView: ProcedureRows {
         func lead(of time: UInt64, over instant: Instant) -> Double { Double(time) - Double(instant.nanoseconds) / 1e6 }
         let all: [(name: String, least: Double, most: Double)] = readRecordByShard.sorted { $0.key < $1.key }.map {
             (
-                $0, lead(of: $1.stateAtFirstRead.time, over: $1.firstReadInterval.upperBound),
-                lead(of: $1.stateAtFirstRead.time, over: $1.firstReadInterval.lowerBound)
+                $0, lead(of: $1.stateAtFirstRead.time, over: $1.firstReadRoundTrip.upperBound),
+                lead(of: $1.stateAtFirstRead.time, over: $1.firstReadRoundTrip.lowerBound)
             )
         }
         let wall: Double = lead(of: shardLinks.clock.wallMilliseconds(), over: shardLinks.clock.now())

@@ -10,8 +10,8 @@ struct ElementReadAhead {
     /// for prefetching.
     private static let cacheMissesBeforeReadAhead: Int = 3
     /// Only a look-up of at most this many elements causes read-ahead. A command that asks for more is already reading in pages.
-    private static let triggeringLookUpElementsMax: Int = 16
-    private static let growingPageElementCounts: [Int] = [128, 1024, 4096]
+    private static let smallLookUpElementsMax: Int = 16
+    private static let elementsPerPageSteps: [Int] = [128, 1024, 4096]
     private static let cachedBytesMax: Int = 32 << 20
     /// The memory that a cached element takes in addition to its key and value.
     private static let elementOverheadBytes: Int = 80
@@ -31,10 +31,10 @@ struct ElementReadAhead {
     mutating func pagesToPrefetch(around range: ElementRange, ofCollection number: UInt64, idInShard id: UInt64, limit: Int)
         -> [ElementPage]
     {
-        guard limit <= Self.triggeringLookUpElementsMax, cachedByteCount < Self.cachedBytesMax else { return [] }
+        guard limit <= Self.smallLookUpElementsMax, cachedByteCount < Self.cachedBytesMax else { return [] }
         cacheMissesByCollection[number, default: 0] += 1
         guard
-            let count = Self.growingPageElementCounts.prefix(
+            let count = Self.elementsPerPageSteps.prefix(
                 max(cacheMissesByCollection[number, default: 0] - Self.cacheMissesBeforeReadAhead, 0)
             ).last
         else {

@@ -29,7 +29,7 @@ final class LibraryChangeQueue: CoordinatorTask {
 
     init(_ coordinator: Coordinator) { self.coordinator = coordinator }
 
-    var waitDescription: WaitingCommand {
+    var asWaitingCommand: WaitingCommand {
         let reason: WaitingCommand.Reason = lockingAttempt?.hasSentPrepares == false ? .lockedKeys : .answersFromShards
         return WaitingCommand(
             .coordinator, for: reason, timeWaited: coordinator.clock.now() - startedAt, firstKey: nil,
@@ -72,7 +72,7 @@ final class LibraryChangeQueue: CoordinatorTask {
 
     private func retry(after setback: AttemptSetback) {
         if case .finalReply(let reply) = setback { return failWaitingRequests(reply) }
-        guard coordinator.clock.now() - startedAt < coordinator.queueAndScriptTimeout else {
+        guard coordinator.clock.now() - startedAt < coordinator.extendedRequestTimeout else {
             return failWaitingRequests(.outcome(.failed(.conflict)))
         }
         coordinator.clock.runAfter(RouterClock.keyHandOverRetryDelay * 4) { [self] in lockForNextBatch() }
@@ -86,7 +86,7 @@ final class LibraryChangeQueue: CoordinatorTask {
     /// Applies the next batch of library changes, releases the lock, and answers the clients. `unlock` reports whether the lock was still
     /// held. If it had expired, another node's change may have come in between, so a success is reported as indeterminate.
     private func applyNextBatch(unlock: @escaping (@escaping (Bool) -> Void) -> Void) {
-        let round: [[Request]] = takeCompatibleRequests()
+        let round: [[Request]] = takeNextBatch()
         gatherReplies(round.count) { index, done in
             round[index][0].applyInAllShards(done)
         } then: { [self] replies in
@@ -106,7 +106,7 @@ final class LibraryChangeQueue: CoordinatorTask {
 
     /// Takes the waiting requests that can run together, and returns them in groups of identical changes. No two groups concern the same
     /// library.
-    private func takeCompatibleRequests() -> [[Request]] {
+    private func takeNextBatch() -> [[Request]] {
         var round: [[Request]] = []
         var taken: Set<Bytes> = []
         for request in exchange(&waitingRequests, with: []) {

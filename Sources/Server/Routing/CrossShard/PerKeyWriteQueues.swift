@@ -22,7 +22,7 @@ final class PerKeyWriteQueues {
         fileprivate var batchCriteria: BatchCriteria?
         /// The index in `keys` of the key on which the write was last found to be blocked. `canStart` resumes there, instead of checking
         /// all keys again on each call.
-        fileprivate var blockingKeyIndex: Int = 0
+        fileprivate var awaitedKeyIndex: Int = 0
 
         init(
             _ mutation: Mutation, of connection: ConnectionID, _ layout: ShardLayout, arrivedAt: Instant,
@@ -109,7 +109,7 @@ final class PerKeyWriteQueues {
     func waitingCommands(at now: Instant) -> [WaitingCommand] {
         queuedWrites.values.map(\.write).map {
             WaitingCommand(
-                .coordinator, for: .earlierWriterOfSameKeys, timeWaited: now - $0.arrivedAt, firstKey: $0.keys[$0.blockingKeyIndex],
+                .coordinator, for: .earlierWriterOfSameKeys, timeWaited: now - $0.arrivedAt, firstKey: $0.keys[$0.awaitedKeyIndex],
                 connection: $0.connection)
         }
     }
@@ -139,11 +139,11 @@ final class PerKeyWriteQueues {
 
     private func canStart(_ write: Write, in batch: Batch?) -> Bool {
         for _ in write.keys {
-            let key: Key = write.keys[write.blockingKeyIndex]
+            let key: Key = write.keys[write.awaitedKeyIndex]
             guard writeQueueByKey[key]?.first === write, runningBatchByKey[key] == nil || runningBatchByKey[key] === batch else {
                 return false
             }
-            write.blockingKeyIndex = (write.blockingKeyIndex + 1) % write.keys.count
+            write.awaitedKeyIndex = (write.awaitedKeyIndex + 1) % write.keys.count
         }
         return true
     }

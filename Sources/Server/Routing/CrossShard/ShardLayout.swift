@@ -21,7 +21,7 @@ final class ShardLayout {
     private func servingShard(ofRouteAt index: Int) -> String {
         if let known = servingShardByRoute[index] { return known }
         let name: String =
-            routes[index].movingKeysExecutor?.servingShardName ?? cluster.history[routes[index].successiveShards[0]]?.name ?? ""
+            routes[index].movingKeysExecutor?.servingShardName ?? cluster.history[routes[index].ownersOldestFirst[0]]?.name ?? ""
         servingShardByRoute[index] = name
         return name
     }

@@ -58,7 +58,7 @@ final class TransactionAttempt {
 
     /// Tells the shards' leaders that this attempt is still alive. Otherwise they would release its locks, or decide the prepared
     /// transaction without the coordinator.
-    func renewLocksAndPrepares() { for shard in shardsWithLocksOrPrepares { shardLinks.renewLocksOrPrepare(id, at: shard) } }
+    func renewLocksAndPrepares() { for shard in shardsWithLocksOrPrepares { shardLinks.keepTransactionAlive(id, at: shard) } }
 
     /// Takes the locks shard by shard, in the order of the shards' names, so that transactions can't deadlock. A leader below feature level
     /// 4 can't renew locks. So it is asked for a longer lifetime, which covers locking the remaining shards and running the command.

@@ -17,7 +17,7 @@ final class UnresponsiveShardWait: CoordinatorTask {
 
     var startedAt: Instant { waitingWrite.arrivedAt }
 
-    var waitDescription: WaitingCommand {
+    var asWaitingCommand: WaitingCommand {
         var wait = WaitingCommand(
             .coordinator, for: .unresponsiveShard, timeWaited: coordinator.clock.now() - startedAt, firstKey: waitingWrite.keys.first,
             connection: waitingWrite.connection)

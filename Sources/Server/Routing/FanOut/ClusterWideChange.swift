@@ -20,7 +20,7 @@ final class ClusterWideChange {
     private var unfinishedShardCount: Int = 0
     /// The shards into which others are being merged, by index in `cluster.shards`. They get the change after all other shards. Each value
     /// says whether the shard may already have received the change with its keys.
-    private var mergeTargetsToChangeLast: [Int: Bool] = [:]
+    private var postponedMergeTargets: [Int: Bool] = [:]
 
     /// `timeMax` limits how long the change is retried while keys are being handed over between shards.
     init(
@@ -47,7 +47,7 @@ final class ClusterWideChange {
     private func applyOrPostpone(in shards: [ShardDescription], mayAlreadyBeApplied mayBeApplied: Bool) {
         for shard in shards {
             if cluster.history.isTarget(shard), let ordinal = cluster.shards.firstIndex(of: shard) {
-                mergeTargetsToChangeLast[ordinal] = mayBeApplied
+                postponedMergeTargets[ordinal] = mayBeApplied
             } else {
                 unfinishedShardCount += 1
                 apply(in: shard, mayAlreadyBeApplied: mayBeApplied)
@@ -110,7 +110,7 @@ final class ClusterWideChange {
         if let reply { replies.append(reply) }
         unfinishedShardCount -= 1
         guard unfinishedShardCount == 0 else { return }
-        if let ordinal = mergeTargetsToChangeLast.keys.min(), let mayBeApplied = mergeTargetsToChangeLast.removeValue(forKey: ordinal) {
+        if let ordinal = postponedMergeTargets.keys.min(), let mayBeApplied = postponedMergeTargets.removeValue(forKey: ordinal) {
             unfinishedShardCount += 1
             return apply(in: cluster.shards[ordinal], mayAlreadyBeApplied: mayBeApplied)
         }
@@ -135,7 +135,7 @@ extension Mutation {
 extension KeyTransfers {
     /// Whether the shard is sure to keep these keys: it serves them, no split or merge is moving them away, and it is not in the middle of
     /// handing over other keys.
-    func keepsKeysInShard(_ keys: [[UInt8]]) -> Bool {
+    func willKeysStayInShard(_ keys: [[UInt8]]) -> Bool {
         keys.allSatisfy(serves)
             && all.allSatisfy { $0.receiver == nil || $0.stage != .handingOver && !keys.contains(where: $0.keys.contains) }
     }

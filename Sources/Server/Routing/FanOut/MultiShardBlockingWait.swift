@@ -9,7 +9,7 @@ import DecreeShardState
 struct MultiShardBlockingWait {
     /// A client's first wait needs an answer from every shard's leader. This is how long it waits for the rest after the first has
     /// answered. It is short, since the client has left all leaders' queues by then.
-    private static let otherLeadersReplyTimeout: TimeSpan = .milliseconds(500)
+    private static let remainingRepliesTimeout: TimeSpan = .milliseconds(500)
 
     /// For each shard, the request that starts the wait and the one that cancels it. `wait` is nil if the command only cancels a wait.
     private var shardRequests: [(ordinal: Int, wait: AwaitElements?, stop: StopAwaiting)] = []
@@ -42,7 +42,7 @@ struct MultiShardBlockingWait {
                 isOver = isLast
                 if answerCount == 1 { cancelWaitAtOtherShards(at: shards, besides: part.ordinal) }
                 guard !isLast else { return completion(reply) }
-                clock.runAfter(Self.otherLeadersReplyTimeout) { if !exchange(&isOver, with: true) { completion(.outcome(.integer(-1))) } }
+                clock.runAfter(Self.remainingRepliesTimeout) { if !exchange(&isOver, with: true) { completion(.outcome(.integer(-1))) } }
             }
         }
     }

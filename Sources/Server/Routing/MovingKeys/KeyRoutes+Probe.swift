@@ -10,13 +10,13 @@ extension KeyRoutes {
     func findUnreadableShards(
         _ doubted: Set<ShardID>, within timeout: TimeSpan, _ clock: RouterClock, completion: @escaping (Set<ShardID>) -> Void
     ) {
-        let probed: [Route] = routes.filter { !doubted.isDisjoint(with: $0.successiveShards) }
+        let probed: [Route] = routes.filter { !doubted.isDisjoint(with: $0.ownersOldestFirst) }
         var unanswered = Set<Int>(probed.indices)
         var isFinished: Bool = false
         func finish() {
             guard !isFinished else { return }
             isFinished = true
-            completion(doubted.intersection(unanswered.flatMap { probed[$0].successiveShards }))
+            completion(doubted.intersection(unanswered.flatMap { probed[$0].ownersOldestFirst }))
         }
         gatherReplies(probed.count) { index, done in
             sendTestRead(along: probed[index]) { reply in
@@ -31,7 +31,7 @@ extension KeyRoutes {
 
     private func sendTestRead(along route: Route, completion: @escaping (ServiceReply) -> Void) {
         if let arriving = route.movingKeysExecutor, !arriving.haveKeysArrived { return arriving.locateKeys(completion: completion) }
-        guard let owner = route.successiveShards.last else { return completion(.keysElsewhere) }
+        guard let owner = route.ownersOldestFirst.last else { return completion(.keysElsewhere) }
         let inherited: [RangeFromRemovedShard] = unprobedRangesFromRemovedShards.filter { route.keys.contains($0.firstKey) }
         // If there is no move of these keys to confirm, any answer from their shard is enough. The test read names no keys, so that no lock
         // can delay it.
@@ -48,11 +48,11 @@ extension KeyRoutes {
     }
 
     /// For each shard that this node has not yet seen serving all its keys, the shard from which it receives them.
-    var sourceByShardAwaitingKeys: [ShardID: ShardID] {
+    var keyMoveSourceByDestination: [ShardID: ShardID] {
         routes.reduce(into: Dictionary(unprobedRangesFromRemovedShards.map { ($0.owningShard, $0.removedSourceShard) }) { $1 }) {
             sources, route in
-            guard route.movingKeysExecutor?.haveKeysArrived == false, let owner = route.successiveShards.last else { return }
-            sources[owner] = route.successiveShards.dropLast().last
+            guard route.movingKeysExecutor?.haveKeysArrived == false, let owner = route.ownersOldestFirst.last else { return }
+            sources[owner] = route.ownersOldestFirst.dropLast().last
         }
     }
 }

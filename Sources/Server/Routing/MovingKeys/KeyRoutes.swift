@@ -15,8 +15,8 @@ final class KeyRoutes {
     struct Route {
         let keys: KeyRange
         /// The shards through which splits and merges move these keys, in order. The last one is their owner in the cluster map.
-        let successiveShards: [ShardID]
-        /// The executor that finds out which shard serves the keys while they move. Nil if `successiveShards` has only one shard, so that
+        let ownersOldestFirst: [ShardID]
+        /// The executor that finds out which shard serves the keys while they move. Nil if `ownersOldestFirst` has only one shard, so that
         /// commands can go straight to it.
         let movingKeysExecutor: MovingKeysExecutor?
         fileprivate var executorIndex: Int = 0
@@ -38,8 +38,8 @@ final class KeyRoutes {
     private(set) var keyRangeExecutors: [any CommandExecutor] = []
     /// For each shard, in the order of the cluster map: its routes if merges have given it several, and otherwise an empty slice. The last
     /// of them uses the shard's own index in `keyRangeExecutors`.
-    private var mergeRoutesByShard: [ArraySlice<Route>] = []
-    /// Whether merges have given any shard several routes. If not, commands can skip the look-up in `mergeRoutesByShard`.
+    private var routesByMergeTarget: [ArraySlice<Route>] = []
+    /// Whether merges have given any shard several routes. If not, commands can skip the look-up in `routesByMergeTarget`.
     private var anyShardHasSeveralRoutes: Bool = false
     /// Each shard's own executor. It always sends to that shard, even while a split or a merge has its keys served by another one.
     private(set) var executorByShardID: [ShardID: any CommandExecutor] = [:]
@@ -61,8 +61,8 @@ final class KeyRoutes {
         }
         unprobedRangesFromRemovedShards = cluster.removedShards.isEmpty ? [] : Self.rangesFromRemovedShards(in: cluster.history)
         keyRangeExecutors = cluster.shards.map { shardExecutor($0.id) }
-        mergeRoutesByShard = keyRangeExecutors.map { _ in [] }
-        let byOwner: [ShardID?: [Int]] = Dictionary(grouping: routes.indices) { routes[$0].successiveShards.last }
+        routesByMergeTarget = keyRangeExecutors.map { _ in [] }
+        let byOwner: [ShardID?: [Int]] = Dictionary(grouping: routes.indices) { routes[$0].ownersOldestFirst.last }
         for (ordinal, shard) in cluster.shards.enumerated() {
             guard let own = byOwner[shard.id], let last = own.last else { continue }
             routes[last].executorIndex = ordinal
@@ -71,7 +71,7 @@ final class KeyRoutes {
                 routes[index].executorIndex = keyRangeExecutors.count
                 keyRangeExecutors.append(routes[index].movingKeysExecutor ?? shardExecutor(shard.id))
             }
-            if own.count > 1 { mergeRoutesByShard[ordinal] = routes[own[0]...last] }
+            if own.count > 1 { routesByMergeTarget[ordinal] = routes[own[0]...last] }
         }
         anyShardHasSeveralRoutes = keyRangeExecutors.count > cluster.shards.count
     }
@@ -89,18 +89,18 @@ final class KeyRoutes {
     )
         -> Route
     {
-        if earlier.count == 1, let same = earlier.first, same.successiveShards == stretch.holders, same.keys.lower == stretch.keys.lower {
-            return Route(keys: stretch.keys, successiveShards: same.successiveShards, movingKeysExecutor: same.movingKeysExecutor)
+        if earlier.count == 1, let same = earlier.first, same.ownersOldestFirst == stretch.holders, same.keys.lower == stretch.keys.lower {
+            return Route(keys: stretch.keys, ownersOldestFirst: same.ownersOldestFirst, movingKeysExecutor: same.movingKeysExecutor)
         }
         let busy: [MovingKeysExecutor] = earlier.compactMap(\.movingKeysExecutor).filter { !$0.isIdle }
         guard stretch.holders.count > 1 || !busy.isEmpty else {
-            return Route(keys: stretch.keys, successiveShards: stretch.holders, movingKeysExecutor: nil)
+            return Route(keys: stretch.keys, ownersOldestFirst: stretch.holders, movingKeysExecutor: nil)
         }
         let lineage: [ShardID] = stretch.holders.reversed()
         let arriving = MovingKeysExecutor(
-            firstKey: stretch.keys.lower, shardNamesFromDestination: lineage.map { cluster.history[$0]?.name ?? "" },
+            firstKey: stretch.keys.lower, ownerNamesNewestFirst: lineage.map { cluster.history[$0]?.name ?? "" },
             holders: lineage.map { id in { [unowned self] in shardExecutor(id) } }, earlier: busy, timeMax: timeMax, clock: clock)
-        return Route(keys: stretch.keys, successiveShards: stretch.holders, movingKeysExecutor: arriving)
+        return Route(keys: stretch.keys, ownersOldestFirst: stretch.holders, movingKeysExecutor: arriving)
     }
 
     func shardExecutor(_ id: ShardID) -> any CommandExecutor {
@@ -111,8 +111,8 @@ final class KeyRoutes {
     /// Returns the index in `keyRangeExecutors` of the executor for this key. `ownerOrdinal` is the index of the key's shard in the cluster
     /// map.
     func executorIndex(of key: Key, ownerOrdinal ordinal: Int, isLocal: Bool = false) -> Int {
-        guard anyShardHasSeveralRoutes, let last = mergeRoutesByShard[ordinal].last,
-            let route = mergeRoutesByShard[ordinal].first(where: { $0.keys.contains(key) })
+        guard anyShardHasSeveralRoutes, let last = routesByMergeTarget[ordinal].last,
+            let route = routesByMergeTarget[ordinal].first(where: { $0.keys.contains(key) })
         else {
             return ordinal
         }
@@ -124,11 +124,11 @@ final class KeyRoutes {
 
     /// Groups the indexes of all shards into stages, so that keys which are still moving go only from an earlier stage to a later one. It
     /// also starts to locate the moving keys, so that the next call knows which moves have finished.
-    func shardOrdinalsSourcesFirst(of cluster: ClusterDescription, isLocal: Bool) -> [[Int]] {
+    func shardOrdinalsInKeyMoveOrder(of cluster: ClusterDescription, isLocal: Bool) -> [[Int]] {
         var sources: [ShardID: [ShardID]] = [:]
         for route in routes {
             guard let arriving = route.movingKeysExecutor, !arriving.canBypassRoute(forLocalRead: isLocal) else { continue }
-            for (source, receiver) in zip(route.successiveShards, route.successiveShards.dropFirst()) {
+            for (source, receiver) in zip(route.ownersOldestFirst, route.ownersOldestFirst.dropFirst()) {
                 sources[receiver, default: []].append(source)
             }
             if arriving.isIdle, !isLocal { arriving.locateKeys { _ in } }
@@ -145,8 +145,8 @@ final class KeyRoutes {
 
     /// Waits until this node's own replicas serve all keys that are being merged into the shard at index `ordinal`. `completion` gets nil
     /// on success, and otherwise the failure.
-    func awaitMergingKeysLocally(ofShard ordinal: Int, completion: @escaping (ServiceReply?) -> Void) {
-        let moving: [MovingKeysExecutor] = mergeRoutesByShard[ordinal].dropLast().compactMap(\.movingKeysExecutor).filter {
+    func locateKeysForLocalRead(mergingInto ordinal: Int, completion: @escaping (ServiceReply?) -> Void) {
+        let moving: [MovingKeysExecutor] = routesByMergeTarget[ordinal].dropLast().compactMap(\.movingKeysExecutor).filter {
             !$0.canBypassRoute(forLocalRead: true)
         }
         gatherReplies(moving.count) { index, done in

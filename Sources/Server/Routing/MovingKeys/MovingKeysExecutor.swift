@@ -11,7 +11,7 @@ final class MovingKeysExecutor: CommandExecutor {
     private let destinationExecutor: () -> any CommandExecutor
     /// The names of the shards through which the keys move, in reverse order: the destination, the shard that sends the keys to it, and so
     /// on.
-    private let shardNamesFromDestination: [String]
+    private let ownerNamesNewestFirst: [String]
     private let leaderRoute: MovingKeysRoute
     /// The route for reads from this node's own replicas. It asks those replicas where the keys are, since they can lag behind the leaders.
     /// If it went by the leaders' answers, a local read could return older data than the one before it.
@@ -20,19 +20,19 @@ final class MovingKeysExecutor: CommandExecutor {
     /// `holders` has one closure for each shard name, which returns that shard's executor. `earlier` are the executors that served these
     /// keys under the previous cluster map. Their commands in flight finish before any new one is sent.
     init(
-        firstKey: [UInt8], shardNamesFromDestination: [String], holders: [() -> any CommandExecutor], earlier: [MovingKeysExecutor],
+        firstKey: [UInt8], ownerNamesNewestFirst: [String], holders: [() -> any CommandExecutor], earlier: [MovingKeysExecutor],
         timeMax: TimeSpan,
         clock: RouterClock
     ) {
         invariant(
-            !holders.isEmpty && shardNamesFromDestination.count == holders.count, "every shard on the keys' way has a name and an executor")
+            !holders.isEmpty && ownerNamesNewestFirst.count == holders.count, "every shard on the keys' way has a name and an executor")
         func makeRoute(isLocal: Bool) -> MovingKeysRoute {
             MovingKeysRoute(
-                destinationShardName: shardNamesFromDestination[0], firstKey: firstKey, isForLocalReads: isLocal,
+                destinationShardName: ownerNamesNewestFirst[0], firstKey: firstKey, isForLocalReads: isLocal,
                 keyHandOverTimeout: timeMax, clock: clock, candidateShards: holders)
         }
         destinationExecutor = holders[0]
-        self.shardNamesFromDestination = shardNamesFromDestination
+        self.ownerNamesNewestFirst = ownerNamesNewestFirst
         leaderRoute = makeRoute(isLocal: false)
         localReadRoute = makeRoute(isLocal: true)
         for other in earlier { leaderRoute.queueBehind(other.leaderRoute) }
@@ -44,7 +44,7 @@ final class MovingKeysExecutor: CommandExecutor {
     func canBypassRoute(forLocalRead isLocal: Bool) -> Bool { (isLocal ? localReadRoute : leaderRoute).canBeBypassed }
 
     /// The name of the shard that was last known to serve the keys.
-    var servingShardName: String { shardNamesFromDestination[leaderRoute.candidateExecutors.count - 1] }
+    var servingShardName: String { ownerNamesNewestFirst[leaderRoute.candidateExecutors.count - 1] }
 
     func locateKeys(forLocalRead isLocal: Bool = false, completion: @escaping (ServiceReply) -> Void) {
         (isLocal ? localReadRoute : leaderRoute).locateKeys(completion: completion)

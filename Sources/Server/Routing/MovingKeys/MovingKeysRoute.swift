@@ -24,13 +24,13 @@ final class MovingKeysRoute {
         /// The request's position in the order of arrival.
         let arrivalNumber: UInt64
         let arrivedAt: Instant
-        var lastRefusedByLocation: KeyLocation?
+        var lastRefusingLocation: KeyLocation?
     }
 
     private struct CandidateShard {
         let executor: () -> any CommandExecutor
         /// Whether the shard is being asked if it serves the keys, or has answered so recently that it must not be asked again yet.
-        var isProbeInFlightOrRecent: Bool = false
+        var isProbeThrottled: Bool = false
         /// The shard's last reply to the question whether it serves the keys. Nil until it has replied during the present search.
         var lastProbeReply: ServiceReply?
     }
@@ -48,7 +48,7 @@ final class MovingKeysRoute {
     /// back, so once a shard is found to serve them, the shards after it in this list are dropped.
     private var candidateShards: [CandidateShard]
     /// The index in `candidateShards` of the shard that owned the keys before any move.
-    private let originalOwnerCandidateIndex: Int
+    private let originalOwnerIndex: Int
     private var keyLocation: KeyLocation?
     private var keyLocationExpiresAt: Instant = .zero
     /// The requests that have yet to be sent, or sent again, in the order of their arrival.
@@ -73,7 +73,7 @@ final class MovingKeysRoute {
         self.keyHandOverTimeout = keyHandOverTimeout
         self.clock = clock
         self.candidateShards = candidateShards.map { CandidateShard(executor: $0) }
-        originalOwnerCandidateIndex = candidateShards.count - 1
+        originalOwnerIndex = candidateShards.count - 1
     }
 
     /// Whether the destination shard is known to serve the keys.
@@ -133,8 +133,8 @@ final class MovingKeysRoute {
                 let request = waitingRequests.removeFirst()
                 servingShardExecutor.execute(
                     request.command, isLocal: isForLocalReads, connection: request.connection, completion: request.completion)
-            } else if let holder = candidateShards.lastIndex(where: { !$0.isProbeInFlightOrRecent }) {
-                probeWhetherShardServesKeys(holder)
+            } else if let holder = candidateShards.lastIndex(where: { !$0.isProbeThrottled }) {
+                probeShardForKeys(holder)
             } else {
                 return
             }
@@ -146,7 +146,7 @@ final class MovingKeysRoute {
     private func send(_ request: Request, to location: KeyLocation) {
         // Do not resend a request that this shard has already refused, if its splits and merges have not progressed since. The shard still
         // serves this route's keys, so the refusal was about some other key that a script uses.
-        guard request.lastRefusedByLocation != location else { return request.completion(.keysElsewhere) }
+        guard request.lastRefusingLocation != location else { return request.completion(.keysElsewhere) }
         requestsInFlight += 1
         candidateShards[location.candidateShardIndex].executor().execute(
             request.command, isLocal: isForLocalReads, connection: request.connection
@@ -165,7 +165,7 @@ final class MovingKeysRoute {
         }
         if reply == .keysElsewhere {
             var request = request
-            request.lastRefusedByLocation = asked
+            request.lastRefusingLocation = asked
             // Requeue the request at its position in the order of arrival. Refusals can come out of order, since a read is refused faster
             // than an earlier write.
             waitingRequests.insert(
@@ -178,18 +178,18 @@ final class MovingKeysRoute {
 
     // MARK: Finding the shard that serves the keys
 
-    private func probeWhetherShardServesKeys(_ holder: Int) {
-        candidateShards[holder].isProbeInFlightOrRecent = true
+    private func probeShardForKeys(_ holder: Int) {
+        candidateShards[holder].isProbeThrottled = true
         candidateShards[holder].executor().execute(.query(.transfers), isLocal: isForLocalReads) { [self] reply in
             guard holder < candidateShards.count else { return }
             // A new shard whose split has not started yet claims to serve every key, although it has none. So trust `serves` only from the
             // keys' original owner, or from a shard that has recorded an incoming move.
-            if let transfers = reply.decodedKeyTransfers, holder == originalOwnerCandidateIndex || transfers.incoming != nil,
+            if let transfers = reply.decodedKeyTransfers, holder == originalOwnerIndex || transfers.incoming != nil,
                 transfers.serves(firstKey)
             {
                 recordKeyLocation(KeyLocation(candidateShardIndex: holder, keyTransfers: transfers))
             } else {
-                recordKeysNotFound(holder, reply)
+                handleNegativeProbe(holder, reply)
             }
             sendWaitingRequests()
         }
@@ -197,15 +197,15 @@ final class MovingKeysRoute {
 
     private func recordKeyLocation(_ found: KeyLocation) {
         candidateShards.removeLast(candidateShards.count - found.candidateShardIndex - 1)
-        candidateShards[found.candidateShardIndex].isProbeInFlightOrRecent = false
+        candidateShards[found.candidateShardIndex].isProbeThrottled = false
         clearProbeReplies()
         keyLocation = requestsInFlight == 0 && !haveKeysArrived ? found : nil
         keyLocationExpiresAt = clock.now() + Self.keyLocationTimeToLive
     }
 
-    private func recordKeysNotFound(_ holder: Int, _ reply: ServiceReply) {
+    private func handleNegativeProbe(_ holder: Int, _ reply: ServiceReply) {
         guard keyLocation == nil, requestsInFlight == 0, let first = waitingRequests.first else {
-            return candidateShards[holder].isProbeInFlightOrRecent = false
+            return candidateShards[holder].isProbeThrottled = false
         }
         candidateShards[holder].lastProbeReply = reply
         let now = clock.now()
@@ -215,7 +215,7 @@ final class MovingKeysRoute {
         // while commands still wait on it.
         clock.runAfter(max(RouterClock.keyHandOverRetryDelay, (now - first.arrivedAt) / 8)) { [self] in
             guard holder < candidateShards.count else { return }
-            candidateShards[holder].isProbeInFlightOrRecent = false
+            candidateShards[holder].isProbeThrottled = false
             sendWaitingRequests()
         }
     }

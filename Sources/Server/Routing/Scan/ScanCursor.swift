@@ -20,11 +20,11 @@ package struct ScanCursor: Hashable, Sendable {
     package static let rowIDMax: UInt64 = 1 << 48 - 1
     /// How many shards use the plain encoding, with the shard's index in bits 48 and up. For a higher index, that cursor would reach 2^53,
     /// and lose precision in clients that keep it as a double.
-    private static let plainEncodingShardCount = 32
+    private static let firstHighShardOrdinal = 32
     private static let highShardEncodingFlag: UInt64 = 1 << 47
     private static let highShardEncodingOrdinalMax = 0x3FF
     private static let highShardEncodingRowIDMax: UInt64 = 1 << 42 - 1
-    private static let highShardEncodingLowRowIDMask: UInt64 = 1 << 37 - 1
+    private static let rowIDLowBitsMask: UInt64 = 1 << 37 - 1
 
     /// Returns nil if the shard's index or the row id is too large to encode in a cursor.
     package init?(shardOrdinal: Int, afterRowID: UInt64) {
@@ -35,9 +35,9 @@ package struct ScanCursor: Hashable, Sendable {
 
     package init(rawValue: UInt64) {
         let high = Int(rawValue >> 48)
-        if high < Self.plainEncodingShardCount, rawValue & Self.highShardEncodingFlag != 0 {
+        if high < Self.firstHighShardOrdinal, rawValue & Self.highShardEncodingFlag != 0 {
             shardOrdinal = Int(rawValue >> 37) & Self.highShardEncodingOrdinalMax
-            afterRowID = UInt64(Self.plainEncodingShardCount - 1 - high) << 37 | rawValue & Self.highShardEncodingLowRowIDMask
+            afterRowID = UInt64(Self.firstHighShardOrdinal - 1 - high) << 37 | rawValue & Self.rowIDLowBitsMask
         } else {
             shardOrdinal = high
             afterRowID = rawValue & Self.rowIDMax
@@ -45,11 +45,11 @@ package struct ScanCursor: Hashable, Sendable {
     }
 
     package var rawValue: UInt64 {
-        guard Self.plainEncodingShardCount...Self.highShardEncodingOrdinalMax ~= shardOrdinal, afterRowID <= Self.highShardEncodingRowIDMax
+        guard Self.firstHighShardOrdinal...Self.highShardEncodingOrdinalMax ~= shardOrdinal, afterRowID <= Self.highShardEncodingRowIDMax
         else {
             return UInt64(shardOrdinal) << 48 | afterRowID
         }
-        let high = UInt64(Self.plainEncodingShardCount - 1) - afterRowID >> 37
-        return high << 48 | Self.highShardEncodingFlag | UInt64(shardOrdinal) << 37 | afterRowID & Self.highShardEncodingLowRowIDMask
+        let high = UInt64(Self.firstHighShardOrdinal - 1) - afterRowID >> 37
+        return high << 48 | Self.highShardEncodingFlag | UInt64(shardOrdinal) << 37 | afterRowID & Self.rowIDLowBitsMask
     }
 }

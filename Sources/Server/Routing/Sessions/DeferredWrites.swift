@@ -20,10 +20,10 @@ struct DeferredWrites {
     private var writes: [CommandID: Write] = [:]
     private var lastWriteByConnection: [ConnectionID: CommandID] = [:]
     private let timeout: TimeSpan
-    /// The lowest id that was answered since the last `checkTimeouts`, and when the latest answer came. An answer extends the timeouts of
+    /// The lowest id that was answered since the last `processTimeouts`, and when the latest answer came. An answer extends the timeouts of
     /// the later writes of its session. Those can be long reads in the log, which a replica answers one by one, and which the leader can't
     /// confirm as still waiting.
-    private var progressSinceLastCheck: (id: CommandID, at: Instant)?
+    private var answeredSinceLastPoll: (id: CommandID, at: Instant)?
     /// When the leader is next asked for the outcomes of these writes.
     private(set) var nextOutcomePollAt: Instant = .distantFuture
 
@@ -71,7 +71,7 @@ struct DeferredWrites {
         case .failed(.noSession), .failed(.alreadyAnswered), .failed(.outOfOrder), .failed(.sessionFull), .failed(.locked): break
         default:
             guard let write = remove(id) else { break }
-            progressSinceLastCheck = (min(id, progressSinceLastCheck?.id ?? id), now)
+            answeredSinceLastPoll = (min(id, answeredSinceLastPoll?.id ?? id), now)
             return write.completion
         }
         return nil
@@ -79,9 +79,9 @@ struct DeferredWrites {
 
     /// Removes the writes that the leader has not confirmed as still waiting for a whole `timeout`. Returns the remaining writes (`open`),
     /// those that have waited so long that they should be cancelled (`overdue`), and the completions of the removed ones (`lost`).
-    mutating func checkTimeouts(at now: Instant) -> (open: [CommandID], overdue: [CommandID], lost: [Completion]) {
+    mutating func processTimeouts(at now: Instant) -> (open: [CommandID], overdue: [CommandID], lost: [Completion]) {
         let ids: [CommandID] = writes.keys.sorted()
-        if let (answered, time) = progressSinceLastCheck.take() {
+        if let (answered, time) = answeredSinceLastPoll.take() {
             for (id, write) in writes where id.session == answered.session && id > answered {
                 writes[id]?.presumedLostAt = max(write.presumedLostAt, time + timeout)
             }
@@ -97,18 +97,18 @@ struct DeferredWrites {
 extension Query {
     /// This query as a read-only transaction, which can be put into the log to wait there until its locked keys are released. Nil if the
     /// query has to be retried instead: a read that does not name its keys would block all writes, and `WATCH` must reach the leader.
-    var asTransactionForLog: Transaction? {
+    var asReadOnlyTransaction: Transaction? {
         switch self {
         case .get: Transaction(conditions: [], commands: [.query(self)])
         case .read(let read) where !read.hasKeyPatterns: Transaction(conditions: [], commands: [.query(self)])
         case .transaction(let transaction):
-            transaction.commands.allSatisfy { if case .query(let part) = $0 { part.asTransactionForLog != nil } else { false } }
+            transaction.commands.allSatisfy { if case .query(let part) = $0 { part.asReadOnlyTransaction != nil } else { false } }
                 ? transaction : nil
         default: nil
         }
     }
 
-    /// Converts the reply to the transaction that stood in for this query in the log (`asTransactionForLog`) into the query's own reply.
+    /// Converts the reply to the transaction that stood in for this query in the log (`asReadOnlyTransaction`) into the query's own reply.
     func reply(fromTransactionReply reply: ServiceReply) -> ServiceReply {
         if case .transaction = self { return reply.withIndeterminateAsUnavailable }
         return if case .outcome(.transaction(let outcomes?)) = reply, let first = outcomes.first { .outcome(first) } else {

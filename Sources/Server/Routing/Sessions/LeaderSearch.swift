@@ -6,7 +6,7 @@ import DecreeShardState
 struct LeaderSearch {
     /// For this long after a node has answered as the leader, retries keep going to that node. A refusal does not prove that it has stopped
     /// leading: once a leader refuses one write, it also refuses all writes that were sent after it.
-    private static let confirmedLeaderStickTime: TimeSpan = .milliseconds(100)
+    private static let confirmedLeaderTimeToLive: TimeSpan = .milliseconds(100)
 
     private enum LeaderInfoSource {
         /// This node's replica is a member of the group, and reports who leads.
@@ -41,15 +41,15 @@ struct LeaderSearch {
         leaderNamedByLocalReplica = named
         // If the local replica has just joined or left the group, resend even if the leader is the same. A replica that has gone may have
         // had unanswered reads of this client.
-        return setPresumedLeader(named ?? (isNotMember ? peers.first : nil)) || isSourceNew
+        return switchLeaderIfDifferent(named ?? (isNotMember ? peers.first : nil)) || isSourceNew
     }
 
     /// Makes `next` the node to which commands are sent. Returns true if that was another node before.
-    mutating func setPresumedLeader(_ next: NodeID?) -> Bool { exchange(&presumedLeader, with: next) != next }
+    mutating func switchLeaderIfDifferent(_ next: NodeID?) -> Bool { exchange(&presumedLeader, with: next) != next }
 
-    mutating func noteIfSenderLeads(_ message: ServiceMessage, from sender: NodeID, at now: @autoclosure () -> Instant) {
+    mutating func confirmLeaderFromMessage(_ message: ServiceMessage, from sender: NodeID, at now: @autoclosure () -> Instant) {
         if isAskingPeers, sender != localNode, message.comesFromLeader {
-            leaderInfoSource = .askingPeers(lastConfirmedLeader: (sender, now() + Self.confirmedLeaderStickTime))
+            leaderInfoSource = .askingPeers(lastConfirmedLeader: (sender, now() + Self.confirmedLeaderTimeToLive))
         }
     }
 

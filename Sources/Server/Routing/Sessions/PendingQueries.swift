@@ -72,13 +72,13 @@ final class PendingQueries {
 
     private func add(_ pending: PendingQuery) {
         let pipeline = pending.pipeline
-        guard pipeline.unfinishedLockWaitCount == 0 else {
+        guard pipeline.queriesAwaitingLocks == 0 else {
             pausedQueryCount += 1
             return pipeline.pausedQueries.append(pending)
         }
         pending.queryNumber = queries.append(pending)
         pending.deadline = timing.now + requestTimeout
-        pending.answerCounterInToken = pipeline.acceptedAnswerCounter
+        pending.answerCountWhenQueued = pipeline.acceptedAnswerCount
         pending.lastSend = nil
         pending.usesReadLease = localReplicaHasReadLease && !pending.query.needsLeader
         if !pending.usesReadLease {
@@ -125,14 +125,14 @@ final class PendingQueries {
 
     /// Sends the pipeline's next queries, and drops the pipeline once it is empty. If the answer to its first query was discarded as out of
     /// order, all its queries are sent again. Otherwise the later ones could return older data than the first one's new answer.
-    private func sendNextOrDropPipeline(_ pipeline: PendingQuery.ConnectionPipeline) {
+    private func advancePipeline(_ pipeline: PendingQuery.ConnectionPipeline) {
         if pipeline.queriesInFlight > 0, pipeline.queries[0].lastSend == nil {
-            pipeline.acceptedAnswerCounter &+= 1
-            for pending in pipeline.queries { pending.answerCounterInToken = pipeline.acceptedAnswerCounter }
+            pipeline.acceptedAnswerCount &+= 1
+            for pending in pipeline.queries { pending.answerCountWhenQueued = pipeline.acceptedAnswerCount }
             pipeline.queriesInFlight = 0
         }
         sendReadyQueries(pipeline)
-        if pipeline.queries.isEmpty, pipeline.unfinishedLockWaitCount == 0 { pipelines[pipeline.connection] = nil }
+        if pipeline.queries.isEmpty, pipeline.queriesAwaitingLocks == 0 { pipelines[pipeline.connection] = nil }
     }
 
     // MARK: Answers and timeouts of queries
@@ -143,11 +143,11 @@ final class PendingQueries {
         guard let pending = self[token] else { return nil }
         guard acceptsAnswersInAnyOrder || pending.isAnswerInOrder(token, from: replica) else {
             if pending.matchesLastSend(token, to: replica) { pending.lastSend = nil }
-            sendNextOrDropPipeline(pending.pipeline)
+            advancePipeline(pending.pipeline)
             return nil
         }
         pending.pipeline.lastAnsweringReplica = replica
-        pending.pipeline.acceptedAnswerCounter &+= 1
+        pending.pipeline.acceptedAnswerCount &+= 1
         return pending
     }
 
@@ -157,7 +157,7 @@ final class PendingQueries {
         guard let index = pipeline.queries.firstIndex(where: { $0 === pending }) else { violated("a query is answered once") }
         _ = queries.remove(pipeline.queries.remove(at: index).queryNumber)
         if index < pipeline.queriesInFlight { pipeline.queriesInFlight -= 1 }
-        sendNextOrDropPipeline(pipeline)
+        advancePipeline(pipeline)
         pending.completion(reply)
     }
 
@@ -175,17 +175,17 @@ final class PendingQueries {
     /// The queries after it follow, up to the first one that can't take that form. The rest of the pipeline pauses until those are
     /// answered. If `first` itself can't take that form, the pipeline pauses for `retryDelay` and tries again.
     func pauseForLockedKeys(at first: PendingQuery, retryDelay: TimeSpan, log: (Transaction, @escaping ShardClient.Completion) -> Void) {
-        guard first.query.asTransactionForLog != nil || timing.now < first.arrivedAt + requestTimeout else {
+        guard first.query.asReadOnlyTransaction != nil || timing.now < first.arrivedAt + requestTimeout else {
             return finish(first, with: .failed(.busy("long commands keep keys of shard \(clientErrors.shardName) locked; try again")))
         }
         let pipeline = first.pipeline
         var rest = exchange(&pipeline.queries, with: [])
         for pending in rest { _ = queries.remove(pending.queryNumber) }
         var logged: [(PendingQuery, Transaction)] = []
-        while let transaction = rest.first?.query.asTransactionForLog { logged.append((rest.removeFirst(), transaction)) }
+        while let transaction = rest.first?.query.asReadOnlyTransaction { logged.append((rest.removeFirst(), transaction)) }
         if logged.isEmpty { pipelinesAwaitingRetry.append((pipeline, timing.now + retryDelay)) }
         pipeline.queriesInFlight = 0
-        pipeline.unfinishedLockWaitCount = max(logged.count, 1)
+        pipeline.queriesAwaitingLocks = max(logged.count, 1)
         rest.forEach(add)
         for (pending, transaction) in logged {
             log(transaction) { [weak self] reply in
@@ -196,10 +196,10 @@ final class PendingQueries {
     }
 
     private func finishLockWait(_ pipeline: PendingQuery.ConnectionPipeline) {
-        pipeline.unfinishedLockWaitCount -= 1
-        guard pipeline.unfinishedLockWaitCount == 0 else { return }
+        pipeline.queriesAwaitingLocks -= 1
+        guard pipeline.queriesAwaitingLocks == 0 else { return }
         pausedQueryCount -= pipeline.pausedQueries.count
         exchange(&pipeline.pausedQueries, with: []).forEach(add)
-        sendNextOrDropPipeline(pipeline)
+        advancePipeline(pipeline)
     }
 }

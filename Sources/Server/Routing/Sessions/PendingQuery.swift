@@ -15,16 +15,16 @@ final class PendingQuery {
         var lastAnsweringReplica: NodeID?
         /// Rises with each accepted answer. Each request carries the counter in its token, which the answer echoes. If an answer echoes the
         /// present value, its query was sent after the last accepted answer, so it can't show older data than that one.
-        var acceptedAnswerCounter: UInt16 = 0
+        var acceptedAnswerCount: UInt16 = 0
         /// How many of this pipeline's queries are still waiting for locked keys. `pausedQueries` are sent once this is 0.
-        var unfinishedLockWaitCount = 0
+        var queriesAwaitingLocks = 0
         var pausedQueries: [PendingQuery] = []
 
         init(connection: ConnectionID) { self.connection = connection }
     }
 
     /// A request token matches an answer to its query. This many low bits of the token hold the query's number, and the bits above them
-    /// hold the pipeline's `acceptedAnswerCounter`.
+    /// hold the pipeline's `acceptedAnswerCount`.
     static let queryNumberBitsInToken: UInt64 = 48
 
     let query: Query
@@ -37,9 +37,9 @@ final class PendingQuery {
     var deadline: Instant = .distantFuture
     /// Whether the query goes to this node's replica, which holds a read lease, instead of to the leader.
     var usesReadLease = false
-    /// The pipeline's `acceptedAnswerCounter` when this query was queued. Resends to the replica that answered last put this value into the
+    /// The pipeline's `acceptedAnswerCount` when this query was queued. Resends to the replica that answered last put this value into the
     /// request token. The token then stays the same, so a replica that is still executing the query does not start over.
-    var answerCounterInToken: UInt16 = 0
+    var answerCountWhenQueued: UInt16 = 0
     /// To which replica, with which request token and when the query was last sent. Nil if it has yet to be sent, or if the answer was
     /// discarded as out of order.
     var lastSend: (replica: NodeID, token: UInt64, sentAt: Instant)?
@@ -52,7 +52,7 @@ final class PendingQuery {
     }
 
     func requestToken(for replica: NodeID) -> UInt64 {
-        queryNumber | UInt64(replica == pipeline.lastAnsweringReplica ? answerCounterInToken : pipeline.acceptedAnswerCounter)
+        queryNumber | UInt64(replica == pipeline.lastAnsweringReplica ? answerCountWhenQueued : pipeline.acceptedAnswerCount)
             << Self.queryNumberBitsInToken
     }
 
@@ -62,6 +62,6 @@ final class PendingQuery {
     /// data than the previous answer did.
     func isAnswerInOrder(_ token: UInt64, from replica: NodeID) -> Bool {
         pipeline.queries.first === self
-            && (replica == pipeline.lastAnsweringReplica || token >> Self.queryNumberBitsInToken == pipeline.acceptedAnswerCounter)
+            && (replica == pipeline.lastAnsweringReplica || token >> Self.queryNumberBitsInToken == pipeline.acceptedAnswerCount)
     }
 }

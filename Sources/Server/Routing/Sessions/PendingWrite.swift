@@ -9,7 +9,7 @@ final class PendingWrite {
     let connection: ConnectionID
     let deadline: Instant
     /// How many times this write was sent to a leader without being refused. If that is above 0, the write may have been applied.
-    var unrefusedSendCount: Int = 0
+    var possiblyAppliedSendCount: Int = 0
     var totalSendCount: Int = 0
     /// The size of the encoded command when it was last sent.
     var encodedByteCount: Int = 0
@@ -20,7 +20,7 @@ final class PendingWrite {
     /// Whether the leader has reported that the write is in its queue. It is reset whenever all unanswered writes are sent again.
     var isQueuedAtLeader: Bool = false
     /// Whether the shard has refused this write because its session had expired.
-    var hasFoundSessionExpired: Bool = false
+    var wasRefusedForExpiredSession: Bool = false
     let completion: ShardClient.Completion?
 
     init(mutation: Mutation, connection: ConnectionID = .nodeInternal, deadline: Instant, completion: ShardClient.Completion?) {

@@ -15,7 +15,7 @@ final class ShardClient {
     private static let retryDelayAfterRefusal = TimeSpan.milliseconds(10)
     /// While the leader keeps reporting the oldest write as queued, that write's timeout is extended, by at most this many request
     /// timeouts. The leader itself gives up on locked keys sooner, with an error that says that nothing happened.
-    private static let requestTimeoutsAtLeaderMax: Int64 = 12
+    private static let queuedWriteTimeoutMultiplier: Int64 = 12
 
     private enum Session {
         /// No session exists. The next write opens one.
@@ -59,7 +59,7 @@ final class ShardClient {
     private var pendingWrites = PendingRequestRing<PendingWrite>()
     /// A batch of writes that share one log entry is a single element of `pendingWrites`. This counts each batch's writes beyond the first,
     /// so that `unansweredWriteCount` includes them.
-    private var extraWritesInBatchesCount = 0
+    private var piggybackedWriteCount = 0
     private var sendPass = WriteSendPass(from: 1)
     /// The most writes that may be in flight, not counting those that the leader has reported as queued. A leader that refuses one write
     /// also refuses all later ones, which then have to be sent again. So a refusal halves this window, and each answer widens it by one.
@@ -67,10 +67,10 @@ final class ShardClient {
     private var lastSentAt = Instant.zero
     /// When an answer last removed the write at the front of `pendingWrites`. No write times out until a full request timeout after this,
     /// so that writes do not fail in a backlog that is making progress.
-    private var oldestWriteAnsweredAt = Instant.zero
+    private var lastWriteProgressAt = Instant.zero
     /// When the leader last reported that the oldest write is still in its queue. No write times out until a full request timeout after
     /// this.
-    private var oldestWriteSeenQueuedAt = Instant.zero
+    private var lastQueuedNoticeAt = Instant.zero
     private var deferredWrites: DeferredWrites
     let pendingQueries: PendingQueries
     private var retryAt: Instant?
@@ -80,10 +80,10 @@ final class ShardClient {
     typealias Completion = (ServiceReply) -> Void
 
     /// `isLongPolling` extends the timeouts, for queries that the leader answers only after an event or after
-    /// `ShardLimits.blockingCommandPollTimeout`.
+    /// `ShardLimits.blockingLongPollTimeout`.
     init(_ settings: ShardServer.Settings, _ timing: any TimingPort, isLongPolling: Bool, send: @escaping (ServiceMessage, NodeID) -> Void)
     {
-        let pollTime = isLongPolling ? ShardLimits.blockingCommandPollTimeout : .zero
+        let pollTime = isLongPolling ? ShardLimits.blockingLongPollTimeout : .zero
         resendTimeout = pollTime + .milliseconds(1000)
         requestTimeout = pollTime + settings.cluster.requestTimeout
         deferredWrites = DeferredWrites(timeout: requestTimeout)
@@ -103,7 +103,7 @@ final class ShardClient {
 
     private var leader: NodeID? { leaderSearch.presumedLeader }
     var waitingCommands: [WaitingCommand] { deferredWrites.waitingCommands(at: timing.now) }
-    var unansweredWriteCount: Int { pendingWrites.unansweredCount + deferredWrites.count + extraWritesInBatchesCount }
+    var unansweredWriteCount: Int { pendingWrites.unansweredCount + deferredWrites.count + piggybackedWriteCount }
     var remainingWriteCapacity: Int { limits.unansweredClientWritesMax - unansweredWriteCount }
     var unansweredQueryCount: Int { pendingQueries.count }
     private var keepAliveInterval: TimeSpan { limits.sessionTimeToLive / 3 }
@@ -124,9 +124,9 @@ final class ShardClient {
 
     func write(_ shared: SharedWrites, of connection: ConnectionID, completion: @escaping Completion) {
         let extraCount = shared.writes.count - 1
-        extraWritesInBatchesCount += extraCount
+        piggybackedWriteCount += extraCount
         write(.shared(shared), of: connection) { [unowned self] reply in
-            extraWritesInBatchesCount -= extraCount
+            piggybackedWriteCount -= extraCount
             completion(reply)
         }
     }
@@ -149,10 +149,10 @@ final class ShardClient {
     // MARK: Sending and resending to the leader
 
     func updateLeader(_ leader: NodeID?, isNotMember: Bool) {
-        if leaderSearch.recordLeaderFromLocalReplica(leader, isNotMember: isNotMember) { leaderChanged() }
+        if leaderSearch.recordLeaderFromLocalReplica(leader, isNotMember: isNotMember) { handleLeaderChange() }
     }
 
-    private func leaderChanged() {
+    private func handleLeaderChange() {
         sendWindow = .max
         leaderReportedDiskFull = false
         resendAll()
@@ -160,14 +160,14 @@ final class ShardClient {
 
     private func resendAll(exceptBelowSequence taken: UInt64 = 0) {
         retryAt = nil
-        sendPass = WriteSendPass(from: pendingWrites.lowestUnansweredNumber, leaderAcceptedBelowSequence: taken)
+        sendPass = WriteSendPass(from: pendingWrites.lowestUnansweredNumber, skipResendBelowSequence: taken)
         for number in pendingWrites.unansweredNumbers { pendingWrites[number]?.isQueuedAtLeader = false }
         sendPendingWrites()
         pendingQueries.leader = leader
         pendingQueries.resendAll()
         // An expired session is replaced only by the retry timer, which this function has just cleared. The session sends nothing, so no
         // refusal would set the timer again.
-        if case .expired = session { retryLater() }
+        if case .expired = session { scheduleRetry() }
     }
 
     private func sendPendingWrites() {
@@ -190,10 +190,10 @@ final class ShardClient {
             let isOrdered = featureLevel >= .v7 && write.connection.isRealClientConnection
             let lastDeferred = isOrdered ? deferredWrites.lastSequence(of: write.connection, in: id) : 0
             let previous = sendPass.recordSend(write, in: pendingWrites, lastDeferred: lastDeferred, at: featureLevel)
-            if number < sendPass.leaderAcceptedBelowSequence, write.unrefusedSendCount > 0 { continue }
+            if number < sendPass.skipResendBelowSequence, write.possiblyAppliedSendCount > 0 { continue }
             let mutation = write.mutationForNextAttempt(at: featureLevel)
             lastSentAt = now
-            write.unrefusedSendCount += 1
+            write.possiblyAppliedSendCount += 1
             write.totalSendCount += 1
             write.lastSentAt = now
             let command = SessionCommand(
@@ -209,7 +209,7 @@ final class ShardClient {
     // MARK: Handling answers and refusals
 
     func received(_ message: ServiceMessage, from sender: NodeID) {
-        leaderSearch.noteIfSenderLeads(message, from: sender, at: timing.now)
+        leaderSearch.confirmLeaderFromMessage(message, from: sender, at: timing.now)
         switch message {
         case .outcome(let session, let sequence, let outcome):
             if sender == localNode, leader != localNode, isLockRequest(CommandID(session: session, sequence: sequence)) { return }
@@ -222,8 +222,8 @@ final class ShardClient {
             write.isQueuedAtLeader = true
             write.lastSentAt = timing.now
             if sequence == oldestSequenceWithDeadline, write.connection.isRealClientConnection || write.procedure != nil {
-                oldestWriteSeenQueuedAt = min(
-                    write.lastSentAt, max(write.deadline, oldestWriteAnsweredAt) + requestTimeout * Self.requestTimeoutsAtLeaderMax)
+                lastQueuedNoticeAt = min(
+                    write.lastSentAt, max(write.deadline, lastWriteProgressAt) + requestTimeout * Self.queuedWriteTimeoutMultiplier)
             }
             sendPendingWrites()
         case .refused(let session, let sequence, let refusal):
@@ -259,13 +259,13 @@ final class ShardClient {
         case .failed(.noSession): handleLostSession(at: sequence)
         case .failed where write.opensSession:
             handleLostSession(at: sequence)
-            retryLater()
+            scheduleRetry()
         case .failed(.outOfOrder), .failed(.sessionFull):
             // Send everything again. That also makes space in a session whose store of outcomes is full, since each command tells the shard
-            // which outcomes it can drop. `unrefusedSendCount` is not decremented: both the leader and this node's replica can report this
+            // which outcomes it can drop. `possiblyAppliedSendCount` is not decremented: both the leader and this node's replica can report this
             // failure, which would count it twice.
-            sendPass.leaderAcceptedBelowSequence = 0
-            retryLater()
+            sendPass.skipResendBelowSequence = 0
+            scheduleRetry()
         case .failed(.deferred):
             removeWrite(answered: sequence)
             if let id = session.id { deferredWrites.add(write, as: CommandID(session: id, sequence: sequence), at: timing.now) }
@@ -277,7 +277,7 @@ final class ShardClient {
         case _ where write.isProcedureReadConflict(outcome):
             _ = pendingWrites.remove(sequence)
             guard timing.now < write.deadline else { return write.completion?(.failed(clientErrors.repeatedScriptConflict)) ?? () }
-            write.unrefusedSendCount = 0
+            write.possiblyAppliedSendCount = 0
             write.isQueuedAtLeader = false
             _ = pendingWrites.append(write)
         case .done, .set, .value, .values, .integer, .integers, .page, .type, .transaction, .items, .failed:
@@ -297,7 +297,7 @@ final class ShardClient {
     /// Asks the leader for the outcomes of the writes that wait in its log, since the messages with those outcomes can get lost. Also fails
     /// the writes that the leader no longer reports as waiting, and asks to cancel those that have waited too long.
     private func pollDeferredWriteOutcomes() {
-        let (open, overdue, lost) = deferredWrites.checkTimeouts(at: timing.now)
+        let (open, overdue, lost) = deferredWrites.processTimeouts(at: timing.now)
         for completion in lost { completion(.failed(clientErrors.indeterminate)) }
         if !overdue.isEmpty { onDeferredWritesOverdue(overdue) }
         guard !open.isEmpty else { return }
@@ -319,27 +319,27 @@ final class ShardClient {
     private func removeWrite(answered sequence: UInt64) {
         let isOldest = sequence == pendingWrites.lowestUnansweredNumber
         let isOfClient = pendingWrites.remove(sequence)?.deadline != .distantFuture
-        if isOldest, isOfClient, !pendingWrites.isEmpty { oldestWriteAnsweredAt = timing.now }
+        if isOldest, isOfClient, !pendingWrites.isEmpty { lastWriteProgressAt = timing.now }
         guard sendWindow < .max else { return }
         sendWindow = sendWindow < UInt64(limits.unansweredClientWritesMax) ? sendWindow + 1 : .max
     }
 
     private func handleRefusal(_ sequence: UInt64, _ refusal: Refusal, by sender: NodeID) {
         guard let write = pendingWrites[sequence] else { return }
-        write.unrefusedSendCount = max(0, write.unrefusedSendCount - 1)
+        write.possiblyAppliedSendCount = max(0, write.possiblyAppliedSendCount - 1)
         guard !leaderSearch.isStaleRefusal(refusal, of: sender) else { return }
         shrinkSendWindow()
-        if retryAt == nil || sequence < sendPass.leaderAcceptedBelowSequence {
-            sendPass.leaderAcceptedBelowSequence = refusal == .busy && sender == leader ? sequence : 0
+        if retryAt == nil || sequence < sendPass.skipResendBelowSequence {
+            sendPass.skipResendBelowSequence = refusal == .busy && sender == leader ? sequence : 0
         }
         switch refusal {
         case .busy, .diskFull:
             if refusal == .diskFull { leaderReportedDiskFull = true }
-            if write.completion != nil, write.unrefusedSendCount == 0 {
+            if write.completion != nil, write.possiblyAppliedSendCount == 0 {
                 pendingWrites.remove(sequence)?.completion?(.failed(refusal == .busy ? clientErrors.leaderBusy : clientErrors.diskFull))
             }
             // The leader also refuses all writes that were sent after this one, since it accepts writes only in order. So resend them.
-            retryLater()
+            scheduleRetry()
         case .notLeader(let hint): followLeaderHint(hint)
         }
     }
@@ -360,23 +360,23 @@ final class ShardClient {
     private func handleLostSession(at sequence: UInt64) {
         guard let refused = pendingWrites[sequence], let id = session.id else { return }
         let mayBePassed: Bool = refused.predecessorSequence != nil
-        refused.hasFoundSessionExpired = true
-        if refused.unrefusedSendCount <= 1 {
+        refused.wasRefusedForExpiredSession = true
+        if refused.possiblyAppliedSendCount <= 1 {
             for number in mayBePassed ? [sequence] : pendingWrites.unansweredNumbers where number >= sequence {
-                pendingWrites[number]?.unrefusedSendCount = 0
+                pendingWrites[number]?.possiblyAppliedSendCount = 0
             }
         }
         guard mayBePassed else { return replaceSession() }
         if session.isOpen { session = .expired(id, until: timing.now + resendTimeout) }
-        retryLater()
+        scheduleRetry()
     }
 
     private func replaceSessionIfExpired() {
         guard case .expired(_, let until) = session else { return }
         let awaitsAnswers: Bool = pendingWrites.unansweredNumbers.contains {
-            pendingWrites[$0].map { $0.unrefusedSendCount > 0 && !$0.hasFoundSessionExpired } ?? false
+            pendingWrites[$0].map { $0.possiblyAppliedSendCount > 0 && !$0.wasRefusedForExpiredSession } ?? false
         }
-        if awaitsAnswers, timing.now < until { retryLater() } else { replaceSession() }
+        if awaitsAnswers, timing.now < until { scheduleRetry() } else { replaceSession() }
     }
 
     /// Drops the expired session. Writes that may have been applied fail as indeterminate, and the others are retried in a new session.
@@ -385,8 +385,8 @@ final class ShardClient {
         var retries: [PendingWrite] = []
         for number in pendingWrites.unansweredNumbers {
             guard let write = pendingWrites.remove(number), let completion = write.completion else { continue }
-            write.hasFoundSessionExpired = false
-            if write.unrefusedSendCount > 0 { failed.append(completion) } else { retries.append(write) }
+            write.wasRefusedForExpiredSession = false
+            if write.possiblyAppliedSendCount > 0 { failed.append(completion) } else { retries.append(write) }
         }
         session = .none
         pendingWrites = PendingRequestRing()
@@ -405,11 +405,11 @@ final class ShardClient {
     /// A node that does not lead refuses every command that it was sent. Only the first of those refusals changes the presumed leader and
     /// resends the commands. If each did, the commands would bounce between nodes forever, and be appended to the log each time.
     private func followLeaderHint(_ hint: UInt16?) {
-        guard let named = leaderSearch.leaderToFollow(fromHint: hint) else { return retryLater() }
-        if leaderSearch.setPresumedLeader(named) { leaderChanged() }
+        guard let named = leaderSearch.leaderToFollow(fromHint: hint) else { return scheduleRetry() }
+        if leaderSearch.switchLeaderIfDifferent(named) { handleLeaderChange() }
     }
 
-    private func retryLater() {
+    private func scheduleRetry() {
         guard retryAt == nil else { return }
         retryAt = timing.now + Self.retryDelayAfterRefusal
         pendingQueries.leader = nil
@@ -420,25 +420,25 @@ final class ShardClient {
     var nextTickAt: Instant {
         var deadline = min(
             min(retryAt ?? .distantFuture, nextWriteTimeoutAt), min(deferredWrites.nextOutcomePollAt, pendingQueries.nextTickAt))
-        // Leave `answerOverdueAt` out while a retry is scheduled. `tick` ignores it then, so it would stay in the past and wake the event
+        // Leave `resendDueAt` out while a retry is scheduled. `tick` ignores it then, so it would stay in the past and wake the event
         // loop endlessly.
-        if retryAt == nil { deadline = min(deadline, answerOverdueAt) }
+        if retryAt == nil { deadline = min(deadline, resendDueAt) }
         return min(deadline, nextKeepAliveAt)
     }
 
     /// When the oldest write or query in flight has gone unanswered for so long that everything is sent again.
-    private var answerOverdueAt: Instant {
+    private var resendDueAt: Instant {
         guard leader != nil else { return .distantFuture }
         let query: Instant? = pendingQueries.oldestQuerySentAt.map { $0 + resendTimeout }
         return min(
-            min(answerOverdueAt(pendingWrites.lowestUnansweredNumber), answerOverdueAt(sendPass.sendWindowStartSequence)),
+            min(resendDueAt(pendingWrites.lowestUnansweredNumber), resendDueAt(sendPass.sendWindowStartSequence)),
             query ?? .distantFuture)
     }
 
     /// Returns when the write with this sequence number has gone unanswered for long enough to be resent. A large write gets more time,
     /// since sending a second copy would only slow the first one down.
-    private func answerOverdueAt(_ number: UInt64) -> Instant {
-        guard let write = pendingWrites[number], write.unrefusedSendCount > 0, number < sendPass.nextSequenceToSend else {
+    private func resendDueAt(_ number: UInt64) -> Instant {
+        guard let write = pendingWrites[number], write.possiblyAppliedSendCount > 0, number < sendPass.nextSequenceToSend else {
             return .distantFuture
         }
         return write.lastSentAt + resendTimeout * Int64(1 + write.encodedByteCount / Settings.longEntryBytes)
@@ -448,7 +448,7 @@ final class ShardClient {
     /// numbers. The commands that open and renew the session have no deadline.
     private var nextWriteTimeoutAt: Instant {
         guard let number = oldestSequenceWithDeadline, let write = pendingWrites[number] else { return .distantFuture }
-        return max(write.deadline, max(oldestWriteAnsweredAt, oldestWriteSeenQueuedAt) + requestTimeout)
+        return max(write.deadline, max(lastWriteProgressAt, lastQueuedNoticeAt) + requestTimeout)
     }
 
     private var oldestSequenceWithDeadline: UInt64? {
@@ -468,9 +468,9 @@ final class ShardClient {
             if exchange(&leaderReportedDiskFull, with: false) { failWritesThatNeedDiskSpace() }
             let before = leader
             leaderSearch.chooseLeaderForRetry(at: now)
-            resendAll(exceptBelowSequence: leader == before ? sendPass.leaderAcceptedBelowSequence : 0)
+            resendAll(exceptBelowSequence: leader == before ? sendPass.skipResendBelowSequence : 0)
             replaceSessionIfExpired()
-        } else if retryAt == nil, now >= answerOverdueAt {
+        } else if retryAt == nil, now >= resendDueAt {
             shrinkSendWindow()
             leaderSearch.skipSilentLeader()
             resendAll()
@@ -485,7 +485,8 @@ final class ShardClient {
     /// one by one, each at the cost of a retry. Scripts and transactions that the leader runs are spared, since they may need no space.
     private func failWritesThatNeedDiskSpace() {
         for number in pendingWrites.unansweredNumbers {
-            guard let write = pendingWrites[number], write.unrefusedSendCount == 0, write.procedure == nil, write.mutation.needsDiskSpace
+            guard let write = pendingWrites[number], write.possiblyAppliedSendCount == 0, write.procedure == nil,
+                write.mutation.needsDiskSpace
             else {
                 continue
             }
@@ -497,7 +498,7 @@ final class ShardClient {
         let waited = "\(Int(requestTimeout.milliseconds)) ms"
         while nextWriteTimeoutAt <= now, let number = oldestSequenceWithDeadline, let write = pendingWrites.remove(number) {
             let failure: ServiceFailure =
-                write.unrefusedSendCount > 0
+                write.possiblyAppliedSendCount > 0
                 ? clientErrors.indeterminate
                 : .unavailable("no leader of shard \(clientErrors.shardName) could be reached within \(waited): nothing happened")
             write.completion?(.failed(failure))

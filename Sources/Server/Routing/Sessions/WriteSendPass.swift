@@ -7,13 +7,13 @@ import DecreeShardState
 /// and a leader refuses it unless it has accepted that one. Each logged command also names an earlier write, and replicas apply the command
 /// only after that write.
 struct WriteSendPass {
-    private static let connectionsBeforePruningMin: Int = 1024
+    private static let initialPruneThreshold: Int = 1024
 
     /// The sequence number of the first write that this pass has not sent.
     var nextSequenceToSend: UInt64
     /// The leader accepted the writes below this sequence number before it refused one as busy, so this pass skips them. Sending them twice
     /// would do harm if the session then expired: the client could no longer tell whether they were applied.
-    var leaderAcceptedBelowSequence: UInt64
+    var skipResendBelowSequence: UInt64
     /// The sequence number from which writes count against the limit on writes in flight. All earlier writes are answered, or the leader
     /// has reported them as queued.
     private(set) var sendWindowStartSequence: UInt64
@@ -24,12 +24,12 @@ struct WriteSendPass {
     private var lastSequenceWithStoredOutcome: UInt64 = 0
     private var lastSequenceByConnection: [ConnectionID: UInt64] = [:]
     /// When `lastSequenceByConnection` has this many entries, those whose write has been answered are removed.
-    private var connectionsBeforePruning: Int = connectionsBeforePruningMin
+    private var connectionPruneThreshold: Int = initialPruneThreshold
 
-    init(from first: UInt64, leaderAcceptedBelowSequence: UInt64 = 0) {
+    init(from first: UInt64, skipResendBelowSequence: UInt64 = 0) {
         nextSequenceToSend = first
         sendWindowStartSequence = first
-        self.leaderAcceptedBelowSequence = leaderAcceptedBelowSequence
+        self.skipResendBelowSequence = skipResendBelowSequence
     }
 
     mutating func advanceSendWindowStart(in writes: PendingRequestRing<PendingWrite>) {
@@ -63,9 +63,9 @@ struct WriteSendPass {
             write.predecessorSequence = 0
             return (message, 0)
         }
-        if lastSequenceByConnection.count >= connectionsBeforePruning {
+        if lastSequenceByConnection.count >= connectionPruneThreshold {
             lastSequenceByConnection = lastSequenceByConnection.filter { writes[$0.value] != nil }
-            connectionsBeforePruning = max(2 * lastSequenceByConnection.count, Self.connectionsBeforePruningMin)
+            connectionPruneThreshold = max(2 * lastSequenceByConnection.count, Self.initialPruneThreshold)
         }
         let ofSession: UInt64 = exchange(&lastSequenceWithStoredOutcome, with: number)
         let ofConnection: UInt64 = lastSequenceByConnection.updateValue(number, forKey: write.connection) ?? 0

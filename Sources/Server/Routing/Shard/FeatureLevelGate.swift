@@ -18,7 +18,7 @@ final class FeatureLevelGate {
         case remoteLeader(isQueryInFlight: Bool)
     }
 
-    private static let levelRaiseWaitAfterElection = TimeSpan.milliseconds(1000)
+    private static let postElectionGracePeriod = TimeSpan.milliseconds(1000)
 
     private unowned let clients: ShardClients
     private let timing: any TimingPort
@@ -36,9 +36,9 @@ final class FeatureLevelGate {
     var heldCommandCount: Int { heldCommands.count }
 
     /// The next moment at which `tick` has something to do.
-    var nextTickAt: Instant { heldCommands.first.map { min($0.until, levelRaiseDeadline) } ?? .distantFuture }
+    var nextTickAt: Instant { heldCommands.first.map { min($0.until, holdCommandsUntil) } ?? .distantFuture }
 
-    private var levelRaiseDeadline: Instant { if case .localReplica(let moment, _) = levelSource { moment } else { .distantFuture } }
+    private var holdCommandsUntil: Instant { if case .localReplica(let moment, _) = levelSource { moment } else { .distantFuture } }
 
     func execute(_ command: Command, of connection: ConnectionID, completion: @escaping ShardClient.Completion) {
         if allows(command), !connectionsWithHeldCommands.contains(connection) {
@@ -55,8 +55,8 @@ final class FeatureLevelGate {
     /// Records the new status of this node's replica, which is nil if there is none. Then releases the held commands that need not wait any
     /// longer.
     func updateGroupStatus(_ status: GroupStatus?) {
-        let isFirstLeader = levelRaiseDeadline == .distantFuture && status?.leader != nil
-        let moment = isFirstLeader ? timing.now + Self.levelRaiseWaitAfterElection : levelRaiseDeadline
+        let isFirstLeader = holdCommandsUntil == .distantFuture && status?.leader != nil
+        let moment = isFirstLeader ? timing.now + Self.postElectionGracePeriod : holdCommandsUntil
         levelSource =
             status.map { .localReplica(holdCommandsUntil: moment, isGroupStarting: $0.level < $0.firstLevel) }
             ?? .remoteLeader(isQueryInFlight: false)
@@ -68,7 +68,7 @@ final class FeatureLevelGate {
         while let first = heldCommands.first, timing.now >= first.until {
             heldCommands.removeFirst().completion(.failed(.unavailable("no leader was reached in time: nothing happened")))
         }
-        if timing.now >= levelRaiseDeadline || heldCommands.allSatisfy({ allows($0.command) }) { return releaseHeldCommands(failure: nil) }
+        if timing.now >= holdCommandsUntil || heldCommands.allSatisfy({ allows($0.command) }) { return releaseHeldCommands(failure: nil) }
         guard case .remoteLeader(isQueryInFlight: false) = levelSource else { return }
         levelSource = .remoteLeader(isQueryInFlight: true)
         clients.dispatchWithoutLevelCheck(.query(.featureLevel), of: .nodeInternal) { [weak self] in self?.handleLeaderLevelReply($0) }

@@ -20,7 +20,7 @@ struct KeyChangeSubscription {
     private let stalenessMax: TimeSpan
     /// When Redis clients with client-side caching have to be told to empty their caches, unless the publishing node is heard from first.
     /// Nil while the subscription is off.
-    private var clientCacheDeadline: ClientCacheDeadline?
+    private var clientCacheFlushDeadline: ClientCacheDeadline?
     private var publisherNode: NodeID?
     private var lastRenewedAt = Instant.zero
     private var publisherLastHeardAt = Instant.zero
@@ -29,20 +29,22 @@ struct KeyChangeSubscription {
 
     init(stalenessMax: TimeSpan) { self.stalenessMax = stalenessMax }
 
-    private var isEnabled: Bool { clientCacheDeadline != nil }
+    private var isEnabled: Bool { clientCacheFlushDeadline != nil }
 
     mutating func setEnabled(_ isWanted: Bool, at now: @autoclosure () -> Instant) {
         guard isWanted != self.isEnabled else { return }
         self = KeyChangeSubscription(stalenessMax: stalenessMax)
         // Even a healthy publisher sends as little as one message per renewal interval. So wait at least two intervals before telling
         // clients to empty their caches.
-        if isWanted { clientCacheDeadline = ClientCacheDeadline(stalenessBound: max(stalenessMax, Self.renewalInterval * 2), at: now()) }
+        if isWanted {
+            clientCacheFlushDeadline = ClientCacheDeadline(stalenessBound: max(stalenessMax, Self.renewalInterval * 2), at: now())
+        }
     }
 
-    var nextTickAt: Instant { clientCacheDeadline.map { min($0.dueAt, lastRenewedAt + Self.renewalInterval) } ?? .distantFuture }
+    var nextTickAt: Instant { clientCacheFlushDeadline.map { min($0.dueAt, lastRenewedAt + Self.renewalInterval) } ?? .distantFuture }
 
     /// Returns true if no change report has come for so long that Redis clients have to be told to empty their client-side caches.
-    mutating func checkClientCacheExpiry(at now: Instant) -> Bool { clientCacheDeadline?.restartIfDue(at: now) ?? false }
+    mutating func takeDueClientCacheFlush(at now: Instant) -> Bool { clientCacheFlushDeadline?.rearmIfExpired(at: now) ?? false }
 
     /// If it is time to subscribe or to renew, returns the node to send that request to, and otherwise nil. `hasLost` is true if the
     /// previous publisher has timed out, so that changes may have been missed. `peers` must not be empty.
@@ -56,7 +58,7 @@ struct KeyChangeSubscription {
             publisherLastHeardAt = now
             lastMessageNumber = nil
         }
-        if lastMessageNumber != nil { clientCacheDeadline?.postpone(knownFreshAt: now) }
+        if lastMessageNumber != nil { clientCacheFlushDeadline?.postpone(knownFreshAt: now) }
         return (next, lastMessageNumber != nil)
     }
 
@@ -64,7 +66,7 @@ struct KeyChangeSubscription {
     /// `number` rises by one with each message that has changes, and stays the same in an empty one, so a gap shows a lost message.
     mutating func handlePublisherMessage(_ number: UInt64, _ changes: KeyChanges?, from node: NodeID, at now: Instant) -> Update {
         guard isEnabled, node == self.publisherNode else { return .none }
-        clientCacheDeadline?.postpone(knownFreshAt: now)
+        clientCacheFlushDeadline?.postpone(knownFreshAt: now)
         // A message with nil `changes` does not reset the timeout. A publisher whose replica is out of date sends only such messages, and
         // has to be replaced like one that sends nothing.
         if changes != nil { publisherLastHeardAt = now }

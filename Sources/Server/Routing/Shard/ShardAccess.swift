@@ -125,7 +125,7 @@ package final class ShardAccess {
         timer.arm(at: shardClients.nextTickAt, timing)
     }
 
-    package var load: ShardQueueLengths { localReplicaServer?.queueLengths ?? ShardQueueLengths(of: shardClients) }
+    package var queueLengths: ShardQueueLengths { localReplicaServer?.queueLengths ?? ShardQueueLengths(of: shardClients) }
 }
 
 /// Holds the send function of this node's replica server, or nil while there is no replica. Outgoing messages go through that server, since

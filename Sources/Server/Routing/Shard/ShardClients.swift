@@ -151,7 +151,7 @@ package final class ShardClients: ClientPort {
             send(.changesWanted, node)
             if hasLost { onKeysChanged(nil) }
         }
-        if keyChangeSubscription.checkClientCacheExpiry(at: timing.now) { onKeysChanged(nil) }
+        if keyChangeSubscription.takeDueClientCacheFlush(at: timing.now) { onKeysChanged(nil) }
         featureLevelGate.tick()
         mainClient.tick()
         for client in secondaryClients { client.tick() }

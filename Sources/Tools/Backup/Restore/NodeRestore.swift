@@ -96,7 +96,7 @@ package struct NodeRestore {
             invariant(cluster.nodes(of: item.shard).contains(node.id), "a node gets only the replicas that the cluster file gives it")
             let replica = try ReplicaDirectory(
                 nodeDirectory: directory, owner: ReplicaOwner(cluster, node, item.shard),
-                isNewReplicaWitness: item.shard.witnesses.contains(node.id))
+                createsReplicaAsWitness: item.shard.witnesses.contains(node.id))
             // The copy of a backup in one file has the hashes of its users until it becomes a table.
             let isPrivate = try StoredACLUsers.json(inBackup: item.path) != nil && mkdir(replica.path, 0o700) == 0
             let origin: Origin = try ReplicaRestore.restore(item.path, to: replica) { UInt64.random(in: .min ... .max) }

@@ -32,7 +32,7 @@ enum Resharding {
             try requireOneTime(times)
             // A shard that has only just begun may lack them.
             if libraries?.isEmpty ?? true { libraries = rows.functionLibraries }
-            try rows.forEachTransferredRow(in: ranges) { key, row in
+            try rows.forEachRowInTransferFormat(in: ranges) { key, row in
                 guard let ordinal = cluster.ordinal(owning: key) else {
                     throw ExitFailure.configuration(
                         "the backup has the key \(KeyText.quoted(Database.name(of: key))), and no shard of the cluster file has it: it would be lost"

@@ -54,7 +54,7 @@ package struct BackupManifest: Codable, Hashable, Sendable {
     static func check(_ path: String, bytes: UInt64?, hash: String?, _ seal: TableFingerprint?, listedIn list: String) throws(ExitFailure) {
         let found = try measure(path)
         if found.byteCount == bytes, found.hash == hash.flatMap({ UInt64($0, radix: 16) }) { return }
-        if let seal, seal.hasCommitsSinceFingerprint(path), try failing({ try seal.hasSameRows(path) }) { return }
+        if let seal, seal.isOlderThanFile(path), try failing({ try seal.matchesRowsInFile(path) }) { return }
         throw .inputOutput(
             "\(path) is not the file that was backed up: its size or its hash differs from \(list); take another copy or backup"
                 + (seal == nil ? ". If it has only got an index or a view, decree restore --salvage reads it" : ""))

@@ -75,7 +75,7 @@ package struct FollowManifest: Codable, Hashable, Sendable {
         for shard in shards where shard.slot > 0 {
             let path = Self.tablePath(of: shard.name, in: directory)
             guard (try? fileSystem.byteCount(of: path)) != shard.bytes else { continue }
-            if shard.seal?.hasCommitsSinceFingerprint(path) == true { continue }
+            if shard.seal?.isOlderThanFile(path) == true { continue }
             return "\(path) is gone, or has another size"
         }
         return nil

@@ -48,7 +48,7 @@ package struct RollForward {
         // All decisions come first. Applying one lets waiting prepares through, and those are no votes.
         let commits: [TransactionID: [PreparedSlot]] = try cut.commits(among: parts) { try Self.forEachCommit(of: shards, remembered, $0) }
         var added: [String: [SlottedEntry]] = [:]
-        for shard in shards { added[shard.name] = try shard.table.resolveOpenWork(committing: commits) }
+        for shard in shards { added[shard.name] = try shard.table.settleUnfinishedWrites(committing: commits) }
         return added
     }
 

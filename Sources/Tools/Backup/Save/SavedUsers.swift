@@ -87,7 +87,7 @@ package struct SavedUsers {
 
     /// Follows the map's log.
     mutating func take(_ entries: [SlottedEntry]) {
-        for text in StoredACLUsers.usersJSONProposals(in: entries) {
+        for text in StoredACLUsers.jsonWriteAttempts(in: entries) {
             if let next = try? JSONDecoder().decode(UserChanges.self, from: Data(text.utf8)) { take(next) }
         }
     }

@@ -43,9 +43,9 @@ final class ReplayedChanges {
             if let change { try add(change, value) } else if let line { try output.add(line) }
         }
         try replay.run(log, through: log.lastSlot, of: shard, observer)
-        guard let commits, try StoredTable(path: replay.table.path).unfinishedCommandsMayChange(key) else { return }
-        try replay.table.resolveAllButUndecided(committing: commits, observer)
-        guard try StoredTable(path: replay.table.path).unfinishedCommandsMayChange(key) else { return }
+        guard let commits, try StoredTable(path: replay.table.path).mayHaveUnfinishedWrite(key) else { return }
+        try replay.table.settleAllButUndecidedTransactions(committing: commits, observer)
+        guard try StoredTable(path: replay.table.path).mayHaveUnfinishedWrite(key) else { return }
         // Any log of a busy key ends like that, so it is no gap.
         output.notes.append("a transaction across shards holds the key where the log of \(shard) ends: its change is not listed")
     }

@@ -28,7 +28,7 @@ struct LoadCheck {
         // One more, for the command that opens the session or keeps it alive.
         bound("writes of clients", load.unansweredClientWrites, shard.unansweredClientWritesMax + 1)
         bound("reads of clients", load.unansweredClientReads, shard.unansweredClientReadsMax)
-        let group = load.paxosGroupLoad
+        let group = load.paxosQueueLengths
         let message = max(limits.messageBytesMax, entryBytesMax)
         // The replica forgets applied entries while there are too many, or too many bytes, until only entries that are not applied remain.
         bound("applied entries in memory", group.retained, limits.retainedEntriesMax)
@@ -51,12 +51,12 @@ struct LoadCheck {
 
     /// Once everything is answered and every node has caught up, the queues are empty. Anything left was forgotten, and would pile up.
     func remainder(_ load: ShardQueueLengths) -> String? {
-        let group = load.paxosGroupLoad
+        let group = load.paxosQueueLengths
         let left = [
             ("proposals", load.queuedProposals), ("bytes of proposals", load.queuedProposalBytes), ("reads", load.readsWaitingAtReplica),
             ("reads of the ledger", load.ledgerReadsForPeers), ("writes of clients", load.unansweredClientWrites),
             ("reads of clients", load.unansweredClientReads),
-            ("local reads", load.readsFromLocalTable), ("handovers", load.leaderHandoverWaiters),
+            ("local reads", load.pendingLocalReads), ("handovers", load.leaderHandoverWaiters),
             ("messages to itself", load.loopbackMessages),
             ("entries not applied", group.unapplied), ("slots not chosen", group.unchosen), ("runs out of order", group.earlyRuns),
             ("bytes out of order", group.earlyBytes), ("bytes on the way to a peer", group.flightBytes),

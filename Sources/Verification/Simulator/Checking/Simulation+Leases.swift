@@ -39,7 +39,7 @@ extension Simulation {
         let shown: Slot = others.reduce(applied) { max($0, $1.report.chosenUpTo) }
         for (server, report) in others {
             checkLease(ordinal, of: server, report, shown: shown)
-            if report.role == .leader, report.chosenUpTo < applied, report.chosenSlotHorizon >= applied {
+            if report.role == .leader, report.chosenUpTo < applied, report.lastPossiblyChosenSlot >= applied {
                 statistics.earlyChoices += max(former, report.chosenUpTo).distance(to: applied)
             }
         }
@@ -51,8 +51,8 @@ extension Simulation {
         case .mark(let mark):
             let report: ShardReport = server.report
             guard report.role == .leader else { return nil }
-            if report.chosenSlotHorizon < mark.upTo {
-                return "horizons: slot \(mark.upTo) is marked, and reads wait only for \(report.chosenSlotHorizon)"
+            if report.lastPossiblyChosenSlot < mark.upTo {
+                return "horizons: slot \(mark.upTo) is marked, and reads wait only for \(report.lastPossiblyChosenSlot)"
             }
             let isChanging: Bool = hasOpenConfiguration(ordinal, at: mark.ballot.node, report, through: mark.upTo)
             return isChanging ? "horizons: the mark of slot \(mark.upTo) covers a change of members" : nil
@@ -83,13 +83,15 @@ extension Simulation {
         if report.holdsReadLease, report.incarnation.isWitness { return "witnesses: \(settings.localNode) holds a read lease" }
         guard areLeasesSafe else { return nil }
         // A new leader has its lease before it answers reads.
-        if report.chosenSlotHorizon < shown, report.holdsReadLease || leases[ordinal].readable == report.promisedBallot {
-            return "horizons: \(settings.localNode) may answer reads as of slot \(report.chosenSlotHorizon), and slot \(shown) is shown"
+        if report.lastPossiblyChosenSlot < shown, report.holdsReadLease || leases[ordinal].readable == report.promisedBallot {
+            return
+                "horizons: \(settings.localNode) may answer reads as of slot \(report.lastPossiblyChosenSlot), and slot \(shown) is shown"
         }
         guard report.holdsReadLease else {
             return leases[ordinal].holds(report.promisedBallot, votes[ordinal].governing(report.chosenUpTo.next), at: now)
         }
-        if hasOpenConfiguration(ordinal, at: settings.localNode, report, through: report.chosenSlotHorizon) || report.isMemberChangePending
+        if hasOpenConfiguration(ordinal, at: settings.localNode, report, through: report.lastPossiblyChosenSlot)
+            || report.isMemberChangePending
         {
             return "read leases: \(settings.localNode) holds one while members change"
         }

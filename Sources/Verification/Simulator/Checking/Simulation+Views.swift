@@ -40,10 +40,10 @@ extension ShardQueueLengths {
     fileprivate var text: String {
         let waiting = [
             ("commands of clients", unansweredClientWrites), ("reads of clients", unansweredClientReads),
-            ("local reads", readsFromLocalTable), ("proposals", queuedProposals),
+            ("local reads", pendingLocalReads), ("proposals", queuedProposals),
             ("reads", readsWaitingAtReplica), ("reads of the ledger", ledgerReadsForPeers),
-            ("messages that wait for the ledger", paxosGroupLoad.pendingClaims),
-            ("chosen entries on the table", paxosGroupLoad.unapplied), ("early runs", paxosGroupLoad.earlyRuns),
+            ("messages that wait for the ledger", paxosQueueLengths.pendingClaims),
+            ("chosen entries on the table", paxosQueueLengths.unapplied), ("early runs", paxosQueueLengths.earlyRuns),
             ("handovers", leaderHandoverWaiters),
         ].filter { $0.1 > 0 }
         return waiting.isEmpty ? "nothing waits" : "waiting: " + waiting.map { "\($0.1) \($0.0)" }.joined(separator: ", ")

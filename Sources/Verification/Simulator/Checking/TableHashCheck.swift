@@ -46,6 +46,6 @@ extension ReferenceTable {
                 modifiedSlot: row.modifiedSlot, expiresAt: row.expiresAt)
             return sum &+ checksum
         }
-        return RowChecksum.of(machine, over: rowsHash)
+        return RowChecksum.of(machine, addedTo: rowsHash)
     }
 }

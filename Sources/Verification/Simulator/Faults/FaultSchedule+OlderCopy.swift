@@ -15,7 +15,7 @@ extension FaultSchedule {
     }
 
     func takeCopy(of node: SimulatedNode, shard ordinal: Int) {
-        guard let boot = node.process?.shards[ordinal].server.report.processBoot.count else { return }
+        guard let boot = node.process?.shards[ordinal].server.report.bootID.count else { return }
         node.stop(power: false)
         let directory = simulation.directory(ofShard: ordinal)
         let copy = Copy(images: [directory, directory + "/snapshots"].map { node.disk.image(of: $0) }, boot: boot)

@@ -72,7 +72,7 @@ struct ClusterRestore {
         let path = "/node/backup.sqlite"
         try files.write(backup, to: path, at: 0)
         let owner = ReplicaOwner(simulation.cluster, node.description, shard)
-        let replica = try ReplicaDirectory(nodeDirectory: "/node", owner: owner, isNewReplicaWitness: shard.witnesses.contains(node.id))
+        let replica = try ReplicaDirectory(nodeDirectory: "/node", owner: owner, createsReplicaAsWitness: shard.witnesses.contains(node.id))
         let environment = StorageEnvironment(vfs: vfs.name, fileSystem: files, limits: simulation.limits.storage, cacheBudget: nil)
         let origin = try ReplicaRestore.restore(path, to: replica, environment: environment) { node.random.next() }
         // The table is a copy of the backup, whose sessions the restore has deleted.

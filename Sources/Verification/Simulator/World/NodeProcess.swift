@@ -39,7 +39,7 @@ final class NodeProcess {
         self.node = node
         self.number = number
         simulation = node.simulation
-        leases = SharedLeases(process: number, settings: node.simulation.limits.group, groupCountWithoutBackoffMax: 0)
+        leases = SharedLeases(process: number, settings: node.simulation.limits.group, backoffGroupCountThreshold: 0)
         let epoch: Int64 = 1_800_000_000_000
         vfs = FaultVFS(
             name: "\(simulation.name)-\(node.id)", disk: node.disk, seed: node.random.next(),

@@ -82,7 +82,7 @@ final class ShardProcess {
         }
         let owner = ReplicaOwner(simulation.cluster, node.description, description)
         let bytesBefore = node.bytesWrittenToLogs
-        let stores = try ReplicaDirectory(nodeDirectory: "/node", owner: owner, isNewReplicaWitness: isWitness).open(
+        let stores = try ReplicaDirectory(nodeDirectory: "/node", owner: owner, createsReplicaAsWitness: isWitness).open(
             ledgerExecutor: ledgerThread.executor, tableExecutor: tableThread.executor, writerExecutor: writerThread.executor,
             snapshotExecutor: snapshotThread.executor, readerExecutor: readerThread.executor, handlers: handlers, environment: environment,
             hashEvery: TableHashCheck.every, random: { node.random.next() })
@@ -91,10 +91,10 @@ final class ShardProcess {
         recovered =
             "\(description.name) promised \(stores.ledgerState.promise), chosen \(stores.ledgerState.chosenUpTo), \(stores.ledgerState.entries.count) more"
         let problems = simulation.peek(at: node) {
-            simulation.checkRecovered(stores.ledgerState, appliedUpTo: stores.slotAfterBackgroundReplay, of: self)
+            simulation.checkRecovered(stores.ledgerState, appliedUpTo: stores.backgroundReplayLastSlot, of: self)
         }
         problems.forEach(check)
-        if stores.slotAfterBackgroundReplay < stores.ledgerState.compactedUpTo, let ledgerPoints { powerLossCheck.points = ledgerPoints }
+        if stores.backgroundReplayLastSlot < stores.ledgerState.compactedUpTo, let ledgerPoints { powerLossCheck.points = ledgerPoints }
         ledgerThread.file = node.fileCheck(ledgerPath)
         writerThread.file = node.fileCheck(tablePath)
         // A long read keeps a transaction open, like any other reader.
@@ -123,7 +123,7 @@ final class ShardProcess {
             initialKeyRange: simulation.options.movesKeys ? cluster.history.firstRange(of: description) : nil)
         let server = startServer(settings, procedures: self, client: ShardClients.init)
         server?.clusterMapBecameKnown()
-        server?.executorOfOtherShard = { [weak process] in process?.anyRouter?.nonRedirectingExecutor($0) }
+        server?.executorOfOtherShard = { [weak process] in process?.anyRouter?.directShardExecutor($0) }
         // Only a host opens a replica again, so the process starts again instead.
         server?.onTableDamaged = { [unowned self] reason in
             node.tableFailed(reason)
@@ -137,7 +137,7 @@ final class ShardProcess {
     {
         guard let stores else { return nil }
         let server = ShardServer(
-            settings: settings, recovered: stores.ledgerState, appliedUpTo: stores.slotAfterBackgroundReplay,
+            settings: settings, recovered: stores.ledgerState, appliedUpTo: stores.backgroundReplayLastSlot,
             rolledUpTo: stores.appliedUpToAtOpen,
             aloneSince: aloneSince, ledger: self, table: self, snapshots: self,
             procedures: procedures(), network: self, timing: self, client: client,
@@ -279,7 +279,7 @@ extension ShardProcess: LedgerPort, TablePort {
     }
 
     func read(_ queries: [Query], at time: ReadTime) {
-        if time.failsIfExpiryIsNotYetInLog, wasGrantedReads { simulation.statistics.holderReads += 1 }
+        if time.failsOnUnloggedExpiry, wasGrantedReads { simulation.statistics.holderReads += 1 }
         stores?.table.read(queries, at: time)
     }
 
@@ -312,11 +312,11 @@ extension ShardProcess: LedgerPort, TablePort {
     }
 
     func setKeyChangeReporting(_ isWanted: Bool) { stores?.table.setKeyChangeReporting(isWanted) }
-    func findExpiredKeys(at time: UInt64, includingReported fromStart: Bool, onlyToKeepUp onlyDebt: Bool) {
-        stores?.table.findExpiredKeys(at: time, includingReported: fromStart, onlyToKeepUp: onlyDebt)
+    func findExpiredKeys(at time: UInt64, includingReported fromStart: Bool, onlyToOffsetTTLWrites onlyDebt: Bool) {
+        stores?.table.findExpiredKeys(at: time, includingReported: fromStart, onlyToOffsetTTLWrites: onlyDebt)
     }
     func checkForDamage(_ missing: MissingRows) { stores?.table.checkForDamage(missing) }
-    func hashRows(at slot: Slot) { stores?.table.hashRows(at: slot) }
+    func requestTableHash(at slot: Slot) { stores?.table.requestTableHash(at: slot) }
 }
 
 extension ShardProcess: SnapshotPort {
@@ -325,7 +325,7 @@ extension ShardProcess: SnapshotPort {
         stores?.ledger.compact(upTo: slot, durableUpTo: durableUpTo)
     }
 
-    func raiseLogSizeLimit(byBytes count: Int) { stores?.ledger.raiseLogSizeLimit(byBytes: count) }
+    func setExtraLogAllowance(bytes count: Int) { stores?.ledger.setExtraLogAllowance(bytes: count) }
     var byteCount: Int { stores?.table.byteCount ?? 0 }
     func findOrMakeSnapshot(atLeast: Slot, mustBeNew isFresh: Bool) {
         stores?.snapshots.findOrMakeSnapshot(atLeast: atLeast, mustBeNew: isFresh)

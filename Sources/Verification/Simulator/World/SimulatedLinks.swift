@@ -83,7 +83,7 @@ final class SimulatedLinks {
             if ends.updateValue(processes, forKey: there) != processes, let gateway = node.process?.host?.front.gateway {
                 node.process?.perform {
                     gateway.scripts.sendScriptsToPeers()
-                    gateway.pubSub?.handlePeerReconnect()
+                    gateway.pubSub?.restartProbesOfAllPeers()
                 }
             }
         }

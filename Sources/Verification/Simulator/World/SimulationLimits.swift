@@ -57,7 +57,7 @@ struct SimulationLimits {
         }
         // With few steps, the longer scripts or all of them run on their own thread.
         shard.procedureInstructionsMax = random.pick([1_000_000, 1_000_000, 1_000_000, 1_500, 1_500, 1])
-        shard.scriptReadsBeforeOpeningView = [1, 2, 3, 5, 24][Int(seed % 5)]
+        shard.scriptReadCountToOpenRowsView = [1, 2, 3, 5, 24][Int(seed % 5)]
     }
 
     /// Production allows a message twice the bytes of a command.
@@ -80,7 +80,7 @@ struct SimulationLimits {
             shard.unansweredClientReadsMax = usual.shard.unansweredClientReadsMax
             storage.logBytesMax = usual.storage.logBytesMax
         }
-        gateway.geoSearchMembersMax = 1
+        gateway.geoSearchExaminedMembersMax = 1
         shard.keyMoveElementsPerReadMax = random.pick(isWide ? [256, 16, 16] : [256, 16, 4, 4])
         gateway.workUnitsPerShardMax = random.pick([gateway.workUnitsPerShardMax, gateway.workUnitsPerShardMax, 24])
         storage.elementsReadBeforeYield = random.pick([storage.elementsReadBeforeYield, 8, 1])
@@ -88,8 +88,8 @@ struct SimulationLimits {
         var steps = SeededRandom(seed: seed &+ 2 << 48, .wholeNode)
         shard.longCommandStepWorkUnitsMax = steps.pick([shard.longCommandStepWorkUnitsMax, 400, 60, 60, 20])
         if steps.pick([false, true]) {
-            gateway.workerParsingBytesMin = 300
-            gateway.workerEncodingItemsMin = 10
+            gateway.requestBytesMinForOffload = 300
+            gateway.replyItemsMinForOffload = 10
         }
         // With a small α, a new configuration governs before the run ends.
         group.alpha = plan.hasMoves ? 64 : max(group.alpha, 64)
@@ -122,10 +122,10 @@ struct SimulationLimits {
         group.chosenLagSlotsMax = random.pick([512, 512, 1])
         storage.slotsPerLogSegment = random.pick([1024, 4, 16])
         storage.logReplayChunkEntriesMax = random.pick([16_384, 1, 10])
-        storage.tableFreePagesKept = random.pick([1024, 0, 4])
+        storage.tableFreePagesBeforeVacuum = random.pick([1024, 0, 4])
         shard.keyMoveElementsPerReadMax = random.pick([256, 1, 3])
         runsInlineWork = random.pick([false, true])
-        storage.idleScrubsBeforeTableCloses = random.pick([nil, nil, 1])
-        storage.closesTableFileAfterStartup = storage.idleScrubsBeforeTableCloses != nil && random.pick([false, true])
+        storage.scrubPassesBeforeIdleTableCloses = random.pick([nil, nil, 1])
+        storage.closesTableFileAfterStartup = storage.scrubPassesBeforeIdleTableCloses != nil && random.pick([false, true])
     }
 }

@@ -31,7 +31,7 @@ struct DiskReserve: Sendable {
     /// would begin and abandon one snapshot after the other.
     var extraFreeBytesToStartSnapshot: UInt64 { byteCount / 2 }
     /// On a full disk, the most disk space that the batches of writes of all the node's tables may take together.
-    var totalBatchBytesMaxOnFullDisk: UInt64 { byteCount / 4 }
+    var batchBudgetBytesOnFullDisk: UInt64 { byteCount / 4 }
     /// The size up to which a write-ahead log may grow even on a full disk, while a reader keeps SQLite from restarting it.
     var walBytesAllowedOnFullDisk: UInt64 { byteCount / 8 }
 }

@@ -31,14 +31,14 @@ struct FreeSpaceMonitor {
 
     /// Returns the free disk space in bytes, or nil if it is unknown. If there is too little to accept writes, it first deletes snapshots,
     /// which can be slow.
-    func measureFreeBytes() -> UInt64? {
+    func reclaimAndMeasureFreeBytes() -> UInt64? {
         guard let free = fileSystem.freeBytes(in: nodeDirectory) else { return nil }
-        return hasFreeSpace && free >= reserve.freeBytesToAcceptWrites ? free : snapshotSpaceAllocator.reclaimSpaceForWrites() ?? free
+        return hasFreeSpace && free >= reserve.freeBytesToAcceptWrites ? free : snapshotSpaceAllocator.reclaimAndCountFreeBytes() ?? free
     }
 
     /// Updates `hasFreeSpace` from a periodic measurement, and recreates the reserve file once there is space for it. Returns the new value
     /// of `hasFreeSpace`, or nil if it is unchanged.
-    mutating func recordFreeBytes(free: UInt64?) -> Bool? {
+    mutating func updateHasFreeSpace(free: UInt64?) -> Bool? {
         guard let free else { return nil }
         var isKept = fileSystem.fileIdentity(of: reserveFilePath) != nil
         var left = free
@@ -46,19 +46,19 @@ struct FreeSpaceMonitor {
             isKept = true
             left -= reserve.byteCount
         }
-        if hasFreeSpace, left < reserve.freeBytesToAcceptWrites { return setHasFreeSpace(false) }
-        if !hasFreeSpace, isKept, left >= reserve.freeBytesToResumeWrites { return setHasFreeSpace(true) }
+        if hasFreeSpace, left < reserve.freeBytesToAcceptWrites { return setAndReturnHasFreeSpace(false) }
+        if !hasFreeSpace, isKept, left >= reserve.freeBytesToResumeWrites { return setAndReturnHasFreeSpace(true) }
         return nil
     }
 
     /// Records that SQLite has found the disk full, and frees space by deleting the reserve file. Returns false if `hasFreeSpace` has just
     /// changed to false, and nil if it was false already.
-    mutating func recordDiskFull() -> Bool? {
+    mutating func releaseReserveAndMarkFull() -> Bool? {
         _ = fileSystem.tryDeleteFile(reserveFilePath)
-        return hasFreeSpace ? setHasFreeSpace(false) : nil
+        return hasFreeSpace ? setAndReturnHasFreeSpace(false) : nil
     }
 
-    private mutating func setHasFreeSpace(_ hasFreeSpace: Bool) -> Bool {
+    private mutating func setAndReturnHasFreeSpace(_ hasFreeSpace: Bool) -> Bool {
         self.hasFreeSpace = hasFreeSpace
         return hasFreeSpace
     }

@@ -6,7 +6,7 @@ import Synchronization
 package final class SnapshotRegistry: Sendable {
     fileprivate struct State {
         /// For each snapshot file that is being written, by path: the bytes written so far, and the bytes still to come.
-        var unfinishedSnapshotBytes: [String: (written: UInt64, remaining: UInt64)] = [:]
+        var claimedBytesByPath: [String: (written: UInt64, remaining: UInt64)] = [:]
         /// The snapshots that may be deleted, by the path of their folder. Each list has the oldest first.
         var deletableSnapshotsByFolder: [String: [SnapshotSpaceAllocator.DeletableSnapshot]] = [:]
     }
@@ -26,7 +26,7 @@ struct SnapshotSpaceAllocator: Sendable {
         let byteCount: UInt64
         let isInTransfer: Bool
         let isOfferedForTransfer: Bool
-        let logDeletion: @Sendable (String) -> Void
+        let reportDeletion: @Sendable (String) -> Void
     }
 
     /// The free inodes required to begin a snapshot. The snapshot uses up to four, and the rest is left for write-ahead logs and the node's
@@ -59,11 +59,11 @@ struct SnapshotSpaceAllocator: Sendable {
         registry.state.withLock { state in
             let folder: String = FileSystem.parentDirectory(of: path)
             guard let free = fileSystem.freeBytes(in: folder) else { return nil }
-            let isNew: Bool = state.unfinishedSnapshotBytes[path] == nil
+            let isNew: Bool = state.claimedBytesByPath[path] == nil
             // Cap the size, since it may come from a peer, and the additions below must not overflow.
             let remaining: UInt64 = min(byteCount - min(written, byteCount), 1 << 50)
             let toContinue: UInt64 = freeBytesToKeepSnapshots + remaining
-            let toBegin: UInt64 = state.unfinishedSnapshotBytes.reduce(toContinue + reserve.extraFreeBytesToStartSnapshot) {
+            let toBegin: UInt64 = state.claimedBytesByPath.reduce(toContinue + reserve.extraFreeBytesToStartSnapshot) {
                 $1.key == path ? $0 : $0 + $1.value.remaining
             }
             let needed: UInt64 = isNew ? toBegin : toContinue
@@ -74,13 +74,13 @@ struct SnapshotSpaceAllocator: Sendable {
             guard available >= needed, inodes == 0 else {
                 return DiskShortage(missingBytes: toBegin - min(available, toBegin), missingInodes: inodes)
             }
-            _ = delete(idle, free: free, until: needed)
-            state.unfinishedSnapshotBytes[path] = (written, remaining)
+            _ = deleteAndCountFreeBytes(idle, freeBytes: free, targetFreeBytes: needed)
+            state.claimedBytesByPath[path] = (written, remaining)
             return nil
         }
     }
 
-    func releaseClaimedSpace(_ path: String) { registry.state.withLock { $0.unfinishedSnapshotBytes[path] = nil } }
+    func releaseClaimedSpace(_ path: String) { registry.state.withLock { $0.claimedBytesByPath[path] = nil } }
 
     func setDeletableSnapshots(_ snapshots: [DeletableSnapshot], in folder: String) {
         registry.state.withLock { $0.deletableSnapshotsByFolder[folder] = snapshots.isEmpty ? nil : snapshots }
@@ -89,25 +89,29 @@ struct SnapshotSpaceAllocator: Sendable {
     /// Deletes stored snapshots until there is enough disk space for clients' writes. Returns the free bytes, or nil if there are no
     /// snapshots. Unfinished snapshots count as free space, since they are abandoned before they write their next chunk.
     @discardableResult
-    func reclaimSpaceForWrites() -> UInt64? {
+    func reclaimAndCountFreeBytes() -> UInt64? {
         registry.state.withLock { state in
-            guard !state.deletableSnapshotsByFolder.isEmpty || !state.unfinishedSnapshotBytes.isEmpty,
+            guard !state.deletableSnapshotsByFolder.isEmpty || !state.claimedBytesByPath.isEmpty,
                 var free = fileSystem.freeBytes(in: nodeDirectory)
             else {
                 return nil
             }
             if free < freeBytesToKeepSnapshots {
                 let all: [DeletableSnapshot] = deletionCandidates(state)
-                free = delete(all.filter { !$0.isInTransfer } + all.filter(\.isInTransfer), free: free, until: freeBytesToKeepSnapshots)
+                free = deleteAndCountFreeBytes(
+                    all.filter { !$0.isInTransfer } + all.filter(\.isInTransfer), freeBytes: free, targetFreeBytes: freeBytesToKeepSnapshots
+                )
             }
-            return state.unfinishedSnapshotBytes.values.reduce(free) { $0 + $1.written }
+            return state.claimedBytesByPath.values.reduce(free) { $0 + $1.written }
         }
     }
 
     /// Deletes all deletable snapshots that are not being transferred, after a write has failed for lack of space. It does not consult the
     /// file system's free space, which can look ample although a quota is used up.
     func deleteSnapshotsNotInTransfer() {
-        registry.state.withLock { _ = delete(deletionCandidates($0).filter { !$0.isInTransfer }, free: 0, until: .max) }
+        registry.state.withLock {
+            _ = deleteAndCountFreeBytes(deletionCandidates($0).filter { !$0.isInTransfer }, freeBytes: 0, targetFreeBytes: .max)
+        }
     }
 
     private func deletionCandidates(_ state: SnapshotRegistry.State) -> [DeletableSnapshot] {
@@ -119,12 +123,13 @@ struct SnapshotSpaceAllocator: Sendable {
 
     /// Deletes snapshots in order until `needed` bytes are free, and returns the free bytes. It adds up the files' sizes and does not
     /// measure again, since some file systems report freed blocks late.
-    private func delete(_ snapshots: [DeletableSnapshot], free: UInt64, until needed: UInt64) -> UInt64 {
+    private func deleteAndCountFreeBytes(_ snapshots: [DeletableSnapshot], freeBytes free: UInt64, targetFreeBytes needed: UInt64) -> UInt64
+    {
         var free: UInt64 = free
         for snapshot in snapshots where free < needed {
             guard fileSystem.tryDeleteFile(snapshot.path) else { continue }
             free += snapshot.byteCount
-            snapshot.logDeletion("\(snapshot.path) is deleted to make room: the table has all of its writes")
+            snapshot.reportDeletion("\(snapshot.path) is deleted to make room: the table has all of its writes")
         }
         return free
     }

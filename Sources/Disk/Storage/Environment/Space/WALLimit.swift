@@ -3,23 +3,23 @@ import DecreeSQLite
 /// Keeps a long-running read transaction from filling the disk. SQLite can't restart a write-ahead log (WAL) while a connection reads from
 /// it, and appends instead. Once the WAL is long and disk space is low, writes wait until SQLite can restart it.
 struct WALLimit {
-    private let framesMaxOnLowSpace: Int
+    private let frameLimitOnLowDiskSpace: Int
     /// A write-ahead log with fewer frames never blocks a write, since even a short read transaction can make it that long.
-    private let framesAllowedOnFullDisk: Int
+    private let framesAlwaysAllowed: Int
     private let lowSpaceThresholdBytes: UInt64
     private let fileSystem: any StorageFileSystem
 
-    init(framesMaxOnLowSpace: Int, _ environment: StorageEnvironment) {
-        self.framesMaxOnLowSpace = framesMaxOnLowSpace
-        framesAllowedOnFullDisk = min(
-            framesMaxOnLowSpace, max(Int(environment.limits.diskReserve.walBytesAllowedOnFullDisk) / DatabaseKind.pageBytes, 256))
+    init(frameLimitOnLowDiskSpace: Int, _ environment: StorageEnvironment) {
+        self.frameLimitOnLowDiskSpace = frameLimitOnLowDiskSpace
+        framesAlwaysAllowed = min(
+            frameLimitOnLowDiskSpace, max(Int(environment.limits.diskReserve.walBytesAllowedOnFullDisk) / DatabaseKind.pageBytes, 256))
         lowSpaceThresholdBytes = environment.limits.freeBytesMinForWALGrowth ?? environment.limits.diskReserve.lowSpaceThresholdBytes
         fileSystem = environment.fileSystem
     }
 
     /// Returns whether a write transaction may begin. If a reader has made the write-ahead log too long, this tries to truncate it, and
     /// waits for that reader up to the connection's busy timeout.
-    func truncateWALIfTooLong(_ connection: borrowing Connection) throws(StorageError) -> Bool {
+    func tryBringWALWithinLimit(_ connection: borrowing Connection) throws(StorageError) -> Bool {
         guard isWALTooLong(connection) else { return true }
         // Truncate the write-ahead log, so that the next write starts it from the beginning.
         return try connection.checkpoint(.truncate).isComplete
@@ -34,9 +34,9 @@ struct WALLimit {
 
     private func isWALTooLong(_ connection: borrowing Connection) -> Bool {
         let frames = connection.framesInLog
-        guard frames >= framesAllowedOnFullDisk else { return false }
+        guard frames >= framesAlwaysAllowed else { return false }
         let free = freeBytes(connection)
-        if frames >= framesMaxOnLowSpace, free ?? 0 < lowSpaceThresholdBytes { return true }
+        if frames >= frameLimitOnLowDiskSpace, free ?? 0 < lowSpaceThresholdBytes { return true }
         // The write-ahead log is also too long once it is as large as the remaining free space. The other replicas on this disk need that
         // space to delete keys.
         return free ?? .max <= UInt64(frames) * UInt64(DatabaseKind.pageBytes)

@@ -42,7 +42,7 @@ package final class BackupLog {
         copyCount: @escaping () -> Int = { 0 }
     ) {
         self.init(path: "\(prefix).*.log", after: start, through: last, environment: environment)
-        segments = LogSegments(prefix, environment.fileSystem, countDirectoryCopies: copyCount)
+        segments = LogSegments(prefix, environment.fileSystem, externalCopiesStarted: copyCount)
     }
 
     /// Appends the entries in a reply to `DECREE LOG READ`, and returns up to which slot the replying node has entries. Returns nil if the

@@ -34,7 +34,7 @@ package final class BackupRows {
         let stored = FileReader(path: current, vfs: nil, checksums: nil)
         rows = OverlaidRows(OverlaidRows.InMemoryState(state, stateMachine), over: stored, cachedBytesMax: 8 << 20)
         do {
-            try stored.pinCurrentState()
+            try stored.pinReadSnapshot()
             // A large command is applied in several steps. Finish, in memory, any that was only partly applied when the backup was taken.
             var slot: UInt64 = state.appliedUpTo.rawValue
             while stateMachine.deferred.wantsStep {
@@ -51,7 +51,7 @@ package final class BackupRows {
     package var expiryClockMilliseconds: UInt64 { rows.time }
 
     /// Passes the rows of the keys in these ranges to `body`, in the format that moves keys between shards. Expired keys are included.
-    package func forEachTransferredRow(in ranges: [KeyBounds], _ body: (Key, TransferredRow) throws -> Void) throws {
+    package func forEachRowInTransferFormat(in ranges: [KeyBounds], _ body: (Key, TransferredRow) throws -> Void) throws {
         let time: UInt64 = rows.time
         rows.forgetTime()
         defer { rows.advance(to: time) }

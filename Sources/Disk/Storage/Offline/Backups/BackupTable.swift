@@ -36,7 +36,7 @@ package struct BackupTable: Sendable {
         try environment.fileSystem.delete(path)
         let group: ConfigurationHistory? = try ReadOnlyAccess.withConnection(source, .table) { (connection) throws(StorageError) in
             let backup = try SnapshotCopier(of: connection, to: path, vfs: environment.vfs)
-            while try !backup.copyNextPages() {}
+            while try !backup.copyReturningIsDone() {}
             return try ConfigurationHistory.read(connection)
         }
         guard let group else { throw .damaged(source, "it is missing or empty") }
@@ -83,9 +83,9 @@ package struct BackupTable: Sendable {
         }
     }
 
-    /// Applies the entries that `resolveOpenWork` has returned for another copy of the same table. Does nothing unless the first of them is
+    /// Applies the entries that `settleUnfinishedWrites` has returned for another copy of the same table. Does nothing unless the first of them is
     /// for this copy's next slot.
-    package func applyResolutionEntries(_ entries: [SlottedEntry], _ observer: ReplayObserver) throws(StorageError) {
+    package func replaySettlementEntries(_ entries: [SlottedEntry], _ observer: ReplayObserver) throws(StorageError) {
         guard try entries.first?.slot == appliedPosition().slot.next else { return }
         try withOpenTable(observer) { (table, _) throws(StorageError) in try table.replay(entries) }
     }
@@ -93,36 +93,37 @@ package struct BackupTable: Sendable {
     /// Leaves no unfinished command or transaction in the table. It completes partly applied commands, cancels the writes that wait for
     /// locks, commits the cross-shard transactions that `commits` names, and aborts the others. To do so it makes up log entries, which the
     /// cluster's log does not have, applies them, and returns them.
-    package func resolveOpenWork(committing commits: [TransactionID: [PreparedSlot]]) throws(StorageError) -> [SlottedEntry] {
-        guard !Self.nextMutationsToResolveOpenWork(try TableFile.readStateMachine(openForReading()).deferred, commits).isEmpty else {
+    package func settleUnfinishedWrites(committing commits: [TransactionID: [PreparedSlot]]) throws(StorageError) -> [SlottedEntry] {
+        guard !Self.nextSettlementMutations(try TableFile.readStateMachine(openForReading()).deferred, commits).isEmpty else {
             return []
         }
         var added: [SlottedEntry] = []
         try withOpenTable { (table, _) throws(StorageError) in
             // Repeat, since a commit or abort releases locks. A waiting transaction may then acquire them, and has to be decided too.
-            while case let mutations = Self.nextMutationsToResolveOpenWork(table.appliedTable.deferredCommands, commits), !mutations.isEmpty
-            {
+            while case let mutations = Self.nextSettlementMutations(table.appliedTable.deferredCommands, commits), !mutations.isEmpty {
                 for mutation in mutations { added.append(try Self.apply(mutation, to: &table)) }
             }
         }
         return added
     }
 
-    /// Like `resolveOpenWork`, but does not abort the transactions that are missing from `commits`. They stay open for an operator to
+    /// Like `settleUnfinishedWrites`, but does not abort the transactions that are missing from `commits`. They stay open for an operator to
     /// inspect.
-    package func resolveAllButUndecided(committing commits: [TransactionID: [PreparedSlot]], _ observer: ReplayObserver = ReplayObserver())
+    package func settleAllButUndecidedTransactions(
+        committing commits: [TransactionID: [PreparedSlot]], _ observer: ReplayObserver = ReplayObserver()
+    )
         throws(StorageError)
     {
         try withOpenTable(observer) { (table, _) throws(StorageError) in
-            while let mutation = Self.nextMutationsToResolveOpenWork(table.appliedTable.deferredCommands, commits).first(
-                where: Self.isNotAbortOrForget)
+            while let mutation = Self.nextSettlementMutations(table.appliedTable.deferredCommands, commits).first(
+                where: Self.isNeitherAbortNorForget)
             {
                 _ = try Self.apply(mutation, to: &table)
             }
         }
     }
 
-    private static func isNotAbortOrForget(_ mutation: Mutation) -> Bool {
+    private static func isNeitherAbortNorForget(_ mutation: Mutation) -> Bool {
         switch mutation {
         case .twoPhase(.abort), .twoPhase(.forget): false
         default: true
@@ -137,7 +138,7 @@ package struct BackupTable: Sendable {
         return row
     }
 
-    private static func nextMutationsToResolveOpenWork(_ deferred: DeferredCommands, _ commits: [TransactionID: [PreparedSlot]])
+    private static func nextSettlementMutations(_ deferred: DeferredCommands, _ commits: [TransactionID: [PreparedSlot]])
         -> [Mutation]
     {
         if deferred.wantsStep { return [.step(workMax: .max)] }
@@ -175,7 +176,7 @@ package struct BackupTable: Sendable {
             let checksums = PageChecksums(PageMap(unknownBytes: try environment.fileSystem.byteCount(of: path) ?? 0))
             var table = try TableBeingOpened(
                 path: path, checksums: checksums, environment: environment, expected: state, slotsPerTableHash: .max)
-            table.appliedTable.recorder.onRefusedCommands = observer.onCommandsRefused
+            table.appliedTable.eventRecorder.onRefusedCommands = observer.onCommandsRefused
             if let watch = observer.keyChangeTracer { try table.appliedTable.attachTracer(watch) }
             try body(&table, &group)
             if table.appliedTable.hasUnbatchedChanges { try table.writeBatch() }

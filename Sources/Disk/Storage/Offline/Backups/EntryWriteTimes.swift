@@ -22,24 +22,24 @@ package struct EntryWriteTimes {
     /// The replacement times for entries with stamps in the future, ascending by slot.
     private let stampCorrections: [FutureStampCorrection]
     /// Element `i` is the smallest corrected time in `stampCorrections[i...]`.
-    private let suffixMinimaOfCorrectedTimes: [UInt64]
+    private let earliestCorrectedTimeFromIndex: [UInt64]
     /// Whether the last entry's stamp was still ahead of the nodes' clocks when the backup last polled the cluster. Only then are write
     /// times capped by `latestPossibleWriteTime(of:)`. Otherwise the stamps may be right, and the clocks were just slow for a while.
     package var isLastStampAheadOfNodeClocks: Bool = false
 
     init(stampCorrections: [FutureStampCorrection]) {
         self.stampCorrections = stampCorrections
-        suffixMinimaOfCorrectedTimes = stampCorrections.reversed().reduce(into: []) {
+        earliestCorrectedTimeFromIndex = stampCorrections.reversed().reduce(into: []) {
             $0.append(min($1.correctedUnixMilliseconds, $0.last ?? .max))
         }.reversed()
     }
 
     package func stampCorrection(of slot: Slot) -> FutureStampCorrection? {
-        stampCorrections.prefix(stampCorrectionCount(startingUpTo: slot)).last.flatMap { $0.correctedSlots.contains(slot) ? $0 : nil }
+        stampCorrections.prefix(stampCorrectionCount(startingAtOrBefore: slot)).last.flatMap { $0.correctedSlots.contains(slot) ? $0 : nil }
     }
 
     /// The number of stamp corrections whose slot range begins at or before `slot`.
-    private func stampCorrectionCount(startingUpTo slot: Slot) -> Int {
+    private func stampCorrectionCount(startingAtOrBefore slot: Slot) -> Int {
         var low: Int = 0
         var high: Int = stampCorrections.count
         while low < high {
@@ -54,7 +54,9 @@ package struct EntryWriteTimes {
     /// more than the tolerated clock skew.
     package func latestPossibleWriteTime(of row: SlottedEntry) -> UInt64? {
         let time: UInt64 = stampCorrection(of: row.slot)?.correctedUnixMilliseconds ?? row.entry.stamp.rawValue
-        guard let later = suffixMinimaOfCorrectedTimes.dropFirst(stampCorrectionCount(startingUpTo: row.slot)).first else { return nil }
+        guard let later = earliestCorrectedTimeFromIndex.dropFirst(stampCorrectionCount(startingAtOrBefore: row.slot)).first else {
+            return nil
+        }
         return time > later && time - later > Self.clockSkewMillisecondsMax ? later : nil
     }
 

@@ -26,9 +26,9 @@ final class LogSegments {
 
     private let pathPrefix: String
     private let fileSystem: any StorageFileSystem
-    private let countDirectoryCopies: () -> Int
+    private let externalCopiesStarted: () -> Int
     /// How many copies of the backup's directory had begun at the last append. If another has begun since, a new segment starts.
-    private var directoryCopiesAtLastAppend: Int = 0
+    private var externalCopiesAtLastAppend: Int = 0
     private var cachedSegmentStartSlots: [Slot]?
     /// The segment file that appends go to. A segment of an earlier process is never continued, since it may end in half a frame.
     private var openSegment: (path: String, byteCount: UInt64)?
@@ -36,12 +36,12 @@ final class LogSegments {
     private static let segmentRolloverBytes: UInt64 = 4 << 20
     private static let frameHeaderBytes: Int = 24
 
-    /// `prefix` is the segments' path without `.SLOT.log`, and has to include a directory. `countDirectoryCopies` returns how often another
+    /// `prefix` is the segments' path without `.SLOT.log`, and has to include a directory. `externalCopiesStarted` returns how often another
     /// program, such as `rsync`, has begun to copy that directory.
-    init(_ prefix: String, _ fileSystem: any StorageFileSystem, countDirectoryCopies: @escaping () -> Int) {
+    init(_ prefix: String, _ fileSystem: any StorageFileSystem, externalCopiesStarted: @escaping () -> Int) {
         self.pathPrefix = prefix
         self.fileSystem = fileSystem
-        self.countDirectoryCopies = countDirectoryCopies
+        self.externalCopiesStarted = externalCopiesStarted
     }
 
     /// Appends consecutive entries, and syncs them. The name of a new segment file is durable only once the caller syncs the directory.
@@ -58,13 +58,13 @@ final class LogSegments {
             let frame: [UInt8] = Self.encodeFrame(LogPage(page, lastAvailableSlot: last).bytes, last: last)
             // A segment must not grow while another program copies the directory. Check for that as late as possible, just before the
             // write.
-            let copies: Int = countDirectoryCopies()
-            if copies != directoryCopiesAtLastAppend || openSegment?.byteCount ?? .max >= Self.segmentRolloverBytes || all.contains(first) {
+            let copies: Int = externalCopiesStarted()
+            if copies != externalCopiesAtLastAppend || openSegment?.byteCount ?? .max >= Self.segmentRolloverBytes || all.contains(first) {
                 try fileSystem.delete(segmentPath(first))
                 openSegment = (segmentPath(first), 0)
                 cachedSegmentStartSlots = all.filter { $0 < first } + [first] + all.filter { $0 > first }
             }
-            directoryCopiesAtLastAppend = copies
+            externalCopiesAtLastAppend = copies
             try write(frame)
             rest = rest.dropFirst(page.count)
         }

@@ -19,8 +19,8 @@ package enum ReplicaRestore {
             throw StorageError(.other, "\(replica.path) is not empty: a backup is restored into a new directory, never over anything")
         }
         let copy = replica.path + "/restoring.sqlite"
-        if !replica.isNewReplicaWitness { try fileSystem.copy(backup, to: copy) }
-        let contents = try VerifiedSnapshotMetadata(path: replica.isNewReplicaWitness ? backup : copy, vfs: environment.vfs)
+        if !replica.createsReplicaAsWitness { try fileSystem.copy(backup, to: copy) }
+        let contents = try VerifiedSnapshotMetadata(path: replica.createsReplicaAsWitness ? backup : copy, vfs: environment.vfs)
         guard contents.tableState.owner.shardName == replica.owner.shardName else {
             throw StorageError(
                 .foreign, "\(backup) is a backup of shard \(contents.tableState.owner.shardName), not of \(replica.owner.shardName)")
@@ -29,10 +29,10 @@ package enum ReplicaRestore {
         // since a restore drops them.
         let origin = Origin(slot: contents.tableState.appliedUpTo, hash: contents.tableState.keyRowsChecksum)
         guard origin.slot > .none else { throw StorageError(.other, "\(backup) holds nothing: an empty replica needs no backup") }
-        let incarnation = Incarnation(random: random(), isWitness: replica.isNewReplicaWitness)
+        let incarnation = Incarnation(random: random(), isWitness: replica.createsReplicaAsWitness)
         let expected = TableState(owner: replica.owner, incarnation: incarnation, fileGeneration: 0)
-        if replica.isNewReplicaWitness { try SnapshotFile.makeWitnessTable(copy, of: expected, at: origin.slot, environment) }
-        try StoredACLUsers.remove(fromCopy: copy, vfs: environment.vfs)
+        if replica.createsReplicaAsWitness { try SnapshotFile.createEmptyWitnessTable(copy, of: expected, at: origin.slot, environment) }
+        try StoredACLUsers.erase(fromBackupCopy: copy, vfs: environment.vfs)
         let checksums = try PageChecksumLoader(tablePath: copy, environment: environment).computeFromFile()
         let table = try TableFiles(replica.path, fileSystem).convertSnapshotToNextTable(
             copy, checksums: checksums, as: expected, forgetsSessions: true, environment)

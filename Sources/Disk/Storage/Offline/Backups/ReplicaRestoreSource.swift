@@ -7,9 +7,9 @@ package import DecreeSQLite
 package struct ReplicaRestoreSource {
     package let replica: StoredReplica
     /// The slot after which the log is complete and intact.
-    private let slotBeforeIntactLog: Slot
+    private let logIntactAfterSlot: Slot
     /// The path of the snapshot or table to roll forward. Nil if the log begins at slot 1, so that an empty table will do.
-    private let tableToRollForwardPath: String?
+    private let baseTablePath: String?
 
     /// Chooses the files to copy. Throws `damaged` if they can't reproduce every slot that the replica knows to be chosen.
     package init(of replica: StoredReplica) throws(StorageError) {
@@ -21,12 +21,12 @@ package struct ReplicaRestoreSource {
             throw .damaged(replica.ledgerPath, "it has no sound row at slot \(slot)")
         }
         self.replica = replica
-        slotBeforeIntactLog = damage.damagedChosenSlots.last?.upperBound ?? replica.compactedUpTo
-        tableToRollForwardPath =
-            slotBeforeIntactLog == .none ? nil : try Self.tableToRollForwardPath(of: replica, from: slotBeforeIntactLog)
+        logIntactAfterSlot = damage.damagedChosenSlots.last?.upperBound ?? replica.compactedUpTo
+        baseTablePath =
+            logIntactAfterSlot == .none ? nil : try Self.baseTablePath(of: replica, from: logIntactAfterSlot)
     }
 
-    private static func tableToRollForwardPath(of replica: StoredReplica, from start: Slot) throws(StorageError) -> String {
+    private static func baseTablePath(of replica: StoredReplica, from start: Slot) throws(StorageError) -> String {
         for (slot, path) in StoredReplica.snapshots(in: replica.directory) where start <= slot && slot <= replica.lastLogSlot {
             if (try? VerifiedSnapshotMetadata(path: path, vfs: nil))?.tableState.appliedUpTo == slot { return path }
         }
@@ -40,7 +40,7 @@ package struct ReplicaRestoreSource {
     /// `others` of its group have accepted but do not know to be chosen, since those may have been acknowledged. Gaps between them are
     /// filled with no-ops, as a new leader would fill them after phase 1.
     package func writeTableAndLog(to table: BackupTable, logPath: String, with others: [StoredReplica]) throws(StorageError) -> BackupLog {
-        if let base = tableToRollForwardPath { try table.copy(from: base) } else { try table.makeEmpty(for: replica.owner) }
+        if let base = baseTablePath { try table.copy(from: base) } else { try table.makeEmpty(for: replica.owner) }
         return try writeMergedLog(to: logPath, with: others)
     }
 
@@ -49,18 +49,18 @@ package struct ReplicaRestoreSource {
     package func salvageTableAndLog(to table: BackupTable, logPath: String, with others: [StoredReplica]) throws(StorageError) -> (
         BackupLog, TableLosses
     ) {
-        guard let base = tableToRollForwardPath else {
+        guard let base = baseTablePath else {
             return (try writeTableAndLog(to: table, logPath: logPath, with: others), TableLosses())
         }
         let outcome = try TableSalvage.run(
-            from: DamagedTable(path: base), to: table.path, as: replica.owner, slot: .atLeast(slotBeforeIntactLog))
+            from: DamagedTable(path: base), to: table.path, as: replica.owner, slot: .atLeast(logIntactAfterSlot))
         return (try writeMergedLog(to: logPath, with: others), outcome.losses)
     }
 
     private func writeMergedLog(to logPath: String, with others: [StoredReplica]) throws(StorageError) -> BackupLog {
         invariant(
             others.allSatisfy { $0.bootstrapMembersIfJoined == replica.bootstrapMembersIfJoined }, "only the logs of one group are merged")
-        let chosenUpTo = max(slotBeforeIntactLog, replica.chosenUpTo)
+        let chosenUpTo = max(logIntactAfterSlot, replica.chosenUpTo)
         var open: [Slot: SlottedEntry] = [:]
         func keepHighestBallots(_ rows: [SlottedEntry]) {
             for row in rows where row.slot > chosenUpTo && row.entry.ballot >= open[row.slot]?.entry.ballot ?? .zero {
@@ -69,8 +69,8 @@ package struct ReplicaRestoreSource {
         }
         // Damage in the others' logs is ignored here, since `intersectsEveryQuorum` does not count such a replica.
         for other in others { _ = try other.log.scanEntriesAndDamage(after: chosenUpTo, keepHighestBallots) }
-        let log = BackupLog(path: logPath, after: slotBeforeIntactLog, environment: .onRealFileSystem())
-        try replica.log.forEachEntryBatch(after: slotBeforeIntactLog) { (rows) throws(StorageError) in
+        let log = BackupLog(path: logPath, after: logIntactAfterSlot, environment: .onRealFileSystem())
+        try replica.log.forEachEntryBatch(after: logIntactAfterSlot) { (rows) throws(StorageError) in
             keepHighestBallots(rows)
             try log.append(rows.filter { $0.slot <= chosenUpTo })
         }

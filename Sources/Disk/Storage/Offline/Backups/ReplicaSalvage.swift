@@ -112,15 +112,15 @@ package struct ReplicaSalvage {
                 continue
             }
             if lacksKeys, let older { losses.warnings.append("\(older) may have earlier values of the lost keys: decree sql reads it") }
-            return addingSkipAndGapWarnings(losses, at: try table.appliedPosition().slot, skipped)
+            return addingSkippedFileAndLogGapWarnings(losses, at: try table.appliedPosition().slot, skipped)
         }
         try table.makeEmpty(for: owner)
-        return addingSkipAndGapWarnings(TableLosses(), at: .none, skipped)
+        return addingSkippedFileAndLogGapWarnings(TableLosses(), at: .none, skipped)
     }
 
     /// Returns `losses` with the warnings about skipped files added. It also warns if the log begins after the table's slot, since even an
     /// intact table then lacks the writes in between.
-    private func addingSkipAndGapWarnings(_ losses: TableLosses, at slot: Slot, _ skipped: [String]) -> TableLosses {
+    private func addingSkippedFileAndLogGapWarnings(_ losses: TableLosses, at slot: Slot, _ skipped: [String]) -> TableLosses {
         var losses = losses
         losses.warnings += skipped
         if let compacted = try? StoredReplica(directory: replicaDirectory).compactedUpTo, slot < compacted {

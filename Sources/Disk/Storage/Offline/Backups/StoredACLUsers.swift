@@ -17,7 +17,7 @@ package enum StoredACLUsers {
 
     /// Returns each value that these entries of the cluster map's log try to store as the ACL users' JSON, in log order. Each write is a
     /// compare-and-swap that raises the JSON's version. So if several values have the same version, only the first took effect.
-    package static func usersJSONProposals(in entries: [SlottedEntry]) -> [String] {
+    package static func jsonWriteAttempts(in entries: [SlottedEntry]) -> [String] {
         var texts: [String] = []
         for case .command(let bytes) in entries.map(\.entry.content) {
             guard case .transaction(let transaction)? = try? SessionCommand(bytes: bytes).mutation else { continue }
@@ -43,7 +43,7 @@ package enum StoredACLUsers {
 
     /// Erases the ACL users from a backup's copy before it becomes a replica's table, so that they do not end up in that replica's
     /// snapshots.
-    static func remove(fromCopy path: String, vfs: String?) throws(StorageError) {
+    static func erase(fromBackupCopy path: String, vfs: String?) throws(StorageError) {
         let connection: Connection = try Database.connect(path, .readWrite, vfs: vfs)
         try connection.execute("PRAGMA secure_delete = ON; DROP TABLE IF EXISTS saved_users")
     }

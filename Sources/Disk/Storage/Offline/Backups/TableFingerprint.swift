@@ -22,12 +22,12 @@ package struct TableFingerprint: Codable, Hashable, Sendable {
     }
 
     /// Whether SQLite has committed to the file at `path` since this fingerprint was taken.
-    package func hasCommitsSinceFingerprint(_ path: String) -> Bool {
+    package func isOlderThanFile(_ path: String) -> Bool {
         (try? Self.fileChangeCounter(Database.connect(path, .immutable, vfs: nil))) ?? 0 > commits
     }
 
     /// Returns whether the rows and schema of the file at `path` match this fingerprint. It reads all rows, and throws if any is damaged.
-    package func hasSameRows(_ path: String) throws(StorageError) -> Bool {
+    package func matchesRowsInFile(_ path: String) throws(StorageError) -> Bool {
         _ = try VerifiedSnapshotMetadata(path: path, vfs: nil)
         let connection = try Database.connect(path, .immutable, vfs: nil)
         try TableCheck.requireExpectedPageSize(connection)

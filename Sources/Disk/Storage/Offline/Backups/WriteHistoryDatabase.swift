@@ -37,7 +37,7 @@ package final class WriteHistoryDatabase {
     private let path: String
     /// The shard being added, and one rowid of `logged_keys` for each Redis database: the last one at that database's latest flush, or
     /// before the shard's first row. The next `FLUSHDB` or `FLUSHALL` is listed as deleting the keys in the rows after it.
-    private var lastKeyRowIDsAtFlush: (shard: String, lastRows: [Int64])?
+    private var lastKeyRowIDsAtFlushCommand: (shard: String, lastRows: [Int64])?
 
     package init(path: String) throws(StorageError) {
         self.path = path
@@ -64,8 +64,10 @@ package final class WriteHistoryDatabase {
         var id: Int64 = try connection.integer("SELECT max(id) FROM logged_commands") ?? 0
         let commands: Statement = try connection.prepare("INSERT INTO logged_commands VALUES (?1, ?2, nullif(?3, ''), ?4, ?5, ?6, ?7, ?8)")
         let keys: Statement = try connection.prepare("INSERT INTO logged_keys VALUES (?1, CAST(?2 AS TEXT), ?3)")
-        if lastKeyRowIDsAtFlush?.shard != shard {
-            lastKeyRowIDsAtFlush = (shard, Array(repeating: try Self.lastLoggedKeyRowID(connection), count: DecreeRows.Database.count))
+        if lastKeyRowIDsAtFlushCommand?.shard != shard {
+            lastKeyRowIDsAtFlushCommand = (
+                shard, Array(repeating: try Self.lastLoggedKeyRowID(connection), count: DecreeRows.Database.count)
+            )
         }
         for row in rows {
             id += 1
@@ -74,7 +76,7 @@ package final class WriteHistoryDatabase {
                 Int64(clamping: row.slot.rawValue),
                 row.redisSyntaxText, Int64(row.indexInLogEntry))
             switch row.writtenKeys {
-            case .wholeDatabase(let database): try addFlushedKeyRows(id, of: database, connection)
+            case .wholeDatabase(let database): try addKeysDeletedByFlush(id, of: database, connection)
             case .individual(let all):
                 for key in all {
                     try keys.bind(id, at: 1)
@@ -88,13 +90,14 @@ package final class WriteHistoryDatabase {
 
     /// Records a `FLUSHDB` or `FLUSHALL` in `logged_keys`. It adds one row without a key, so that the command always shows, and one row for
     /// each key that the log has written since the previous flush.
-    private func addFlushedKeyRows(_ id: Int64, of database: UInt8?, _ connection: borrowing Connection) throws(StorageError) {
+    private func addKeysDeletedByFlush(_ id: Int64, of database: UInt8?, _ connection: borrowing Connection) throws(StorageError) {
         try connection.execute("INSERT INTO logged_keys (id) VALUES (\(id))")
-        for (number, last) in (lastKeyRowIDsAtFlush?.lastRows ?? []).enumerated() where database == nil || database == UInt8(number) {
+        for (number, last) in (lastKeyRowIDsAtFlushCommand?.lastRows ?? []).enumerated() where database == nil || database == UInt8(number)
+        {
             try connection.execute(
                 "INSERT INTO logged_keys SELECT DISTINCT \(id), key, database FROM logged_keys WHERE rowid > \(last) AND database = \(number)"
             )
-            lastKeyRowIDsAtFlush?.lastRows[number] = try Self.lastLoggedKeyRowID(connection)
+            lastKeyRowIDsAtFlushCommand?.lastRows[number] = try Self.lastLoggedKeyRowID(connection)
         }
     }
 

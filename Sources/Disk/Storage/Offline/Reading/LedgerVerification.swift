@@ -29,7 +29,7 @@ package enum LedgerVerification {
         return findings.isEmpty ? [VerificationFinding(.intact, path, "sound")] : findings
     }
 
-    private static let slotsPerMessageMax = 10
+    private static let slotsListedPerFindingMax = 10
 
     private static func walFindings(_ path: String) throws(StorageError) -> [VerificationFinding] {
         let log = try ReadOnlyAccess.scanWriteAheadLog(of: path)
@@ -59,8 +59,8 @@ package enum LedgerVerification {
     /// Formats slots for a message: lists the first few, and counts the rest.
     private static func slotListText(_ ranges: [ClosedRange<Slot>]) -> String {
         let numbers = ranges.map { $0.lowerBound.rawValue...$0.upperBound.rawValue }
-        let names = numbers.joined().prefix(slotsPerMessageMax).map(\.description).joined(separator: ", ")
-        let rest = numbers.map(\.count).reduce(0, +) - slotsPerMessageMax
+        let names = numbers.joined().prefix(slotsListedPerFindingMax).map(\.description).joined(separator: ", ")
+        let rest = numbers.map(\.count).reduce(0, +) - slotsListedPerFindingMax
         return rest > 0 ? "\(names) and \(rest) more" : names
     }
 }

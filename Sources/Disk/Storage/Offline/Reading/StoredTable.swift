@@ -50,10 +50,10 @@ package struct StoredTable: Sendable {
     /// The open transactions across shards in which this shard is a participant.
     package var openTransactions: [OpenTransaction] { deferredCommands.parts.all.map(\.open) }
     /// Whether the file has rows that `FLUSHDB` or `FLUSHALL` has already hidden from clients, but has not deleted yet.
-    package var hasUndeletedFlushedKeys: Bool { !deferredCommands.flushedRows.isEmpty }
+    package var hasUnfinishedFlushCommand: Bool { !deferredCommands.flushedRows.isEmpty }
 
     /// Whether this key may still be changed by a logged command that is not fully applied, or by an open transaction.
-    package func unfinishedCommandsMayChange(_ key: [UInt8]) -> Bool { hasUndeletedFlushedKeys || deferredCommands.write(key) }
+    package func mayHaveUnfinishedWrite(_ key: [UInt8]) -> Bool { hasUnfinishedFlushCommand || deferredCommands.write(key) }
 
     package func sessions() throws(StorageError) -> [SessionRecord] {
         try read { (connection) throws(StorageError) in try SessionTable.read(connection) }

@@ -15,7 +15,7 @@ package enum TableVerification {
             guard let replica = try? StoredReplica(directory: directory) else { return [] }
             let result = Result { () throws(StorageError) in try verifyTable(ofRunning: replica) }
             guard (try? StoredReplica(directory: directory))?.tablePath == replica.tablePath else { continue }
-            do throws(StorageError) { return [try result.get()] } catch { return [markTableSuspect(error, to: replica)] }
+            do throws(StorageError) { return [try result.get()] } catch { return [markTableSuspect(error, in: replica)] }
         }
         return [VerificationFinding(.unchecked, directory, "the node keeps replacing its table: see its log")]
     }
@@ -34,7 +34,7 @@ package enum TableVerification {
         return VerificationFinding(.intact, path, "sound: applied up to \(table.appliedUpTo)")
     }
 
-    private static func markTableSuspect(_ error: StorageError, to replica: StoredReplica) -> VerificationFinding {
+    private static func markTableSuspect(_ error: StorageError, in replica: StoredReplica) -> VerificationFinding {
         let path = replica.tablePath
         guard error.kind == .damaged else { return VerificationFinding(.damaged, path, error.description, cause: error) }
         guard FileLookup.mayExist(path + TableFiles.pageChecksumsFileSuffix) else {
@@ -88,7 +88,7 @@ package enum TableVerification {
         var appliedUpTo: Slot?
         do throws(StorageError) {
             let log = try ReadOnlyAccess.scanWriteAheadLog(of: path)
-            if log.wouldLoseCommitsOfTableFile, let frame = log.firstBadFrame {
+            if log.hasUnrecoverableTableCommits, let frame = log.firstBadFrame {
                 lines.append("its write-ahead log is damaged or torn at frame \(frame): SQLite would drop what stands behind it")
             }
             let table = try replica.table()

@@ -31,7 +31,7 @@ enum BootHistoryTable {
 
     /// Adds the checksum to the one row that the schema migration has put into the new SQL table `starts`. That row is for the last boot
     /// under an older release, which gave boots no random number, so it gets 0.
-    static func completeMigratedRow(_ connection: borrowing Connection) throws(StorageError) {
+    static func backfillChecksum(_ connection: borrowing Connection) throws(StorageError) {
         guard let boot = try connection.integer("SELECT boot FROM starts") else { return }
         try add(Boot(count: UInt64(boot), number: 0), connection)
     }

@@ -48,7 +48,7 @@ enum ReplicatedSettingsTable {
         let slot: Slot
         let featureLevel: UInt16
         let paxosAlpha: Int
-        let oldestSupportingRelease: String
+        let minimumRequiredRelease: String
     }
 
     static func write(_ chosen: ChosenSettings, _ connection: borrowing Connection) throws(StorageError) {
@@ -64,11 +64,11 @@ enum ReplicatedSettingsTable {
         guard let rows = try rows(connection) else { throw MembershipTables.damageError(connection.path) }
         if let newer = rows.last(where: { FeatureLevel(rawValue: $0.featureLevel) > .newest }) {
             let known = (1...FeatureLevel.newest.rawValue).map { FeatureLevel(rawValue: $0).release }
-            guard !known.contains(newer.oldestSupportingRelease) else { throw MembershipTables.damageError(connection.path) }
+            guard !known.contains(newer.minimumRequiredRelease) else { throw MembershipTables.damageError(connection.path) }
             throw StorageError(
                 .newerVersion,
                 "\(connection.path): its group uses feature level \(newer.featureLevel), and this decree supports levels up to \(FeatureLevel.newest): "
-                    + "start decree \(newer.oldestSupportingRelease) or newer on it")
+                    + "start decree \(newer.minimumRequiredRelease) or newer on it")
         }
         return rows.map {
             ChosenSettings(
@@ -84,7 +84,7 @@ enum ReplicatedSettingsTable {
             guard let slot = row.count(0), let level = UInt16(exactly: row.integer(1)), let alpha = row.count(2),
                 1...UInt64(UInt32.max) ~= alpha
             else { return nil }
-            return Row(slot: Slot(slot), featureLevel: level, paxosAlpha: Int(alpha), oldestSupportingRelease: row.text(3))
+            return Row(slot: Slot(slot), featureLevel: level, paxosAlpha: Int(alpha), minimumRequiredRelease: row.text(3))
         }
     }
 }

@@ -36,7 +36,7 @@ extension LogSegmentMap {
                 return
             }
             guard isWithin else {
-                if let damage = try damageInRowAfterSegment(place, compactedUpTo, rows) { _ = try found(expected, damage) }
+                if let damage = try detectMisplacedRowPastSegment(place, compactedUpTo, rows) { _ = try found(expected, damage) }
                 return
             }
             guard try found(expected, classifyRow(rows, at: expected, compactedUpTo)) else { return }
@@ -70,7 +70,7 @@ extension LogSegmentMap {
 
     /// Checks the first row after a segment's row ids, since it may really be a row of the segment with a corrupted id. Returns the damage,
     /// or nil if the row is at its slot's row id and the next row has a higher id.
-    private func damageInRowAfterSegment(_ place: Int64, _ compactedUpTo: Slot, _ row: borrowing Statement) throws(StorageError)
+    private func detectMisplacedRowPastSegment(_ place: Int64, _ compactedUpTo: Slot, _ row: borrowing Statement) throws(StorageError)
         -> ScannedLogRow?
     {
         if let slotted = LogRow.decodeEntry(row), slotted.slot > compactedUpTo, self.rowID(of: slotted.slot) != place {

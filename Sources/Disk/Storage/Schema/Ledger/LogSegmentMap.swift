@@ -20,7 +20,7 @@ struct LogSegmentMap: Hashable, Sendable {
     /// The segments that currently occupy a block of row ids, ascending by number.
     private(set) var segments: [Segment] = []
     /// The blocks of row ids that no segment occupies, but that still contain the rows of compacted entries.
-    private(set) var freeBlocksWithOldRows: Set<Int64> = []
+    private(set) var freeBlocksWithLeftoverRows: Set<Int64> = []
     /// The slot up to which the compacted rows of the oldest segment have been deleted. That segment keeps its row ids until all of its
     /// slots are compacted.
     private(set) var rowsDeletedUpTo = Slot.none
@@ -28,7 +28,7 @@ struct LogSegmentMap: Hashable, Sendable {
     static let slotsPerSegmentMax: Int64 = 1 << 20
     /// How many free blocks of row ids keep their old rows, for new entries to overwrite, instead of being emptied. A busy log keeps more,
     /// up to twice the number of its segments, since it frees and refills about that many between two syncs of the table.
-    static let blocksWithOldRowsKept = 8
+    static let leftoverBlocksKeptForReuse = 8
     /// A sanity limit for segment and block numbers. No real log reaches it, so a higher stored number means damage.
     private static let segmentNumberMax: Int64 = 1 << 40
 
@@ -98,7 +98,7 @@ struct LogSegmentMap: Hashable, Sendable {
         if index < segments.endIndex, segments[index].number == number { return rowID(of: slot, in: segments[index]) }
         let used = segments.map(\.rowIDBlock).sorted()
         let position = used.enumerated().first { $0.offset != Int($0.element) }.map { Int64($0.offset) } ?? Int64(used.count)
-        if freeBlocksWithOldRows.remove(position) != nil { try reuse(rowIDs(inBlock: position)) }
+        if freeBlocksWithLeftoverRows.remove(position) != nil { try reuse(rowIDs(inBlock: position)) }
         segments.insert(Segment(number: number, rowIDBlock: position), at: index)
         return rowID(of: slot, in: segments[index])
     }
@@ -107,35 +107,36 @@ struct LogSegmentMap: Hashable, Sendable {
     mutating func compact(through slot: Slot) {
         while let first = segments.first, lastSlot(of: first) <= slot {
             segments.removeFirst()
-            freeBlocksWithOldRows.insert(first.rowIDBlock)
+            freeBlocksWithLeftoverRows.insert(first.rowIDBlock)
         }
     }
 
     /// Whether rows of compacted entries remain in the file: in a free block of row ids, or at the beginning of the oldest segment.
-    func hasCompactedRows(compactedUpTo: Slot) -> Bool {
-        !freeBlocksWithOldRows.isEmpty || compactedRowIDsInFirstSegment(compactedUpTo) != nil
+    func hasLeftoverRows(compactedUpTo: Slot) -> Bool {
+        !freeBlocksWithLeftoverRows.isEmpty || leftoverRowIDsInFirstSegment(compactedUpTo) != nil
     }
 
     /// Whether more free blocks of row ids contain old rows than new entries would soon overwrite, so that some rows should be deleted. The
     /// limit is lower for a log that has long been idle.
-    func hasTooManyBlocksWithOldRows(isLongIdle: Bool) -> Bool {
-        freeBlocksWithOldRows.count > (isLongIdle ? Self.blocksWithOldRowsKept : max(Self.blocksWithOldRowsKept, 2 * segments.count))
+    func hasTooManyLeftoverBlocks(isLongIdle: Bool) -> Bool {
+        freeBlocksWithLeftoverRows.count
+            > (isLongIdle ? Self.leftoverBlocksKeptForReuse : max(Self.leftoverBlocksKeptForReuse, 2 * segments.count))
     }
 
     /// Returns the next range of row ids whose compacted rows can be deleted, or nil if there is none. The highest free block comes first,
     /// since new segments will overwrite the lowest ones anyway.
     func nextRowIDsToDelete(compactedUpTo: Slot) -> Range<Int64>? {
-        freeBlocksWithOldRows.max().map(rowIDs) ?? compactedRowIDsInFirstSegment(compactedUpTo)
+        freeBlocksWithLeftoverRows.max().map(rowIDs) ?? leftoverRowIDsInFirstSegment(compactedUpTo)
     }
 
-    private func compactedRowIDsInFirstSegment(_ compactedUpTo: Slot) -> Range<Int64>? {
+    private func leftoverRowIDsInFirstSegment(_ compactedUpTo: Slot) -> Range<Int64>? {
         guard let first = segments.first, firstSlot(of: first) <= compactedUpTo, rowsDeletedUpTo < compactedUpTo else { return nil }
         return first.rowIDBlock * slotsPerSegment..<rowID(of: compactedUpTo, in: first) + 1
     }
 
     /// Records that the rows of a range from `nextRowIDsToDelete` have all been deleted.
     mutating func recordRowsDeleted(_ places: Range<Int64>, compactedUpTo: Slot) {
-        if freeBlocksWithOldRows.remove(places.lowerBound / slotsPerSegment) == nil { rowsDeletedUpTo = compactedUpTo }
+        if freeBlocksWithLeftoverRows.remove(places.lowerBound / slotsPerSegment) == nil { rowsDeletedUpTo = compactedUpTo }
     }
 
     // MARK: Reading and writing the map in the ledger
@@ -197,8 +198,8 @@ struct LogSegmentMap: Hashable, Sendable {
     }
 
     /// Scans the ledger for blocks of row ids that no segment occupies but that still contain rows, and adds them to
-    /// `freeBlocksWithOldRows`.
-    mutating func findFreeBlocksWithOldRows(_ connection: borrowing Connection) throws(StorageError) {
+    /// `freeBlocksWithLeftoverRows`.
+    mutating func loadFreeBlocksWithLeftoverRows(_ connection: borrowing Connection) throws(StorageError) {
         let used = Set(segments.map(\.rowIDBlock))
         let next = try connection.prepare("SELECT min(place) FROM log_rows WHERE place >= ?1")
         var from: Int64 = 0
@@ -208,7 +209,7 @@ struct LogSegmentMap: Hashable, Sendable {
             let position = next.integer(0) / slotsPerSegment
             next.reset()
             guard position < Self.segmentNumberMax else { return }
-            if !used.contains(position) { freeBlocksWithOldRows.insert(position) }
+            if !used.contains(position) { freeBlocksWithLeftoverRows.insert(position) }
             from = (position + 1) * slotsPerSegment
         }
     }

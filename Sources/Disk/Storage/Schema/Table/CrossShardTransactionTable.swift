@@ -9,7 +9,7 @@ enum CrossShardTransactionTable: AuxiliaryStateTable {
 
     /// The most rows that one transaction gets in the SQL table `transaction_locks`. That table is only for people who query the file, so
     /// it need not list every lock.
-    private static let lockRowsPerTransactionMax: Int = 10_000
+    private static let listedLocksPerTransactionMax: Int = 10_000
 
     static func write(_ changes: TransactionParts.Changes, _ connection: borrowing Connection) throws(StorageError) {
         if let floor = changes.floor {
@@ -33,7 +33,7 @@ enum CrossShardTransactionTable: AuxiliaryStateTable {
             try put.binding(bytes, at: 7) { () throws(StorageError) in
                 try put.run(with: name, "\(open.state)", open.slot, part.time, participants, RowChecksum.of(transactionRecord: bytes))
             }
-            for (key, isExclusive) in open.locks.locks.prefix(lockRowsPerTransactionMax) {
+            for (key, isExclusive) in open.locks.locks.prefix(listedLocksPerTransactionMax) {
                 try lock.run(with: name, isExclusive ? "write" : "read", Int64(key == nil ? 0 : 1), key ?? [])
             }
         }

@@ -60,7 +60,7 @@ package enum RowChecksum {
 
     /// Returns the hash of the whole table: `rowsHash`, the summed checksums of the keys' rows, plus the checksums of all other replicated
     /// state, such as sessions and function libraries.
-    package static func of(_ machine: StateMachine, over rowsHash: UInt64) -> UInt64 {
+    package static func of(_ machine: StateMachine, addedTo rowsHash: UInt64) -> UInt64 {
         let absentKeys = machine.absentKeys.versions.reduce(rowsHash) { $0 &+ of(absentKey: $1.key, version: $1.value) }
         let deferred = machine.deferred.checksums.reduce(absentKeys) { $0 &+ Checksum.combine($1.value, $1.key) }
         let parts: TransactionParts = machine.deferred.parts

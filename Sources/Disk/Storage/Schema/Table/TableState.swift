@@ -10,7 +10,7 @@ struct TableState: Hashable {
     let fileGeneration: UInt64
     var appliedUpTo = Slot.none
     var keyCount: UInt64 = 0
-    var keyCountsAboveDatabaseZero = OtherDatabases()
+    var keyCountsOfNonzeroDatabases = OtherDatabases()
     /// How many keys in each Redis database have a TTL. Nil for a file of an older release that is read without an upgrade.
     var countsOfKeysWithTTL: TTLCounts? = TTLCounts()
     var largestRowID: UInt64 = 0
@@ -29,7 +29,7 @@ struct TableState: Hashable {
     private var checksum: UInt64 {
         let numbers = [appliedUpTo.rawValue, keyCount, largestRowID, lastAppliedStamp.rawValue, expiryClockMilliseconds].reduce(
             0, Checksum.combine)
-        return Checksum.of(Array("\(keyCountsAboveDatabaseZero)/\(countsOfKeysWithTTL?.description ?? "")".utf8), seed: numbers)
+        return Checksum.of(Array("\(keyCountsOfNonzeroDatabases)/\(countsOfKeysWithTTL?.description ?? "")".utf8), seed: numbers)
     }
 
     /// Returns the `state` row, or nil if the file has none yet because nothing was ever applied to it. Throws if the row is damaged.
@@ -61,7 +61,7 @@ struct TableState: Hashable {
         let ttlCounts = TTLCounts(row.text(15))
         let state = TableState(
             owner: owner, incarnation: Incarnation(rawValue: incarnation), fileGeneration: generation, appliedUpTo: Slot(slot),
-            keyCount: keyCount, keyCountsAboveDatabaseZero: others ?? OtherDatabases(),
+            keyCount: keyCount, keyCountsOfNonzeroDatabases: others ?? OtherDatabases(),
             countsOfKeysWithTTL: row.isNull(15) ? nil : ttlCounts,
             largestRowID: largestID,
             keyRowsChecksum: row.unsigned(10), lastAppliedStamp: Stamp(rawValue: row.unsigned(11)),
@@ -146,7 +146,7 @@ struct TableState: Hashable {
         try statement.bind(lastAppliedStamp.rawValue, at: 5)
         try statement.bind(Int64(isUnverifiedCopyFromPeer ? 1 : 0), at: 6)
         try statement.bind(expiryClockMilliseconds, at: 7)
-        try statement.bind(keyCountsAboveDatabaseZero.description, at: 8)
+        try statement.bind(keyCountsOfNonzeroDatabases.description, at: 8)
         try statement.bind(countsOfKeysWithTTL?.description ?? "", at: 9)
         try statement.bind(checksum, at: 10)
         try statement.run()

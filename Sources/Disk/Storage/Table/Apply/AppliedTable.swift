@@ -18,7 +18,7 @@ struct TableBatch: Sendable {
     /// Whether the batch was formed because its changes had reached their size limit. The next one will then probably follow soon.
     let hasReachedSizeLimit: Bool
     /// The most pages that this batch may change to delete the elements of removed collections. Later transactions delete the rest.
-    let collectionDeletePagesMax: Int
+    let elementDeletionPageBudget: Int
 }
 
 /// A table with all entries applied: the state machine, and rows whose newest changes are only in memory (ADR 11). It applies entries,
@@ -27,7 +27,7 @@ struct TableBatch: Sendable {
 struct AppliedTable: ~Copyable {
     /// Everything that applying entries changes, except the rows.
     struct NonRowState: Sendable {
-        fileprivate(set) var state: TableState
+        fileprivate(set) var tableState: TableState
         fileprivate(set) var machine: StateMachine
         /// The state machine as of the last batch. The next batch writes only what differs from it.
         fileprivate var machineAtLastBatch: AuxiliaryStateTables
@@ -53,19 +53,19 @@ struct AppliedTable: ~Copyable {
     /// Callbacks that wait until everything applied up to a slot is in the file. They are called in order.
     private var fileWriteWaiters: [(slot: Slot, then: @Sendable () -> Void)] = []
     /// Set while a snapshot that is being copied waits for one more batch with the newest changes. It is called with that batch's slot.
-    var onLastBatchForSnapshot: (@Sendable (Slot) -> Void)?
+    var onSnapshotBatchWritten: (@Sendable (Slot) -> Void)?
     private var expiryReporter = ExpiryReporter()
     var backlog = TableBacklog()
     /// Disk reads have been started for the rows of all entries up to this slot, so they are not started again.
-    private var rowsRequestedFromDiskUpTo: Slot = .none
+    private var diskReadsStartedUpTo: Slot = .none
     /// Whether disk reads have been started for the rows that the next `TableJob` needs, so that they are not started again.
-    private var hasRequestedJobRowsFromDisk = false
+    private var hasPrefetchedForNextJob = false
     /// A buffer of key hashes that `prefetchIntoCPUCache` reuses, to save an allocation for each call.
     private var keyHashesToPrefetch: [UInt32] = []
     var waitingReads = WaitingReads()
     private let readCostPerTimeSlice: Int
     private let fileSystem: any StorageFileSystem
-    private(set) var recorder: ApplyEventRecorder
+    private(set) var eventRecorder: ApplyEventRecorder
     private var hasAskedForLongCommandStep: Bool = false
     /// Set while a snapshot is about to replace this table. The table then applies no entries, answers no reads, and forms no batch.
     var isPausedForSnapshotInstall = false
@@ -80,7 +80,7 @@ struct AppliedTable: ~Copyable {
         slotsPerTableHash hashEvery: UInt64
     ) {
         let memory = NonRowState(
-            state: state, machine: machine, machineAtLastBatch: AuxiliaryStateTables(machine),
+            tableState: state, machine: machine, machineAtLastBatch: AuxiliaryStateTables(machine),
             rowsHashHistory: RowsHashHistory(
                 state.keyRowsChecksum, at: state.appliedUpTo,
                 stringBytesMax: 2 * min(environment.limits.bytesPerBatchMax, environment.writeMemoryBudget.bytesPerReplica)),
@@ -107,10 +107,10 @@ struct AppliedTable: ~Copyable {
         let stored = FileReader(path: path, vfs: environment.vfs, checksums: checksums)
         rows = OverlaidRows(replayed.rowState, over: stored, cachedBytesMax: environment.limits.rowCacheBytesMax)
         rows.pagesPerInlineReadMax = environment.limits.pagesPerEventLoopReadMax
-        recorder = ApplyEventRecorder(localNode: replayed.nonRowState.state.owner.node)
-        recorder.refusedCommands = replayed.refusedCommands
-        recorder.mustReportAllOpenTransactions = !replayed.nonRowState.machine.deferred.parts.all.isEmpty
-        nonRowState.batchSchedule.start(isReplaying: isReplaying)
+        eventRecorder = ApplyEventRecorder(localNode: replayed.nonRowState.tableState.owner.node)
+        eventRecorder.refusedCommands = replayed.refusedCommands
+        eventRecorder.mustReportAllOpenTransactions = !replayed.nonRowState.machine.deferred.parts.all.isEmpty
+        nonRowState.batchSchedule.beginStartupPeriod(isReplaying: isReplaying)
         limitBatchToFreeDiskSpace()
         guard let last = rest.last else { return }
         backlog.append(.replay(rest))
@@ -129,20 +129,20 @@ struct AppliedTable: ~Copyable {
     /// Closes the reading connection too, after the writer has closed the file of an idle table. `written` is the state of the closed file.
     /// Nothing happens if a snapshot has replaced that file since.
     func closeFileReader(at written: TableState) {
-        if written.fileGeneration == nonRowState.state.fileGeneration { rows.fileReader.close(at: written) }
+        if written.fileGeneration == nonRowState.tableState.fileGeneration { rows.fileReader.close(at: written) }
     }
 
     var stateAfterReplay: StateAfterReplay {
         invariant(!isBatchInFlight, "what is on its way to the file is not left behind")
-        return StateAfterReplay(nonRowState: nonRowState, rowState: rows.memory, refusedCommands: recorder.refusedCommands)
+        return StateAfterReplay(nonRowState: nonRowState, rowState: rows.memory, refusedCommands: eventRecorder.refusedCommands)
     }
 
-    var appliedUpTo: Slot { nonRowState.state.appliedUpTo }
-    var appliedStamp: Stamp { nonRowState.state.lastAppliedStamp }
+    var appliedUpTo: Slot { nonRowState.tableState.appliedUpTo }
+    var appliedStamp: Stamp { nonRowState.tableState.lastAppliedStamp }
     var keyCount: UInt64 { rows.count }
     var deferredCommands: DeferredCommands { nonRowState.machine.deferred }
     /// Whether an applied entry has recorded which range of keys this shard serves.
-    var hasAssignedKeyRange: Bool { nonRowState.machine.transfers.incoming != nil }
+    var knowsServedKeyRange: Bool { nonRowState.machine.transfers.incoming != nil }
 
     /// Whether there are applied changes that are in no batch yet.
     var hasUnbatchedChanges: Bool { nonRowState.batchSchedule.hasUnbatchedEntries }
@@ -182,18 +182,18 @@ struct AppliedTable: ~Copyable {
     /// Makes the table report the changes of one key to `watch`. Only tools that replay the log use this.
     mutating func attachTracer(_ watch: KeyChangeTracer) throws(StorageError) {
         rows.setChangeTracking(true)
-        recorder.keyChangeTracer = watch
+        eventRecorder.keyChangeTracer = watch
         do { try watch.reportInitialState(nonRowState.machine, rows) } catch { throw StorageError(reading: error, path: path) }
     }
 
-    mutating func configureApplying(isAnswered: Bool, notesChanges: Bool) {
+    mutating func setApplyReporting(answersClients isAnswered: Bool, tracksKeyChanges notesChanges: Bool) {
         rows.setChangeTracking(isAnswered && notesChanges)
-        recorder.areClientsWaiting = isAnswered
+        eventRecorder.areClientsWaiting = isAnswered
     }
 
     /// Returns whether the leader should propose the next step of a long command. It should if such a command needs a step, and there is
     /// memory for the step's changes. Returns nil if the answer is the same as at the last call.
-    mutating func takeLongCommandStepRequest() -> Bool? {
+    mutating func takeNeedsCommandStepIfChanged() -> Bool? {
         let wants =
             nonRowState.machine.deferred.wantsStep
             && (!isBatchInFlight
@@ -203,7 +203,7 @@ struct AppliedTable: ~Copyable {
 
     /// Returns how this shard's records of open cross-shard transactions have changed since the last call, or nil if they have not.
     func takeTransactionRecordChanges() -> TransactionRecordChanges? {
-        recorder.takeTransactionRecordChanges(all: nonRowState.machine.deferred.parts.all.map(\.open))
+        eventRecorder.takeTransactionRecordChanges(all: nonRowState.machine.deferred.parts.all.map(\.open))
     }
 
     /// The most entries, commands or queries that are handled inline, on the caller's thread. For more, waking the table's thread is worth
@@ -217,9 +217,11 @@ struct AppliedTable: ~Copyable {
 
     /// Answers one query on the caller's thread, with the same result as `answerQueries`. Returns nil if other work has to come first, or
     /// if the read would take too long or wait for the disk (`InlineReadView`).
-    mutating func answerOnCallerThread(_ query: Query, at point: InlineReadRequirements) -> Outcome? {
-        guard isReadyToRead(point) || mayOvertakeBacklog(query, at: point), !nonRowState.machine.deferred.lock(query) else { return nil }
-        let time: ReadTime = subtractingClockOffset(point.readTime)
+    mutating func answerInline(_ query: Query, at point: InlineReadRequirements) -> Outcome? {
+        guard meetsReadRequirements(point) || mayOvertakeBacklog(query, at: point), !nonRowState.machine.deferred.lock(query) else {
+            return nil
+        }
+        let time: ReadTime = convertedToShardTime(point.readTime)
         if case .get(let key) = query {
             guard nonRowState.machine.transfers.serves(key) else { return .failed(.keysElsewhere) }
             return rows.answerGetInline(of: key, until: time.groupClockMilliseconds)
@@ -231,7 +233,7 @@ struct AppliedTable: ~Copyable {
     }
 
     mutating func withStringValue(of key: Key, at point: InlineReadRequirements, to body: (UnsafeRawBufferPointer?) -> Void) -> Bool {
-        guard isReadyToRead(point) || mayOvertakeBacklog(.get(key: key), at: point) else { return false }
+        guard meetsReadRequirements(point) || mayOvertakeBacklog(.get(key: key), at: point) else { return false }
         guard let time = nonRowState.machine.time(ofReading: key, at: point.readTime.groupClockMilliseconds) else { return false }
         return rows.withCachedString(of: key, until: time, to: body)
     }
@@ -249,13 +251,13 @@ struct AppliedTable: ~Copyable {
 
     func endReadTransaction() throws(StorageError) { try rows.fileReader.endSharedTransaction() }
 
-    private func isReadyToRead(_ point: InlineReadRequirements) -> Bool {
-        nonRowState.state.appliedUpTo >= point.requiredAppliedSlot && isReadyForWork
+    private func meetsReadRequirements(_ point: InlineReadRequirements) -> Bool {
+        nonRowState.tableState.appliedUpTo >= point.requiredAppliedSlot && isReadyForWork
     }
 
     mutating func readInline(at point: InlineReadRequirements, _ read: (any ReadableRows, StateMachine) -> Outcome?) -> Outcome? {
-        guard isReadyToRead(point) else { return nil }
-        let time: ReadTime = subtractingClockOffset(point.readTime)
+        guard meetsReadRequirements(point) else { return nil }
+        let time: ReadTime = convertedToShardTime(point.readTime)
         return Self.readInline(at: time.groupClockMilliseconds, nonRowState.machine, &rows) { read($0, $1) }
     }
 
@@ -293,20 +295,20 @@ struct AppliedTable: ~Copyable {
     /// Starts disk reads for the rows that `work` and the entries queued behind it need. If some rows are still missing, the table yields
     /// its thread until they arrive.
     mutating func requestRowsFromDisk(for work: TableWork, followedBy works: ArraySlice<TableWork>) {
-        guard !rows.memory.hasAllRowsInMemory, !nonRowState.state.incarnation.isWitness else { return }
+        guard !rows.memory.hasAllRowsInMemory, !nonRowState.tableState.incarnation.isWitness else { return }
         var missing: [HashedKey] = []
         switch work {
-        case .runJob(let job) where !hasRequestedJobRowsFromDisk:
-            hasRequestedJobRowsFromDisk = true
+        case .runJob(let job) where !hasPrefetchedForNextJob:
+            hasPrefetchedForNextJob = true
             missing = rows.startDiskReads(job.keysToPrefetch)
-        case .apply(let first) where first.last?.slot ?? .none > rowsRequestedFromDiskUpTo:
-            guard first.commandCount <= Self.inlineCommandsMax || rows.fileReader.countCallAndCheckRecentUse() else { return }
+        case .apply(let first) where first.last?.slot ?? .none > diskReadsStartedUpTo:
+            guard first.commandCount <= Self.inlineCommandsMax || rows.fileReader.admitPrefetchIfRecentlyUsed() else { return }
             var entries = first
             for case .apply(let later) in works {
                 guard entries.commandCount < Self.lookAheadKeyCount else { break }
                 entries += later
             }
-            rowsRequestedFromDiskUpTo = entries.last?.slot ?? .none
+            diskReadsStartedUpTo = entries.last?.slot ?? .none
             prefetchIntoCPUCache(of: entries[...])
             for slotted in entries { slotted.entry.forFirstKeyOfEachCommand { rows.startDiskReads(Key($0), missing: &missing) } }
             // A command's keys after the first are found only by decoding it again. That is worth it only if the table has to wait for the
@@ -344,7 +346,7 @@ struct AppliedTable: ~Copyable {
 
     /// Returns the delay after which the caller has to call `pollForRequestedPages`, and marks that call as scheduled. Returns nil if the
     /// table has not yielded its thread, or if a call is already scheduled.
-    mutating func takeDelayUntilDiskPoll() -> TimeSpan? {
+    mutating func claimNextDiskPollDelay() -> TimeSpan? {
         guard let yield = backlog.threadYield, !yield.isDiskPollScheduled else { return nil }
         backlog.threadYield?.isDiskPollScheduled = true
         return yield.keysAwaitingDisk.isEmpty ? .zero : yield.diskPollBackoff.delay
@@ -357,8 +359,10 @@ struct AppliedTable: ~Copyable {
         rows.fileReader.beginSharedTransaction()
         // Poll only the last key, whose page was requested last. Once that page has arrived, the look-up of every key can go one level
         // deeper in the B-tree.
-        guard yield.diskPollBackoff.recordPoll(forPageAt: rows.loadRowOrGetAwaitedPage(of: last)) else { return }
-        if yield.diskPollBackoff.isFirstPollForPage { yield.keysAwaitingDisk.removeAll { rows.loadRowOrGetAwaitedPage(of: $0) == nil } }
+        guard yield.diskPollBackoff.admitPoll(forPageAt: rows.loadRowOrReturnPendingOffset(of: last)) else { return }
+        if yield.diskPollBackoff.isFirstPollForPage {
+            yield.keysAwaitingDisk.removeAll { rows.loadRowOrReturnPendingOffset(of: $0) == nil }
+        }
         yield.isDiskPollScheduled = false
         if !yield.keysAwaitingDisk.isEmpty { backlog.threadYield = yield }
     }
@@ -366,12 +370,13 @@ struct AppliedTable: ~Copyable {
     /// Loads the rows of the next entries into the row cache, and blocks on the disk to do so. Blocking is acceptable for replayed entries,
     /// since no client waits for them.
     private func loadRowsAhead(_ entries: ArraySlice<SlottedEntry>) {
-        guard rows.fileReader.countCallAndCheckRecentUse(), !rows.memory.hasAllRowsInMemory, !nonRowState.state.incarnation.isWitness else {
+        guard rows.fileReader.admitPrefetchIfRecentlyUsed(), !rows.memory.hasAllRowsInMemory, !nonRowState.tableState.incarnation.isWitness
+        else {
             return
         }
         rows.fileReader.beginSharedTransaction()
         // During a replay, don't read the neighbours of a missing page along with it, or startup would take longer for a larger file.
-        rows.fileReader.nonblockingReads.readsAround = recorder.areClientsWaiting
+        rows.fileReader.nonblockingReads.readsAround = eventRecorder.areClientsWaiting
         defer { rows.fileReader.nonblockingReads.readsAround = true }
         rows.loadRowsAhead(Self.keysToLoadAhead(of: entries))
     }
@@ -387,24 +392,25 @@ struct AppliedTable: ~Copyable {
             if isNextBatchFull { break }
             // Yield the thread after an entry with a long read-only transaction. A series of them would otherwise delay the outcomes of
             // earlier entries, and other clients' reads.
-            if exchange(&recorder.didApplyLongRead, with: false), count > 0 {
+            if exchange(&eventRecorder.didApplyLongRead, with: false), count > 0 {
                 backlog.threadYield = TableBacklog.ThreadYield()
                 break
             }
-            if fetchedCount <= 0, entries.count > 1, slotted.slot > rowsRequestedFromDiskUpTo {
+            if fetchedCount <= 0, entries.count > 1, slotted.slot > diskReadsStartedUpTo {
                 prefetchIntoCPUCache(of: entries.dropFirst(count))
                 loadRowsAhead(entries.dropFirst(count))
                 fetchedCount = Self.lookAheadKeyCount
             }
-            invariant(slotted.slot == nonRowState.state.appliedUpTo.next, "entries are applied in the order of their slots, without a gap")
-            if case .command(let bytes) = slotted.entry.content, !nonRowState.state.incarnation.isWitness {
+            invariant(
+                slotted.slot == nonRowState.tableState.appliedUpTo.next, "entries are applied in the order of their slots, without a gap")
+            if case .command(let bytes) = slotted.entry.content, !nonRowState.tableState.incarnation.isWitness {
                 outcomes.append(try applyCommand(bytes, at: slotted.slot, slotted.entry.stamp))
-                recorder.moveDeferredCommandOutcomes(to: &outcomes)
+                eventRecorder.moveDeferredCommandOutcomes(to: &outcomes)
                 nonRowState.batchSchedule.hasUnbatchedCommands = true
             }
-            nonRowState.state.appliedUpTo = slotted.slot
-            nonRowState.state.lastAppliedStamp = slotted.entry.stamp
-            nonRowState.state.expiryClockMilliseconds = rows.time
+            nonRowState.tableState.appliedUpTo = slotted.slot
+            nonRowState.tableState.lastAppliedStamp = slotted.entry.stamp
+            nonRowState.tableState.expiryClockMilliseconds = rows.time
             nonRowState.rowsHashHistory.append(rows.memory.rowsHash, at: slotted.slot)
             recordPendingChecksumChanges()
             if slotted.slot.rawValue.isMultiple(of: slotsPerTableHash) { hashes.append(recordTableHash(at: slotted.slot)) }
@@ -432,7 +438,7 @@ struct AppliedTable: ~Copyable {
 
     /// Ends the reads' time slice, and returns the delay before their next one. Returns nil if no read waits, or if the first one has to
     /// wait until a long read on another thread has finished.
-    mutating func endReadTimeSlice() -> TimeSpan? {
+    mutating func endReadSliceReturningDelay() -> TimeSpan? {
         waitingReads.isAwaitingTimeSlice = isReadTimeSliceUsedUp || waitingReads.waitReason != nil
         rows.costMeter.costUnits = 0
         guard waitingReads.waitReason == .diskRead else {
@@ -447,7 +453,7 @@ struct AppliedTable: ~Copyable {
                 keys += query.keys.all.prefix(Self.lookAheadKeyCount - keys.count)
             }
             _ = rows.startDiskReads(keys)
-            for query in queries.dropFirst() { if case .read = query { _ = answerOnCallerThread(query, at: InlineReadRequirements()) } }
+            for query in queries.dropFirst() { if case .read = query { _ = answerInline(query, at: InlineReadRequirements()) } }
         }
         return waitingReads.diskPollBackoff.delay
     }
@@ -457,12 +463,12 @@ struct AppliedTable: ~Copyable {
     mutating func answerQueries(_ queries: [Query], at time: ReadTime) throws(StorageError) -> [Outcome] {
         var answers: [Outcome] = []
         answers.reserveCapacity(queries.count)
-        rows.isServingReads = true
-        defer { rows.isServingReads = false }
+        rows.isRunningQueryOrJob = true
+        defer { rows.isRunningQueryOrJob = false }
         do {
             rows.fileReader.beginSharedTransaction()
             for query in queries where !isReadTimeSliceUsedUp {
-                guard let answer = try answer(query, at: subtractingClockOffset(time)) else { break }
+                guard let answer = try answer(query, at: convertedToShardTime(time)) else { break }
                 waitingReads.diskPollBackoff = DiskPollBackoff()
                 rows.costMeter.addAnswerCost(answer)
                 answers.append(answer)
@@ -490,7 +496,7 @@ struct AppliedTable: ~Copyable {
             switch (rows.fileReader.leaveNonblockingMode(), attempt) {
             case (nil, .success(let answer)): return answer
             case (nil, .failure(let error as TooMuchWork)): throw error
-            case (.pending(let offset)?, _) where waitingReads.diskPollBackoff.recordPoll(forPageAt: offset):
+            case (.pending(let offset)?, _) where waitingReads.diskPollBackoff.admitPoll(forPageAt: offset):
                 waitingReads.waitReason = .diskRead
                 return nil
             default: break
@@ -498,7 +504,7 @@ struct AppliedTable: ~Copyable {
             return try rows.answer(query, at: time, nonRowState.machine)
         } catch is TooMuchWork {
             rows.costMeter.costUnitsMax = .max
-            let isAdded = try recorder.longReadViews.assignView(query, at: time, nonRowState.machine, over: rows, slot: appliedUpTo)
+            let isAdded = try eventRecorder.longReadViews.tryAssignView(query, at: time, nonRowState.machine, over: rows, slot: appliedUpTo)
             if !isAdded { waitingReads.waitReason = .tooManyLongReads }
             return isAdded ? .failed(.takesLong) : nil
         }
@@ -512,9 +518,9 @@ struct AppliedTable: ~Copyable {
     func openRowsView() -> StorageEvent { .rowsViewOpened(try? TableView(rows.memory, over: rows.fileReader), nonRowState.machine) }
 
     mutating func run(_ job: any TableJob) throws(StorageError) {
-        hasRequestedJobRowsFromDisk = false
-        rows.isServingReads = true
-        defer { rows.isServingReads = false }
+        hasPrefetchedForNextJob = false
+        rows.isRunningQueryOrJob = true
+        defer { rows.isRunningQueryOrJob = false }
         do {
             rows.fileReader.beginSharedTransaction()
             try job.run(on: rows, nonRowState.machine)
@@ -524,10 +530,10 @@ struct AppliedTable: ~Copyable {
         }
     }
 
-    func checkForDamage(_ missing: MissingRows) throws(StorageError) {
+    func throwIfCausedByDamage(_ missing: MissingRows) throws(StorageError) {
         do {
             rows.fileReader.beginSharedTransaction()
-            try rows.checkForDamage(missing)
+            try rows.throwIfCausedByDamage(missing)
             try rows.fileReader.endSharedTransaction()
         } catch {
             throw StorageError(reading: error, path: path)
@@ -536,10 +542,12 @@ struct AppliedTable: ~Copyable {
 
     // MARK: Key expiry, applying one command, and table hashes
 
-    mutating func findExpiredKeys(at time: UInt64, fromStart: Bool, onlyDebt: Bool) throws(StorageError) -> KeyExpiryReport {
+    mutating func findExpiredKeys(at time: UInt64, includingReported fromStart: Bool, onlyToKeepUp onlyDebt: Bool) throws(StorageError)
+        -> KeyExpiryReport
+    {
         do {
             if fromStart { rows.discardExpiryQueue() }
-            return try expiryReporter.findExpiredKeys(at: time, onlyDebt: onlyDebt, &rows, nonRowState.machine)
+            return try expiryReporter.findExpiredKeys(at: time, onlyToKeepUp: onlyDebt, &rows, nonRowState.machine)
         } catch {
             throw StorageError(reading: error, path: path)
         }
@@ -549,14 +557,16 @@ struct AppliedTable: ~Copyable {
         rows.expiredKeyAndFieldCounts.isEmpty ? nil : exchange(&rows.expiredKeyAndFieldCounts, with: ExpiredCounts())
     }
 
-    mutating func takeReportIfExpiryIsSooner() -> KeyExpiryReport? { expiryReporter.takeReportIfExpiryIsSooner(&rows, nonRowState.machine) }
+    mutating func takeReportIfExpiryMovedEarlier() -> KeyExpiryReport? {
+        expiryReporter.takeReportIfExpiryMovedEarlier(&rows, nonRowState.machine)
+    }
 
     mutating func takeReportIfClockJumped() -> KeyExpiryReport? { expiryReporter.takeReportIfClockJumped(&rows, nonRowState.machine) }
 
-    private func subtractingClockOffset(_ time: ReadTime) -> ReadTime {
+    private func convertedToShardTime(_ time: ReadTime) -> ReadTime {
         ReadTime(
             groupClockMilliseconds: nonRowState.machine.clockOffset.shardTime(of: time.groupClockMilliseconds),
-            failsIfExpiryIsNotYetInLog: time.failsIfExpiryIsNotYetInLog, deferredCommandsToAwait: time.deferredCommandsToAwait)
+            failsOnUnloggedExpiry: time.failsOnUnloggedExpiry, deferredCommandsToAwait: time.deferredCommandsToAwait)
     }
 
     private mutating func applyCommand(_ bytes: [UInt8], at slot: Slot, _ stamp: Stamp) throws(StorageError) -> AppliedCommand {
@@ -579,17 +589,19 @@ struct AppliedTable: ~Copyable {
         }
         do {
             let wasBusy: Bool = !nonRowState.machine.deferred.isIdle
-            recorder.keyChangeTracer?.willApply(command, at: slot, stamp)
-            let outcome = try nonRowState.machine.apply(command, slot: slot.rawValue, stamp: stamp.rawValue, to: &rows) { [recorder] in
-                try recorder.record($0, &$1)
+            eventRecorder.keyChangeTracer?.willApply(command, at: slot, stamp)
+            let outcome = try nonRowState.machine.apply(command, slot: slot.rawValue, stamp: stamp.rawValue, to: &rows) { [eventRecorder] in
+                try eventRecorder.record($0, &$1)
             }
             if case .removeExpired(let keys, true) = command.mutation {
                 expiryReporter.recordLockedExpiredKeys(among: keys, rows, nonRowState.machine)
             }
-            if wasBusy { expiryReporter.mayHaveUnlockedExpiredKeys = true }
-            try recorder.keyChangeTracer?.didApply(command.mutation, outcome, nonRowState.machine, &rows)
+            if wasBusy { expiryReporter.mustRecheckLockedKeys = true }
+            try eventRecorder.keyChangeTracer?.didApply(command.mutation, outcome, nonRowState.machine, &rows)
             if case .step = command.mutation { return .longCommandStep }
-            if command.mutation.bringsFlush { recorder.queueNoticeOfFlushCommand(in: nonRowState.state.owner.shardName, at: slot, outcome) }
+            if command.mutation.bringsFlush {
+                eventRecorder.queueNoticeOfFlushCommand(in: nonRowState.tableState.owner.shardName, at: slot, outcome)
+            }
             return AppliedCommand(
                 session: command.session, sequence: command.sequence, outcome: outcome,
                 changes: rows.takeTrackedChanges(of: command.mutation))
@@ -613,8 +625,8 @@ struct AppliedTable: ~Copyable {
     private mutating func recordTableHash(at slot: Slot) -> TableHash {
         computePendingChecksums()
         // The hash covers all rows and the rest of the state machine.
-        let value = RowChecksum.of(nonRowState.machine, over: rows.memory.rowsHash)
-        let hash = TableHash(slot: slot, value: value, isOfUnverifiedPeerCopy: nonRowState.state.isUnverifiedCopyFromPeer)
+        let value = RowChecksum.of(nonRowState.machine, addedTo: rows.memory.rowsHash)
+        let hash = TableHash(slot: slot, value: value, isFromUnverifiedSnapshot: nonRowState.tableState.isUnverifiedCopyFromPeer)
         if nonRowState.recentTableHashes.count == Self.recentTableHashesMax { nonRowState.recentTableHashes.removeFirst() }
         nonRowState.recentTableHashes.append(hash)
         return hash
@@ -622,8 +634,8 @@ struct AppliedTable: ~Copyable {
 
     /// Returns the hash that the rows had at `slot`, or nil if that slot is not applied yet or is too long ago.
     mutating func rowsHash(at slot: Slot) -> TableHash? {
-        nonRowState.rowsHashHistory.requestHash(at: slot).map {
-            TableHash(slot: slot, value: $0, isOfUnverifiedPeerCopy: nonRowState.state.isUnverifiedCopyFromPeer)
+        nonRowState.rowsHashHistory.lookUpAndRetainHash(at: slot).map {
+            TableHash(slot: slot, value: $0, isFromUnverifiedSnapshot: nonRowState.tableState.isUnverifiedCopyFromPeer)
         }
     }
 
@@ -632,7 +644,7 @@ struct AppliedTable: ~Copyable {
     private mutating func verifyAgainstQuorumHash(_ own: TableHash?, _ hash: UInt64) throws(StorageError) {
         guard let own else { return }
         guard own.value != hash else {
-            nonRowState.state.isUnverifiedCopyFromPeer = false
+            nonRowState.tableState.isUnverifiedCopyFromPeer = false
             return
         }
         throw StorageError(
@@ -647,10 +659,10 @@ struct AppliedTable: ~Copyable {
     /// snapshot or another caller waits for the changes to be in the file.
     var isBatchDue: Bool {
         guard hasUnbatchedChanges, !isBatchInFlight, !isPausedForSnapshotInstall else { return false }
-        return isNextBatchFull || !fileWriteWaiters.isEmpty || onLastBatchForSnapshot != nil
+        return isNextBatchFull || !fileWriteWaiters.isEmpty || onSnapshotBatchWritten != nil
             || nonRowState.batchSchedule.isBatchDue(
                 pagedBytes: rows.memory.changesSinceLastBatch.pagedStringBytes, keyCount: rows.count,
-                writtenKeyCount: nonRowState.state.keyCount)
+                writtenKeyCount: nonRowState.tableState.keyCount)
     }
 
     mutating func takeBatchIfDue() -> TableBatch? { isBatchDue ? takeBatch() : nil }
@@ -659,11 +671,11 @@ struct AppliedTable: ~Copyable {
     mutating func takeBatch() -> TableBatch {
         let wasFull = isNextBatchFull
         computePendingChecksums()
-        nonRowState.state.keyCount = rows.count
-        nonRowState.state.keyCountsAboveDatabaseZero = rows.others
-        nonRowState.state.countsOfKeysWithTTL = rows.ttlCounts
-        nonRowState.state.largestRowID = rows.largestID
-        nonRowState.state.keyRowsChecksum = rows.memory.rowsHash
+        nonRowState.tableState.keyCount = rows.count
+        nonRowState.tableState.keyCountsOfNonzeroDatabases = rows.others
+        nonRowState.tableState.countsOfKeysWithTTL = rows.ttlCounts
+        nonRowState.tableState.largestRowID = rows.largestID
+        nonRowState.tableState.keyRowsChecksum = rows.memory.rowsHash
         isBatchInFlight = true
         nonRowState.batchSchedule.didTakeBatch()
         limitBatchToFreeDiskSpace()
@@ -671,8 +683,9 @@ struct AppliedTable: ~Copyable {
         return TableBatch(
             rowChanges: changes, previousBatchToFree: obsolete,
             machineChanges: nonRowState.machineAtLastBatch.takeChanges(of: &nonRowState.machine),
-            refusedCommands: exchange(&recorder.refusedCommands, with: []), state: nonRowState.state, hasReachedSizeLimit: wasFull,
-            collectionDeletePagesMax: nonRowState.batchSchedule.collectionDeletePagesMax)
+            refusedCommands: exchange(&eventRecorder.refusedCommands, with: []), state: nonRowState.tableState,
+            hasReachedSizeLimit: wasFull,
+            elementDeletionPageBudget: nonRowState.batchSchedule.elementDeletionPageBudget)
     }
 
     mutating func didWriteBatch() {
@@ -681,12 +694,12 @@ struct AppliedTable: ~Copyable {
     }
 
     /// Marks the batch timer as running if it is needed and not running yet. Returns true in that case; the caller then has to start it.
-    mutating func startBatchTimerIfNeeded() -> Bool { nonRowState.batchSchedule.startTimerIfNeeded() }
+    mutating func claimBatchTimerStart() -> Bool { nonRowState.batchSchedule.claimTimerStart() }
 
     mutating func checkForPauseInWrites() { nonRowState.batchSchedule.checkForPauseInWrites() }
 
-    mutating func endBatchTimerIntervals(_ count: Int) {
-        nonRowState.batchSchedule.endTimerIntervals(count)
+    mutating func recordElapsedTimerIntervals(_ count: Int) {
+        nonRowState.batchSchedule.recordElapsedTimerIntervals(count)
         limitBatchToFreeDiskSpace()
     }
 
@@ -699,21 +712,21 @@ struct AppliedTable: ~Copyable {
     mutating func inheritPendingWork(from other: inout AppliedTable) {
         for work in other.backlog.takeAll() { backlog.append(work) }
         waitingReads = other.waitingReads
-        recorder = other.recorder
+        eventRecorder = other.eventRecorder
         hasAskedForLongCommandStep = other.hasAskedForLongCommandStep
-        recorder.mustReportAllOpenTransactions = true
+        eventRecorder.mustReportAllOpenTransactions = true
         fileWriteWaiters = other.fileWriteWaiters
-        onLastBatchForSnapshot = other.onLastBatchForSnapshot
+        onSnapshotBatchWritten = other.onSnapshotBatchWritten
         nonRowState.batchSchedule.adoptRunningTimer(from: other.nonRowState.batchSchedule)
     }
 
     mutating func requestWriteToFile(then: @escaping @Sendable () -> Void) {
-        fileWriteWaiters.append((nonRowState.state.appliedUpTo, then))
+        fileWriteWaiters.append((nonRowState.tableState.appliedUpTo, then))
         limitBatchToFreeDiskSpace()
     }
 
     /// Removes and returns the callbacks of `requestWriteToFile` whose changes are now in the file.
-    mutating func takeSatisfiedWriteWaiters() -> [@Sendable () -> Void] {
+    mutating func takeReadyFileWriteWaiters() -> [@Sendable () -> Void] {
         guard !isBatchInFlight else { return [] }
         let done = fileWriteWaiters.prefix { !hasUnbatchedChanges || $0.slot < firstUnwrittenSlot }.map(\.then)
         fileWriteWaiters.removeFirst(done.count)
@@ -724,7 +737,7 @@ struct AppliedTable: ~Copyable {
     /// applied after the last batch.
     private var firstUnwrittenSlot: Slot {
         invariant(!isBatchInFlight, "the file has all entries before those that the schedule counts")
-        return Slot(nonRowState.state.appliedUpTo.rawValue - UInt64(nonRowState.batchSchedule.unbatchedEntryCount) + 1)
+        return Slot(nonRowState.tableState.appliedUpTo.rawValue - UInt64(nonRowState.batchSchedule.unbatchedEntryCount) + 1)
     }
 }
 

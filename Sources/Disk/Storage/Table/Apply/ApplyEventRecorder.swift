@@ -17,7 +17,7 @@ final class ApplyEventRecorder {
     private var deferredCommandOutcomes: [AppliedCommand] = []
     /// For each write that is applied in several steps, by the slot of its entry: the last key for which it has sent keyspace
     /// notifications. This keeps a later step from sending them again.
-    private var lastKeyspaceEventKeyBySlot: [UInt64: Key] = [:]
+    private var lastNotifiedKeyBySlot: [UInt64: Key] = [:]
 
     private var operatorNotices: [String] = []
     private var changedTransactionRecords: [TransactionID: OpenTransaction?] = [:]
@@ -37,9 +37,9 @@ final class ApplyEventRecorder {
     func record(_ event: ApplyEvent, _ rows: inout OverlaidRows) throws {
         switch event {
         case .wrote(let mutation, let slot, let isLast):
-            try keyChangeTracer?.didWrite(mutation, at: Slot(slot), isLast: isLast, &rows)
-            let changes = rows.takeTrackedChanges(of: mutation, notified: lastKeyspaceEventKeyBySlot[slot])
-            lastKeyspaceEventKeyBySlot[slot] = isLast ? nil : changes?.changes.last?.key ?? lastKeyspaceEventKeyBySlot[slot]
+            try keyChangeTracer?.didApplyWrite(mutation, at: Slot(slot), isLast: isLast, &rows)
+            let changes = rows.takeTrackedChanges(of: mutation, notified: lastNotifiedKeyBySlot[slot])
+            lastNotifiedKeyBySlot[slot] = isLast ? nil : changes?.changes.last?.key ?? lastNotifiedKeyBySlot[slot]
             if let changes { deferredCommandOutcomes.append(AppliedCommand(changes)) }
         case .refused(let refusal, let slot):
             refusedCommands.append((Slot(slot), refusal))
@@ -48,7 +48,9 @@ final class ApplyEventRecorder {
         case .finished(let id, let outcome): deferredCommandOutcomes.append(AppliedCommand(id, late: outcome))
         case .read(let read):
             didApplyLongRead = areClientsWaiting
-            guard areClientsWaiting, mustAnswerOnThisReplica(read.command), try !longReadViews.assignView(read, over: rows) else { return }
+            guard areClientsWaiting, mustAnswerOnThisReplica(read.command), try !longReadViews.tryAssignView(read, over: rows) else {
+                return
+            }
             deferredCommandOutcomes.append(AppliedCommand(read.command.id, late: try read.outcome(from: rows)))
         }
     }

@@ -30,51 +30,51 @@ struct BatchSchedule {
     private let nodeMemoryBudget: WriteMemoryBudget
     /// This table's share of the node's memory for unwritten changes. It is copied from `nodeMemoryBudget` at each entry, so that another
     /// thread can't change the result of `isBatchFull` between two calls.
-    private var memoryShareBytes: Int
-    private var busyReplicaRegistration: WriteMemoryBudget.DirtyReplicaToken?
+    private var unwrittenBytesMax: Int
+    private var dirtyReplicaToken: WriteMemoryBudget.DirtyReplicaToken?
     /// How many replicas of this node have unwritten commands. It is copied from `nodeMemoryBudget` at each entry, so that another thread
     /// can't change the result of `isBatchFull` between two calls.
-    private var writingReplicasOnNode = 1
+    private var dirtyReplicaCountOnNode = 1
     /// How many changes (commands, or changed keys and elements) fit into the free disk space even if all replicas of the node write a
     /// batch at the same time.
-    private var changesThatAlwaysFitOnDisk = Self.changesThatFitOnDiskMin
+    private var guaranteedDiskQuotaInChanges = Self.diskQuotaFloorInChanges
     /// How many changes fit into the spare disk space, which is the free space beyond a safety margin. It is divided among the node's
     /// replicas that have unwritten commands.
-    private var changesThatFitInSpareSpace = 0
+    private var spareDiskSpaceInChanges = 0
 
     static let timerIntervalsPerBatchMax = 50
     private static let startupTimerIntervalCount = 20
     /// A batch that changes long strings (`PagedString`) waits for further changes, since each such string is rewritten whole. It waits one
-    /// timer interval per this many bytes of them, up to `longStringWaitIntervalsMax` intervals.
-    private static let longStringBytesPerWaitInterval: Int = 512 << 10
-    private static let longStringWaitIntervalsMax: Int = 20
+    /// timer interval per this many bytes of them, up to `pagedStringDelayIntervalsMax` intervals.
+    private static let pagedBytesPerIntervalOfDelay: Int = 512 << 10
+    private static let pagedStringDelayIntervalsMax: Int = 20
     /// A batch with at most this many commands is written when the batch timer next fires, even if writes keep coming.
     private static let smallBatchCommandsMax = 16
     /// A short pause in the writes triggers a batch only if the batch has at most this many commands. With more, the pause is probably just
     /// a slow commit under load, and writing a batch would make the next commit slow too.
-    private static let commandsToWriteAtPauseMax = 1024
-    /// Replaces `commandsToWriteAtPauseMax` just after startup. Writing a larger batch then would take CPU time from the elections.
-    private static let startupCommandsToWriteAtPauseMax = 8192
+    private static let pauseTriggeredCommandsMax = 1024
+    /// Replaces `pauseTriggeredCommandsMax` just after startup. Writing a larger batch then would take CPU time from the elections.
+    private static let startupPauseTriggeredCommandsMax = 8192
     /// A fast-growing table gets its batches written early (`isSmallTableGrowingFast`) only while it has at most this many keys.
     private static let smallTableKeysMax: UInt64 = 32_768
     /// A table counts as large, and gets smaller batches, if it has more keys than this many full batches would hold.
-    private static let largeTableSizeInFullBatches = 6
+    private static let largeTableThresholdInBatches = 6
     /// The disk space that one changed row needs at worst. To delete a row, SQLite may rebalance three pages of rows, and it changes one
     /// page each in the index of keys and in the index of expiry times.
     private static let diskBytesPerRowChangeMax = UInt64(5 * DatabaseKind.pageBytes)
-    private static let changesThatFitOnDiskMin = 32
+    private static let diskQuotaFloorInChanges = 32
     /// Under load, each node shortens one batch by a different amount, so that replicas don't all write at the same time (`MaintenanceStagger`). That
     /// batch costs about as many page writes as a full one, so it comes only after the load has lasted for this many batches.
-    private static let batchesBeforeShortenedBatch = 4
+    private static let batchesBeforeStaggering = 4
 
     init(node: NodeID, _ limits: StorageLimits, _ budget: WriteMemoryBudget) {
         staggerAmongReplicas = MaintenanceStagger(node: node)
         self.limits = limits
         self.nodeMemoryBudget = budget
-        memoryShareBytes = budget.bytesPerReplica
+        unwrittenBytesMax = budget.bytesPerReplica
     }
 
-    mutating func start(isReplaying: Bool) {
+    mutating func beginStartupPeriod(isReplaying: Bool) {
         startupTimerIntervalsLeft = isReplaying || hasUnbatchedEntries ? Self.startupTimerIntervalCount : 0
         hasUnbatchedCommands = hasUnbatchedEntries
     }
@@ -87,37 +87,37 @@ struct BatchSchedule {
         unbatchedEntryCount += 1
         writePauseDetector.recordWrite()
         self.unbatchedEntryBytes += byteCount
-        memoryShareBytes = nodeMemoryBudget.bytesPerReplica
-        if hasUnbatchedCommands, busyReplicaRegistration == nil {
-            busyReplicaRegistration = WriteMemoryBudget.DirtyReplicaToken(nodeMemoryBudget)
+        unwrittenBytesMax = nodeMemoryBudget.bytesPerReplica
+        if hasUnbatchedCommands, dirtyReplicaToken == nil {
+            dirtyReplicaToken = WriteMemoryBudget.DirtyReplicaToken(nodeMemoryBudget)
         }
-        writingReplicasOnNode = nodeMemoryBudget.dirtyReplicaCount
+        dirtyReplicaCountOnNode = nodeMemoryBudget.dirtyReplicaCount
     }
 
-    mutating func didWriteBatch() { if !hasUnbatchedCommands { busyReplicaRegistration = nil } }
+    mutating func didWriteBatch() { if !hasUnbatchedCommands { dirtyReplicaToken = nil } }
 
     /// Limits the size of a batch by the free disk space. A batch is one transaction, so one that outgrows the disk can never be written.
     /// On a full disk it has to fit into the space that deleting the node's reserve file frees. The space is divided among all replicas of
     /// the node: they may write at the same time, and a write-ahead log keeps the space even of a failed transaction.
     mutating func limitBatchToDiskSpace(freeBytes: UInt64?) {
         let free = freeBytes ?? .max
-        let usable = max(free / 2, limits.diskReserve.totalBatchBytesMaxOnFullDisk) / UInt64(nodeMemoryBudget.replicaCount)
-        changesThatAlwaysFitOnDisk = max(Int(usable / Self.diskBytesPerRowChangeMax), Self.changesThatFitOnDiskMin)
-        changesThatFitInSpareSpace = Int((free - min(free, limits.diskReserve.lowSpaceThresholdBytes)) / 2 / Self.diskBytesPerRowChangeMax)
+        let usable = max(free / 2, limits.diskReserve.batchBudgetBytesOnFullDisk) / UInt64(nodeMemoryBudget.replicaCount)
+        guaranteedDiskQuotaInChanges = max(Int(usable / Self.diskBytesPerRowChangeMax), Self.diskQuotaFloorInChanges)
+        spareDiskSpaceInChanges = Int((free - min(free, limits.diskReserve.lowSpaceThresholdBytes)) / 2 / Self.diskBytesPerRowChangeMax)
     }
 
-    private var changesThatFitOnDisk: Int { max(changesThatAlwaysFitOnDisk, changesThatFitInSpareSpace / writingReplicasOnNode) }
+    private var diskQuotaInChanges: Int { max(guaranteedDiskQuotaInChanges, spareDiskSpaceInChanges / dirtyReplicaCountOnNode) }
 
     /// How many pages a batch may change to delete the elements of removed collections, in addition to the pages of its own changes.
-    var collectionDeletePagesMax: Int { 2 * changesThatFitOnDisk }
+    var elementDeletionPageBudget: Int { 2 * diskQuotaInChanges }
 
     /// Whether the next batch has reached a limit of memory or of disk space, so that it has to go to the writer before another entry is
     /// applied.
     func isBatchFull(keyCount: UInt64, changedCount: Int, valueBytes: Int, pagedBytes: Int) -> Bool {
-        if max(unbatchedCommandCount, changedCount) >= changesThatFitOnDisk { return true }
+        if max(unbatchedCommandCount, changedCount) >= diskQuotaInChanges { return true }
         // Long strings (`PagedString`) don't count against the table's share of memory. A single one can exceed that share, and each small
         // change to it would then fill a batch.
-        if max(unbatchedEntryBytes, valueBytes - pagedBytes) >= memoryShareBytes { return true }
+        if max(unbatchedEntryBytes, valueBytes - pagedBytes) >= unwrittenBytesMax { return true }
         if unbatchedCommandCount >= staggeredSizeLimit(commandsPerBatchMax(keyCount: keyCount)) { return true }
         return max(unbatchedEntryBytes, valueBytes) >= staggeredSizeLimit(limits.bytesPerBatchMax)
     }
@@ -125,11 +125,11 @@ struct BatchSchedule {
     /// Whether there is memory for another step of a long command while the previous batch is being written. Such steps may fill only half
     /// of the next batch, so that other commands can still be applied.
     func hasMemoryForLongCommandStep(valueBytes: Int) -> Bool {
-        2 * valueBytes < min(staggeredSizeLimit(limits.bytesPerBatchMax), memoryShareBytes)
+        2 * valueBytes < min(staggeredSizeLimit(limits.bytesPerBatchMax), unwrittenBytesMax)
     }
 
     private func staggeredSizeLimit(_ size: Int) -> Int {
-        max(1, consecutiveBatchesUnderLoad == Self.batchesBeforeShortenedBatch ? staggerAmongReplicas.staggeredThreshold(size) : size)
+        max(1, consecutiveBatchesUnderLoad == Self.batchesBeforeStaggering ? staggerAmongReplicas.staggeredThreshold(size) : size)
     }
 
     private var timerIntervalsToWaitUnderLoad: Int {
@@ -142,7 +142,7 @@ struct BatchSchedule {
     /// to fit into the writer's page cache, or SQLite would write some of them twice.
     private func commandsPerBatchMax(keyCount: UInt64) -> Int {
         let most = limits.entriesPerBatchMax
-        return keyCount > UInt64(Self.largeTableSizeInFullBatches * most) ? max(1, most / 5) : most
+        return keyCount > UInt64(Self.largeTableThresholdInBatches * most) ? max(1, most / 5) : most
     }
 
     /// Whether it is time to write the next batch, because writes have paused or enough timer intervals have passed. A batch with long
@@ -152,11 +152,11 @@ struct BatchSchedule {
         let fitsPause =
             isFilling
             || unbatchedCommandCount
-                <= (startupTimerIntervalsLeft > 0 ? Self.startupCommandsToWriteAtPauseMax : Self.commandsToWriteAtPauseMax)
-        if writePauseDetector.haveWritesPaused, pagedBytes < Self.longStringBytesPerWaitInterval, fitsPause { return true }
+                <= (startupTimerIntervalsLeft > 0 ? Self.startupPauseTriggeredCommandsMax : Self.pauseTriggeredCommandsMax)
+        if writePauseDetector.haveWritesPaused, pagedBytes < Self.pagedBytesPerIntervalOfDelay, fitsPause { return true }
         let isEarly = hadNoWriteInLastInterval || unbatchedCommandCount <= Self.smallBatchCommandsMax || isFilling
         return timerIntervalsWaited >= (isEarly ? 1 : timerIntervalsToWaitUnderLoad)
-            && timerIntervalsWaited >= min(pagedBytes / Self.longStringBytesPerWaitInterval, Self.longStringWaitIntervalsMax)
+            && timerIntervalsWaited >= min(pagedBytes / Self.pagedBytesPerIntervalOfDelay, Self.pagedStringDelayIntervalsMax)
     }
 
     /// Whether the batch mostly adds keys, and grows a small table by at least a quarter. Such a batch is written early: new rows go to new
@@ -184,9 +184,9 @@ struct BatchSchedule {
     }
 
     /// Marks the batch timer as running if it is needed and not running yet. Returns true in that case; the caller then has to start it.
-    mutating func startTimerIfNeeded() -> Bool {
+    mutating func claimTimerStart() -> Bool {
         guard !isTimerRunning,
-            hasUnbatchedEntries && (hasUnbatchedCommands || limits.flushesEntriesWithoutCommands) || writePauseDetector.needsTimerWhileIdle
+            hasUnbatchedEntries && (hasUnbatchedCommands || limits.flushesTableForNoOpEntries) || writePauseDetector.needsTimerWhileIdle
         else {
             return false
         }
@@ -197,11 +197,11 @@ struct BatchSchedule {
 
     mutating func checkForPauseInWrites() { writePauseDetector.checkForPause() }
 
-    mutating func endTimerIntervals(_ count: Int) {
-        if limits.idleChecksPerBatchInterval > 1 { writePauseDetector.endTimerInterval() }
+    mutating func recordElapsedTimerIntervals(_ count: Int) {
+        if limits.writePauseChecksPerBatchDelay > 1 { writePauseDetector.endTimerInterval() }
         isTimerRunning = false
         startupTimerIntervalsLeft = max(0, startupTimerIntervalsLeft - count)
-        hadNoWriteInLastInterval = startupTimerIntervalsLeft == 0 && !writePauseDetector.hasWriteInTimerInterval
+        hadNoWriteInLastInterval = startupTimerIntervalsLeft == 0 && !writePauseDetector.sawWriteInCurrentInterval
         if hasUnbatchedEntries { timerIntervalsWaited += count }
     }
 

@@ -31,7 +31,7 @@ struct ExpiryQueue: Sendable {
     static let fileRowsPerLoadMax = 4096
     /// The most rows that one refill adds to the queue, including unwritten rows from memory. It is above `fileRowsPerLoadMax` to make
     /// refills rarer, since each has to scan all unwritten rows.
-    static let totalRowsPerLoadMax: Int = 3 * fileRowsPerLoadMax
+    static let fileAndMemoryRowsPerLoadMax: Int = 3 * fileRowsPerLoadMax
     private static let queuedRowsMax = 4 * fileRowsPerLoadMax
 
     private var rows = Heap<ExpiringRow>()
@@ -41,7 +41,7 @@ struct ExpiryQueue: Sendable {
     var latestPoppedExpiryTime: UInt64 = 0
     /// How much removal of expired keys is owed, in units of `KeyRemovalCost`. Each write that sets a TTL adds to it while expired keys wait,
     /// so that removal keeps up with the writes. It is negative if more was popped for removal than was owed.
-    var owedRemovalWork: Int = 0
+    var expiryWorkDebt: Int = 0
 
     /// The queue of a table without rows, which has nothing to load.
     static let ofEmptyTable = ExpiryQueue(loadedUpTo: .last)
@@ -55,10 +55,10 @@ struct ExpiryQueue: Sendable {
         if rows.count > Self.queuedRowsMax { keepOnlyEarliestRows() }
     }
 
-    /// Adds to `owedRemovalWork` for a write that has set a TTL at `time`, but only if expired keys already wait for removal. `work` is the
+    /// Adds to `expiryWorkDebt` for a write that has set a TTL at `time`, but only if expired keys already wait for removal. `work` is the
     /// cost of removing that key or field later.
-    mutating func addOwedRemovalWork(_ work: Int, at time: UInt64) {
-        if let first = rows.min, first.position.expiresAt <= time { owedRemovalWork += KeyRemovalCost.removalsOwedPerExpiringWrite * work }
+    mutating func addExpiryWorkDebt(_ work: Int, at time: UInt64) {
+        if let first = rows.min, first.position.expiresAt <= time { expiryWorkDebt += KeyRemovalCost.removalsOwedPerTTLWrite * work }
     }
 
     mutating func popFirst() -> ExpiringRow? { rows.popMin() }

@@ -11,22 +11,22 @@ struct ExpiryReporter {
 
     /// When the next key expires, according to the last report. It uses the same clock as the expiry times in the rows.
     private var reportedNextExpiryTime: UInt64?
-    private var hasReportedOwedRemovals: Bool = false
+    private var hasReportedExpiryBehindWrites: Bool = false
     private var reportedClockOffset: ClockOffset = .zero
     /// The state of key transfers when a search first skipped expired keys because this shard did not serve them. If the served ranges
     /// change, the search has to start over to find those keys again.
-    private var transfersWhenUnservedKeyExpired: KeyTransfers?
+    private var keyTransfersAtFirstSkippedKey: KeyTransfers?
     /// Expired keys that could not be removed, because a long command or a cross-shard transaction had locked them. They are kept here to
     /// be reported again, since the `ExpiryQueue` returns each key only once.
     private var lockedExpiredKeys: [Key] = []
     /// Whether an applied entry may have unlocked some of `lockedExpiredKeys` since they were last checked.
-    var mayHaveUnlockedExpiredKeys: Bool = false
+    var mustRecheckLockedKeys: Bool = false
     /// Set when the clock by which keys expire has jumped forward, because keys were moved here from a shard whose clock is ahead.
     var didKeyTransferAdvanceClock: Bool = false
 
     /// Reports the keys that have expired at `time`. It leaves out keys that this shard does not serve: their rows may be outdated, and the
     /// serving shard may have extended their TTLs.
-    mutating func findExpiredKeys(at time: UInt64, onlyDebt: Bool, _ rows: inout OverlaidRows, _ machine: StateMachine) throws
+    mutating func findExpiredKeys(at time: UInt64, onlyToKeepUp onlyDebt: Bool, _ rows: inout OverlaidRows, _ machine: StateMachine) throws
         -> KeyExpiryReport
     {
         guard !machine.deferred.isResettingClock else {
@@ -39,7 +39,7 @@ struct ExpiryReporter {
         try rows.fileReader.endSharedTransaction()
         let keys: [Key] = due.keys + takeUnlockedExpiredKeys(machine)
         let expired: [Key] = keys.filter(machine.transfers.serves)
-        if expired.count < keys.count, transfersWhenUnservedKeyExpired == nil { transfersWhenUnservedKeyExpired = machine.transfers }
+        if expired.count < keys.count, keyTransfersAtFirstSkippedKey == nil { keyTransfersAtFirstSkippedKey = machine.transfers }
         var found: KeyExpiryReport = makeReport(next: rows.nextExpiryTime, expired: expired, rows, machine)
         found.expiredHashFieldCounts = due.fieldCounts
         return found
@@ -66,16 +66,16 @@ struct ExpiryReporter {
     }
 
     /// Returns a new report if the leader has to search for expired keys sooner than the last report said, and otherwise nil.
-    mutating func takeReportIfExpiryIsSooner(_ rows: inout OverlaidRows, _ machine: StateMachine) -> KeyExpiryReport? {
-        if let earlier = transfersWhenUnservedKeyExpired, earlier.servedRanges != machine.transfers.servedRanges {
+    mutating func takeReportIfExpiryMovedEarlier(_ rows: inout OverlaidRows, _ machine: StateMachine) -> KeyExpiryReport? {
+        if let earlier = keyTransfersAtFirstSkippedKey, earlier.servedRanges != machine.transfers.servedRanges {
             return restartExpiredKeySearch(&rows, machine)
         }
-        if exchange(&mayHaveUnlockedExpiredKeys, with: false), lockedExpiredKeys.contains(where: { !machine.deferred.use($0) }) {
+        if exchange(&mustRecheckLockedKeys, with: false), lockedExpiredKeys.contains(where: { !machine.deferred.use($0) }) {
             return lockedExpiredKeys.count > Self.lockedExpiredKeysMax
                 ? restartExpiredKeySearch(&rows, machine) : makeReport(next: max(rows.time, 1), expired: nil, rows, machine)
         }
         guard let next = rows.nextExpiryTime,
-            next < reportedNextExpiryTime ?? .max || rows.owesExpiredKeyRemovals && !hasReportedOwedRemovals
+            next < reportedNextExpiryTime ?? .max || rows.isExpiryBehindWrites && !hasReportedExpiryBehindWrites
         else { return nil }
         return makeReport(next: next, expired: nil, rows, machine)
     }
@@ -91,7 +91,7 @@ struct ExpiryReporter {
 
     /// Discards the expiry queue, and returns a report that makes the leader search all rows for expired keys again.
     private mutating func restartExpiredKeySearch(_ rows: inout OverlaidRows, _ machine: StateMachine) -> KeyExpiryReport {
-        transfersWhenUnservedKeyExpired = nil
+        keyTransfersAtFirstSkippedKey = nil
         lockedExpiredKeys = []
         rows.discardExpiryQueue()
         return makeReport(next: max(rows.time, 1), expired: nil, rows, machine)
@@ -99,12 +99,12 @@ struct ExpiryReporter {
 
     private mutating func makeReport(next: UInt64?, expired: [Key]?, _ rows: OverlaidRows, _ machine: StateMachine) -> KeyExpiryReport {
         reportedNextExpiryTime = next
-        hasReportedOwedRemovals = rows.owesExpiredKeyRemovals
+        hasReportedExpiryBehindWrites = rows.isExpiryBehindWrites
         let offset: ClockOffset = machine.clockOffset
         var report = KeyExpiryReport(
             newestAppliedEntryTime: offset.groupTime(of: rows.time), nextKeyExpiryTime: next.map(offset.groupTime), expiredKeys: expired)
-        report.areRemovalsBehindWrites = hasReportedOwedRemovals
-        report.clockResetOffset = offset
+        report.removalsLagBehindTTLWrites = hasReportedExpiryBehindWrites
+        report.totalClockSetback = offset
         return report
     }
 }

@@ -6,8 +6,8 @@ struct WritePauseDetector {
 
     private(set) var haveWritesPaused = false
     private var pauseTriggeredBatchCount = 0
-    private var hasWriteSincePauseCheck = false
-    private(set) var hasWriteInTimerInterval = false
+    private var sawWriteSincePauseCheck = false
+    private(set) var sawWriteInCurrentInterval = false
 
     /// Whether the batch timer has to keep running although nothing is written. Only a timer interval without writes resets
     /// `pauseTriggeredBatchCount`.
@@ -15,23 +15,23 @@ struct WritePauseDetector {
 
     mutating func recordWrite() {
         haveWritesPaused = false
-        hasWriteSincePauseCheck = true
-        hasWriteInTimerInterval = true
+        sawWriteSincePauseCheck = true
+        sawWriteInCurrentInterval = true
     }
 
     mutating func recordBatchWrite() { if exchange(&haveWritesPaused, with: false) { pauseTriggeredBatchCount += 1 } }
 
     mutating func checkForPause() {
-        haveWritesPaused = !exchange(&hasWriteSincePauseCheck, with: false) && pauseTriggeredBatchCount < Self.pauseTriggeredBatchesMax
+        haveWritesPaused = !exchange(&sawWriteSincePauseCheck, with: false) && pauseTriggeredBatchCount < Self.pauseTriggeredBatchesMax
     }
 
     mutating func beginTimerInterval() {
-        hasWriteSincePauseCheck = false
-        hasWriteInTimerInterval = false
+        sawWriteSincePauseCheck = false
+        sawWriteInCurrentInterval = false
     }
 
     mutating func endTimerInterval() {
-        if !hasWriteInTimerInterval { pauseTriggeredBatchCount = 0 }
+        if !sawWriteInCurrentInterval { pauseTriggeredBatchCount = 0 }
         checkForPause()
     }
 }

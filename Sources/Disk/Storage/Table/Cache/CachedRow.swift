@@ -18,7 +18,7 @@ final class CachedRow: ManagedBuffer<CachedRow.Header, UInt8> {
         /// The reference bit of the clock algorithm.
         var isRecentlyUsed: Bool = false
         /// Whether the cache has declined to keep this row (`RecentMisses`). It then stays only briefly, for the command that has read it.
-        var isCachedOnlyBriefly: Bool = false
+        var wasRefusedAdmission: Bool = false
         fileprivate let keyLength: UInt32
         fileprivate let embeddedValueLength: UInt32
     }
@@ -61,7 +61,7 @@ final class CachedRow: ManagedBuffer<CachedRow.Header, UInt8> {
             header.pointee.keyExists = row != nil
             header.pointee.kind = row?.kind
             header.pointee.separatelyStoredValue = nil
-            header.pointee.isCachedOnlyBriefly = false
+            header.pointee.wasRefusedAdmission = false
             guard let row else { return }
             header.pointee.rowID = row.id
             header.pointee.createdSlot = row.createdSlot

@@ -54,7 +54,7 @@ final class ElementCache {
         guard pageBytes <= cacheableResultBytesMax else { return }
         // If the read stopped at `limit`, more elements may follow. The range is then known only up to the last element found.
         let known = found.count < limit ? range : range.through(found[found.count - 1].subkey)
-        updateAndEvict(find(collection) ?? insert(collection)) { $0.addCompleteRange(found, in: known) }
+        updateThenEvictToFit(find(collection) ?? insert(collection)) { $0.addCompleteRange(found, in: known) }
     }
 
     /// Returns the range to read ahead after `range`, whose elements are `found`, or nil if that is not worthwhile. Without read-ahead,
@@ -73,7 +73,7 @@ final class ElementCache {
     func updateIfCached(_ value: Bytes?, at subkey: Bytes, of collection: UInt64) {
         guard let cached = find(collection) else { return }
         if let value, value.count > cacheableResultBytesMax, cached.element(at: subkey) != nil { return remove(cached) }
-        updateAndEvict(cached) { $0.updateIfCached(value, at: subkey) }
+        updateThenEvictToFit(cached) { $0.updateIfCached(value, at: subkey) }
     }
 
     func remove(_ collection: UInt64) { if let cached = find(collection) { remove(cached) } }
@@ -96,7 +96,7 @@ final class ElementCache {
     private func admitAfterMiss(_ collection: UInt64) -> Bool {
         consecutiveMisses = (collection, consecutiveMisses.collection == collection ? consecutiveMisses.count + 1 : 0)
         guard consecutiveMisses.count == 0 else { return consecutiveMisses.count > 2 }
-        return recentMisses.recordMiss(of: UInt32(truncatingIfNeeded: collection), cacheBytes: byteCount, bytesMax: bytesMax)
+        return recentMisses.admitAfterMiss(of: UInt32(truncatingIfNeeded: collection), cacheBytes: byteCount, bytesMax: bytesMax)
     }
 
     private func find(_ collection: UInt64) -> CachedElements? {
@@ -104,7 +104,7 @@ final class ElementCache {
         return lastUsedCollection
     }
 
-    private func updateAndEvict(_ cached: CachedElements, _ body: (CachedElements) -> Void) {
+    private func updateThenEvictToFit(_ cached: CachedElements, _ body: (CachedElements) -> Void) {
         updateAndAdjustByteCount(cached, body)
         // A collection that fills more than half of the cache evicts its own elements first. So a scan of one large collection leaves the
         // other half of the cache alone.

@@ -19,8 +19,8 @@ final class RowCache {
     var rowIDHints = RowIDHints()
     private var recentMisses = RecentMisses()
     /// The rows that the admission policy (`RecentMisses`) has refused, and that are evicted again soon. The oldest comes first.
-    private var brieflyCachedRows: Deque<(hash: UInt32, byteCount: Int)> = []
-    private var brieflyCachedBytes = 0
+    private var unadmittedRows: Deque<(hash: UInt32, byteCount: Int)> = []
+    private var unadmittedRowBytes = 0
 
     init(bytesMax: Int) {
         self.bytesMax = bytesMax
@@ -67,16 +67,16 @@ final class RowCache {
     /// briefly, since the same command may ask for it again.
     func addAfterMiss(_ row: InMemoryRow?, at key: HashedKey) {
         guard bytesMax > 0 else { return }
-        let isAdmitted: Bool = recentMisses.recordMiss(of: key.hash, cacheBytes: byteCount, bytesMax: bytesMax)
-        while brieflyCachedBytes > min(bytesMax / 16, 1 << 20), let oldest = brieflyCachedRows.popFirst() {
-            brieflyCachedBytes -= oldest.byteCount
-            if let (bucket, cached) = rows.find(oldest.hash, where: { $0.header.isCachedOnlyBriefly }) { evict(cached, at: bucket) }
+        let isAdmitted: Bool = recentMisses.admitAfterMiss(of: key.hash, cacheBytes: byteCount, bytesMax: bytesMax)
+        while unadmittedRowBytes > min(bytesMax / 16, 1 << 20), let oldest = unadmittedRows.popFirst() {
+            unadmittedRowBytes -= oldest.byteCount
+            if let (bucket, cached) = rows.find(oldest.hash, where: { $0.header.wasRefusedAdmission }) { evict(cached, at: bucket) }
         }
         put(row, at: key)
         guard !isAdmitted, let cached = find(key)?.item else { return }
-        cached.header.isCachedOnlyBriefly = true
-        brieflyCachedRows.append((key.hash, cached.byteCount))
-        brieflyCachedBytes += cached.byteCount
+        cached.header.wasRefusedAdmission = true
+        unadmittedRows.append((key.hash, cached.byteCount))
+        unadmittedRowBytes += cached.byteCount
     }
 
     func forget(_ key: HashedKey) { if let (bucket, cached) = find(key) { remove(cached, at: bucket) } }

@@ -31,7 +31,7 @@ struct RowsHashHistory: Sendable {
     mutating func append(_ hash: UInt64, at slot: Slot) {
         invariant(slot == lastSlot.next, "hashes are kept without a gap")
         if !requestedFutureSlots.isEmpty, let index = requestedFutureSlots.firstIndex(of: lastSlot) {
-            _ = requestHash(at: requestedFutureSlots.remove(at: index))
+            _ = lookUpAndRetainHash(at: requestedFutureSlots.remove(at: index))
         }
         if hashAtEachSlot.count == Self.rememberedSlotsMax { hashAtEachSlot.removeFirst() }
         hashAtEachSlot.append(hash)
@@ -54,7 +54,7 @@ struct RowsHashHistory: Sendable {
 
     /// Returns the hash at `slot`, or nil if that slot is not applied yet or is too old. It remembers the request, since a peer asks for
     /// the same slot again later.
-    mutating func requestHash(at slot: Slot) -> UInt64? {
+    mutating func lookUpAndRetainHash(at slot: Slot) -> UInt64? {
         if let answer = recentlyRequestedHashes.first(where: { $0.slot == slot }) { return answer.hash }
         if slot > lastSlot, !requestedFutureSlots.contains(slot) {
             requestedFutureSlots = requestedFutureSlots.suffix(Self.requestedHashesMax - 1) + [slot]

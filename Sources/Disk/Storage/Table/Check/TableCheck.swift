@@ -26,9 +26,9 @@ enum TableCheck {
         var problems =
             damagedIDs.map { StorageError.checksumMismatchMessage(id: $0, of: "key_values") } + collections.values.sorted().prefix(3)
         if found.keyCount != state.keyCount { problems.append("it has \(found.keyCount) keys, and its state says \(state.keyCount)") }
-        if found.keyCountsAboveDatabaseZero != state.keyCountsAboveDatabaseZero {
+        if found.keyCountsOfNonzeroDatabases != state.keyCountsOfNonzeroDatabases {
             problems.append(
-                "its databases have '\(found.keyCountsAboveDatabaseZero)' keys, and its state says '\(state.keyCountsAboveDatabaseZero)'")
+                "its databases have '\(found.keyCountsOfNonzeroDatabases)' keys, and its state says '\(state.keyCountsOfNonzeroDatabases)'")
         }
         if found.largestRowID > state.largestRowID {
             problems.append("its largest id is \(found.largestRowID), and its state says \(state.largestRowID)")
@@ -77,7 +77,7 @@ enum TableCheck {
             let key: Key = rows.bytes(1)
             state.keyCount += 1
             state.largestRowID = max(state.largestRowID, rows.unsigned(0))
-            state.keyCountsAboveDatabaseZero.add(1, of: key)
+            state.keyCountsOfNonzeroDatabases.add(1, of: key)
             state.countsOfKeysWithTTL?.replace(
                 nil, with: RowTTL(rows.optional(7), Collection.Kind(column: rows.integer(2)), rows.bytes(6)), of: key)
             // Check the column types too. One flipped bit turns a blob into a text with the same bytes, which passes the checksum but has

@@ -5,10 +5,10 @@ import DecreeSQLite
 /// is.
 struct ChecksumFile: PageChecksumStore {
     /// The file is rewritten as a single record of all page checksums once it exceeds twice the size of that record by this many bytes.
-    private static let extraBytesBeforeRewrite = 64 << 10
+    private static let rewriteThresholdSlackBytes = 64 << 10
     /// The record of a checkpoint is synced only if the checkpoint has copied more pages than this. If a crash loses the record, the next
     /// startup merely reads those pages again. For a few pages that is cheaper than the sync.
-    private static let checkpointPagesWithoutSyncMax = 256
+    private static let syncThresholdInWALFrames = 256
 
     private let tablePath: String
     private let fileSystem: any StorageFileSystem
@@ -33,7 +33,7 @@ struct ChecksumFile: PageChecksumStore {
     init(ofTable path: String, _ checksums: [UInt32], _ fileSystem: any StorageFileSystem) throws(StorageError) {
         self.init(ofTable: path, appendPosition: ChecksumRecord.FilePosition(), walFramesSinceCheckpoint: 0, fileSystem)
         if try fileSystem.byteCount(of: self.path) != nil { try fileSystem.delete(self.path) }
-        appendPosition = try append(.allPages(checksums))
+        appendPosition = try append(.allPageChecksums(checksums))
     }
 
     var path: String { tablePath + TableFiles.pageChecksumsFileSuffix }
@@ -53,9 +53,9 @@ struct ChecksumFile: PageChecksumStore {
         do throws(StorageError) {
             if walFramesSinceCheckpoint > 0 {
                 appendPosition = try append(.checkpoint)
-                if exchange(&walFramesSinceCheckpoint, with: 0) > Self.checkpointPagesWithoutSyncMax { try fileSystem.sync(path) }
+                if exchange(&walFramesSinceCheckpoint, with: 0) > Self.syncThresholdInWALFrames { try fileSystem.sync(path) }
             }
-            if appendPosition.offset > 8 * map.pageCount + Self.extraBytesBeforeRewrite { try rewriteWithAllChecksums(map) }
+            if appendPosition.offset > 8 * map.pageCount + Self.rewriteThresholdSlackBytes { try rewriteWithAllChecksums(map) }
         } catch {
             // Ignore a full disk: the file is valid without this update, and the checkpoint must not fail because of it.
             guard error.kind == .full else { throw error }
@@ -67,7 +67,7 @@ struct ChecksumFile: PageChecksumStore {
         let part = tablePath + TableFiles.unfinishedChecksumsFileSuffix
         var next = ChecksumRecord.FilePosition()
         try fileSystem.delete(part)
-        try fileSystem.write(ChecksumRecord.allPages(map.stored).encode(at: &next), to: part, at: 0)
+        try fileSystem.write(ChecksumRecord.allPageChecksums(map.stored).encode(at: &next), to: part, at: 0)
         try fileSystem.sync(part)
         try fileSystem.rename(part, to: path)
         appendPosition = next

@@ -12,7 +12,7 @@ struct ChecksumHistory {
     }
 
     /// One state that the table can be in after a crash: the last checkpoint, followed by none, some or all of the later commits.
-    struct PossibleState {
+    struct RecoveredState {
         let pageChecksums: [UInt32]
         let lastRecordEnd: ChecksumRecord.FilePosition
         let walFramesSinceCheckpoint: Int
@@ -22,14 +22,14 @@ struct ChecksumHistory {
     private var checkpointRecordEnd = ChecksumRecord.FilePosition()
     private var commitsSinceCheckpoint: [Commit] = []
 
-    /// Parses the file. Returns nil unless it begins with an intact `allPages` record, and has no second one.
+    /// Parses the file. Returns nil unless it begins with an intact `allPageChecksums` record, and has no second one.
     init?(_ file: UnsafeRawBufferPointer) {
-        guard case .allPages(let checksums)? = ChecksumRecord.decode(file, at: &checkpointRecordEnd) else { return nil }
+        guard case .allPageChecksums(let checksums)? = ChecksumRecord.decode(file, at: &checkpointRecordEnd) else { return nil }
         checkpointChecksums = checksums
         var position = checkpointRecordEnd
         while let record = ChecksumRecord.decode(file, at: &position) {
             switch record {
-            case .allPages: return nil
+            case .allPageChecksums: return nil
             case .commit(let versions, let pageCount):
                 commitsSinceCheckpoint.append(Commit(writtenPages: versions, databasePageCount: pageCount, recordEnd: position))
             case .checkpoint:
@@ -47,7 +47,7 @@ struct ChecksumHistory {
 
     /// Returns the state after the latest commit that agrees with `found`, the table's actual checksums by page number. The last checkpoint
     /// counts too. Returns nil if no state agrees.
-    func newestState(matching found: [UInt32: UInt32]) -> PossibleState? {
+    func newestState(matching found: [UInt32: UInt32]) -> RecoveredState? {
         var differing = Set(found.filter { !matchesCheckpoint(checksum: $0.value, page: Int($0.key)) }.keys)
         var commitCount = differing.allSatisfy { $0 > checkpointChecksums.count } ? 0 : nil
         for (index, commit) in commitsSinceCheckpoint.enumerated() {
@@ -57,7 +57,7 @@ struct ChecksumHistory {
             if differing.allSatisfy({ $0 > commit.databasePageCount }) { commitCount = index + 1 }
         }
         guard let happened = commitCount.map({ commitsSinceCheckpoint[..<$0] }) else { return nil }
-        return PossibleState(
+        return RecoveredState(
             pageChecksums: happened.reduce(into: checkpointChecksums) { $0.apply($1.writtenPages, pageCount: $1.databasePageCount) },
             lastRecordEnd: happened.last?.recordEnd ?? checkpointRecordEnd,
             walFramesSinceCheckpoint: happened.reduce(0) { $0 + $1.writtenPages.count })

@@ -8,7 +8,7 @@ import DecreeSQLite
 /// Each record's checksum is seeded with that of the record before it, so a record is valid only at its own position in the file.
 enum ChecksumRecord {
     /// Record kind 1, which begins the file: the checksum of every page of the table.
-    case allPages([UInt32])
+    case allPageChecksums([UInt32])
     /// Record kind 3: the number and checksum of each page that a transaction writes. It is recorded before the commit, so a crash can
     /// leave a record whose transaction was never committed.
     case commit([PageVersion], pageCount: Int)
@@ -31,7 +31,7 @@ enum ChecksumRecord {
     func encode(at position: inout FilePosition) -> [UInt8] {
         let (kind, pageCount, body): (UInt32, Int, [UInt32]) =
             switch self {
-            case .allPages(let checksums): (1, checksums.count, checksums)
+            case .allPageChecksums(let checksums): (1, checksums.count, checksums)
             case .commit(let versions, let pageCount): (3, pageCount, Self.encodedWords(of: versions))
             case .checkpoint: (4, 0, [])
             }
@@ -55,7 +55,7 @@ enum ChecksumRecord {
         guard checksum == file.loadUnaligned(fromByteOffset: end, as: UInt64.self).littleEndian else { return nil }
         position = FilePosition(offset: end + 8, previousRecordChecksum: checksum)
         switch word(0) {
-        case 1: return .allPages(body.map(word))
+        case 1: return .allPageChecksums(body.map(word))
         case 3:
             let starts = stride(from: body.lowerBound, to: body.upperBound - 1, by: 2)
             return .commit(starts.map { PageVersion(page: word($0), checksum: word($0 + 1)) }, pageCount: Int(word(1)))

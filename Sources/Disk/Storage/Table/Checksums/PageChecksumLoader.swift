@@ -42,7 +42,7 @@ struct PageChecksumLoader {
         var bytes: [UInt8] = []
         // Write the file back while reading it. If an earlier process ended at a failed sync, the contents may be only in the kernel's
         // cache, and not on the disk.
-        _ = try fileSystem.readAndRewriteUnchanged(tablePath + TableFiles.pageChecksumsFileSuffix) { bytes += $0 }
+        _ = try fileSystem.rewriteInPlaceIfExists(tablePath + TableFiles.pageChecksumsFileSuffix) { bytes += $0 }
         guard let history = bytes.withUnsafeBytes(ChecksumHistory.init) else {
             return try renew(bytes.first == ChecksumRecord.legacyUnverifiedRecordKind ? .computedFromUncheckedTable : .noChecksums)
         }
@@ -96,9 +96,9 @@ struct PageChecksumLoader {
         let meter = IntegrityCheckReporter(ofTable: tablePath, byteCount: tableBytes, progressHandler: environment.onIntegrityCheckProgress)
         let checksums = try meter.runCheck(connection) { () throws(StorageError) in
             var frames = log.frames
-            if try prepareSchemaForRowCheck(connection, version: version) {
+            if try normalizeSchemaIfNeeded(connection, version: version) {
                 var longer = WriteAheadLog()
-                _ = try fileSystem.readAndRewriteUnchanged(tablePath + "-wal") { longer.parse($0) }
+                _ = try fileSystem.rewriteInPlaceIfExists(tablePath + "-wal") { longer.parse($0) }
                 frames = longer.frames
             }
             // Skip the check for a table without a state row, which a process leaves behind if it ends while creating the table.
@@ -127,13 +127,13 @@ struct PageChecksumLoader {
 
     /// Upgrades a pre-release schema, and drops indexes and other objects that users have added, so that the check of all rows can run.
     /// Returns whether it has changed the table.
-    private func prepareSchemaForRowCheck(_ connection: borrowing Connection, version: Int) throws(StorageError) -> Bool {
+    private func normalizeSchemaIfNeeded(_ connection: borrowing Connection, version: Int) throws(StorageError) -> Bool {
         // Upgrade a table from before the first release, since it lacks columns that the check reads.
         let isUnreleased = (1..<Schema.firstReleasedVersion).contains(version)
         if isUnreleased { try Schema.upgrade(connection, .table) }
         // Drop what users have added to the schema. A user's index may need a collation or a function that only their SQLite shell has, and
         // the check would mistake that for damage.
-        return try ManualSchemaAdditions.drop(connection) || isUnreleased
+        return try ManualSchemaAdditions.dropIfAny(connection) || isUnreleased
     }
 
     /// Returns the table's schema version. One bad bit in the header can make a table look like a file of another program or of a newer

@@ -9,7 +9,7 @@ struct TableScrub {
 
     /// Checks the next pages, and throws `damaged` at a mismatch. Returns whether it has reached the last page; the next step then starts
     /// again with the first.
-    mutating func checkNextPages(_ connection: borrowing Connection, _ checksums: PageChecksums) throws(StorageError) -> Bool {
+    mutating func checkPagesReturningIsDone(_ connection: borrowing Connection, _ checksums: PageChecksums) throws(StorageError) -> Bool {
         let (pageCount, pageBytes) = (checksums.pageCount, DatabaseKind.pageBytes)
         // Check more pages per step in a larger file. A whole pass over up to 128 GiB then takes no longer than one over 8 GiB.
         let stepCount = min(1 + pageCount * pageBytes / (8 << 30), 16)

@@ -43,7 +43,7 @@ extension OverlaidRows {
         if case .known(let value) = lookUpElementInMemory(at: place, of: collection) { return value }
         let value = try fileReader.statementsForLookUp().element(at: place, of: collection)
         try costMeter.addReadCost(Work.lookUp + Work.ofBytes(value?.count ?? 0))
-        if isServingReads {
+        if isRunningQueryOrJob {
             let found = value.map { [Element(subkey: place, value: $0)] } ?? []
             elementCache.addReadResult(found, in: ElementRange(from: place, to: place.appending(0)), of: collection, limit: 1)
         }
@@ -61,9 +61,9 @@ extension OverlaidRows {
     /// Returns the first element in a range of a collection's internal index, such as a sorted set's index of ranks. Unlike the other reads
     /// that a write makes, this one fills the cache, since the next write searches the same index.
     func indexElement(in range: ElementRange, of collection: UInt64) throws -> Element? {
-        guard !isServingReads, !range.isEmpty else { return try elements(in: range, of: collection, limit: 1).first }
+        guard !isRunningQueryOrJob, !range.isEmpty else { return try elements(in: range, of: collection, limit: 1).first }
         let found: [Element] =
-            try elementCache.elements(in: range, of: collection, limit: 1) ?? readAndCacheIndexElement(in: range, of: collection)
+            try elementCache.elements(in: range, of: collection, limit: 1) ?? readAndCacheFirstElement(in: range, of: collection)
         try costMeter.addReadCost(found.count)
         costMeter.hasReadElementRange = true
         return found.first
@@ -71,7 +71,7 @@ extension OverlaidRows {
 
     /// Reads, caches and returns the first element of a range in a collection's internal index. A backward search begins at a random
     /// position, so it also caches the neighbours on both sides for later searches.
-    private func readAndCacheIndexElement(in range: ElementRange, of collection: UInt64) throws -> [Element] {
+    private func readAndCacheFirstElement(in range: ElementRange, of collection: UInt64) throws -> [Element] {
         let layers: [SortedMap] = elementChangesInMemory(of: collection)
         func cache(_ range: ElementRange, limit: Int) throws -> [Element] {
             let found: [Element] = try elements(in: range, of: collection, layers, limit: limit)
@@ -81,19 +81,19 @@ extension OverlaidRows {
         let found: [Element] = try cache(range, limit: 1)
         let ascending = ElementRange(from: range.lower, to: range.upper)
         guard range.isReversed, let first = found.first, let above = elementCache.readAheadRange(of: ascending, found) else { return found }
-        for side in [range.following(first.subkey), above] where !side.isEmpty { _ = try cache(side, limit: Self.indexElementsToReadAhead) }
+        for side in [range.following(first.subkey), above] where !side.isEmpty { _ = try cache(side, limit: Self.neighboursToCachePerSide) }
         return found
     }
 
     /// How many neighbours on each side are cached with an element of a collection's internal index. Reading this many costs about twice as
     /// much as finding the element itself.
-    private static let indexElementsToReadAhead: Int = 8
+    private static let neighboursToCachePerSide: Int = 8
 
     private func elementsThroughCache(in range: ElementRange, of collection: UInt64, limit: Int) throws -> [Element] {
         if let found = elementCache.elements(in: range, of: collection, limit: limit) { return found }
         let layers = elementChangesInMemory(of: collection)
         let found = try elements(in: range, of: collection, layers, limit: limit)
-        guard isServingReads, !isEntirelyInMemory(collection) || !Self.haveFewChanges(layers) else { return found }
+        guard isRunningQueryOrJob, !isEntirelyInMemory(collection) || !Self.haveFewChanges(layers) else { return found }
         elementCache.addReadResult(found, in: range, of: collection, limit: limit)
         if found.count < limit, let ahead = elementCache.readAheadRange(of: range, found) {
             let limit = ElementCache.readAheadElementCount
@@ -142,7 +142,7 @@ extension OverlaidRows {
     mutating func putElement(_ value: [UInt8], at place: [UInt8], of collection: UInt64) {
         trackElementChange(at: place, of: collection)
         costMeter.addWriteCost()
-        if FieldExpiry.mayBegin(with: value, at: place) { addOwedRemovalWork(KeyRemovalCost.costPerHashField) }
+        if FieldExpiry.mayBegin(with: value, at: place) { addExpiryWorkDebt(KeyRemovalCost.costPerHashField) }
         memory.subkeyBounds.widenBoundsToInclude(place, of: collection)
         memory.changesSinceLastBatch.put(value, at: place, of: collection)
         elementCache.updateIfCached(value, at: place, of: collection)
@@ -153,7 +153,7 @@ extension OverlaidRows {
         costMeter.addWriteCost()
         memory.changesSinceLastBatch.put(nil, at: place, of: collection)
         elementCache.updateIfCached(nil, at: place, of: collection)
-        if let section = memory.subkeyBounds.recordRemoval(place, of: collection) {
+        if let section = memory.subkeyBounds.countRemovalTowardRefresh(place, of: collection) {
             // Refresh the cached first and last subkey, so that range reads skip the removed elements. If no range has been read, that can
             // wait until the command is done.
             if costMeter.hasReadElementRange { try refreshSubkeyBounds(of: section) } else { memory.subkeyBounds.refreshLater(section) }

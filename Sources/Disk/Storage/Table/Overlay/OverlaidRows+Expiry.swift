@@ -8,7 +8,7 @@ extension OverlaidRows {
     /// may have changed since it was queued.
     var nextExpiryTime: UInt64? { memory.expiryQueue?.first?.position.expiresAt }
 
-    var owesExpiredKeyRemovals: Bool { memory.expiryQueue?.owedRemovalWork ?? 0 > 0 }
+    var isExpiryBehindWrites: Bool { memory.expiryQueue?.expiryWorkDebt ?? 0 > 0 }
 
     /// Whether the expiry queue proves that no row has expired at `time`. It returns false when in doubt.
     func isNothingExpired(at time: UInt64) -> Bool {
@@ -18,22 +18,22 @@ extension OverlaidRows {
         return queue.first.map { $0.position.expiresAt > time } ?? !queue.needsMoreRowsLoaded
     }
 
-    mutating func addOwedRemovalWork(_ work: Int) {
+    mutating func addExpiryWorkDebt(_ work: Int) {
         let now: UInt64 = time
-        memory.expiryQueue?.addOwedRemovalWork(work, at: now)
+        memory.expiryQueue?.addExpiryWorkDebt(work, at: now)
     }
 
     mutating func discardExpiryQueue() { memory.expiryQueue = nil }
 
     /// Pops keys that have expired at `time` from the expiry queue, for the leader to remove. It stops once their removal costs the queue's
-    /// `owedRemovalWork` plus `extraWork`. For each hash it also returns how many of its fields have expired.
+    /// `expiryWorkDebt` plus `extraWork`. For each hash it also returns how many of its fields have expired.
     mutating func takeExpiredKeys(at time: UInt64, extraWork: Int) throws -> (keys: [Key], fieldCounts: [Key: Int]) {
         var queue = memory.expiryQueue ?? ExpiryQueue()
         memory.expiryQueue = nil
         var keys: [Key] = []
         var fieldCounts: [Key: Int] = [:]
         var taken: ExpiringRow.Position?
-        var workLeft: Int = max(queue.owedRemovalWork, 0) + extraWork
+        var workLeft: Int = max(queue.expiryWorkDebt, 0) + extraWork
         while true {
             if queue.needsMoreRowsLoaded { queue.addLoadedRows(try loadExpiringRows(after: queue.loadedUpTo)) }
             guard let next = queue.first else { break }
@@ -56,7 +56,7 @@ extension OverlaidRows {
         }
         // A hash's expired fields are taken in large groups, which can cost more than was owed. While expired keys remain, keep that excess
         // as a credit: a negative amount owed.
-        queue.owedRemovalWork = workLeft > 0 ? 0 : min(queue.owedRemovalWork, extraWork == 0 ? workLeft : 0)
+        queue.expiryWorkDebt = workLeft > 0 ? 0 : min(queue.expiryWorkDebt, extraWork == 0 ? workLeft : 0)
         memory.expiryQueue = queue
         return (keys, fieldCounts)
     }
@@ -78,7 +78,7 @@ extension OverlaidRows {
             }
         }
         rows.sort()
-        return Array(rows.prefix(ExpiryQueue.totalRowsPerLoadMax))
+        return Array(rows.prefix(ExpiryQueue.fileAndMemoryRowsPerLoadMax))
     }
 
     /// Whether a row from the expiry queue still has the same id and expiry time. If the key is not in memory, it has not changed since it

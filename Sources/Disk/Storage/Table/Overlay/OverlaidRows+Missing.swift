@@ -5,7 +5,7 @@ import DecreeSQLite
 extension OverlaidRows {
     /// Checks rows that a transfer of keys between shards has expected and not found. Throws `damaged` if the table contradicts itself
     /// about them. The transfer can't tell that by itself, since keys may expire between its reads. No entry is applied during this check.
-    func checkForDamage(_ missing: MissingRows) throws {
+    func throwIfCausedByDamage(_ missing: MissingRows) throws {
         switch missing {
         case .scannedKeysNotFound(let names, let id, let count):
             for row in try keys(after: id, limit: count) where names.contains(row.key) {
@@ -25,7 +25,7 @@ extension OverlaidRows {
         var sum: UInt64 = 0
         var rest = ElementRange.all
         while case let page = try elements(in: rest, of: collection, limit: 64), let last = page.last {
-            sum &+= page.checksumSum
+            sum &+= page.sumOfChecksums
             rest = rest.following(last.subkey)
         }
         return sum

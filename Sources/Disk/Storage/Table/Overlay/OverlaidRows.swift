@@ -33,13 +33,13 @@ struct OverlaidRows: Rows {
         fileprivate var recentlyCreatedKeys: RecentlyCreatedKeys
         /// The rows that expire next. It is nil until the leader first searches for expired keys.
         var expiryQueue: ExpiryQueue?
-        fileprivate(set) var batchesTakenCount = 0
+        fileprivate(set) var lastBatchNumber = 0
 
         init(_ state: TableState, _ machine: StateMachine) {
             hasAllRowsInMemory = state.largestRowID == 0 && state.keyCount == 0
             rowsHiddenByFlush = machine.deferred.flushedRows
             keyCount = state.keyCount
-            otherDatabaseKeyCounts = state.keyCountsAboveDatabaseZero
+            otherDatabaseKeyCounts = state.keyCountsOfNonzeroDatabases
             ttlCounts = state.countsOfKeysWithTTL ?? TTLCounts()
             largestRowID = state.largestRowID
             changesSinceLastBatch = RowChanges(after: state.largestRowID)
@@ -56,14 +56,14 @@ struct OverlaidRows: Rows {
     let elementCache: ElementCache
     /// Set while a query or a `TableJob` runs, as opposed to a write. Only then is `elementCache` filled, since a write mostly reads the
     /// elements that it replaces.
-    var isServingReads: Bool = false
+    var isRunningQueryOrJob: Bool = false
     var pagesPerInlineReadMax: Int = 0
     let costMeter = CPUCostMeter()
     /// How many expired keys and hash fields were removed since `AppliedTable` last collected these counts.
     var expiredKeyAndFieldCounts = ExpiredCounts()
     /// The keys that were written or removed since the last `takeTrackedChanges`. It is nil while change tracking is off.
     private var trackedKeyChanges: [(key: [UInt8], isRemoved: Bool, isNew: Bool)]?
-    private var hasTrackedRemoveAll = false
+    private var trackedChangesIncludeRemoveAll = false
     private var trackedElementChanges: [ElementChange] = []
 
     init(_ memory: InMemoryState, over stored: FileReader, cachedBytesMax: Int) {
@@ -116,14 +116,14 @@ struct OverlaidRows: Rows {
     mutating func setChangeTracking(_ isWanted: Bool) {
         guard isWanted != (trackedKeyChanges != nil) else { return }
         trackedKeyChanges = isWanted ? [] : nil
-        hasTrackedRemoveAll = false
+        trackedChangesIncludeRemoveAll = false
         trackedElementChanges = []
     }
 
     /// Returns the keys that `mutation` has just changed, with their keyspace events, and resets the tracking. `notified` is a key for
     /// which an earlier step of the same long command has already sent events. It gets only a `del` event again.
     mutating func takeTrackedChanges(of mutation: Mutation, notified: Key? = nil) -> KeyChanges? {
-        guard let tracked = trackedKeyChanges, !tracked.isEmpty || hasTrackedRemoveAll else {
+        guard let tracked = trackedKeyChanges, !tracked.isEmpty || trackedChangesIncludeRemoveAll else {
             // No key has changed. So any tracked elements belong to a collection that a long command is still building, and that clients
             // can't see yet.
             trackedElementChanges = []
@@ -131,7 +131,7 @@ struct OverlaidRows: Rows {
         }
         defer {
             self.trackedKeyChanges = []
-            hasTrackedRemoveAll = false
+            trackedChangesIncludeRemoveAll = false
             trackedElementChanges = []
         }
         let changes = tracked.map { key, isRemoved, isNew in
@@ -139,7 +139,8 @@ struct OverlaidRows: Rows {
             let events = key == notified ? all.filter { $0 == .del } : all
             return KeyChange(key: key, events: isNew && !events.isEmpty ? [.new] + events : events)
         }
-        return KeyChanges(changes, isFlushed: hasTrackedRemoveAll, elements: trackedElementChanges, cause: KeyChanges.Cause(mutation))
+        return KeyChanges(
+            changes, isFlushed: trackedChangesIncludeRemoveAll, elements: trackedElementChanges, cause: KeyChanges.Cause(mutation))
     }
 
     /// Returns all tracked element changes, of any key, if the row of `key` was written or removed, and otherwise nil. It resets the
@@ -149,7 +150,8 @@ struct OverlaidRows: Rows {
             trackedKeyChanges?.removeAll(keepingCapacity: true)
             trackedElementChanges.removeAll(keepingCapacity: true)
         }
-        let isChanged = exchange(&hasTrackedRemoveAll, with: false) || trackedKeyChanges?.contains { $0.key.isSame(as: key) } == true
+        let isChanged =
+            exchange(&trackedChangesIncludeRemoveAll, with: false) || trackedKeyChanges?.contains { $0.key.isSame(as: key) } == true
         return isChanged ? trackedElementChanges : nil
     }
 
@@ -171,11 +173,11 @@ struct OverlaidRows: Rows {
     mutating func takeBatch() -> (batch: RowChanges, obsolete: ObsoleteChanges) {
         invariant(!fileReader.holdsFileLocks, "the reader sees each batch that memory has dropped")
         let batch = memory.changesSinceLastBatch
-        memory.batchesTakenCount += 1
+        memory.lastBatchNumber += 1
         memory.changesSinceLastBatch = RowChanges(after: memory.largestRowID)
         let obsolete = ObsoleteChanges(exchange(&memory.lastBatch, with: batch))
         memory.hasAllRowsInMemory = batch.clearsAllRows || (memory.hasAllRowsInMemory && batch.largestRowIDBeforeChanges == 0)
-        memory.subkeyBounds.keepCollections { batch.elementChangesByCollection[$0] != nil }
+        memory.subkeyBounds.keepOnlyCollections { batch.elementChangesByCollection[$0] != nil }
         return (batch, obsolete)
     }
 
@@ -226,7 +228,7 @@ struct OverlaidRows: Rows {
         if let cached = rowCache[key] { return cached.rowHeader }
         if case .known(let row) = lookUpInChanges(key) { return row?.header }
         try costMeter.addReadCost(Work.lookUp)
-        return try fetchFromFile(key, valueBytesMax: isServingReads ? Self.samePageValueBytesMax : 0)?.header
+        return try fetchFromFile(key, valueBytesMax: isRunningQueryOrJob ? Self.nonOverflowValueBytesMax : 0)?.header
     }
 
     /// Loads the rows of these keys into the cache ahead of their commands, so that the disk reads their pages in parallel. Errors are
@@ -235,7 +237,7 @@ struct OverlaidRows: Rows {
         var missing: [HashedKey] = keys.lazy.map(HashedKey.init).filter(needsFileRead)
         guard missing.count > 1, (try? fileReader.open()) != nil else { return }
         for _ in 0..<Self.btreeDepthMax {
-            missing.removeAll { loadRowOrGetAwaitedPage(of: $0) == nil }
+            missing.removeAll { loadRowOrReturnPendingOffset(of: $0) == nil }
             // Block on one key. The pages of the other keys arrive during that wait.
             if let key = missing.popLast() { loadIntoCache(key) }
         }
@@ -255,12 +257,12 @@ struct OverlaidRows: Rows {
         let hashed = HashedKey(key)
         guard needsFileRead(hashed), (try? fileReader.open()) != nil else { return }
         fileReader.beginSharedTransaction()
-        if loadRowOrGetAwaitedPage(of: hashed) != nil { missing.append(hashed) }
+        if loadRowOrReturnPendingOffset(of: hashed) != nil { missing.append(hashed) }
     }
 
     /// Tries to load the key's row into the cache without waiting for the disk. Returns the file offset of the page that it still waits
     /// for, or nil if it waits for none.
-    func loadRowOrGetAwaitedPage(of key: HashedKey) -> Int64? {
+    func loadRowOrReturnPendingOffset(of key: HashedKey) -> Int64? {
         fileReader.enterNonblockingMode(pagesMax: 2 * Self.btreeDepthMax)
         loadIntoCache(key)
         if case .pending(let offset)? = fileReader.leaveNonblockingMode() { return offset } else { return nil }
@@ -272,7 +274,7 @@ struct OverlaidRows: Rows {
 
     private func loadIntoCache(_ key: HashedKey) {
         let row: RowHeader? =
-            needsFileRead(key) ? try? fetchFromFile(key, valueBytesMax: Self.samePageValueBytesMax)?.header : rowCache[key]?.rowHeader
+            needsFileRead(key) ? try? fetchFromFile(key, valueBytesMax: Self.nonOverflowValueBytesMax)?.header : rowCache[key]?.rowHeader
         guard let row, row.kind != nil, let collection = try? collection(in: row) else { return }
         // Look up the collection's first element only to load its page. For a small collection, that page holds all elements.
         _ = try? fileReader.statementsForLookUp().element(at: [], of: collection.id)
@@ -314,7 +316,7 @@ struct OverlaidRows: Rows {
         var later = self
         later.advance(to: time.groupClockMilliseconds)
         let answer = try machine.answer(query, from: later, at: time.groupClockMilliseconds)
-        return try time.failsIfExpiryIsNotYetInLog && machine.answer(query, from: self, at: time.groupClockMilliseconds) != answer
+        return try time.failsOnUnloggedExpiry && machine.answer(query, from: self, at: time.groupClockMilliseconds) != answer
             ? .failed(.expiryPending) : answer
     }
 
@@ -355,12 +357,12 @@ struct OverlaidRows: Rows {
     }
 
     /// A value up to this size lies on the same page as the rest of its row, so reading it costs no further page.
-    private static let samePageValueBytesMax: Int = 1024
+    private static let nonOverflowValueBytesMax: Int = 1024
 
     func length(of key: [UInt8]) throws -> Int? {
         let hashed = HashedKey(key)
         guard case .miss = lookUpInMemory(hashed),
-            case .withoutValue(let row, let length)? = try fetchFromFile(hashed, valueBytesMax: Self.samePageValueBytesMax)
+            case .withoutValue(let row, let length)? = try fetchFromFile(hashed, valueBytesMax: Self.nonOverflowValueBytesMax)
         else { return try stringRow(of: hashed)?.value.count }
         return isExpiredOrFlushed(row, of: key) ? nil : length
     }
@@ -406,12 +408,12 @@ struct OverlaidRows: Rows {
             id: id, value: value, kind: kind, createdSlot: createdSlot, modifiedSlot: slot, expiresAt: expiresAt, checksum: checksum)
         if let expiresAt {
             memory.ttlCounts.replace(oldTTL, with: RowTTL(of: content, keyExpiresAt: keyExpiresAt), of: key)
-            addOwedRemovalWork(KeyRemovalCost.cost(toRemove: key))
+            addExpiryWorkDebt(KeyRemovalCost.cost(toRemove: key))
             memory.expiryQueue?.insert(
                 ExpiringRow(position: ExpiringRow.Position(expiresAt: expiresAt, rowID: id), key: key, isHashCollection: kind == .hash))
         } else if let oldTTL {
             memory.ttlCounts.replace(oldTTL, with: nil, of: key)
-            memory.changesSinceLastBatch.rowsThatLostTTLCount += 1
+            memory.changesSinceLastBatch.removedTTLCount += 1
         }
         memory.changesSinceLastBatch.put(row, at: hashed, isNew: found == nil)
         rowCache.put(row, at: hashed)
@@ -468,7 +470,7 @@ struct OverlaidRows: Rows {
         memory.changesSinceLastBatch = RowChanges(after: memory.largestRowID, clearsAllRows: true)
         if trackedKeyChanges != nil {
             trackedKeyChanges = []
-            hasTrackedRemoveAll = true
+            trackedChangesIncludeRemoveAll = true
             trackedElementChanges = []
         }
         rowCache.removeAll()

@@ -28,7 +28,7 @@ struct RowChanges: Sendable {
     private var elementBytes = 0
     /// The number of changed elements in collections that the file already has. Elements of a new collection don't count, since they are
     /// written next to each other and share pages.
-    private var elementChangesInOldCollections = 0
+    private var changeCountInExistingCollections = 0
     /// The changed elements, by collection id. A nil value marks a removed element.
     private(set) var elementChangesByCollection: [UInt64: SortedMap] = [:]
     /// The ids of the removed collections whose elements have to be deleted from the file: those that existed before these changes.
@@ -45,7 +45,7 @@ struct RowChanges: Sendable {
     /// Whether any row written here has an expiry time.
     private(set) var hasExpiringRows = false
     /// How many rows have lost their TTLs. Each of them also changes the file's index of expiry times.
-    var rowsThatLostTTLCount = 0
+    var removedTTLCount = 0
 
     init(after largestID: UInt64, clearsAllRows: Bool = false) {
         largestRowIDBeforeChanges = largestID
@@ -54,7 +54,7 @@ struct RowChanges: Sendable {
 
     /// The number of changed keys, plus the changed elements of collections that the file already has. Each of them can lie on a different
     /// page, so this bounds the disk space that the batch needs.
-    var changedKeyAndElementCount: Int { changeByKey.keys.count + elementChangesInOldCollections }
+    var changedKeyAndElementCount: Int { changeByKey.keys.count + changeCountInExistingCollections }
 
     subscript(_ key: HashedKey) -> RowChange? { changeByKey[key] }
 
@@ -78,14 +78,14 @@ struct RowChanges: Sendable {
     mutating func put(_ value: [UInt8]?, at place: [UInt8], of collection: UInt64) {
         let earlier = elementChangesByCollection[collection, default: SortedMap()].update(value, for: place)
         elementBytes += (value?.count ?? 0) - ((earlier ?? nil)?.count ?? 0) + (earlier == nil ? place.count + Self.entryOverheadBytes : 0)
-        if earlier == nil, collection <= largestRowIDBeforeChanges { elementChangesInOldCollections += 1 }
+        if earlier == nil, collection <= largestRowIDBeforeChanges { changeCountInExistingCollections += 1 }
     }
 
     mutating func removeElements(of collection: Collection) {
         if let changes: SortedMap = elementChangesByCollection.removeValue(forKey: collection.id) {
             let byteCount: Int = changes.byteCount + changes.count * Self.entryOverheadBytes
             elementBytes -= byteCount
-            if collection.id <= largestRowIDBeforeChanges { elementChangesInOldCollections -= changes.count }
+            if collection.id <= largestRowIDBeforeChanges { changeCountInExistingCollections -= changes.count }
             if changes.count > Self.largeCollectionElementCount {
                 elementChangesToFreeLater.append(changes)
                 rowBytes += byteCount
@@ -119,9 +119,9 @@ struct RowChanges: Sendable {
 
     /// How many changes touch a page at a random position in an index. The writer sizes its page cache by this number. The other changes
     /// only overwrite rows, in the order of their pages.
-    var randomPageChangeCount: Int {
+    var randomAccessChangeCount: Int {
         let rowCount = changeByKey.values.count { $0.idInFile != $0.row?.id || $0.row?.expiresAt != nil }
-        return elementChangesByCollection.values.reduce(rowCount + rowsThatLostTTLCount + removedCollectionIDs.count) { $0 + $1.count }
+        return elementChangesByCollection.values.reduce(rowCount + removedTTLCount + removedCollectionIDs.count) { $0 + $1.count }
     }
 
     /// The ids of the rows to delete from the file, ascending.

@@ -52,7 +52,7 @@ package struct SubkeyBoundsCache: Sendable {
 
     /// Counts the removal of an element. Returns the element's section if so many were removed from it that its first and last subkey
     /// should be read again.
-    package mutating func recordRemoval(_ place: [UInt8], of collection: UInt64) -> CollectionSection? {
+    package mutating func countRemovalTowardRefresh(_ place: [UInt8], of collection: UInt64) -> CollectionSection? {
         guard let section = CollectionSection(place, of: collection) else { return nil }
         let count = removalsSinceRefresh[section, default: 0] + 1
         removalsSinceRefresh[section] = count < Self.removalsPerBoundsRefresh ? count : 0
@@ -72,7 +72,7 @@ package struct SubkeyBoundsCache: Sendable {
     }
 
     /// Drops the cached bounds and the removal counts of all collections for which `isKept` returns false.
-    package mutating func keepCollections(where isKept: (UInt64) -> Bool) {
+    package mutating func keepOnlyCollections(where isKept: (UInt64) -> Bool) {
         sectionsToRefreshLater = []
         removalsSinceRefresh = removalsSinceRefresh.filter { isKept($0.key.collectionID) }
         boundsBySection = boundsBySection.filter { isKept($0.key.collectionID) }

@@ -5,13 +5,13 @@ import DecreeSQLite
 /// for the disk, so that event loops can read too.
 final class FileReader {
     /// Thrown in non-blocking mode if a look-up can't even begin, for example because the file is not open.
-    private struct WouldWait: Error {}
+    private struct WouldBlock: Error {}
 
     let path: String
     let vfs: String?
     /// The checksums against which pages are verified. They are nil for a backup's file, which was checked as a whole.
     let checksums: PageChecksums?
-    private var callsSinceLastLookUp = 0
+    private var prefetchesSinceLastLookUp = 0
     private var openStatements: ReadStatements?
     private var pageCacheBytes = 16 << 20
     /// The table's state when this reader last closed the file. On reopening, the file must not be older than that.
@@ -40,9 +40,9 @@ final class FileReader {
 
     /// Returns whether the file has had a look-up during the last 16 calls of this function. Callers use it to skip read-ahead while all
     /// rows come from memory.
-    func countCallAndCheckRecentUse() -> Bool {
-        callsSinceLastLookUp += 1
-        return callsSinceLastLookUp <= 16
+    func admitPrefetchIfRecentlyUsed() -> Bool {
+        prefetchesSinceLastLookUp += 1
+        return prefetchesSinceLastLookUp <= 16
     }
 
     var holdsFileLocks: Bool { lookUpsShareTransaction && openStatements?.connection.isInTransaction == true }
@@ -58,7 +58,7 @@ final class FileReader {
     func beginSharedTransaction() { lookUpsShareTransaction = true }
 
     /// Starts a read transaction immediately, so that this reader sees the file as it is now for as long as it lives.
-    func pinCurrentState() throws {
+    func pinReadSnapshot() throws {
         beginSharedTransaction()
         _ = try statementsForLookUp().connection.integer("SELECT applied_up_to FROM state")
     }
@@ -82,12 +82,12 @@ final class FileReader {
 
     /// Returns the statements for one look-up. It opens the file and begins the shared read transaction if necessary.
     func statementsForLookUp() throws -> ReadStatements {
-        callsSinceLastLookUp = 0
+        prefetchesSinceLastLookUp = 0
         if let nonblockingPagesMax {
             if !exchange(&hasStartedNonblockingReads, with: true) { nonblockingReads.begin(pageCount: nonblockingPagesMax) }
             guard let openStatements, nonblockingPagesMax > 0, NonblockingReads.isAvailable else {
                 nonblockingReads.refuse(.needsWait)
-                throw WouldWait()
+                throw WouldBlock()
             }
             openStatements.connection.setBusyTimeout(milliseconds: 0)
         }

@@ -14,10 +14,10 @@ struct InlineReadView: ReadableRows {
     fileprivate let remainingBudgetBytes: UnsafeMutablePointer<Int>
     let time: UInt64
 
-    fileprivate static let budgetBytesPerRead: Int = 48 << 10
+    fileprivate static let readBudgetBytes: Int = 48 << 10
     /// A fixed charge against the read's byte budget for each row and element, on top of its size. It limits a read to fewer than 192 of
     /// them.
-    private static let budgetBytesPerLookUp: Int = 256
+    private static let bytesChargedPerLookUp: Int = 256
 
     var count: UInt64 { rows.pointee.count }
     var others: OtherDatabases { rows.pointee.others }
@@ -45,25 +45,26 @@ struct InlineReadView: ReadableRows {
     func keys(after id: UInt64, limit: Int) throws -> [(id: UInt64, key: Key)] { throw CannotRunInline() }
 
     func element(at subkey: Bytes, of collection: UInt64) throws -> Bytes? {
-        let value: Bytes? = try rows.pointee.withSelfInPlace { try $0.element(at: subkey, of: collection) }
-        try chargeToBudget(Self.budgetBytesPerLookUp + subkey.count + (value?.count ?? 0))
+        let value: Bytes? = try rows.pointee.withoutCopyingSelf { try $0.element(at: subkey, of: collection) }
+        try chargeToBudget(Self.bytesChargedPerLookUp + subkey.count + (value?.count ?? 0))
         return value
     }
 
     func elements(in range: ElementRange, of collection: UInt64, limit: Int) throws -> [Element] {
         // Read at most one element more than the budget allows. If this lower limit truncates the result, `chargeToBudget` throws, so no
         // caller sees a truncated result.
-        let limit = min(limit, remainingBudgetBytes.pointee / Self.budgetBytesPerLookUp + 1)
-        guard let found = try rows.pointee.withSelfInPlace({ try $0.elementsForInlineRead(in: range, of: collection, limit: limit) }) else {
+        let limit = min(limit, remainingBudgetBytes.pointee / Self.bytesChargedPerLookUp + 1)
+        guard let found = try rows.pointee.withoutCopyingSelf({ try $0.elementsForInlineRead(in: range, of: collection, limit: limit) })
+        else {
             throw CannotRunInline()
         }
-        try chargeToBudget(found.reduce(Self.budgetBytesPerLookUp) { $0 + Self.budgetBytesPerLookUp + $1.subkey.count + $1.value.count })
+        try chargeToBudget(found.reduce(Self.bytesChargedPerLookUp) { $0 + Self.bytesChargedPerLookUp + $1.subkey.count + $1.value.count })
         return found
     }
 
     private func row(of key: Key) throws -> InMemoryRow? {
-        try chargeToBudget(Self.budgetBytesPerLookUp + key.count)
-        return try rows.pointee.withSelfInPlace { try $0.rowThatDoesNotExpire(of: key, until: time) }
+        try chargeToBudget(Self.bytesChargedPerLookUp + key.count)
+        return try rows.pointee.withoutCopyingSelf { try $0.rowOrThrowIfExpiring(of: key, by: time) }
     }
 
     private func chargeToBudget(_ byteCount: Int) throws {
@@ -77,16 +78,16 @@ extension OverlaidRows {
     /// too long. It changes only caches, and is `mutating` only to get the address of `self`.
     mutating func readInline<Answer>(at time: UInt64, _ read: (InlineReadView) throws -> Answer) -> Answer? {
         let time = time <= memory.logTimeMilliseconds || isNothingExpired(at: time) ? memory.logTimeMilliseconds : time
-        var budget = InlineReadView.budgetBytesPerRead
+        var budget = InlineReadView.readBudgetBytes
         let effortBefore: Int = costMeter.costUnits
-        isServingReads = true
+        isRunningQueryOrJob = true
         fileReader.beginSharedTransaction()
         fileReader.enterNonblockingMode(pagesMax: pagesPerInlineReadMax)
         let answer: Answer? = withUnsafeMutablePointer(to: &self) { rows in
             withUnsafeMutablePointer(to: &budget) { try? read(InlineReadView(rows: rows, remainingBudgetBytes: $0, time: time)) }
         }
         let isRefused: Bool = fileReader.leaveNonblockingMode() != nil
-        isServingReads = false
+        isRunningQueryOrJob = false
         costMeter.costUnits = effortBefore
         // The read's errors can be dropped: after nil, the table's thread repeats the read, meets them again, and reports them.
         return isRefused ? nil : answer
@@ -96,7 +97,7 @@ extension OverlaidRows {
     /// since the answer shares the value's storage. A `PagedString` is refused, since its chunks would have to be copied.
     mutating func answerGetInline(of key: Key, until time: UInt64) -> Outcome? {
         readInline(at: time) { view in
-            let row: InMemoryRow? = try view.rows.pointee.withSelfInPlace { try $0.rowThatDoesNotExpire(of: key, until: time) }
+            let row: InMemoryRow? = try view.rows.pointee.withoutCopyingSelf { try $0.rowOrThrowIfExpiring(of: key, by: time) }
             if row?.value.isPaged == true { throw InlineReadView.CannotRunInline() }
             return row?.kind == nil ? .value(row?.value.bytes) : .failed(.wrongKind)
         }
@@ -104,7 +105,7 @@ extension OverlaidRows {
 
     /// Calls `body` with `self`, for callers that reach the rows through a pointer. It is `mutating` because the compiler would copy the
     /// pointee for a non-mutating call.
-    @inline(never) fileprivate mutating func withSelfInPlace<Value>(_ body: (inout OverlaidRows) throws -> Value) rethrows -> Value {
+    @inline(never) fileprivate mutating func withoutCopyingSelf<Value>(_ body: (inout OverlaidRows) throws -> Value) rethrows -> Value {
         try body(&self)
     }
 
@@ -129,15 +130,15 @@ extension OverlaidRows {
         guard case .miss = lookUpInChanges(key) else { return nil }
         fileReader.beginSharedTransaction()
         fileReader.enterNonblockingMode(pagesMax: pagesPerInlineReadMax)
-        _ = try? fetchFromFile(key, valueBytesMax: InlineReadView.budgetBytesPerRead)
+        _ = try? fetchFromFile(key, valueBytesMax: InlineReadView.readBudgetBytes)
         fileReader.leaveNonblockingMode()
         return rowCache[key]
     }
 
     /// Returns the key's row, or nil if the key does not exist. Throws if the key or one of its fields may expire between the time of the
     /// last applied entry and `time`.
-    fileprivate func rowThatDoesNotExpire(of key: Key, until time: UInt64) throws -> InMemoryRow? {
-        guard let row = try row(of: HashedKey(key), valueBytesMax: InlineReadView.budgetBytesPerRead) else { return nil }
+    fileprivate func rowOrThrowIfExpiring(of key: Key, by time: UInt64) throws -> InMemoryRow? {
+        guard let row = try row(of: HashedKey(key), valueBytesMax: InlineReadView.readBudgetBytes) else { return nil }
         guard time <= memory.logTimeMilliseconds || !isDue(row.expiresAt, at: time) else { throw InlineReadView.CannotRunInline() }
         return row
     }

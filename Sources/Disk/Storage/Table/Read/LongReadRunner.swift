@@ -25,7 +25,7 @@ final class LongReadRunner: Sendable {
         executor.enqueue { [self] in
             guard !isClosed.load(ordering: .relaxed) else { return }
             do {
-                handlers.onCompletion(try answerEvent(for: read, source))
+                handlers.onCompletion(try computeAnswerEvent(for: read, source))
                 done(nil)
             } catch {
                 done(StorageError(reading: error, path: source.view.path))
@@ -33,9 +33,9 @@ final class LongReadRunner: Sendable {
         }
     }
 
-    private func answerEvent(for read: LongReadViews.Read, _ source: LongReadViews.ViewAndChanges) throws -> StorageEvent {
+    private func computeAnswerEvent(for read: LongReadViews.Read, _ source: LongReadViews.ViewAndChanges) throws -> StorageEvent {
         switch read {
-        case .readInLog(let read):
+        case .readThroughLog(let read):
             .readThroughLogAnswered(AppliedCommand(read.command.id, late: try source.read { try read.outcome(from: $0) }))
         case .query(let number, _, _, _) where number <= lastCancelledQueryNumber.load(ordering: .relaxed):
             .longReadAnswered(number: number, nil)

@@ -13,24 +13,24 @@ import Synchronization
 final class TableView: RowsView {
     private let rows: Mutex<OverlaidRows>
     let path: String
-    private let batchCountAtOpening: Int
+    private let lastBatchNumberAtOpening: Int
 
     private static let pageCacheBytes: Int = 4 << 20
 
     /// Opens the view. `memory` has to hold all changes that the file lacks at this moment.
     init(_ memory: OverlaidRows.InMemoryState, over file: FileReader) throws {
         path = file.path
-        batchCountAtOpening = memory.batchesTakenCount
+        lastBatchNumberAtOpening = memory.lastBatchNumber
         let stored = FileReader(path: path, vfs: file.vfs, checksums: file.checksums)
         try stored.resizePageCache(byteCount: Self.pageCacheBytes)
-        try stored.pinCurrentState()
+        try stored.pinReadSnapshot()
         rows = Mutex(OverlaidRows(memory, over: stored, cachedBytesMax: 0))
     }
 
     /// Whether this view's read transaction can also serve `later`, a newer state of the rows. It can if the file is the same, and no batch
     /// has gone to the writer since the view was opened.
     func hasSameFileState(of later: borrowing OverlaidRows) -> Bool {
-        (later.fileReader.path, later.memory.batchesTakenCount) == (path, batchCountAtOpening)
+        (later.fileReader.path, later.memory.lastBatchNumber) == (path, lastBatchNumberAtOpening)
     }
 
     /// Runs `body` on the view's rows. If `memory` is given, this read sees its unwritten changes instead of those that the view has
@@ -58,31 +58,31 @@ final class TableView: RowsView {
 final class LongReadViews {
     enum Read: Sendable {
         case query(number: UInt64, Query, ReadTime, StateMachine)
-        case readInLog(LongRead)
+        case readThroughLog(LongRead)
     }
 
     /// The rows that one long read sees. Reads at different slots can share one view of the file. Each of them then brings its own copy of
     /// the unwritten changes to the keys that it reads.
     struct ViewAndChanges: Sendable {
         let view: TableView
-        let unwrittenChangesOfReadKeys: OverlaidRows.InMemoryState?
+        let partialOverlay: OverlaidRows.InMemoryState?
 
         func read(_ body: (borrowing OverlaidRows) throws -> Outcome) throws -> Outcome {
-            try view.read(over: unwrittenChangesOfReadKeys, body)
+            try view.read(over: partialOverlay, body)
         }
     }
 
     /// The most views that each hold a copy of all unwritten changes. Each takes memory, and keeps the write-ahead log from being reset.
-    private static let viewsWithAllChangesMax: Int = 4
-    /// The limit on open views for a read that copies only the unwritten changes of its own keys. It is above `viewsWithAllChangesMax`,
+    private static let fullOverlayViewsMax: Int = 4
+    /// The limit on open views for a read that copies only the unwritten changes of its own keys. It is above `fullOverlayViewsMax`,
     /// since such views take little memory.
-    private static let viewsWithSelectedKeysMax = 32
+    private static let partialOverlayViewsMax = 32
     /// A query gets a copy of only its own keys' unwritten changes if it has at most this many keys. The limit is low, since the table's
     /// thread has to look up each key.
-    private static let keysPerSelectiveCopyMax = 16
+    private static let keysPerPartialOverlayMax = 16
     /// No query gets a copy of its own keys' unwritten changes while this many long reads are unfinished. That bounds memory, since each
     /// read may keep its own copy of a collection's changes.
-    private static let readsWithSelectiveCopyMax = 256
+    private static let partialOverlayReadsMax = 256
 
     /// The open views, oldest first, each with the number of its unfinished reads. Queries that run at the same applied `slot` share a
     /// view.
@@ -92,54 +92,55 @@ final class LongReadViews {
 
     /// Gives a long query a view of the current rows, and queues it for another thread. Returns false if too many views are open; the query
     /// then has to wait.
-    func assignView(_ query: Query, at time: ReadTime, _ machine: StateMachine, over rows: borrowing OverlaidRows, slot: Slot) throws
+    func tryAssignView(_ query: Query, at time: ReadTime, _ machine: StateMachine, over rows: borrowing OverlaidRows, slot: Slot) throws
         -> Bool
     {
         let read = Read.query(number: lastAssignedQueryNumber + 1, query, time, machine)
-        if openViews.last?.slot != slot, openViews.count(where: { $0.slot != nil }) < Self.viewsWithAllChangesMax {
+        if openViews.last?.slot != slot, openViews.count(where: { $0.slot != nil }) < Self.fullOverlayViewsMax {
             openViews.append((try TableView(rows.memory, over: rows.fileReader), slot, 0))
         }
         if openViews.last?.slot == slot {
-            assignNewestView(read, part: nil)
+            assignNewestView(read, partialOverlay: nil)
         } else {
-            guard let keys = keysWhoseChangesSuffice(of: query), assignView(read, part: try rows.inMemoryState(limitedTo: keys), over: rows)
+            guard let keys = keysForPartialOverlay(of: query),
+                tryAssignView(read, partialOverlay: try rows.inMemoryState(limitedTo: keys), over: rows)
             else { return false }
         }
         lastAssignedQueryNumber += 1
         return true
     }
 
-    func assignView(_ read: LongRead, over rows: borrowing OverlaidRows) throws -> Bool {
-        guard case .keys(let keys) = read.scope else { return assignView(.readInLog(read), part: nil, over: rows) }
-        return assignView(.readInLog(read), part: try rows.inMemoryState(limitedTo: keys), over: rows)
+    func tryAssignView(_ read: LongRead, over rows: borrowing OverlaidRows) throws -> Bool {
+        guard case .keys(let keys) = read.scope else { return tryAssignView(.readThroughLog(read), partialOverlay: nil, over: rows) }
+        return tryAssignView(.readThroughLog(read), partialOverlay: try rows.inMemoryState(limitedTo: keys), over: rows)
     }
 
     /// Returns the keys that `query` reads, if a copy of only their unwritten changes can serve it. Returns nil if it needs all changes, or
     /// if the limits on such copies are reached.
-    private func keysWhoseChangesSuffice(of query: Query) -> KeySet? {
+    private func keysForPartialOverlay(of query: Query) -> KeySet? {
         // A cross-shard transaction may read a collection that its key no longer refers to, so that key's changes would not be enough.
         if case .part = query { return nil }
-        guard query.isOfClient, openViews.reduce(0, { $0 + $1.count }) < Self.readsWithSelectiveCopyMax else { return nil }
-        guard query.keys.all.count <= Self.keysPerSelectiveCopyMax, case .keys(let keys) = KeyScope(readBy: query) else { return nil }
+        guard query.isOfClient, openViews.reduce(0, { $0 + $1.count }) < Self.partialOverlayReadsMax else { return nil }
+        guard query.keys.all.count <= Self.keysPerPartialOverlayMax, case .keys(let keys) = KeyScope(readBy: query) else { return nil }
         return keys
     }
 
-    private func assignView(_ read: Read, part: OverlaidRows.InMemoryState?, over rows: borrowing OverlaidRows) -> Bool {
+    private func tryAssignView(_ read: Read, partialOverlay part: OverlaidRows.InMemoryState?, over rows: borrowing OverlaidRows) -> Bool {
         let hasFile = openViews.last?.view.hasSameFileState(of: rows) == true
         let whole = rows.memory
         if part == nil || !hasFile {
-            guard openViews.count < (part == nil ? Self.viewsWithAllChangesMax : Self.viewsWithSelectedKeysMax) else { return false }
+            guard openViews.count < (part == nil ? Self.fullOverlayViewsMax : Self.partialOverlayViewsMax) else { return false }
             // If the view can't be opened, return false as for too many views: the process may merely be short of file descriptors.
             guard let view = try? TableView(part ?? whole, over: rows.fileReader) else { return false }
             openViews.append((view, nil, 0))
         }
-        assignNewestView(read, part: part)
+        assignNewestView(read, partialOverlay: part)
         return true
     }
 
-    private func assignNewestView(_ read: Read, part: OverlaidRows.InMemoryState?) {
+    private func assignNewestView(_ read: Read, partialOverlay part: OverlaidRows.InMemoryState?) {
         openViews[openViews.count - 1].count += 1
-        readsToStart.append((read, ViewAndChanges(view: openViews[openViews.count - 1].view, unwrittenChangesOfReadKeys: part)))
+        readsToStart.append((read, ViewAndChanges(view: openViews[openViews.count - 1].view, partialOverlay: part)))
     }
 
     /// Removes and returns the reads that have got a view since the last call. The caller has to answer them in this order.

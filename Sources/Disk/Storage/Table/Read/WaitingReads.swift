@@ -58,12 +58,12 @@ struct DiskPollBackoff {
     /// would repeat too much work. It blocks its thread instead.
     static let nonblockingPagesPerReadMax = 64
     /// The most different pages for which one read polls. After that it blocks its thread instead.
-    private static let awaitedPagesMax = 12
+    private static let pagesPolledPerReadMax = 12
     /// The most times that a read polls for the same page, which takes about a second. After that it blocks its thread instead.
     private static let pollsPerPageMax = 500
 
     private var awaitedPageOffset: Int64?
-    private var awaitedPageCount = 0
+    private var polledPageCount = 0
     private var pollsForCurrentPage = 0
 
     var isFirstPollForPage: Bool { pollsForCurrentPage == 0 }
@@ -71,10 +71,10 @@ struct DiskPollBackoff {
 
     /// Records one poll. `page` is the file offset of the page that the read still lacks, or nil if the awaited page has arrived. Returns
     /// false if the read has polled too often, and should block its thread instead.
-    mutating func recordPoll(forPageAt page: Int64?) -> Bool {
+    mutating func admitPoll(forPageAt page: Int64?) -> Bool {
         pollsForCurrentPage = exchange(&awaitedPageOffset, with: page) == page && page != nil ? pollsForCurrentPage + 1 : 0
-        if isFirstPollForPage { awaitedPageCount += 1 }
-        return awaitedPageCount <= Self.awaitedPagesMax && pollsForCurrentPage < Self.pollsPerPageMax
+        if isFirstPollForPage { polledPageCount += 1 }
+        return polledPageCount <= Self.pagesPolledPerReadMax && pollsForCurrentPage < Self.pollsPerPageMax
     }
 }
 

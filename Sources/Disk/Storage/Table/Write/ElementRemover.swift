@@ -7,7 +7,7 @@ import DecreeSQLite
 /// later transactions.
 struct ElementRemover {
     /// How many more pages this transaction is allowed to change, counted in half pages.
-    private var halfPagesLeftToChange: Int64
+    private var remainingBudgetInHalfPages: Int64
 
     /// A removed collection with at most this many elements is deleted by the batch that removes it. A larger one is deleted in steps.
     private static let smallCollectionElementsMax: Int64 = 1000
@@ -16,11 +16,11 @@ struct ElementRemover {
     private static let bytesPerStep: Int64 = 16 << 20
     private static let rowOverheadBytes = 24
 
-    init(pagesMax: Int) { halfPagesLeftToChange = 2 * Int64(pagesMax) }
+    init(pagesMax: Int) { remainingBudgetInHalfPages = 2 * Int64(pagesMax) }
 
     /// Estimates how many half pages a deletion changes. An element costs one: a collection's elements are neighbours, and a page holds at
     /// least two. A long value costs six: it may lie anywhere, and SQLite balances three pages for it.
-    private static func halfPagesChangedByDeleting(elements: Int64, longValues: Int64) -> Int64 { elements + 6 * longValues }
+    private static func deletionCostInHalfPages(elements: Int64, longValues: Int64) -> Int64 { elements + 6 * longValues }
 
     /// Deletes elements as part of a batch's transaction: first those of the small collections that the batch removes. Then it works on
     /// large removed collections, and deletes twice as many bytes as the batch adds. Deleting only between batches would fall behind under
@@ -28,8 +28,8 @@ struct ElementRemover {
     mutating func deleteAsPartOfBatch(of changes: RowChanges, _ connection: borrowing Connection) throws(StorageError) {
         try removeSmallCollections(changes.removedCollectionIDs, connection)
         var owed = 2 * changes.elementChangesByCollection.values.reduce(0) { $0 + $1.byteCount + $1.count * Self.rowOverheadBytes }
-        while owed > 0, halfPagesLeftToChange > 0, let collection = try Self.nextCollectionToDelete(connection) {
-            owed -= try removeFirstElements(of: collection, connection)
+        while owed > 0, remainingBudgetInHalfPages > 0, let collection = try Self.nextCollectionToDelete(connection) {
+            owed -= try deleteChunkReturningBytes(of: collection, connection)
         }
     }
 
@@ -37,9 +37,10 @@ struct ElementRemover {
     mutating func deleteSomeBetweenBatches(_ connection: borrowing Connection) throws(StorageError) {
         invariant(connection.isInTransaction, "elements and their long values are deleted in one transaction")
         var byteCount = 0
-        for _ in 0..<Self.collectionsPerStep where halfPagesLeftToChange > 0 && byteCount < Self.elementsPerStep * Self.rowOverheadBytes {
+        for _ in 0..<Self.collectionsPerStep
+        where remainingBudgetInHalfPages > 0 && byteCount < Self.elementsPerStep * Self.rowOverheadBytes {
             guard let collection = try Self.nextCollectionToDelete(connection) else { return }
-            byteCount += try removeFirstElements(of: collection, connection)
+            byteCount += try deleteChunkReturningBytes(of: collection, connection)
         }
     }
 
@@ -66,12 +67,12 @@ struct ElementRemover {
             _ = try count.step()
             let (elements, longValues) = (count.integer(0), count.integer(1))
             count.reset()
-            let cost = Self.halfPagesChangedByDeleting(elements: elements, longValues: longValues)
-            guard elements <= Self.smallCollectionElementsMax, cost <= halfPagesLeftToChange else {
+            let cost = Self.deletionCostInHalfPages(elements: elements, longValues: longValues)
+            guard elements <= Self.smallCollectionElementsMax, cost <= remainingBudgetInHalfPages else {
                 try later.run(with: collection)
                 continue
             }
-            halfPagesLeftToChange -= cost
+            remainingBudgetInHalfPages -= cost
             if longValues > 0 { try long.run(with: collection) }
             try rows.run(with: collection)
         }
@@ -79,7 +80,7 @@ struct ElementRemover {
 
     /// Deletes the first elements of a collection that is listed in `removed_collections`, and unlists it once none are left. Returns the
     /// size of the deleted elements in bytes.
-    private mutating func removeFirstElements(of collection: UInt64, _ connection: borrowing Connection) throws(StorageError) -> Int {
+    private mutating func deleteChunkReturningBytes(of collection: UInt64, _ connection: borrowing Connection) throws(StorageError) -> Int {
         let first = try connection.rows(
             """
             SELECT place, (SELECT length(value) FROM long_values WHERE id = long_value), length(value) FROM element_rows
@@ -88,10 +89,10 @@ struct ElementRemover {
         ) { (place: $0.bytes(0), longBytes: $0.integer(1), inlineBytes: $0.integer(2)) }
         var count = 0
         var byteCount = Int64(0)
-        for (place, longBytes, inlineBytes) in first where halfPagesLeftToChange > 0 && byteCount < Self.bytesPerStep {
+        for (place, longBytes, inlineBytes) in first where remainingBudgetInHalfPages > 0 && byteCount < Self.bytesPerStep {
             count += 1
             byteCount += longBytes + inlineBytes + Int64(place.count + Self.rowOverheadBytes)
-            halfPagesLeftToChange -= Self.halfPagesChangedByDeleting(elements: 1, longValues: longBytes > 0 ? 1 : 0)
+            remainingBudgetInHalfPages -= Self.deletionCostInHalfPages(elements: 1, longValues: longBytes > 0 ? 1 : 0)
         }
         if count > 0 { try Self.deleteElements(through: first[count - 1].place, of: collection, connection) }
         if count == first.count, count < Self.elementsPerStep {

@@ -8,7 +8,7 @@ struct RowWriter: ~Copyable {
     private let update: Statement
     /// The update for a row that has no TTL before or after. It does not set `expires_at`, so SQLite leaves the index of expiry times
     /// alone.
-    private let updateWithoutTTL: Statement
+    private let updateRowThatHasNoTTL: Statement
     private let delete: Statement
     private let elementWriter: ElementWriter
 
@@ -26,7 +26,7 @@ struct RowWriter: ~Copyable {
         let elements = try ElementWriter(connection)
         self.insert = insert
         self.update = update
-        self.updateWithoutTTL = updatePersistent
+        self.updateRowThatHasNoTTL = updatePersistent
         self.delete = delete
         self.elementWriter = elements
     }
@@ -53,7 +53,7 @@ struct RowWriter: ~Copyable {
                     try Self.writeRowOrThrow(insert, row)
                 }
             } else {
-                if row.expiresAt == nil, try Self.tryWritingRow(row, by: updateWithoutTTL) { return }
+                if row.expiresAt == nil, try Self.tryWritingRow(row, by: updateRowThatHasNoTTL) { return }
                 try Self.writeRowOrThrow(update, row)
             }
         }

@@ -24,7 +24,7 @@ struct SnapshotCopier: ~Copyable {
     }
 
     enum StepResult: Sendable {
-        case hasMorePages, needsNewestChangesWritten
+        case hasMorePages, needsBatchWriteBeforeLastStep
         /// The snapshot needs the newest changes, but a lock, a reader or a full disk has blocked their batch. The step has to be repeated.
         case awaitsStalledBatchWrite
         case ended(Result<FinishedTableCopy, SnapshotFailure>)
@@ -55,7 +55,7 @@ struct SnapshotCopier: ~Copyable {
     var copiedPageCount: Int { sqliteBackup.copiedPages }
 
     /// Copies the next pages. Returns true once the copy is complete. It then equals the table as of its last commit.
-    borrowing func copyNextPages(pages: Int = pagesPerStep) throws(StorageError) -> Bool { try sqliteBackup.step(pages: pages) }
+    borrowing func copyReturningIsDone(pages: Int = pagesPerStep) throws(StorageError) -> Bool { try sqliteBackup.step(pages: pages) }
 }
 
 extension TableFile {
@@ -81,9 +81,9 @@ extension TableFile {
             guard committedUpTo >= slot else { return .awaitsStalledBatchWrite }
             pages = Int(Int32.max)
         } else if try pageCount() <= copied + pages {
-            return .needsNewestChangesWritten
+            return .needsBatchWriteBeforeLastStep
         }
-        let isDone: Bool? = try snapshotCopier?.copyNextPages(pages: pages)
+        let isDone: Bool? = try snapshotCopier?.copyReturningIsDone(pages: pages)
         guard isDone == true, let copyChecksums = snapshotCopier?.checksums else { return .hasMorePages }
         snapshotCopier = nil
         return .ended(.success(FinishedTableCopy(state: state, checksums: copyChecksums)))

@@ -6,7 +6,7 @@ extension TableFile {
     /// does.
     private static let pagesPerShrinkStep = 256
     /// A file can give back all of its free pages in one step only if at most this many of its pages are in use.
-    private static let usedPagesForOneStepShrinkMax: Int64 = 16_384
+    private static let oneStepShrinkUsedPagesMax: Int64 = 16_384
 
     private static let fullAutoVacuumMode: Int64 = 1
     private static let incrementalVacuumPragma: String = "PRAGMA auto_vacuum = INCREMENTAL"
@@ -46,7 +46,7 @@ extension TableFile {
 
     private borrowing func deleteSomeOrphanedElements() throws(StorageError) -> ShrinkStepResult {
         let transaction = try connection.begin()
-        var remover = ElementRemover(pagesMax: walFramesBeforeTruncation)
+        var remover = ElementRemover(pagesMax: walTruncationThresholdFrames)
         try remover.deleteSomeBetweenBatches(connection)
         try transaction.commit()
         return .needsMoreSteps
@@ -55,7 +55,7 @@ extension TableFile {
     private borrowing func canShrinkInOneStep() throws(StorageError) -> Bool {
         let free = try connection.integer("PRAGMA freelist_count") ?? 0
         let used = try (connection.integer("PRAGMA page_count") ?? 0) - free
-        return used <= min(Self.usedPagesForOneStepShrinkMax, free) && walLimit.hasFreeSpace(forFrames: used, connection)
+        return used <= min(Self.oneStepShrinkUsedPagesMax, free) && walLimit.hasFreeSpace(forFrames: used, connection)
     }
 
     /// Gives all free pages back to the file system in one commit, by switching briefly to `auto_vacuum = FULL`, which drops the free list
@@ -75,6 +75,6 @@ extension TableFile {
     private borrowing func hasManyFreePages(isLowOnSpace: Bool) throws(StorageError) -> Bool {
         let free = try connection.integer("PRAGMA freelist_count") ?? 0
         if isLowOnSpace { return free > 0 }
-        return try free > max(Int64(freePagesBeforeShrinking), (connection.integer("PRAGMA page_count") ?? 0) / 4)
+        return try free > max(Int64(freePageShrinkThreshold), (connection.integer("PRAGMA page_count") ?? 0) / 4)
     }
 }

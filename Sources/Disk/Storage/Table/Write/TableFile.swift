@@ -23,9 +23,9 @@ struct TableFile: ~Copyable {
     private var checkpointSchedule: CheckpointSchedule
     /// A checkpoint truncates the write-ahead log only if it has at least this many frames. The disk space that the node keeps in reserve
     /// is enough for a log of that length.
-    let walFramesBeforeTruncation: Int
+    let walTruncationThresholdFrames: Int
     /// The file is shrunk only if it has more free pages than this.
-    let freePagesBeforeShrinking: Int
+    let freePageShrinkThreshold: Int
     /// The copy of this file into a snapshot, while one is in flight.
     var snapshotCopier: SnapshotCopier?
     private var scrub = TableScrub()
@@ -67,7 +67,7 @@ struct TableFile: ~Copyable {
         try self.init(connection, closed.state, closed.checksums, environment: environment)
         durableUpTo = closed.state.appliedUpTo
         committedSlotAtLastScrub = closed.state.appliedUpTo
-        scrubPassesWithoutChange = environment.limits.idleScrubsBeforeTableCloses ?? 0
+        scrubPassesWithoutChange = environment.limits.scrubPassesBeforeIdleTableCloses ?? 0
     }
 
     private init(_ connection: consuming Connection, _ state: TableState, _ checksums: PageChecksums, environment: StorageEnvironment)
@@ -86,9 +86,9 @@ struct TableFile: ~Copyable {
         self.updateStateStatement = updateState
         self.checksums = checksums
         checkpointSchedule = CheckpointSchedule(every: environment.limits.tableFramesPerCheckpoint)
-        walFramesBeforeTruncation = environment.limits.tableFramesPerCheckpoint
-        freePagesBeforeShrinking = environment.limits.tableFreePagesKept
-        walLimit = WALLimit(framesMaxOnLowSpace: environment.limits.tableWALFramesMax, environment)
+        walTruncationThresholdFrames = environment.limits.tableFramesPerCheckpoint
+        freePageShrinkThreshold = environment.limits.tableFreePagesBeforeVacuum
+        walLimit = WALLimit(frameLimitOnLowDiskSpace: environment.limits.tableWALFramesMax, environment)
         replacementDetector = FileReplacementDetector(path: path, environment.fileSystem)
     }
 
@@ -144,8 +144,8 @@ struct TableFile: ~Copyable {
 
     /// Verifies the checksums of the next few pages. Returns the delay before the next call, in multiples of `scrubIntervalMilliseconds`.
     /// While the table does not change, the delay between two passes over the file grows.
-    mutating func scrubSomePages() throws(StorageError) -> Int64 {
-        guard try scrub.checkNextPages(connection, checksums) else { return 1 }
+    mutating func scrubStepReturningDelayFactor() throws(StorageError) -> Int64 {
+        guard try scrub.checkPagesReturningIsDone(connection, checksums) else { return 1 }
         scrubPassesWithoutChange = committedSlotAtLastScrub == committedUpTo ? scrubPassesWithoutChange + 1 : 0
         if scrubPassesWithoutChange > 0 { connection.releaseCache() }
         committedSlotAtLastScrub = committedUpTo
@@ -157,7 +157,7 @@ struct TableFile: ~Copyable {
     mutating func prepareToCloseIfIdle(forScrubPasses passes: Int) throws(StorageError) -> ClosedFileState? {
         guard scrubPassesWithoutChange >= passes, pendingBatches.isEmpty, snapshotCopier == nil else { return nil }
         try checkFilesWereNotReplaced()
-        guard try Database.truncateWAL(connection) else { return nil }
+        guard try Database.tryTruncateWAL(connection) else { return nil }
         return ClosedFileState(path: path, state: state, checksums: checksums)
     }
 
@@ -167,9 +167,9 @@ struct TableFile: ~Copyable {
         invariant(batch.state.fileGeneration == state.fileGeneration, "a batch is written into the table that it was applied to")
         invariant(batch.state.appliedUpTo > committedUpTo, "batches are written in their order, each once")
         do throws(StorageError) {
-            guard try walLimit.truncateWALIfTooLong(connection) else { return .longRunningReader([]) }
+            guard try walLimit.tryBringWALWithinLimit(connection) else { return .longRunningReader([]) }
             let transaction = try connection.begin()
-            try rowWriter.write(batch.rowChanges, removalPagesMax: batch.collectionDeletePagesMax, connection)
+            try rowWriter.write(batch.rowChanges, removalPagesMax: batch.elementDeletionPageBudget, connection)
             try sessionTable.write(batch.machineChanges.sessions)
             try batch.machineChanges.write(connection)
             try RefusedCommandTable.write(batch.refusedCommands, at: batch.state.appliedUpTo, connection)
@@ -194,7 +194,7 @@ struct TableFile: ~Copyable {
         // write the same pages.
         let frames = connection.framesInLog
         let isEarly =
-            exchange(&wasLastBatchFull, with: false) && frames >= walFramesBeforeTruncation / 4 && checksums.pageCount >= 8 * frames
+            exchange(&wasLastBatchFull, with: false) && frames >= walTruncationThresholdFrames / 4 && checksums.pageCount >= 8 * frames
         do throws(StorageError) {
             checkpoint = try isWanted || isEarly ? checkpointSchedule.runNow(connection) : checkpointSchedule.runIfDue(connection)
         } catch {
@@ -209,7 +209,7 @@ struct TableFile: ~Copyable {
         // Tell the page checksums about the checkpoint. They can't notice it by themselves if another program has copied the frames.
         try checksums.settle()
         // Truncate a long write-ahead log, since the next opening reads all of it. If a reader prevents that, a later checkpoint does it.
-        if checkpoint.frames >= walFramesBeforeTruncation {
+        if checkpoint.frames >= walTruncationThresholdFrames {
             do throws(StorageError) {
                 _ = try connection.checkpoint(.truncate)
             } catch {

@@ -25,9 +25,9 @@ extension TableWriter {
 
     /// Frees disk space for the next batch if necessary, by deleting snapshots. That includes a snapshot that is still being copied. Its
     /// copying may be waiting for this very batch, and so can't notice the lack of space by itself.
-    func freeSpaceHeldBySnapshots(for file: inout TableFile) throws(StorageError) {
+    func reclaimSnapshotSpaceIfNeeded(for file: inout TableFile) throws(StorageError) {
         if let path = file.snapshotCopier?.destinationPath { _ = try reserveDiskSpace(forCopyAt: path, &file) }
-        snapshotSpace.reclaimSpaceForWrites()
+        snapshotSpace.reclaimAndCountFreeBytes()
     }
 
     /// Reserves disk space for the rest of the snapshot that is being copied to `path`. If that does not fit, it deletes the unfinished
@@ -49,7 +49,7 @@ extension TableWriter {
         to path: String, checksums: PageChecksums, _ expected: TableState, then: @escaping @Sendable (TableState, StateMachine) -> Void
     ) {
         executor.enqueue { [self] in
-            let found: Result<(TableState, StateMachine), StorageError>? = file.performReturningTransientError {
+            let found: Result<(TableState, StateMachine), StorageError>? = file.performCatchingFullOrBusy {
                 (file) throws(StorageError) in
                 let next = try TableFile(path: path, checksums: checksums, environment: environment, expected: expected)
                 next.connection.setBusyTimeout(milliseconds: Int32(Database.busyTimeoutMilliseconds))

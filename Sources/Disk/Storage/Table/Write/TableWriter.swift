@@ -28,24 +28,24 @@ final class TableWriter: Sendable {
     private let isCheckpointScheduled = Atomic(false)
     private let isShrinkingScheduled = Atomic(false)
     let usedFileBytes = Atomic(0)
-    private let hadLargeBatch = Atomic(false)
+    private let hadLargeBatchSinceHeapTrim = Atomic(false)
     /// How many batches have been written since the file was closed for idleness. It is nil once the table counts as active again, or if it
     /// was never closed.
-    private let batchesSinceIdleClose = Mutex<Int?>(nil)
+    private let batchesSinceReopening = Mutex<Int?>(nil)
 
     private static let checkpointInterval = TimeSpan.milliseconds(5000)
     /// The delay between two steps of shrinking the file, which leaves time to write batches.
     private static let shrinkStepInterval = TimeSpan.milliseconds(20)
     /// At startup, a table is closed as idle only if its write-ahead log is at most this long. A longer one shows that the table was in use
     /// when the last process ended.
-    private static let walBytesToCloseAtStartupMax: UInt64 = 256 << 10
+    private static let idleAtStartupWALBytesMax: UInt64 = 256 << 10
     private static let largeBatchBytes = 16 << 20
     /// The page cache that one change at a random position needs: a page each of the index of keys, the index of expiry times, and the
     /// rows.
-    private static let cacheBytesPerRandomPageChange = 3 * DatabaseKind.pageBytes
+    private static let cacheBytesPerRandomAccessChange = 3 * DatabaseKind.pageBytes
     /// An idle table that was reopened for a write is closed again if it gets at most `batchCount` batches within `time`. Otherwise one
     /// write to each of a thousand shards would keep all their tables open.
-    private static let activityToStayIdleMax: (batchCount: Int, time: TimeSpan) = (3, .milliseconds(1000))
+    private static let writeRateStillCountedAsIdle: (batchCount: Int, time: TimeSpan) = (3, .milliseconds(1000))
     private static let startupMaintenanceDelay = TimeSpan.milliseconds(40_000)
     static let stalledWriteRetryInterval = TimeSpan.milliseconds(Int64(Database.busyTimeoutMilliseconds))
 
@@ -67,7 +67,7 @@ final class TableWriter: Sendable {
         // At startup, close an idle table right away, and put off shrinking and checking its file. The next replica that opens can then
         // reuse its memory, and that maintenance takes no CPU time from the elections.
         if environment.limits.closesTableFileAfterStartup,
-            (try? environment.fileSystem.byteCount(of: logPath)) ?? 0 <= Self.walBytesToCloseAtStartupMax,
+            (try? environment.fileSystem.byteCount(of: logPath)) ?? 0 <= Self.idleAtStartupWALBytesMax,
             closeIfIdle(forScrubPasses: 0)
         {
             executor.enqueue(after: Self.startupMaintenanceDelay + .milliseconds(60 * timerJitterPermille)) { [weak self] in
@@ -99,8 +99,10 @@ final class TableWriter: Sendable {
     /// Returns free memory to the system when a small batch follows large ones. A bulk load, such as the split of a shard, leaves much free
     /// memory in the heap. Returning it earlier would be wasted, since the load keeps reusing it.
     private func releaseMemory(afterBatchOf byteCount: Int) {
-        if byteCount >= Self.largeBatchBytes { hadLargeBatch.store(true, ordering: .relaxed) }
-        if byteCount < Self.largeBatchBytes / 16, hadLargeBatch.exchange(false, ordering: .relaxed) { FreeMemory.giveBackSoon() }
+        if byteCount >= Self.largeBatchBytes { hadLargeBatchSinceHeapTrim.store(true, ordering: .relaxed) }
+        if byteCount < Self.largeBatchBytes / 16, hadLargeBatchSinceHeapTrim.exchange(false, ordering: .relaxed) {
+            FreeMemory.giveBackSoon()
+        }
     }
 
     private enum WriteAttempt {
@@ -114,10 +116,10 @@ final class TableWriter: Sendable {
         executor.assertCallerIsOnExecutor()
         let attempt: WriteAttempt? = file.perform { (file) throws(StorageError) in
             guard let batch = file.pendingBatches.first else { return .noPendingBatch }
-            try freeSpaceHeldBySnapshots(for: &file)
+            try reclaimSnapshotSpaceIfNeeded(for: &file)
             try resizePageCache(of: &file, for: batch.rowChanges)
             if let stallCause = try file.write(batch) { return .stalled(stallCause) }
-            try resizePageCacheToShare(of: &file)
+            try fitPageCacheToMemoryShare(of: &file)
             file.pendingBatches.removeFirst()
             return .written
         }
@@ -143,21 +145,21 @@ final class TableWriter: Sendable {
     }
 
     private func scheduleClosingIfStillIdle() {
-        let isFirst: Bool = batchesSinceIdleClose.withLock { count in
+        let isFirst: Bool = batchesSinceReopening.withLock { count in
             count? += 1
             return count == 1
         }
         guard isFirst else { return }
-        executor.enqueue(after: Self.activityToStayIdleMax.time) { [weak self] in
+        executor.enqueue(after: Self.writeRateStillCountedAsIdle.time) { [weak self] in
             guard let self, !file.isClosing else { return }
-            if batchesSinceIdleClose.withLock({ $0 ?? .max }) <= Self.activityToStayIdleMax.batchCount {
+            if batchesSinceReopening.withLock({ $0 ?? .max }) <= Self.writeRateStillCountedAsIdle.batchCount {
                 _ = closeIfIdle(forScrubPasses: 0)
             }
-            batchesSinceIdleClose.withLock { $0 = nil }
+            batchesSinceReopening.withLock { $0 = nil }
         }
     }
 
-    private func resizePageCacheToShare(of file: inout TableFile) throws(StorageError) {
+    private func fitPageCacheToMemoryShare(of file: inout TableFile) throws(StorageError) {
         if let cacheShare { try file.resizePageCache(byteCount: cacheShare.bytesPerCache) }
     }
 
@@ -166,18 +168,18 @@ final class TableWriter: Sendable {
     /// whole transaction.
     private func resizePageCache(of file: inout TableFile, for changes: RowChanges) throws(StorageError) {
         guard let cacheShare else { return }
-        let wanted = environment.limits.batchPageCacheBytesMin + changes.randomPageChangeCount * Self.cacheBytesPerRandomPageChange
+        let wanted = environment.limits.batchPageCacheBytesMin + changes.randomAccessChangeCount * Self.cacheBytesPerRandomAccessChange
         try file.resizePageCache(byteCount: min(wanted, max(cacheShare.bytesPerCache, environment.batchPageCacheBytesMax)))
     }
 
     private func reportStall(_ stallCause: StallCause) {
         if stallCause == .diskFull { releaseDiskReserve() }
         if case .longRunningReader = stallCause { handlers.onCompletion(.tableWriteBlockedByReader) }
-        guard let milliseconds = stallReportSchedule.withLock({ $0.recordFailedAttempt() }),
+        guard let milliseconds = stallReportSchedule.withLock({ $0.recordFailureReturningWaitToReport() }),
             let path = file.perform({ (file) throws(StorageError) in file.path })
         else { return }
         let named = stallCause.withLockHolders { environment.fileSystem.lockHolders(of: path) }
-        let stall = StorageStall(path: path, waitedMilliseconds: milliseconds, stallCause: named)
+        let stall = StorageStall(path: path, waitedMilliseconds: milliseconds, cause: named)
         stallReportSchedule.withLock { $0.lastReport = stall }
         handlers.onStall(stall)
     }
@@ -187,12 +189,12 @@ final class TableWriter: Sendable {
     private func releaseDiskReserve() {
         snapshotSpace.deleteSnapshotsNotInTransfer()
         var diskSpace = FreeSpaceMonitor(nodeDirectory: nodeDirectory, environment)
-        _ = diskSpace.recordDiskFull()
+        _ = diskSpace.releaseReserveAndMarkFull()
     }
 
     /// Makes all committed batches durable although the disk is full. If the checkpoint lacks space, this frees the disk space that the
     /// node keeps in reserve, and tries again.
-    func checkpointOnFullDisk() {
+    func checkpointDespiteFullDisk() {
         executor.assertCallerIsOnExecutor()
         scheduleShrinking(isLowOnSpace: true)
         guard file.perform({ (file) throws(StorageError) in file.durableUpTo < file.committedUpTo }) == true else { return }
@@ -209,9 +211,9 @@ final class TableWriter: Sendable {
         executor.enqueue(after: Self.shrinkStepInterval) { [weak self] in
             guard let self, !file.isClosing else { return }
             isShrinkingScheduled.store(false, ordering: .relaxed)
-            let result = file.performReturningTransientError { (file) throws(StorageError) in try file.shrink(isLowOnSpace: isLowOnSpace) }
+            let result = file.performCatchingFullOrBusy { (file) throws(StorageError) in try file.shrink(isLowOnSpace: isLowOnSpace) }
             // Shrinking needs some free space before it can free any, so free the disk space that the node keeps in reserve. The next batch
-            // or `checkpointOnFullDisk` starts shrinking again.
+            // or `checkpointDespiteFullDisk` starts shrinking again.
             if case .failure(let error)? = result, error.kind == .full { releaseDiskReserve() }
             guard case .success(let step)? = result, step != .notNeeded else { return }
             // Force a checkpoint after the last step, since the file gets smaller only at a complete checkpoint. Force one while waiting
@@ -256,14 +258,14 @@ final class TableWriter: Sendable {
         executor.enqueue(after: .milliseconds(intervals * environment.limits.scrubIntervalMilliseconds)) { [weak self] in
             guard let self, !file.isClosing else { return }
             let pause = file.perform { (file) throws(StorageError) in
-                try resizePageCacheToShare(of: &file)
-                return try file.scrubSomePages()
+                try fitPageCacheToMemoryShare(of: &file)
+                return try file.scrubStepReturningDelayFactor()
             }
             guard let pause else { return }
             // If the table is idle and its file gets closed, wait about eight times longer, since the next check of its pages has to open
             // the file again.
             scheduleScrub(
-                after: pause > 1 && closeIfIdle(forScrubPasses: environment.limits.idleScrubsBeforeTableCloses)
+                after: pause > 1 && closeIfIdle(forScrubPasses: environment.limits.scrubPassesBeforeIdleTableCloses)
                     ? 8 * pause * (1000 + timerJitterPermille) / 1000 : pause)
         }
     }
@@ -281,7 +283,7 @@ final class TableWriter: Sendable {
         }
         handlers.onCompletion(.tableDurable(upTo: closed.state.appliedUpTo))
         didCloseIdleFile(closed.state)
-        batchesSinceIdleClose.withLock { $0 = 0 }
+        batchesSinceReopening.withLock { $0 = 0 }
         return true
     }
 

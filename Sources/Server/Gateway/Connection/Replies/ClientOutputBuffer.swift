@@ -13,7 +13,7 @@ final class ClientOutputBuffer {
     private let chunkBytesMax: Int
     private var fullChunks = CircularBuffer<ByteBuffer>()
     private var bytesInFullChunks = 0
-    private var sentBytes = 0
+    private var totalFlushedBytes = 0
     /// An upper bound on the bytes in the channel's write buffer: its size when it was last measured, plus everything written to it since.
     private var channelBacklogBytes = 0
     private var isAwaitingDrain = false
@@ -37,7 +37,7 @@ final class ClientOutputBuffer {
     /// write buffer, `onDrained` is called once the socket has accepted it.
     func flush(_ context: ChannelHandlerContext, onDrained taken: @escaping () -> Void) -> Int {
         invariant(fullChunks.isEmpty == (bytesInFullChunks == 0), "the count of bytes follows the chunks")
-        let earlier = sentBytes
+        let earlier = totalFlushedBytes
         // Send a long reply one chunk at a time. That keeps the channel's buffer small, so that a channel which stays unwritable means a
         // slow client.
         while isChannelWritable, let chunk = takeChunk() { send(chunk, context) }
@@ -48,14 +48,14 @@ final class ClientOutputBuffer {
         // Free a large buffer once it is empty, so that an idle client does not keep it.
         if currentChunk.readableBytes == 0, currentChunk.capacity > NodeWideMemoryLimit.exemptBytesPerClient { currentChunk = ByteBuffer() }
         notifyWhenDrained(context, taken)
-        return sentBytes - earlier
+        return totalFlushedBytes - earlier
     }
 
     /// Returns how many bytes the socket has accepted since the client connected, and refreshes `channelBacklogBytes`.
-    func measureDeliveredBytes(_ context: ChannelHandlerContext) -> Int {
+    func measureBytesWrittenToSocket(_ context: ChannelHandlerContext) -> Int {
         // If the channel can't report the size of its write buffer, assume that the buffer is empty.
         channelBacklogBytes = (try? context.channel.syncOptions?.getOption(.bufferedWritableBytes)) ?? 0
-        return sentBytes - channelBacklogBytes
+        return totalFlushedBytes - channelBacklogBytes
     }
 
     func afterAllSent(_ context: ChannelHandlerContext, _ body: @escaping () -> Void) {
@@ -75,7 +75,7 @@ final class ClientOutputBuffer {
     }
 
     private func send(_ bytes: ByteBuffer, _ context: ChannelHandlerContext) {
-        sentBytes += bytes.readableBytes
+        totalFlushedBytes += bytes.readableBytes
         let directCount = directWriter?.send(bytes) ?? 0
         guard directCount < bytes.readableBytes else { return }
         var rest = bytes
@@ -88,7 +88,7 @@ final class ClientOutputBuffer {
     /// so it is done only after many bytes have been written to the channel.
     private func notifyWhenDrained(_ context: ChannelHandlerContext, _ taken: @escaping () -> Void) {
         guard channelBacklogBytes > NodeWideMemoryLimit.exemptBytesPerClient else { return }
-        _ = measureDeliveredBytes(context)
+        _ = measureBytesWrittenToSocket(context)
         guard channelBacklogBytes > NodeWideMemoryLimit.exemptBytesPerClient, !isAwaitingDrain else { return }
         isAwaitingDrain = true
         afterAllSent(context) { [self] in

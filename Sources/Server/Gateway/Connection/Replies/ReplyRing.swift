@@ -11,7 +11,7 @@ struct ReplyRing {
     enum Answer: Sendable {
         case notYetReceived
         case fromCommandService(ServiceReply)
-        case readyReply(Reply)
+        case fromGateway(Reply)
         /// A long reply that the `GatewayWorker` has already encoded as RESP.
         case encoded(ByteBuffer)
         /// The answer to `EXEC`: the outcomes from the shard, and how to build the reply to each queued command.
@@ -31,7 +31,7 @@ struct ReplyRing {
         /// command to a shard.
         fileprivate(set) var command: CommandInFlight?
         /// Decides which invalidations follow this reply. Nil unless the client uses `CLIENT TRACKING`.
-        var trackedCommand: TrackingClientCommand?
+        var trackingState: CommandTrackingState?
 
         init(
             replyForm: ReplyForm, protocolVersion: ProtocolVersion, answer: Answer, isSuppressed: Bool = false,
@@ -63,7 +63,7 @@ struct ReplyRing {
         let sequence = nextSequence
         slots[sequence & (slots.count - 1)] = slot
         count += 1
-        if case .readyReply(let reply) = slot.answer { storedAnswerBytes += reply.byteCount }
+        if case .fromGateway(let reply) = slot.answer { storedAnswerBytes += reply.byteCount }
         return sequence
     }
 
@@ -72,16 +72,16 @@ struct ReplyRing {
         sequence >= oldestSequence && sequence < oldestSequence + count ? slots[sequence & (slots.count - 1)] : nil
     }
 
-    func attachTrackingState(_ command: TrackingClientCommand, of sequence: Int) { self[sequence]?.trackedCommand = command }
+    func attachTrackingState(_ command: CommandTrackingState, of sequence: Int) { self[sequence]?.trackingState = command }
 
     /// The `CLIENT TRACKING` state of the oldest command whose reply has not been written, if it has any.
-    var oldestTrackedCommand: TrackingClientCommand? { self[oldestSequence]?.trackedCommand }
+    var oldestSlotTrackingState: CommandTrackingState? { self[oldestSequence]?.trackingState }
 
     /// Returns the slot with this sequence number while it waits for its answer, and nil afterwards.
     func unansweredSlot(_ sequence: Int) -> Slot? { self[sequence].flatMap { $0.awaitsAnswer ? $0 : nil } }
 
     /// Stores an answer in its slot, and returns the record of the command that it answers.
-    mutating func storeAnswer(_ sequence: Int, with answer: Answer) -> CommandInFlight? {
+    mutating func storeAnswerAndGetCommand(_ sequence: Int, with answer: Answer) -> CommandInFlight? {
         guard let slot = unansweredSlot(sequence) else { violated("a command is answered once") }
         slot.answer = answer
         storedAnswerBytes += answer.byteCount
@@ -93,7 +93,7 @@ struct ReplyRing {
     func recordShardAndGetWorkUnits(shard: Int?, of sequence: Int) -> Int? {
         guard let slot = unansweredSlot(sequence), slot.command?.shardIndex == nil else { return nil }
         slot.command?.shardIndex = shard
-        return slot.command?.estimatedProcessingCost
+        return slot.command?.admissionWorkUnits
     }
 
     var unansweredCommands: [CommandInFlight] { (oldestSequence..<oldestSequence + count).compactMap { unansweredSlot($0)?.command } }
@@ -101,18 +101,18 @@ struct ReplyRing {
     /// Removes and returns the slot with this sequence number if it is the oldest one and still waits. Its answer can then be written
     /// immediately, and need not be stored.
     mutating func popIfOldestAndUnanswered(_ sequence: Int) -> Slot? {
-        sequence == oldestSequence && self[oldestSequence]?.awaitsAnswer == true ? popFirst() : nil
+        sequence == oldestSequence && self[oldestSequence]?.awaitsAnswer == true ? popOldest() : nil
     }
 
     /// Removes and returns the oldest slot, if its answer has arrived.
     mutating func popOldestIfAnswered() -> Slot? {
-        guard self[oldestSequence]?.awaitsAnswer == false, let slot = popFirst() else { return nil }
+        guard self[oldestSequence]?.awaitsAnswer == false, let slot = popOldest() else { return nil }
         storedAnswerBytes -= slot.answer.byteCount
         invariant(storedAnswerBytes >= 0, "an answer is subtracted with the size that was added for it")
         return slot
     }
 
-    private mutating func popFirst() -> Slot? {
+    private mutating func popOldest() -> Slot? {
         defer {
             oldestSequence += 1
             count -= 1
@@ -134,7 +134,7 @@ extension ReplyRing.Answer {
         switch self {
         case .notYetReceived: 0
         case .fromCommandService(let reply): reply.byteCount
-        case .readyReply(let reply): reply.byteCount
+        case .fromGateway(let reply): reply.byteCount
         case .encoded(let bytes): bytes.readableBytes
         case .transaction(let outcomes, _): ServiceReply.outcome(.transaction(outcomes)).byteCount
         }

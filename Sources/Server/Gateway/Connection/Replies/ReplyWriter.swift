@@ -52,11 +52,12 @@ final class ReplyWriter {
     // MARK: - Suppressing replies for `CLIENT REPLY`
 
     func decideReplySuppression(of client: ClientState) {
-        let isSilent: Bool = if case .requestDeferred(let isSilent) = replySuppression { isSilent } else { client.consumeClientReplyMode() }
+        let isSilent: Bool =
+            if case .requestDeferred(let isSilent) = replySuppression { isSilent } else { client.takeShouldSuppressReply() }
         replySuppression = .dispatchingRequest(isSilent: isSilent)
     }
 
-    func endReplySuppression(isDeferred: Bool) {
+    func requestDispatchEnded(wasDeferred isDeferred: Bool) {
         replySuppression = isDeferred ? .requestDeferred(isSilent: isReplySuppressed) : .betweenRequests
     }
 
@@ -65,7 +66,7 @@ final class ReplyWriter {
     /// Reserves the next position in the order of replies for a command, and returns its sequence number. From now on, the command counts
     /// for admission control.
     func reserveReplySlot(for command: consuming CommandInFlight, _ form: ReplyForm, _ version: ProtocolVersion) -> Int {
-        if command.estimatedProcessingCost > 0 { gateway.admission.commandBegan(command.estimatedProcessingCost, &admissionLoad) }
+        if command.admissionWorkUnits > 0 { gateway.admission.commandBegan(command.admissionWorkUnits, &admissionLoad) }
         return owedReplies.append(
             ReplyRing.Slot(
                 replyForm: form, protocolVersion: version, answer: .notYetReceived, isSuppressed: isReplySuppressed, command: command))
@@ -88,14 +89,14 @@ final class ReplyWriter {
 
     /// Supplies the answer for a reserved position, and writes all replies that no longer wait for an earlier one.
     func fillReplySlot(_ sequence: Int, _ answer: ReplyRing.Answer) {
-        if case .fromCommandService(.failed(let failure)) = answer { gateway.clock.recordFailure(failure) }
+        if case .fromCommandService(.failed(let failure)) = answer { gateway.latencyRecorder.recordFailure(failure) }
         if sequence == requestsHeldUntilReplySequence { requestsHeldUntilReplySequence = nil }
         // Fast path: most answers arrive in order, and can be written immediately instead of being stored in their slot.
         if let slot = owedReplies.popIfOldestAndUnanswered(sequence) {
             recordCompletion(of: slot.command)
             write(answer, for: slot)
         } else {
-            recordCompletion(of: owedReplies.storeAnswer(sequence, with: answer))
+            recordCompletion(of: owedReplies.storeAnswerAndGetCommand(sequence, with: answer))
         }
         while let slot = owedReplies.popOldestIfAnswered() { write(slot.answer, for: slot) }
         if sequence == pushesHeldUntilReplySequence {
@@ -107,21 +108,22 @@ final class ReplyWriter {
     private func recordCompletion(of command: CommandInFlight?) {
         guard let command else { return }
         gateway.admission.commandEnded(command, &admissionLoad)
-        gateway.clock.recordCompletedCommand(command, client, isBatchScheduled: gateway.scheduler.hasReadyConnections)
+        gateway.latencyRecorder.recordCompletedCommand(command, client, mayReuseClockReading: gateway.scheduler.hasReadyConnections)
     }
 
     private func write(_ answer: ReplyRing.Answer, for slot: ReplyRing.Slot) {
-        defer { if let tracked = slot.trackedCommand, let client { writeInvalidations(after: tracked, client) } }
+        defer { if let tracked = slot.trackingState, let client { writeInvalidations(after: tracked, client) } }
         guard !slot.isSuppressed else { return }
         let start: Int = output.currentChunk.readableBytes
         output.currentChunk.write(answer, in: slot.replyForm, as: slot.protocolVersion)
         if let command = slot.command, output.currentChunk.getInteger(at: output.currentChunk.readerIndex + start) == UInt8(ascii: "-") {
-            gateway.clock.countErrorReply(output.currentChunk.readableBytesView.dropFirst(start + 1), command: command.commandTableIndex)
+            gateway.latencyRecorder.countErrorReply(
+                output.currentChunk.readableBytesView.dropFirst(start + 1), command: command.commandTableIndex)
         }
         output.startNewChunkIfFull()
     }
 
-    private func writeInvalidations(after command: TrackingClientCommand, _ client: ClientState) {
+    private func writeInvalidations(after command: CommandTrackingState, _ client: ClientState) {
         for keys in command.invalidationsAfterReply(client, gateway) {
             guard let mode = client.tracking else { return }
             if mode.redirectClientID == nil, client.protocolVersion == .resp3 {
@@ -143,7 +145,7 @@ final class ReplyWriter {
             output.currentChunk.write(reply, as: version)
             output.startNewChunkIfFull()
         } else {
-            _ = owedReplies.append(ReplyRing.Slot(replyForm: .value, protocolVersion: version, answer: .readyReply(reply)))
+            _ = owedReplies.append(ReplyRing.Slot(replyForm: .value, protocolVersion: version, answer: .fromGateway(reply)))
         }
     }
 
@@ -166,7 +168,7 @@ final class ReplyWriter {
 
     /// Holds Pub/Sub messages back until `releasePushes`, so that a client gets the reply to its `PUBLISH` before its own copy of the
     /// message. Returns true if they were being held back already. The caller must then leave the release to whoever began to hold them.
-    func holdPushes() -> Bool { exchange(&isHoldingBackPushes, with: true) }
+    func holdPushesAndGetWasHolding() -> Bool { exchange(&isHoldingBackPushes, with: true) }
 
     func releasePushes() {
         isHoldingBackPushes = false

@@ -12,10 +12,10 @@ final class StalledClientTimer {
     ) {
         guard timer == nil else { return }
         hasClientSentInput = false
-        let takenBytes: Int = output.measureDeliveredBytes(context)
+        let takenBytes: Int = output.measureBytesWrittenToSocket(context)
         timer = context.eventLoop.assumeIsolated().scheduleTask(in: time) { [self] in
             timer = nil
-            check(output.measureDeliveredBytes(context) > takenBytes)
+            check(output.measureBytesWrittenToSocket(context) > takenBytes)
         }
     }
 

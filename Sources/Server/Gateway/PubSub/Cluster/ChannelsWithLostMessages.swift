@@ -29,7 +29,7 @@ struct ChannelsWithLostMessages {
         lastDroppedBatchByChannel.map {
             PubSubPacket.ChannelMessageLoss(
                 channel: $0.key, lastDroppedBatchNumber: $0.value.number,
-                droppedBatchAgeMilliseconds: $0.value.time.ageMilliseconds(at: now))
+                droppedBatchAgeMilliseconds: $0.value.time.ageLowerBoundMilliseconds(at: now))
         }
     }
 }
@@ -37,5 +37,5 @@ struct ChannelsWithLostMessages {
 extension NIODeadline {
     /// Returns the milliseconds from this instant to `now`, less 1 % for clock drift between nodes. A peer withholds a message from clients
     /// that subscribed after it was published, so too high an age would make a subscriber miss it.
-    func ageMilliseconds(at now: NIODeadline) -> UInt32 { UInt32(clamping: (now - self).nanoseconds / 1_010_000) }
+    func ageLowerBoundMilliseconds(at now: NIODeadline) -> UInt32 { UInt32(clamping: (now - self).nanoseconds / 1_010_000) }
 }

@@ -11,13 +11,13 @@ struct InboundBatches {
     private var peerSubscriberCounts: [Topic: Int] = [:]
     /// The last batch number received from each recently seen process of the peer, other than the current one. A delayed packet from before
     /// a restart looks like another restart. This list lets the live process resume where it was, once its next packet arrives.
-    private var lastBatchesOfFormerProcesses: [(process: UInt64, position: UInt64)] = []
+    private var resumePointsOfFormerProcesses: [(process: UInt64, position: UInt64)] = []
 
-    private static let formerPeerProcessesMax: Int = 8
+    private static let rememberedPeerProcessesMax: Int = 8
 
     var acknowledgement: PubSubPacket.BatchAcknowledgement {
         PubSubPacket.BatchAcknowledgement(
-            senderProcessID: peerProcessID ?? 0, lastReceivedBatchNumber: lastReceivedBatchNumber,
+            batchSenderProcessID: peerProcessID ?? 0, lastReceivedBatchNumber: lastReceivedBatchNumber,
             needsAllSubscriberCounts: needsAllSubscriberCounts)
     }
 
@@ -25,12 +25,13 @@ struct InboundBatches {
 
     /// Handles an apparent restart of the peer, whose packets now carry the process id `next`. Discards the subscriber counts of the
     /// previous process, and returns them as negative changes.
-    mutating func handlePeerRestart(_ next: UInt64) -> [TopicSubscriberCount] {
+    mutating func switchToPeerProcess(_ next: UInt64) -> [TopicSubscriberCount] {
         let changes: [TopicSubscriberCount] = discardPeerSubscriberCounts()
-        if let process = peerProcessID { lastBatchesOfFormerProcesses.append((process, lastReceivedBatchNumber)) }
+        if let process = peerProcessID { resumePointsOfFormerProcesses.append((process, lastReceivedBatchNumber)) }
         peerProcessID = next
-        lastReceivedBatchNumber = lastBatchesOfFormerProcesses.first { $0.process == next }?.position ?? 0
-        lastBatchesOfFormerProcesses = Array(lastBatchesOfFormerProcesses.filter { $0.process != next }.suffix(Self.formerPeerProcessesMax))
+        lastReceivedBatchNumber = resumePointsOfFormerProcesses.first { $0.process == next }?.position ?? 0
+        resumePointsOfFormerProcesses = Array(
+            resumePointsOfFormerProcesses.filter { $0.process != next }.suffix(Self.rememberedPeerProcessesMax))
         needsAllSubscriberCounts = lastReceivedBatchNumber > 0
         return changes
     }
@@ -56,7 +57,7 @@ struct InboundBatches {
     /// already arrived here lost nothing: only their acknowledgement did not reach the peer.
     mutating func skipDroppedBatches(_ gap: PubSubPacket.DroppedBatches) -> [PubSubPacket.ChannelMessageLoss] {
         let before: UInt64 = lastReceivedBatchNumber
-        lastReceivedBatchNumber = max(before, gap.lastBatchNumber)
+        lastReceivedBatchNumber = max(before, gap.throughBatchNumber)
         if gap.lastBatchWithSubscriberCounts > before { needsAllSubscriberCounts = true }
         return gap.lossesByChannel.filter { $0.lastDroppedBatchNumber > before }
     }

@@ -11,11 +11,11 @@ struct OutboundBatches {
     private var unacknowledgedBatches: Deque<EncodedBatch> = []
     private var unacknowledgedBytes: Int = 0
     private var lastRemovedBatchNumber: UInt64 = 0
-    private var lastRemovedSubscriberCountBatch: UInt64 = 0
+    private var lastRemovedBatchWithSubscriberCounts: UInt64 = 0
     private var channelsWithLostMessages = ChannelsWithLostMessages()
     /// The number of the last batch of the most recent complete list of this node's subscriber counts. Such a list can span several
     /// batches.
-    private var lastBatchOfSubscriberCountList: UInt64 = 0
+    private var lastFullCountListBatchNumber: UInt64 = 0
     private var lastSentBatchNumber: UInt64 = 0
     /// A counter that is sent in each probe (a request for an acknowledgement) and echoed in its answer, so that stale answers can be
     /// ignored. It is incremented when a resend begins, or when the route may have changed or the peer restarted. An older answer then
@@ -67,7 +67,7 @@ struct OutboundBatches {
     /// Whether to send the peer all of this node's subscriber counts. True if the peer asks for them and has received the last such list,
     /// so that the backlog never holds two lists.
     func shouldSendAllSubscriberCounts(after receipt: PubSubPacket.BatchAcknowledgement) -> Bool {
-        receipt.needsAllSubscriberCounts && receipt.lastReceivedBatchNumber >= lastBatchOfSubscriberCountList
+        receipt.needsAllSubscriberCounts && receipt.lastReceivedBatchNumber >= lastFullCountListBatchNumber
     }
 
     mutating func append(allSubscriberCounts allCounts: [TopicSubscriberCount], at now: NIODeadline) {
@@ -78,7 +78,7 @@ struct OutboundBatches {
             entry.bytesTowardBacklogLimit = 0
             unacknowledgedBatches.append(entry)
         }
-        lastBatchOfSubscriberCountList = lastQueuedBatchNumber
+        lastFullCountListBatchNumber = lastQueuedBatchNumber
     }
 
     mutating func dropExpiredBatches(at now: NIODeadline) {
@@ -106,7 +106,7 @@ struct OutboundBatches {
         unacknowledgedBytes -= entry.bytesTowardBacklogLimit
         invariant(unacknowledgedBytes >= 0, "the size of the backlog includes each of its batches")
         lastRemovedBatchNumber += 1
-        if entry.hasSubscriberCounts { lastRemovedSubscriberCountBatch = lastRemovedBatchNumber }
+        if entry.hasSubscriberCounts { lastRemovedBatchWithSubscriberCounts = lastRemovedBatchNumber }
         return entry
     }
 
@@ -121,13 +121,13 @@ struct OutboundBatches {
             lastSentBatchNumber = lastRemovedBatchNumber
             return .droppedBatches(
                 PubSubPacket.DroppedBatches(
-                    lastBatchNumber: lastRemovedBatchNumber, lastBatchWithSubscriberCounts: lastRemovedSubscriberCountBatch,
+                    throughBatchNumber: lastRemovedBatchNumber, lastBatchWithSubscriberCounts: lastRemovedBatchWithSubscriberCounts,
                     lossesByChannel: channelsWithLostMessages.losses(at: now)))
         }
         let entry: EncodedBatch = unacknowledgedBatches[Int(lastSentBatchNumber - lastRemovedBatchNumber)]
         lastSentBatchNumber += 1
         totalSentBytes += UInt64(entry.bytes.count + Self.overheadBytesPerBatch)
-        return .batch(number: lastSentBatchNumber, ageMilliseconds: entry.createdAt.ageMilliseconds(at: now), bytes: entry.bytes)
+        return .batch(number: lastSentBatchNumber, ageMilliseconds: entry.createdAt.ageLowerBoundMilliseconds(at: now), bytes: entry.bytes)
     }
 
     mutating func makeDeliveryProbe() -> PubSubPacket.DeliveryProbe {

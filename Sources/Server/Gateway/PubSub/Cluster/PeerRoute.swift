@@ -43,7 +43,7 @@ struct PeerRoute {
 
     /// Records that the peer has answered a probe through the relay `node`, or directly if that is nil. If no route was working, this one
     /// becomes the current route. Returns whether the answer came over the current route.
-    mutating func recordProbeAnswer(through node: NodeID?) -> Bool {
+    mutating func acceptProbeAnswer(through node: NodeID?) -> Bool {
         guard node == relayNode || isSearchingForRoute else { return false }
         relayNode = node
         ticksSinceLastProbeAnswer = 0
@@ -52,7 +52,7 @@ struct PeerRoute {
 
     /// Returns the routes over which to probe the peer next, each as a relay node, or nil for the direct link. Normally that is only the
     /// current route. While none works, it is the direct link and a few of the directly connected nodes, taken in rotation.
-    mutating func relaysToProbe(among neighbours: [NodeID]) -> [NodeID?] {
+    mutating func advanceToNextProbeRoutes(among neighbours: [NodeID]) -> [NodeID?] {
         guard isSearchingForRoute else { return [relayNode] }
         var relays: [NodeID?] = [nil]
         for _ in 0..<min(neighbours.count, Self.relaysProbedTogetherMax) {

@@ -90,7 +90,7 @@ package final class PubSubExchange {
     }
 
     /// Asks all peers again which batches they have. It is called when some peer has reconnected, since that one may have restarted.
-    package func handlePeerReconnect() { for peer in peers { restartDeliveryProbes(peer) } }
+    package func restartProbesOfAllPeers() { for peer in peers { restartDeliveryProbes(peer) } }
 
     private func restartDeliveryProbes(_ peer: Peer) {
         guard peer.hasHadPubSubTraffic else { return }
@@ -165,7 +165,7 @@ package final class PubSubExchange {
 
     private func sendDeliveryProbe(_ peer: Peer) {
         let body: PubSubPacket.Body = .deliveryProbe(peer.outbound.makeDeliveryProbe(), peer.inbound.acknowledgement)
-        for relay in peer.route.relaysToProbe(among: directlyConnectedNodes) { send(body, to: peer, through: relay) }
+        for relay in peer.route.advanceToNextProbeRoutes(among: directlyConnectedNodes) { send(body, to: peer, through: relay) }
     }
 
     private func send(_ body: PubSubPacket.Body, to peer: Peer, through relay: NodeID?) {
@@ -189,7 +189,7 @@ package final class PubSubExchange {
         guard packet.relayNode == nil || peers.contains(where: { $0.id == packet.relayNode }) else { return }
         peer.route.recordPacketReceived()
         if packet.originProcessID != peer.inbound.peerProcessID {
-            adjustRemoteSubscriberCounts(peer.inbound.handlePeerRestart(packet.originProcessID))
+            adjustRemoteSubscriberCounts(peer.inbound.switchToPeerProcess(packet.originProcessID))
             restartDeliveryProbes(peer)
         }
         switch packet.body {
@@ -210,11 +210,11 @@ package final class PubSubExchange {
             sendDeliveryProbe(peer)
         case .deliveryProbe(let probe, let receipt):
             send(.deliveryProbeAnswer(probe, peer.inbound.acknowledgement), to: peer, through: packet.relayNode)
-            if receipt.senderProcessID == ownProcessID { handleAcknowledgement(receipt, from: peer) }
+            if receipt.batchSenderProcessID == ownProcessID { handleAcknowledgement(receipt, from: peer) }
         case .deliveryProbeAnswer(let probe, let receipt):
-            guard receipt.senderProcessID == ownProcessID else { break }
+            guard receipt.batchSenderProcessID == ownProcessID else { break }
             handleAcknowledgement(receipt, from: peer)
-            if peer.route.recordProbeAnswer(through: packet.relayNode) {
+            if peer.route.acceptProbeAnswer(through: packet.relayNode) {
                 peer.outbound.handleDeliveryProbeAnswer(probe, lastReceivedBatch: receipt.lastReceivedBatchNumber)
             }
         }
@@ -235,6 +235,8 @@ package final class PubSubExchange {
 
     private func adjustRemoteSubscriberCounts(_ changes: [TopicSubscriberCount]) {
         guard !changes.isEmpty else { return }
-        gateway.shared.clients.withLock { for (topic, change) in changes { $0.subscriptions.addRemoteSubscribers(change, to: topic) } }
+        gateway.shared.clients.withLock {
+            for (topic, change) in changes { $0.subscriptions.adjustRemoteSubscriberCount(change, of: topic) }
+        }
     }
 }

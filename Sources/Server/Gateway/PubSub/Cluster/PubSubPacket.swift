@@ -24,7 +24,7 @@ struct PubSubPacket {
     /// Tells the receiver to skip all batches up to `lastBatchNumber`, because the sender has dropped them from its backlog. The docs call
     /// this a *gap*.
     struct DroppedBatches {
-        let lastBatchNumber: UInt64
+        let throughBatchNumber: UInt64
         /// The number of the last dropped batch that carried subscriber counts. A receiver that never got it has to ask for all counts
         /// again.
         let lastBatchWithSubscriberCounts: UInt64
@@ -48,10 +48,10 @@ struct PubSubPacket {
         let totalSentBytes: UInt64
     }
 
-    /// Acknowledges all batches up to `lastReceivedBatchNumber`. It applies only to the process `senderProcessID`, since a restarted sender
+    /// Acknowledges all batches up to `lastReceivedBatchNumber`. It applies only to the process `batchSenderProcessID`, since a restarted sender
     /// numbers its batches anew.
     struct BatchAcknowledgement {
-        let senderProcessID: UInt64
+        let batchSenderProcessID: UInt64
         let lastReceivedBatchNumber: UInt64
         let needsAllSubscriberCounts: Bool
     }
@@ -80,7 +80,7 @@ extension PubSubPacket: ByteForm {
             writer.write(counted: bytes)
         case .droppedBatches(let gap):
             writer.write(Kind.droppedBatches.rawValue)
-            writer.write(gap.lastBatchNumber)
+            writer.write(gap.throughBatchNumber)
             writer.write(gap.lastBatchWithSubscriberCounts)
             writer.write(list: gap.lossesByChannel) { writer, loss in
                 writer.write(flag: loss.channel != nil)
@@ -105,13 +105,13 @@ extension PubSubPacket: ByteForm {
         case .droppedBatches:
             body = .droppedBatches(
                 DroppedBatches(
-                    lastBatchNumber: try reader.read(), lastBatchWithSubscriberCounts: try reader.read(),
+                    throughBatchNumber: try reader.read(), lastBatchWithSubscriberCounts: try reader.read(),
                     lossesByChannel: try reader.readList(Self.decodeMessageLoss)))
         case .deliveryProbe, .deliveryProbeAnswer:
             let probe = DeliveryProbe(
                 probeGeneration: try reader.read(), lastSentBatchNumber: try reader.read(), totalSentBytes: try reader.read())
             let receipt = BatchAcknowledgement(
-                senderProcessID: try reader.read(), lastReceivedBatchNumber: try reader.read(),
+                batchSenderProcessID: try reader.read(), lastReceivedBatchNumber: try reader.read(),
                 needsAllSubscriberCounts: try reader.readFlag("whether counts are needed"))
             body = kind == .deliveryProbe ? .deliveryProbe(probe, receipt) : .deliveryProbeAnswer(probe, receipt)
         }
@@ -120,7 +120,7 @@ extension PubSubPacket: ByteForm {
     private static func write(_ kind: Kind, _ probe: DeliveryProbe, _ receipt: BatchAcknowledgement, to writer: inout ByteWriter) {
         writer.write(kind.rawValue)
         for number in [
-            probe.probeGeneration, probe.lastSentBatchNumber, probe.totalSentBytes, receipt.senderProcessID,
+            probe.probeGeneration, probe.lastSentBatchNumber, probe.totalSentBytes, receipt.batchSenderProcessID,
             receipt.lastReceivedBatchNumber,
         ] { writer.write(number) }
         writer.write(flag: receipt.needsAllSubscriberCounts)

@@ -2,7 +2,7 @@ import DecreePaxos
 
 /// Tracks whether a snapshot is in use, to decide when it may be deleted. Idle time is counted in periodic retention checks, which run
 /// every `retentionCheckInterval`.
-struct SnapshotUsage: Sendable {
+struct SnapshotRetentionState: Sendable {
     enum TransferStage: Sendable { case unused, offered, beingRead, sent }
 
     static let retentionCheckInterval: TimeSpan = .milliseconds(10_000)
@@ -14,7 +14,7 @@ struct SnapshotUsage: Sendable {
     var transferStage: TransferStage = .unused { didSet { retentionChecksSinceLastUse = 0 } }
     var retentionChecksSinceLastUse: Int = 0
     /// Whether the replica's table has reached the snapshot's slot. If not, the snapshot may be the only copy of its writes.
-    var hasTableReachedSnapshotSlot: Bool = false
+    var isCoveredByTable: Bool = false
 
     var isInTransfer: Bool { transferStage == .beingRead && retentionChecksSinceLastUse < Self.idleChecksUntilTransferTimeout }
     /// Whether the snapshot was offered recently, and nobody has begun to download it. Perhaps nobody will: some snapshots are requested

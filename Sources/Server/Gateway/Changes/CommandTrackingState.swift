@@ -5,12 +5,12 @@ import Synchronization
 
 /// The state of one unanswered command of a `CLIENT TRACKING` client. It decides which invalidations are sent right after the command's
 /// reply.
-final class TrackingClientCommand {
+final class CommandTrackingState {
     /// The keys that the script has read, as listed in the leader's answer. Older shards (below feature level 3) send no such list, and the
     /// keys that the script declares are used instead.
     var keysReadByScript: [Key] = []
 
-    private var readKeys: [Key] = []
+    private var keysBeingRead: [Key] = []
     private var changeCounterAtScriptStart: UInt64?
     private var writtenKeys: Set<Key> = []
     private var flushesDatabase: Bool = false
@@ -19,7 +19,7 @@ final class TrackingClientCommand {
 
     /// Starts tracking the keys that the command reads. This has to happen before the command is sent, so that no change is missed.
     init(reading keys: [Key] = [], writing mutation: Mutation? = nil, _ client: ClientState, _ gateway: Gateway) {
-        if gateway.trackKeysIfClientCaches(keys, client) { readKeys = keys }
+        if gateway.trackKeysIfClientCaches(keys, client) { keysBeingRead = keys }
         if let mutation {
             writtenKeys = Set(mutation.keys.all)
             flushesDatabase = mutation.isFlush
@@ -29,12 +29,12 @@ final class TrackingClientCommand {
     init(running procedure: Procedure, _ client: ClientState, _ gateway: Gateway) {
         keysReadByScript = procedure.keys
         writtenKeys = Set(procedure.keys)
-        changeCounterAtScriptStart = gateway.beginTrackingScriptRun(client)
+        changeCounterAtScriptStart = gateway.markScriptStartForTracking(client)
     }
 
     /// Postpones an invalidation until after the reply, if this command may have caused it, and returns whether it did. Invalidations of
     /// other keys are not postponed, since the client would keep stale values for as long as the command takes.
-    func deferInvalidation(of keys: [Key]?) -> Bool {
+    func tryDeferInvalidation(of keys: [Key]?) -> Bool {
         guard deferredInvalidations.count <= writtenKeys.count, keys?.allSatisfy(writtenKeys.contains) ?? flushesDatabase else {
             return false
         }
@@ -47,9 +47,9 @@ final class TrackingClientCommand {
     func invalidationsAfterReply(_ client: ClientState, _ gateway: Gateway) -> [[Key]?] {
         guard client.tracking != nil else { return [] }
         var changed: [Key] =
-            readKeys.isEmpty ? [] : gateway.shared.clients.withLock { $0.tracking.endReadAndListChangedKeys(client.id, readKeys) }
+            keysBeingRead.isEmpty ? [] : gateway.shared.clients.withLock { $0.tracking.endReadAndListChangedKeys(client.id, keysBeingRead) }
         if let changeCounterAtScriptStart {
-            changed += gateway.trackKeysReadByScript(keysReadByScript, since: changeCounterAtScriptStart, client)
+            changed += gateway.trackScriptKeysAndListChanged(keysReadByScript, since: changeCounterAtScriptStart, client)
         }
         let heldKeys = Set<Key>(deferredInvalidations.flatMap { $0 ?? [] })
         changed.removeAll(where: heldKeys.contains)
