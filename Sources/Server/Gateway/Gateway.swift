@@ -59,7 +59,7 @@ package final class Gateway: LoopMember {
     var reusablePushArray: [ClientPush] = []
     /// Limits how often all tracking clients' caches are flushed. For 50 ms after such a flush, it counts the further requests for one,
     /// which are then combined into one flush. Nil at other times.
-    var postponedInvalidateAllCount: Int?
+    var cacheFlushRequestsDuringCooldown: Int?
     package let scripts: ScriptRegistry
     /// Sends a message to the gateways of all other nodes.
     let broadcast: (Broadcast) -> Void

@@ -44,7 +44,7 @@ extension ProcedurePort {
     }
 }
 
-/// Carries out procedures on the table's thread.
+/// Runs scripts on the table's thread. A budget of Lua steps keeps each run short, since entries and reads wait for it.
 package protocol BudgetedProcedurePort: Sendable {
     /// Runs the procedure and returns its result. Nil if a call on `rows` has thrown, such as when the budget ran out. The procedure has
     /// then had no effect.

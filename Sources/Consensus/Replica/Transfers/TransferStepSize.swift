@@ -17,8 +17,8 @@ struct TransferStepSize {
     /// Each such span of network latency allows a write to grow by one base size. With 80 ms, for example, it gets four times that size.
     private static let latencyPerScaleIncrement: TimeSpan = .milliseconds(20)
     private static let scaleFactorMax: Int = 16
-    /// How many round trips `recentRoundTrips` holds. Writes also grow if the best of these was barely slower than the network latency,
-    /// which shows that the receiver applies elements quickly. The best one counts, since queues and jitter only add time.
+    /// How many writes' round trips are kept. If the fastest of them took little more than the link's bare latency, the receiver applies
+    /// elements quickly, and writes may grow. The fastest counts, since queues and jitter only add time.
     private static let roundTripSampleCount: Int = 16
     /// The round trips of the latest writes that carried a full batch of elements. Emptied when the size changes.
     private var recentRoundTrips: [TimeSpan] = []

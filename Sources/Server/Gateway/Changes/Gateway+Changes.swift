@@ -33,11 +33,11 @@ extension Gateway {
     /// contact with its peers, every shard triggers this. So further calls within 50 ms are combined into one later invalidation.
     private func invalidateAllClientCaches() {
         guard shared.clients.withLock({ !$0.tracking.modesByClient.isEmpty }) else { return }
-        postponedInvalidateAllCount = postponedInvalidateAllCount.map { $0 + 1 } ?? 0
-        guard postponedInvalidateAllCount == 0 else { return }
+        cacheFlushRequestsDuringCooldown = cacheFlushRequestsDuringCooldown.map { $0 + 1 } ?? 0
+        guard cacheFlushRequestsDuringCooldown == 0 else { return }
         withClientDirectory { $0.invalidateAllClientCaches() }
         eventLoop.assumeIsolated().scheduleTask(in: .milliseconds(50)) { [weak self] in
-            if let count = self?.postponedInvalidateAllCount.take(), count > 0 { self?.invalidateAllClientCaches() }
+            if let count = self?.cacheFlushRequestsDuringCooldown.take(), count > 0 { self?.invalidateAllClientCaches() }
         }
     }
 

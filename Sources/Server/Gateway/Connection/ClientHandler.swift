@@ -124,8 +124,8 @@ package final class ClientHandler: ChannelDuplexHandler {
     }
 
     package func channelReadComplete(context: ChannelHandlerContext) {
-        // If no bytes were read, this may be the end of the input, at which NIO forbids a handler to close the channel. Processing could
-        // close it, so only schedule that for later.
+        // If no bytes were read, this may be the end of the input, at which NIO forbids a handler to close the channel. So put the
+        // processing off, since it could close the channel.
         guard exchange(&processingState.isReadingFromSocket, with: false) else { return scheduleProcessing() }
         if flowControl.throttleIfAllRepliesWereBusy() { gateway.scheduler.throttle(self) }
         // If other connections are active too, postpone sending the replies until the event loop has read from them all. That batches the

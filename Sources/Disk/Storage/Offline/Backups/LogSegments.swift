@@ -98,7 +98,8 @@ final class LogSegments {
         return page
     }
 
-    /// Returns the replacement times for entries with stamps in the future, ascending by slot. It reads all segments up to `end`.
+    /// Returns the times that the backup has recorded for entries whose leader's clock was ahead of its own, ascending by slot. It reads
+    /// all segments up to `end`.
     func stampCorrections(through end: Slot) throws(StorageError) -> [EntryWriteTimes.FutureStampCorrection] {
         var all: [EntryWriteTimes.FutureStampCorrection] = []
         for first in try segmentStartSlots() where first <= end {

@@ -28,7 +28,7 @@ final class RowCache {
     }
 
     /// The key's cached row, or nil for a cache miss. The result is valid only until the next `put`, which may overwrite it in place.
-    subscript(key: HashedKey) -> CachedRow? {
+    @inline(__always) subscript(key: HashedKey) -> CachedRow? {
         guard let cached = find(key)?.item else { return nil }
         if !cached.header.isRecentlyUsed { cached.header.isRecentlyUsed = true }
         return cached

@@ -4,8 +4,8 @@ import DecreePaxos
 import DecreeRows
 import DequeModule
 
-/// Keeps the recent versions of long strings whose checksums were put off (`PendingChecksumRows`). Their checksums are computed only if a
-/// peer asks for the hash of the rows at a slot at which such a version was current.
+/// Keeps the recent versions of long strings whose checksums were put off (`PendingChecksumRows`). The table's hash is the sum of all rows'
+/// checksums. So if a peer asks for the hash at an earlier slot, the checksums of the versions at that slot are computed then.
 struct PendingChecksumHistory: Sendable {
     private enum VersionContent: Sendable {
         case wholeString(PagedString)

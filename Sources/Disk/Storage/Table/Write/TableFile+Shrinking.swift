@@ -64,8 +64,8 @@ extension TableFile {
         do throws(StorageError) {
             try connection.execute("PRAGMA auto_vacuum = FULL")
         } catch {
-            // If a lock or a full disk has failed the commit, restore the mode, since the connection keeps `FULL` anyway. Other errors need
-            // no cleanup, since they stop the replica.
+            // The connection stays in the mode `FULL` even if a lock or a full disk has failed the commit, so set the mode back. Other
+            // errors need no cleanup, since they stop the replica.
             if StallCause(error) != nil { try connection.execute(Self.incrementalVacuumPragma) }
             throw error
         }

@@ -1,5 +1,4 @@
 import DecreeCommands
-import DecreeInvariants
 import DecreeRESP
 import DecreeRESPWriter
 import DecreeReplica
@@ -151,7 +150,7 @@ final class ReplyWriter {
 
     /// Writes a bulk string, or null, directly to the output.
     func append(string: UnsafeRawBufferPointer?, _ version: ProtocolVersion) {
-        invariant(owedReplies.isEmpty, "an inline reply overtakes no reply that is owed")
+        assert(owedReplies.isEmpty, "an inline reply overtakes no reply that is owed")
         if let string { output.currentChunk.writeBulk(string) } else { output.currentChunk.write(.null, as: version) }
         output.startNewChunkIfFull()
     }
