@@ -21,48 +21,30 @@ private let mathLibrary = """
     redis.register_function('Change', function(keys, arguments) return redis.call('SET', keys[1], arguments[1]) end)
     """
 
-/// Has all keys that begin with `job`.
-private final class JobsView: RowsView {
-    func row(of key: Key) -> FoundRow? { key.starts(with: "job".utf8) ? FoundRow(content: .string([1]), expiresAt: nil) : nil }
+/// Rows in memory, for procedures. It also has all keys that begin with `job`, but does not list them.
+private final class RowsInMemory: RowsView {
+    let table: [[UInt8]: FoundRow]
+
+    init(_ table: [[UInt8]: FoundRow]) { self.table = table }
+
+    func row(of key: Key) -> FoundRow? { key.starts(with: "job".utf8) ? FoundRow(content: .string([1]), expiresAt: nil) : table[key] }
     func element(at subkey: Bytes, of collection: UInt64) -> Bytes? { nil }
     func elements(in range: ElementRange, of collection: UInt64, limit: Int) -> [Element] { [] }
-}
 
-/// Rows in memory, for procedures.
-private final class RowsInMemory: ProcedureRows {
-    let table: [[UInt8]: FoundRow]
-    let featureLevel: UInt16
-    let readsBeforeOpeningTableView: Int
-    let timeLimitExtension: ScriptTimeLimitExtension? = ScriptTimeLimitExtension(limit: .milliseconds(350))
-
-    init(_ table: [[UInt8]: FoundRow], readsBeforeOpeningTableView: Int, level: FeatureLevel = .newest) {
-        self.table = table
-        featureLevel = level.rawValue
-        self.readsBeforeOpeningTableView = readsBeforeOpeningTableView
-    }
-
-    func openTableView(completion: @escaping (ScriptTableView?) -> Void) {
-        completion(ScriptTableView(JobsView(), StateMachine(), collections: [:]))
-    }
-
-    func fetchRows(_ keys: [[UInt8]], completion: @escaping ([FetchedRow]?) -> Void) {
-        completion(keys.map { FetchedRow(row: table[$0], expiryClockMilliseconds: 0) })
-    }
-
-    func answer(_ query: Query, completion: @escaping (Outcome?) -> Void) {
+    func answer(_ query: Query, _ machine: StateMachine) -> Outcome {
         switch query {
-        case .databaseSizes: completion(.integers([Int64(table.count)] + Array(repeating: 0, count: Database.count - 1)))
+        case .databaseSizes: return .integers([Int64(table.count)] + Array(repeating: 0, count: Database.count - 1))
         case .scan(_, _, let pattern, _, _):
             let keys = table.keys.filter { key in pattern.map { Glob($0).matches(key) } ?? true }
-            completion(.page(next: 0, keys: keys.sorted { $0.lexicographicallyPrecedes($1) }))
-        case .randomKey: completion(.value(Array("a".utf8)))
+            return .page(next: 0, keys: keys.sorted { $0.lexicographicallyPrecedes($1) })
+        case .randomKey: return .value(Array("a".utf8))
         case .libraries:
             let functions = ["Double", "Change"].map {
                 FunctionLibrary.Function(name: Array($0.utf8), isReadOnly: $0 == "Double", description: nil)
             }
-            completion(.values([FunctionLibrary(name: Array("math".utf8), source: Array(mathLibrary.utf8), functions: functions).bytes]))
-        case .modifiedSlots(let keys): completion(.integers(keys.map { table[$0] == nil ? 0 : 7 }))
-        default: completion(nil)
+            return .values([FunctionLibrary(name: Array("math".utf8), source: Array(mathLibrary.utf8), functions: functions).bytes])
+        case .modifiedSlots(let keys): return .integers(keys.map { table[$0] == nil ? 0 : 7 })
+        default: return .done
         }
     }
 }
@@ -97,13 +79,14 @@ struct ScriptShard {
     let engine: ScriptEngine
     let shard: ShardDescription
     let eventLoop = MultiThreadedEventLoopGroup.singleton.next()
-    var threadSwitchesBeforeView = Int.max
+    let timeLimit: TimeSpan
     var level = FeatureLevel.newest
 
     init(requestTimeout: TimeSpanInMilliseconds = 5000, thread: (any ScriptThread)? = nil) throws {
         shard = ShardDescription(id: ShardID(name: "s"), name: "s", keys: try KeyRange(text: "a..z"), preferredLeader: nil)
         var settings = ClusterSettings()
         settings.requestTimeout = .milliseconds(requestTimeout)
+        timeLimit = settings.requestTimeout / 2
         engine = ScriptEngine(
             cluster: ClusterDescription(name: "c", nodes: [], shards: [shard], settings: settings), wallClockMicroseconds: { 1_000_000 },
             thread: thread)
@@ -114,13 +97,14 @@ struct ScriptShard {
     func run(_ procedure: Procedure) throws -> ProcedureResult {
         let (engine, shard, eventLoop) = (engine, shard, eventLoop)
         let promise = eventLoop.makePromise(of: ProcedureResult?.self)
-        eventLoop.execute { [threadSwitchesBeforeView, level] in
+        eventLoop.execute { [timeLimit, level] in
             let table = [
                 Array("a".utf8): FoundRow(content: .string(Array("5".utf8)), expiresAt: nil),
                 Array("text".utf8): FoundRow(content: .string(Array("words".utf8)), expiresAt: 3_000),
             ]
-            let rows = RowsInMemory(table, readsBeforeOpeningTableView: threadSwitchesBeforeView, level: level)
-            engine.port(for: [shard.keys], on: eventLoop).run(procedure, at: 1_000, rows: rows) { promise.succeed($0) }
+            let limit = ScriptTimeLimit(initial: timeLimit, growthMax: .milliseconds(350))
+            let view = ScriptTableView(RowsInMemory(table), StateMachine(), at: 1_000, level: level, timeLimit: limit)
+            engine.port(for: [shard.keys], on: eventLoop).run(procedure, on: view) { promise.succeed($0) }
         }
         return try #require(try promise.futureResult.wait())
     }
@@ -145,23 +129,13 @@ struct ScriptShard {
         ("'job' .. i", 9000, "-ERR the script has run for 50 ms, half of request-timeout, and 350 ms more for its data: nothing"),
     ])
     func eachStoredKeyGivesAScriptMoreTime(key: String, count: Int, expected: String) throws {
-        var shard = try ScriptShard(requestTimeout: 100, thread: TickingThread(tick: .microseconds(100)))
-        shard.threadSwitchesBeforeView = 1
+        let shard = try ScriptShard(requestTimeout: 100, thread: TickingThread(tick: .microseconds(100)))
         let reply = try shard.evaluate("for i = 1, \(count) do redis.call('GET', \(key)) end return 1").reply
         #expect(reply.hasPrefix(expected), "\(reply)")
     }
 
-    /// Only the view has the key `job`.
-    @Test(arguments: [(100, ":0"), (600, ":1")]) func manyKeysInOneCallBringTheViewSooner(count: Int, expected: String) throws {
-        var shard = try ScriptShard()
-        shard.threadSwitchesBeforeView = 128
-        let script = "local t = {} for i = 1, \(count) do t[i] = 'k' .. i end redis.call('MGET', unpack(t)) "
-        #expect(try shard.evaluate(script + "return redis.call('EXISTS', 'job')").reply.hasPrefix(expected))
-    }
-
     @Test func aLongScriptLogsOnlyTheKeysThatItHasDeleted() throws {
-        var shard = try ScriptShard()
-        shard.threadSwitchesBeforeView = 1
+        let shard = try ScriptShard()
         let (reply, result) = try shard.evaluate("redis.call('GET', 'job') return redis.call('DEL', 'logs', 'job', 'job')")
         #expect(reply == ":1\r\n")
         #expect(Set(result.writesAndReply.commands.flatMap(\.keys.all)) == [Array("job".utf8)])

@@ -120,7 +120,7 @@ import Testing
         try send("SUNIONSTORE target source")
         let (deferred, row) = (shard.machine.deferred, Query.rows(keys: [Array("source".utf8)]))
         #expect(deferred.lock(.count), "a later command of its pipeline may have been seen")
-        #expect(!deferred.lock(row) && deferred.lock(row, for: .users))
+        #expect(!deferred.lock(row) && deferred.use(Array("source".utf8)))
     }
 
     @Test func aStepRemovesABoundedNumberOfExpiredFields() throws {

@@ -60,20 +60,39 @@ import Testing
 
     @Test func anyNumberOfWritesPassesOneThatWaitsAtTheLeader() throws {
         let (clock, leader) = (try LoneShard(), NodeID(rawValue: 2))
-        var last = CommandID(session: .none, sequence: 0)
+        var sent: [SessionCommand] = []
+        var sessions = Sessions()
         let clients = ShardClients(clock.server.settings, clock) { message, _ in
-            if case .propose(let session, let sequence, _, _) = message { last = CommandID(session: session, sequence: sequence) }
+            if case .propose(_, _, _, let bytes) = message, let command = try? SessionCommand(bytes: bytes) { sent.append(command) }
         }
-        func answerLast() { clients.received(.outcome(session: last.session, sequence: last.sequence, .done), from: leader) }
+        var waiting: SessionCommand?
+        func apply(_ command: SessionCommand) {
+            var outcome = Outcome.done
+            switch sessions.admit(command, stamp: 0) {
+            case .settled(let settled): outcome = settled
+            case .fresh(let index): sessions.keep(.done, of: command, at: index)
+            }
+            clients.received(.outcome(session: command.session, sequence: command.sequence, outcome), from: leader)
+        }
+        func write(_ key: String, on connection: UInt64, completion: @escaping (ServiceReply) -> Void) {
+            clients.execute(.mutation(set(key, "1")), of: ConnectionID(rawValue: connection), completion: completion)
+            clients.flushBatchedWrites()
+            while !sent.isEmpty, case let command = sent.removeFirst() {
+                if command.mutation.keys.all == [bytes("slow")] { waiting = command } else { apply(command) }
+            }
+        }
+        clients.raiseFeatureLevel(to: .newest)
         clients.updateLeader(leader, isNotMember: false)
-        clients.execute(.mutation(set("slow", "1")), of: ConnectionID(rawValue: 5)) { _ in }
-        answerLast()
-        clients.received(.waiting(session: last.session, sequence: last.sequence), from: leader)
-        var answeredCount = 0
-        for _ in 0...Sessions.outcomesMax {
-            clients.execute(.mutation(set("k", "1")), of: ConnectionID(rawValue: 6)) { _ in answeredCount += 1 }
-            answerLast()
-        }
-        withKnownIssue("One waiting write can stop its node's other writers") { #expect(answeredCount > Sessions.outcomesMax) }
+        var replies: [ServiceReply] = []
+        write("slow", on: 5) { replies.append($0) }
+        for _ in 0..<3 * Sessions.outcomesMax { write("k", on: 6) { replies.append($0) } }
+        let slow = try #require(waiting)
+        #expect(try Sessions(records: sessions.records) == sessions)
+        apply(slow)
+        #expect(replies == Array(repeating: .outcome(.done), count: 3 * Sessions.outcomesMax + 1))
+        #expect(try Sessions(records: sessions.records) == sessions)
+        #expect(sessions.admit(slow, stamp: 0) == .settled(.done), "a second copy is not applied")
+        write("k", on: 6) { _ in }
+        #expect(sessions.admit(slow, stamp: 0) == .settled(.failed(.alreadyAnswered)))
     }
 }

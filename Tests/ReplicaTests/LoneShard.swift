@@ -23,6 +23,8 @@ private final class MemoryView: RowsView {
     func elements(in range: ElementRange, of collection: UInt64, limit: Int) throws -> [Element] {
         try readable().elements(in: range, of: collection, limit: limit)
     }
+
+    func answer(_ query: Query, _ machine: StateMachine) throws -> Outcome { try machine.answer(query, from: readable()) }
 }
 
 /// A shard server whose ports are controlled by the test. Its group has either one member, which leads by itself, or three. In that case
@@ -159,8 +161,8 @@ final class LoneShard: ProcedurePort, LedgerPort, TablePort, SnapshotPort, Netwo
     /// If it is set, it carries out the procedures.
     var procedurePort: (any ProcedurePort)?
 
-    func encodeOnScriptThread(_ work: @escaping @Sendable () -> Bytes, completion: @escaping (Bytes) -> Void) {
-        if let procedurePort { procedurePort.encodeOnScriptThread(work, completion: completion) } else { completion(work()) }
+    func runOnScriptThread<Value: Sendable>(_ work: @escaping @Sendable () -> Value, completion: @escaping (Value) -> Void) {
+        if let procedurePort { procedurePort.runOnScriptThread(work, completion: completion) } else { completion(work()) }
     }
 
     /// As when the replica moves to another node.
@@ -181,27 +183,18 @@ final class LoneShard: ProcedurePort, LedgerPort, TablePort, SnapshotPort, Netwo
 
     func scriptText(of source: Procedure.Source) -> Bytes? { source.text ?? scripts[source.hash] }
 
-    func run(_ procedure: Procedure, at time: UInt64, rows: any ProcedureRows, completion: @escaping (ProcedureResult?) -> Void) {
-        if let procedurePort { return procedurePort.run(procedure, at: time, rows: rows, completion: completion) }
+    func run(_ procedure: Procedure, on view: ScriptTableView, completion: @escaping (ProcedureResult?) -> Void) {
+        if let procedurePort { return procedurePort.run(procedure, on: view, completion: completion) }
         let key = procedure.keys[0]
-        rows.fetchRows([key]) { [unowned self] found in
-            let row = found?.first?.row
-            running.append(
-                (
-                    key, row,
-                    { number in
-                        let value = [UInt8](number.utf8)
-                        let set = Mutation.write(SetString(key: key, value: value))
-                        let transaction = Transaction(
-                            conditions: [], expected: [ExpectedRow(key: key, content: row?.content, expiresAt: nil)],
-                            commands: [.mutation(set)],
-                            reply: value)
-                        completion(
-                            ProcedureResult(
-                                transaction: transaction, writtenRows: [(key, FoundRow(content: .string(value), expiresAt: nil))]))
-                    }
-                ))
+        let row = try? view.row(of: key)
+        func finish(_ number: String) {
+            let value = bytes(number)
+            let transaction = Transaction(
+                conditions: [], expected: [ExpectedRow(key: key, content: row?.content, expiresAt: nil)],
+                commands: [.mutation(.write(SetString(key: key, value: value)))], reply: value)
+            completion(ProcedureResult(transaction: transaction, writtenRows: [(key, FoundRow(content: .string(value), expiresAt: nil))]))
         }
+        running.append((key, row, finish))
     }
 
     /// While this is not nil, commits wait in it.
@@ -253,6 +246,7 @@ final class LoneShard: ProcedurePort, LedgerPort, TablePort, SnapshotPort, Netwo
     private(set) var queries: [Query] = []
     /// If it is set, the test answers them.
     var holdsReads = false
+    var answersInline = true
     private(set) var keptReadCounts: [Int] = []
 
     func dropOldestReads(keeping count: Int) { keptReadCounts.append(count) }
@@ -265,14 +259,19 @@ final class LoneShard: ProcedurePort, LedgerPort, TablePort, SnapshotPort, Netwo
                 guard machine.deferred.lock(query) else {
                     return (try? machine.answer(query, from: rows, at: time.groupClockMilliseconds)) ?? .done
                 }
-                return .failed(machine.deferred.stall(query, for: .writers) ? .undecided : .locked)
+                return .failed(machine.deferred.stall(query) ? .undecided : .locked)
             }
             server.handleStorageEvent(.readsAnswered(outcomes))
         }
     }
 
+    /// The test answers them.
+    private(set) var longReads: [Query] = []
+
+    func readOnView(_ query: Query, at time: ReadTime) { longReads.append(query) }
+
     func answerInline(_ query: Query, at point: InlineReadRequirements) -> Outcome? {
-        try? machine.answer(query, from: rows, at: point.readTime.groupClockMilliseconds)
+        !answersInline ? nil : try? machine.answer(query, from: rows, at: point.readTime.groupClockMilliseconds)
     }
 
     func readInline(at point: InlineReadRequirements, _ read: (any ReadableRows, StateMachine) -> Outcome?) -> Outcome? {

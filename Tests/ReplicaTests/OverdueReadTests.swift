@@ -1,3 +1,4 @@
+import DecreeCommandFixtures
 import DecreeCommands
 import DecreePaxos
 import DecreeReplica
@@ -44,6 +45,30 @@ import Testing
         #expect(shard.server.report.tableStallDuration != nil)
         shard.tell(.readsAnswered([.value(nil)]))
         #expect(shard.server.report.tableStallDuration == nil)
+    }
+
+    @Test func connectionsTakeTurnsWithLongReads() {
+        func read(_ key: String, on connection: UInt64) {
+            shard.server.execute(.query(.request("LRANGE \(key) 0 -1")), isLocal: false, connection: ConnectionID(rawValue: connection)) {
+                _ in
+            }
+            shard.run(for: .zero)
+        }
+        var answeredCount = shard.queries.count
+        func refuseAllAsLong() {
+            let count = shard.queries.count - exchange(&answeredCount, with: shard.queries.count)
+            shard.server.handleStorageEvent(.readsAnswered(Array(repeating: .failed(.takesLong), count: count)))
+        }
+        shard.answersInline = false
+        for _ in 0..<100 { read("a", on: 1) }
+        #expect(shard.queries.count - answeredCount == 16, "a connection has only a few places at the table")
+        read("b", on: 2)
+        for _ in 1...3 {
+            refuseAllAsLong()
+            shard.server.handleStorageEvent(.longReadAnswered(.values([])))
+            shard.run(for: .zero)
+        }
+        #expect(shard.longReads.flatMap(\.keys.all) == ["a", "b", "a"].map(bytes))
     }
 
     @Test func readsThatWouldEndAfterTheirTimeoutAreDropped() {

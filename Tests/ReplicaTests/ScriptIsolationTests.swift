@@ -15,13 +15,12 @@ private func transaction(_ number: UInt64) -> TransactionID { TransactionID(numb
 private final class Leader: ProcedurePort {
     final class Run {
         let name: String
-        let time: UInt64
-        let rows: any ProcedureRows
+        let view: ScriptTableView
         let completion: (ProcedureResult?) -> Void
         var expected: [ExpectedRow] = []
 
-        init(name: String, time: UInt64, rows: any ProcedureRows, completion: @escaping (ProcedureResult?) -> Void) {
-            (self.name, self.time, self.rows, self.completion) = (name, time, rows, completion)
+        init(name: String, view: ScriptTableView, completion: @escaping (ProcedureResult?) -> Void) {
+            (self.name, self.view, self.completion) = (name, view, completion)
         }
     }
 
@@ -43,14 +42,14 @@ private final class Leader: ProcedurePort {
 
     func scriptText(of source: Procedure.Source) -> Bytes? { source.text }
 
-    func run(_ procedure: Procedure, at time: UInt64, rows: any ProcedureRows, completion: @escaping (ProcedureResult?) -> Void) {
-        current = Run(name: String(decoding: procedure.requests[0].all[0], as: UTF8.self), time: time, rows: rows, completion: completion)
+    func run(_ procedure: Procedure, on view: ScriptTableView, completion: @escaping (ProcedureResult?) -> Void) {
+        current = Run(name: String(decoding: procedure.requests[0].all[0], as: UTF8.self), view: view, completion: completion)
     }
 
     /// What the script's thread has yet to do.
     var encoding: (() -> Void)?
 
-    func encodeOnScriptThread(_ work: @escaping @Sendable () -> Bytes, completion: @escaping (Bytes) -> Void) {
+    func runOnScriptThread<Value: Sendable>(_ work: @escaping @Sendable () -> Value, completion: @escaping (Value) -> Void) {
         encoding = { completion(work()) }
     }
 
@@ -92,26 +91,15 @@ private final class Leader: ProcedurePort {
 
     /// Nil if the script gets no answer.
     @discardableResult func find(_ key: String) -> [FoundRow?]? {
-        var found: [FoundRow?]?
-        current?.rows.fetchRows([bytes(key)]) { found = $0?.map(\.row) }
-        settle()
-        for row in found ?? [] { current?.expected.append(ExpectedRow(key: bytes(key), content: row?.content, expiresAt: row?.expiresAt)) }
-        return found
+        guard let current else { return nil }
+        do {
+            let row = try current.view.row(of: bytes(key))
+            current.expected.append(ExpectedRow(key: bytes(key), content: row?.content, expiresAt: row?.expiresAt))
+            return [row]
+        } catch { return nil }
     }
 
-    func answer(_ query: Query) -> Outcome? {
-        var outcome: Outcome?
-        current?.rows.answer(query) { outcome = $0 }
-        settle()
-        return outcome
-    }
-
-    func openView() throws -> ScriptTableView {
-        var view: ScriptTableView?
-        current?.rows.openTableView { view = $0 }
-        shard.releaseCommits()
-        return try #require(view)
-    }
+    func answer(_ query: Query) -> Outcome? { try? current?.view.answer(query) }
 
     func finish(_ mutations: Mutation..., written: [ProcedureResult.KeyAndRow] = [], isStopped: Bool = false) {
         guard let run = current.take() else { return }
@@ -152,11 +140,11 @@ private final class Leader: ProcedurePort {
         leader.find("k")
         leader.send("other", set("other", "1"))
         leader.send("second", .write(Append(key: bytes("k"), value: bytes("3"))))
-        #expect(leader.answered == ["first", "other"])
+        #expect(leader.answered == (level == .v2 ? ["first"] : ["first", "other"]))
         #expect(leader.ask(.query(.get(key: bytes("k")))) == .value(bytes("1")), "reads go on")
-        #expect(leader.shard.server.waitingCommands.map(\.reason) == [.ownScriptIsRunning, .scriptUsingSameKeys])
+        #expect(leader.shard.server.waitingCommands.map(\.reason).starts(with: [.ownScriptIsRunning, .scriptUsingSameKeys]))
         leader.finish(set("k", "2"))
-        #expect(leader.answered == ["first", "other", "script", "second"])
+        #expect(leader.answered.filter { $0 != "other" } == ["first", "script", "second"])
         #expect(leader.ask(.query(.get(key: bytes("k")))) == .value(bytes("23")))
     }
 
@@ -173,67 +161,80 @@ private final class Leader: ProcedurePort {
         #expect(leader.answered == ["neighbour", "later", "script", "behind"])
     }
 
-    @Test func aViewHasTheEarlierWritesAndHoldsUpNoLaterOnes() throws {
+    @Test func aScriptThatWritesNothingIsAnsweredFromItsViewAndHoldsUpNoWriter() throws {
         let leader = try Leader()
-        leader.send("first", set("other", "0"))
+        leader.send("first", set("other", "1"))
         leader.sendScript("script", key: "k")
-        leader.shard.heldCommits = []
-        leader.send("earlier", set("other", "1"))
-        let view = try leader.openView()
         leader.send("later", set("other", "2"))
-        #expect(try view.row(of: bytes("other")) == row("1"))
-        #expect(leader.answered == ["first", "earlier", "later"])
-        #expect(leader.answer(.count) == nil, "the table's keys may not be those of the view")
-        leader.giveUp()
-        _ = try leader.openView()
-        #expect(leader.answer(.count) == .integer(1), "the second attempt has all keys")
+        #expect(leader.find("other") == [row("1")])
+        leader.finish()
+        #expect(leader.answered == ["first", "later", "script"])
+    }
+
+    @Test func aScriptThatWritesNothingStillSeesItsConnectionsUnappliedScript() throws {
+        let leader = try Leader()
+        leader.sendScript("one", key: "k", connection: 1)
+        leader.sendScript("two", key: "k", connection: 1)
+        leader.shard.heldCommits = []
+        leader.current?.expected = [ExpectedRow(key: bytes("k"), content: .string([9]), expiresAt: nil)]
+        leader.finish(set("k", "lost"), written: [(bytes("k"), row("lost"))])
+        #expect(leader.find("k") == [row("lost")])
+        leader.finish()
+        leader.shard.releaseCommits()
+        #expect(leader.answered.isEmpty)
+    }
+
+    @Test func aScriptThatFindsAKeyExpiredBeforeTheLogDoesKeepsItsConditions() throws {
+        let leader = try Leader()
+        leader.send("set", .request("SET other 1 PX 100"))
+        leader.shard.heldSearches = []
+        leader.shard.run(for: .milliseconds(200))
+        leader.sendScript("script", key: "k")
+        #expect(leader.find("other") == [nil])
+        leader.send("again", set("other", "2"))
+        leader.finish()
+        #expect(!leader.answered.contains("script"))
     }
 
     @Test func aViewShowsNoLockedKey() throws {
         let leader = try Leader()
         leader.lock("other", number: 1)
         leader.sendScript("script", key: "k")
-        let view = try leader.openView()
-        #expect(throws: (any Error).self) { try view.row(of: bytes("other")) }
+        #expect(leader.find("other") == nil)
         leader.abandon()
-        leader.lock("third", number: 2)
-        #expect(leader.answered == ["lock 1"])
+        leader.lock("other", number: 2)
+        leader.lock("third", number: 3)
+        #expect(leader.answered == ["lock 1", "lock 3"])
     }
 
-    @Test func aViewShowsNoElementsOfACollectionThatHasExpiredSince() throws {
-        let leader = try Leader()
-        leader.send("push", push("list"))
-        leader.send("expire", .request("PEXPIRE list 500"))
-        leader.sendScript("script", key: "list")
-        let list = try #require(try leader.find("list")?.first??.collection())
-        leader.shard.run(for: .milliseconds(600))
-        leader.send("time", push("other"))
-        let view = try leader.openView()
-        #expect(throws: (any Error).self) { try view.elements(in: .all, of: list.id, limit: 1) }
-    }
-
-    @Test func aScriptWhoseViewFailsRunsAgainWithoutOne() throws {
+    @Test func aScriptWhoseViewFailsGetsADefiniteError() throws {
         let leader = try Leader()
         leader.shard.areViewsReadable = false
         leader.sendScript("script", key: "k")
-        #expect(leader.current?.rows.readsBeforeOpeningTableView == ShardLimits().scriptReadCountToOpenRowsView)
-        _ = try? leader.openView().row(of: bytes("k"))
+        #expect(leader.find("k") == nil)
         leader.giveUp()
-        #expect(leader.current?.rows.readsBeforeOpeningTableView == .max)
+        #expect(leader.error(of: "script")?.hasPrefix("BUSY") == true)
     }
 
     @Test func aViewThatMayStopTheTableIsGivenUp() throws {
         let leader = try Leader()
         leader.sendScript("script", key: "k")
         leader.shard.server.handleStorageEvent(.tableWriteBlockedByReader)
-        let view = try leader.openView()
-        #expect(try view.row(of: bytes("k")) == nil, "a run without a view goes on")
-        leader.shard.server.handleStorageEvent(.tableWriteBlockedByReader)
-        #expect(throws: (any Error).self) { try view.row(of: bytes("k")) }
+        #expect(leader.find("k") == nil)
         leader.giveUp()
-        #expect(leader.current?.rows.readsBeforeOpeningTableView == .max)
+        leader.send("write", set("other", "1"))
+        leader.shard.server.handleStorageEvent(.tableWriteBlockedByReader)
+        #expect(leader.find("k") == [nil], "the second run holds up all writes, and goes on")
         leader.finish()
-        #expect(leader.answered == ["script"])
+        #expect(leader.answered == ["script", "write"])
+    }
+
+    @Test func connectionsTakeTurnsWithSlowScripts() throws {
+        let leader = try Leader()
+        for number in 1...3 { leader.sendScript("a\(number)", key: "a", at: .amongProcedures, connection: 1) }
+        leader.sendScript("b", key: "b", at: .amongProcedures, connection: 2)
+        for _ in 1...4 { leader.finish() }
+        #expect(leader.answered == ["a1", "b", "a2", "a3"])
     }
 
     /// The last script has a session of its own, in which nothing is answered meanwhile.
@@ -253,9 +254,13 @@ private final class Leader: ProcedurePort {
         let leader = try Leader()
         for _ in 0..<count / 100 { _ = leader.ask(.mutation(.request("RPUSH list ?", Array(repeating: [1], count: 100)))) }
         leader.sendScript("script", key: "list")
-        if listsKeys { _ = leader.answer(.count) }
-        for list in try #require(leader.find("list")) { leader.current?.rows.timeLimitExtension?.recordKeyRead(list) }
-        leader.current?.rows.timeLimitExtension?.recordElementReads(count: 24_000)
+        if listsKeys {
+            _ = leader.answer(.count)
+            leader.current?.expected = [ExpectedRow(key: bytes("k"), content: .string([9]), expiresAt: nil)]
+            leader.finish(set("k", "lost"))
+        }
+        let list = try #require(try leader.find("list")?.first??.collection())
+        for _ in 0..<24_000 / count { _ = try leader.current?.view.elements(in: .all, of: list.id, limit: count) }
         return leader
     }
 
@@ -281,13 +286,13 @@ private final class Leader: ProcedurePort {
     @Test func aRunThatWasAnsweredOrHasTooManyKeysLosesItsOvertime() throws {
         let answered = try leaderWithLongScript(count: 400)
         answered.shard.run(for: .milliseconds(3300))
-        #expect(answered.current?.rows.timeLimitExtension?.earnedExtraTime == .zero)
-        let overtime = ScriptTimeLimitExtension(limit: .milliseconds(1000))
-        overtime.recordKeyRead(row("1"))
-        for _ in 1..<250_000 { overtime.recordKeyRead(nil) }
-        #expect(overtime.earnedExtraTime > .zero)
-        overtime.recordKeyRead(nil)
-        #expect(overtime.earnedExtraTime == .zero)
+        #expect(answered.current?.view.timeLimit.current == .milliseconds(2500))
+        let leader = try leaderWithLongScript(count: 400)
+        let view = try #require(leader.current?.view)
+        for _ in 1..<250_000 { _ = try view.row(of: [1]) }
+        #expect(view.timeLimit.current > .milliseconds(2500))
+        _ = try view.row(of: [1])
+        #expect(view.timeLimit.current == .milliseconds(2500))
     }
 
     @Test(arguments: [(100, false, 3200), (4000, true, 3200), (4000, false, 4200)])
@@ -307,29 +312,27 @@ private final class Leader: ProcedurePort {
         #expect(leader.answered.count == 12)
     }
 
-    @Test func aKeyThatAScriptReadsLateIsClaimedToo() throws {
+    @Test func aScriptsSecondRunClaimsTheKeysThatItHasMetAndNoOthers() throws {
         let leader = try Leader()
-        leader.send("push", push("list"))
         leader.sendScript("script", key: "k")
-        leader.find("list")
-        leader.send("second push", push("list"))
-        #expect(leader.answered == ["push"])
-        leader.finish()
-        #expect(leader.answered == ["push", "script", "second push"])
+        for attempt in 1...2 {
+            leader.find("list")
+            leader.send("push \(attempt)", push("list"))
+            leader.send("other \(attempt)", .request("SET other 1 PX 10000"))
+            leader.finish(set("k", "1"))
+        }
+        #expect(leader.answered == ["push 1", "other 1", "other 2", "script", "push 2"])
     }
 
-    /// No claim holds back the leader's own removal of expired keys. The test stands in for the table after it.
-    @Test func aScriptGetsNoElementsOfAnExpiredCollection() throws {
+    @Test func aScriptThatMeetsOtherKeysInEachRunEndsWithItsFourth() throws {
         let leader = try Leader()
-        leader.send("push", push("list"))
-        leader.sendScript("script", key: "list")
-        let list = try #require(try leader.find("list")?.first??.collection())
-        leader.shard.holdsReads = true
-        var answers: [Outcome?] = []
-        leader.current?.rows.answer(.elements(of: list.id, .all, limit: 10)) { answers.append($0) }
-        let absent = Outcome.items([.value(nil), .integer(0), .integer(0)])
-        leader.shard.server.handleStorageEvent(.readsAnswered([.transaction([.items([absent]), .values([])])]))
-        #expect(answers == [nil])
+        leader.sendScript("script", key: "k")
+        for attempt in 1...4 {
+            leader.find("list \(attempt)")
+            leader.send("push \(attempt)", push("list \(attempt)"))
+            leader.finish(set("k", "1"))
+        }
+        #expect(leader.answered == ["push 1", "push 2", "push 3", "script", "push 4"])
     }
 
     @Test func aTTLBeginsWhenItsWriteHasWaited() throws {
@@ -356,18 +359,15 @@ private final class Leader: ProcedurePort {
         #expect(leader.answered.contains("script"))
     }
 
-    @Test func aScriptReadsTheWritesBeforeIt() throws {
+    @Test(arguments: [("k", UInt64(2)), ("undeclared", 1)]) func aScriptReadsTheWritesBeforeIt(key: String, connection: UInt64) throws {
         let leader = try Leader()
-        leader.send("first", set("late", "old"))
+        leader.send("first", set(key, "old"))
         leader.shard.heldCommits = []
-        leader.send("write", set("late", "new"))
-        leader.sendScript("script", key: "k", at: .amongCommands)
-        var found: [FoundRow?]?
-        leader.current?.rows.fetchRows([bytes("late")]) { found = $0?.map(\.row) }
-        leader.settle()
-        #expect(found == nil)
+        leader.send("write", set(key, "new"), connection: connection)
+        leader.sendScript("script", key: "k", at: .amongCommands, connection: 1)
+        #expect(leader.current == nil)
         leader.shard.releaseCommits()
-        #expect(found == [row("new")])
+        #expect(leader.find(key) == [row("new")])
     }
 
     @Test func slowScriptsOnOneKeyShareACommit() throws {
@@ -444,13 +444,13 @@ private final class Leader: ProcedurePort {
 
     @Test func aScriptListsKeysOnlyWhileNoOtherCommandMakesOne() throws {
         let leader = try Leader()
-        leader.send("a", set("a", "1"))
         leader.sendScript("script", key: "k")
-        #expect(leader.answer(.scan(after: 0, count: 10, pattern: nil)) == .page(next: 0, keys: [bytes("a")]))
-        leader.send("b", set("b", "1"))
-        #expect(leader.answer(.count) == .integer(1))
-        leader.finish()
-        #expect(leader.answered == ["a", "script", "b"])
+        for attempt: Int64 in 1...2 {
+            #expect(leader.answer(.count) == .integer(attempt - 1))
+            leader.send("key \(attempt)", set("key \(attempt)", "1"))
+            leader.finish(set("k", "1"))
+        }
+        #expect(leader.answered == ["key 1", "script", "key 2"])
     }
 
     @Test(arguments: [nil, Procedure.Position.amongCommands]) func laterLocksWaitForAScriptThatHasMetOne(at: Procedure.Position?) throws {
@@ -472,7 +472,7 @@ private final class Leader: ProcedurePort {
         let leader = try Leader()
         leader.lock("k", number: 1)
         leader.sendScript("script", key: "k")
-        for _ in 0..<100 where leader.outcomes["script"] == nil {
+        for _ in 0..<200 where leader.outcomes["script"] == nil {
             leader.find("k")
             leader.giveUp()
         }
@@ -509,7 +509,7 @@ private final class Leader: ProcedurePort {
     @Test func aKilledScriptDoesNotRunAgain() throws {
         let leader = try Leader()
         leader.lock("k", number: 1)
-        leader.sendScript("script", key: "k")
+        leader.sendScript("script", key: "declared")
         leader.find("k")
         leader.scriptKillCallCount += 1
         leader.giveUp()
@@ -521,7 +521,7 @@ private final class Leader: ProcedurePort {
     @Test func aKillSparesAScriptThatWaitsForItsNextRun() throws {
         let leader = try Leader()
         leader.lock("k", number: 1)
-        leader.sendScript("script", key: "k")
+        leader.sendScript("script", key: "declared")
         leader.find("k")
         leader.abandon()
         leader.scriptKillCallCount += 1
@@ -530,6 +530,28 @@ private final class Leader: ProcedurePort {
         if leader.find("k") == nil { leader.giveUp() }
         leader.finish(set("k", "1"))
         #expect(leader.ask(.query(.get(key: bytes("k")))) == .value(bytes("1")))
+    }
+
+    /// The transaction's read is too long for an entry, and its answer could be large.
+    @Test(arguments: [false, true]) func aLongTransactionRunsOnceAtTheLeaderAndKeepsItsOrder(isWatchedKeyChanged: Bool) throws {
+        let leader = try Leader()
+        for start in stride(from: 0, to: 30_000, by: 100) {
+            _ = leader.ask(.mutation(.request("RPUSH list ?", (start..<start + 100).map { bytes("\($0)") })))
+        }
+        let parts: [Command] = [.mutation(push("list")), .query(.request("LRANGE list 0 -1")), .mutation(.request("INCR list"))]
+        let watched = WatchedKey(key: bytes("watched"), modifiedSlot: 0)
+        leader.shard.heldCommits = []
+        leader.send("long", .transaction(Transaction(conditions: [watched], commands: parts)), connection: 1)
+        if isWatchedKeyChanged { leader.send("watched", set("watched", "1")) }
+        leader.send("behind", push("list"), connection: 1)
+        leader.shard.releaseCommits()
+        leader.send("other", set("other", "1"))
+        #expect(leader.answered.filter { $0 != "watched" } == ["other"])
+        leader.encoding?()
+        leader.settle()
+        let all = Outcome.values((0..<30_000).map { bytes("\($0)") } + [[1]])
+        #expect(leader.outcomes["long"] == .transaction(isWatchedKeyChanged ? nil : [.integer(30_001), all, .failed(.wrongKind)]))
+        #expect(leader.outcomes["behind"] == .integer(isWatchedKeyChanged ? 30_001 : 30_002))
     }
 
     /// A node of release 0.2.0 sends the reads behind a `WATCH` along with it.
@@ -544,7 +566,7 @@ private final class Leader: ProcedurePort {
     @Test func effectsAreAppliedAsOfTheScriptsTime() throws {
         let leader = try Leader()
         leader.sendScript("script", key: "stream")
-        let time = try #require(leader.current?.time)
+        let time = try #require(leader.current?.view.time)
         leader.find("stream")
         leader.send("later", .write(Expire(key: bytes("other"), .milliseconds(1), condition: .always)))
         leader.finish(.request("XADD stream * a b"))
@@ -555,12 +577,8 @@ private final class Leader: ProcedurePort {
         let leader = try Leader()
         leader.sendScript("script", key: "k")
         let run = try #require(leader.current)
-        var refusedCount = 0
-        run.rows.fetchRows([bytes("k")]) { if $0 == nil { refusedCount += 1 } }
         leader.shard.removeServer()
-        #expect(refusedCount == 1, "the read that was under way")
-        run.rows.fetchRows([bytes("k")]) { if $0 == nil { refusedCount += 1 } }
-        #expect(refusedCount == 2)
+        #expect(throws: (any Error).self) { try run.view.row(of: bytes("k")) }
         run.completion(nil)
     }
 

@@ -21,7 +21,7 @@ import Testing
         .delete(), .delete("a"), .delete("a", "", "a"), .write(GetAndDelete(key: bytes("a"))),
         .write(DeleteIfEqual(key: bytes("a"), expected: bytes("b"))), .append("key", "more"),
         .write(Append(key: bytes("key"), value: bytes("more"), resultBytesMax: 1_048_576)),
-        .increment("key", by: .min), .increment("key", by: .max), .openSession(timeToLive: .max), .keepSession,
+        .increment("key", by: .min), .increment("key", by: .max), .openSession(timeToLive: .max), .keepSession(),
         .compareTables(slot: 65_536, hash: .max), .compareRows(slot: 65_537, hash: 1),
     ]
 
@@ -144,7 +144,7 @@ import Testing
     }
 
     @Test func anUnknownVersionOrKindIsNamed() {
-        var command = Self.command(.keepSession).bytes
+        var command = Self.command(.keepSession()).bytes
         command[1] = 200
         #expect(throws: CodingError.unknownKind(200)) { try SessionCommand(bytes: command) }
         #expect(!SessionCommand.isReadable(command, atLevel: 2))
@@ -167,7 +167,7 @@ import Testing
         var flags = Self.command(.set("", "")).bytes
         flags[36] = 0b1000
         #expect(isMalformed { _ = try SessionCommand(bytes: flags) })
-        var keyed = Self.command(.keepSession).bytes
+        var keyed = Self.command(.keepSession()).bytes
         keyed[3] = 1
         keyed.insert(0x61, at: 4)
         #expect(isMalformed { _ = try SessionCommand(bytes: keyed) })

@@ -35,7 +35,7 @@ import Testing
         let mutation: Mutation
         switch Int.random(in: 0..<20, using: &random) {
         case 0: mutation = .openSession(timeToLive: UInt64.random(in: 10...200, using: &random))
-        case 1: mutation = .keepSession
+        case 1: mutation = .keepSession()
         default: mutation = random.mutation()
         }
         return SessionCommand(

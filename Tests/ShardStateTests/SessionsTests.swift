@@ -42,7 +42,7 @@ import Testing
         var shard = try Shard()
         let other = SessionID(node: 2, random: 1)
         #expect(try shard.send(.increment("n"), sequence: 1, session: other) == .failed(.noSession))
-        #expect(try shard.send(.keepSession, sequence: 1, session: other) == .failed(.noSession))
+        #expect(try shard.send(.keepSession(), sequence: 1, session: other) == .failed(.noSession))
         #expect(shard.table.rows.count == 0)
         #expect(shard.table.sessions.count == 1)
     }
@@ -52,9 +52,9 @@ import Testing
         shard.stamp += 100
         #expect(try shard.send(.increment("n"), sequence: 1) == .integer(1))
         shard.stamp += 100
-        #expect(try shard.send(.keepSession, sequence: 0) == .done)
+        #expect(try shard.send(.keepSession(), sequence: 0) == .done)
         shard.stamp += 101
-        #expect(try shard.send(.keepSession, sequence: 0) == .failed(.noSession))
+        #expect(try shard.send(.keepSession(), sequence: 0) == .failed(.noSession))
         #expect(try shard.send(.increment("n"), sequence: 1) == .failed(.noSession))
         #expect(try shard.value("n") == "1")
     }
@@ -70,7 +70,7 @@ import Testing
     @Test func aTimeToLiveBeyondTheEndOfTimeIsForEver() throws {
         var shard = try Shard(timeToLive: .max)
         shard.stamp = .max
-        #expect(try shard.send(.keepSession, sequence: 0) == .done)
+        #expect(try shard.send(.keepSession(), sequence: 0) == .done)
     }
 
     @Test func openingAnOpenSessionForgetsNothing() throws {

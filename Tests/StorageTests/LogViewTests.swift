@@ -64,7 +64,7 @@ import Testing
             ],
             reply: bytes("answer"))
         let mutations: [Mutation] = [
-            .openSession(timeToLive: 1), .keepSession, .compareTables(slot: 1, hash: 2), .compareRows(slot: 1, hash: 2),
+            .openSession(timeToLive: 1), .keepSession(), .compareTables(slot: 1, hash: 2), .compareRows(slot: 1, hash: 2),
             .write(SetString(key: a, value: bytes("1"))),
             .write(SetString(key: a, value: bytes("2"), condition: .ifEqual(bytes("1")))),
             .write(SetString(key: a, value: bytes("3"), condition: .ifPresent, timeToLive: .milliseconds(5_000))),

@@ -78,12 +78,13 @@ import Testing
                 replica.ledger.commit(LedgerWrite(number: push.slot.rawValue, entries: [push], chosenUpTo: push.slot))
                 replica.table.apply([push])
                 replica.table.read([.request("LRANGE list 0 -1")])
+                if index == 100 { replica.table.readOnView(.request("LRANGE list 0 -1"), at: ReadTime()) }
                 if index % 10 == 9 { for _ in 1...3 { replicas.executor.runDelayed() } }
             }
             replica.table.read([.request("LLEN list")])
             #expect(recorder.lastAnswer == .integer(130))
         }
-        #expect(recorder.seen.longAnswers == (100..<130).map { .values(Array(elements[...$0])) })
+        #expect(recorder.seen.longAnswers == [.values(Array(elements[...100]))])
         replica.close()
     }
 
@@ -96,6 +97,7 @@ import Testing
         let elements = (0..<40).map { bytes("\($0)") }
         for entry in [opening, entry(2, .request("RPUSH list ?", elements))] { apply(entry, to: replica, of: replicas) }
         replica.table.read([.request("LRANGE list 0 -1")])
+        replica.table.readOnView(.request("LRANGE list 0 -1"), at: ReadTime())
         #expect(recorder.lastAnswer == .failed(.takesLong) && recorder.seen.longAnswers == [.values(elements)])
         let page = Query.elements(of: 1, ElementRange(from: [0], to: [255]), limit: 100)
         replica.table.read([.transaction(Transaction(conditions: [], commands: [.query(page)]))])
@@ -116,7 +118,7 @@ import Testing
         replica.table.read([.request(command + " a b c")])
         #expect(recorder.lastAnswer != .failed(.takesLong))
         replica.table.read([.request(command + " ?", (0..<40).map { bytes("key\($0)") })])
-        #expect(recorder.lastAnswer == .failed(.takesLong) && recorder.seen.longAnswers.count == 1)
+        #expect(recorder.lastAnswer == .failed(.takesLong))
         replica.close()
     }
 

@@ -191,6 +191,8 @@ final class Replica {
     /// Whether the table has been given all chosen entries.
     var hasGivenTableAllChosenEntries: Bool { status.chosenUpTo <= chosenEntryBuffer.givenToTableUpTo }
 
+    func hasGivenTable(upTo slot: Slot) -> Bool { slot <= chosenEntryBuffer.givenToTableUpTo }
+
     var hasProposalCapacity: Bool { proposals.count < limits.queuedProposalsMax }
 
     /// Queues a client's command for the log. Refuses it unless this replica leads, and has already queued the command's predecessor in its
@@ -334,14 +336,6 @@ final class Replica {
         enqueueRead(Read(query: query, requester: .localCaller(completion), arrivedAt: timing.now, waitsForLocks: waitsForLocks), to: nil)
     }
 
-    /// Reads this replica's table for a script. Keys expire as of the newest time in an applied entry, and not by a clock.
-    func read(_ query: Query, waitingFor wait: DeferredCommands.Wait, completion: @escaping (ServiceReply) -> Void) {
-        enqueueRead(
-            Read(
-                query: query, requester: .localCaller(completion), arrivedAt: timing.now,
-                pinnedReadTime: ReadTime(deferredCommandsToAwait: wait)), to: nil)
-    }
-
     /// Opens a read-only view of the table for another thread. The view includes all entries that the table has been given so far.
     func openRowsView(completion: @escaping ((any RowsView)?, StateMachine) -> Void) {
         rowsViewCompletions.append(completion)
@@ -376,16 +370,30 @@ final class Replica {
             failsOnUnloggedExpiry: true)
     }
 
-    /// Starts the pipeline's reads whose required slot the table has been given, and sends the finished answers in the order of the reads.
+    /// Sends the pipeline's finished answers in the order of the reads, and starts the reads that may go to the table.
     private func advanceReadPipeline(_ pipeline: ReadPipeline) {
+        repeat { deliverFinishedReads(of: pipeline) } while startReads(of: pipeline)
+    }
+
+    /// Starts the reads whose required slot the table has been given. Returns whether it has refused one instead.
+    private func startReads(of pipeline: ReadPipeline) -> Bool {
+        var hasRefused: Bool = false
         while let read = pipeline.nextToStart {
             if let ballot = read.ballotAtArrival, ballot != status.readsUnder {
                 pipeline.startNext().record(.refusal(notLeaderRefusal))
-                continue
+                hasRefused = true
+            } else if pipeline.hasHadLongRead, read.arrivedAt < timing.now - readWaitMax {
+                pipeline.startNext().record(.refusal(.busy))
+                hasRefused = true
+            } else {
+                guard read.slotToAwait <= chosenEntryBuffer.givenToTableUpTo else { break }
+                addToTableReadBatch(read, as: pipeline.startNext())
             }
-            guard read.slotToAwait <= chosenEntryBuffer.givenToTableUpTo else { break }
-            addToTableReadBatch(read, as: pipeline.startNext())
         }
+        return hasRefused
+    }
+
+    private func deliverFinishedReads(of pipeline: ReadPipeline) {
         while let read = pipeline.reads.first, let result = read.result {
             if case .outcome(.failed(let failure)) = result, pauseForRetryIfNeeded(pipeline, after: failure, of: read) { return }
             reads.removeFirst(of: pipeline)
@@ -412,6 +420,10 @@ final class Replica {
         case .locked where read.waitsForLocks && isWithinStalenessBound:
             pipeline.pause()
             reads.pipelinesAwaitingLocks.append(pipeline)
+        case .takesLong:
+            pipeline.pause()
+            reads.pipelinesAwaitingLongRead.append(pipeline)
+            startNextLongRead()
         default: return false
         }
         return true
@@ -436,13 +448,14 @@ final class Replica {
         guard !reads.queriesForNextBatch.isEmpty else { return }
         giveChosenEntriesToTable()
         let now: Instant = timing.now
-        reads.sendBatch(to: table, at: expiryClockForNextBatch(at: now), now: now)
+        reads.sendBatch(to: table, at: expiryClock(at: now, atLeast: reads.earliestReadTimeOfBatch), now: now)
     }
 
-    private func expiryClockForNextBatch(at now: Instant) -> ReadTime {
-        let time: UInt64 = max(expiry.groupClockTime(at: now) ?? 0, reads.earliestReadTimeOfBatch ?? 0)
+    /// The time as of which keys expire for reads that go to the table now. `earliest` is nil if none of them is linearizable.
+    private func expiryClock(at now: Instant, atLeast earliest: UInt64?) -> ReadTime {
+        let time: UInt64 = max(expiry.groupClockTime(at: now) ?? 0, earliest ?? 0)
         guard status.level >= .v2, time > 0 else { return ReadTime() }
-        return ReadTime(groupClockMilliseconds: time, failsOnUnloggedExpiry: status.leads != nil || reads.earliestReadTimeOfBatch != nil)
+        return ReadTime(groupClockMilliseconds: time, failsOnUnloggedExpiry: status.leads != nil || earliest != nil)
     }
 
     private func deliver(_ outcome: Outcome, to reader: ReadRequester) {
@@ -511,7 +524,6 @@ final class Replica {
     }
 
     private func recordReadResult(_ result: Read.Result, for ticket: ReadPipeline.StartedRead) {
-        if case .outcome(.failed(.takesLong)) = result { return reads.readsOnBackgroundThread.append(ticket) }
         ticket.record(result)
         advanceReadPipeline(ticket.pipeline)
     }
@@ -531,11 +543,30 @@ final class Replica {
         reads.dropOverdueReads(arrivedBefore: timing.now - readWaitMax, at: table)
     }
 
-    private func recordLongReadAnswer(_ number: UInt64, _ outcome: Outcome?) {
-        invariant(!reads.readsOnBackgroundThread.isEmpty, "each long answer belongs to a read that was answered takesLong")
-        recordReadResult(outcome.map { .outcome($0) } ?? .refusal(.busy), for: reads.readsOnBackgroundThread.removeFirst())
-        let overdue = reads.readsOnBackgroundThread.prefix { $0.arrivedAt < timing.now - readWaitMax }
-        table.dropLongReads(throughReadNumber: number + UInt64(overdue.count))
+    /// Gives the thread for long reads to the next pipeline, unless it is in use. Reads that are about to time out are refused instead.
+    private func startNextLongRead() {
+        while reads.runningLongRead == nil, let pipeline = reads.pipelinesAwaitingLongRead.popFirst() {
+            let read: Read = pipeline.reads[0]
+            reads.runningLongRead = pipeline.startNext()
+            guard read.arrivedAt >= timing.now - readWaitMax else {
+                recordLongReadResult(.refusal(.busy))
+                continue
+            }
+            let earliest: UInt64? = read.ballotAtArrival == nil ? nil : read.earliestReadTimeMilliseconds
+            giveChosenEntriesToTable()
+            table.readOnView(read.query, at: read.pinnedReadTime ?? expiryClock(at: read.arrivedAt, atLeast: earliest))
+        }
+    }
+
+    private func finishLongRead(_ result: Read.Result) {
+        recordLongReadResult(result)
+        startNextLongRead()
+    }
+
+    private func recordLongReadResult(_ result: Read.Result) {
+        guard let ticket = reads.runningLongRead.take() else { violated("the table answers only a long read that it was given") }
+        ticket.pipeline.resumeAfterLongRead()
+        recordReadResult(result, for: ticket)
     }
 
     // MARK: Events from the ledger and the table
@@ -574,7 +605,7 @@ final class Replica {
             withLeaseAndTimeoutChecks {
                 for outcome in outcomes { recordReadResult(.outcome(outcome), for: reads.takeOldestReadSentToTable(at: now)) }
             }
-        case .longReadAnswered(let number, let outcome): withLeaseAndTimeoutChecks { recordLongReadAnswer(number, outcome) }
+        case .longReadAnswered(let outcome): withLeaseAndTimeoutChecks { finishLongRead(outcome.map { .outcome($0) } ?? .refusal(.busy)) }
         case .readThroughLogAnswered(let command): onAnswer(.commandApplied(command, isLeader: status.leads != nil))
         case .longCommandNeedsStep(let isWanted):
             longCommandPacing.tableNeedsNextStep = isWanted

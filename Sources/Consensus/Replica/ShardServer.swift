@@ -23,7 +23,7 @@ package final class ShardServer: CommandExecutor {
     /// Guards against re-entrancy: true while `shardClient` or `replica` is running. A call of `execute` then comes from one of their
     /// callbacks, so it must not deliver queued messages to them.
     private var isHandlingInput: Bool = false
-    private let procedurePort: (any ProcedurePort)?
+    private let procedurePort: any ProcedurePort
     private let clientProposals: ClientProposals
     private let clientQueries: ClientQueries
     private let scriptWaitLimiter = ReadOnlyScriptWaitLimiter()
@@ -70,7 +70,7 @@ package final class ShardServer: CommandExecutor {
     package init(
         settings: Settings, recovered: LedgerState, appliedUpTo: Slot, rolledUpTo: Slot? = nil, aloneSince: Instant? = nil,
         ledger: any LedgerPort, table: any TablePort,
-        snapshots: any SnapshotPort, procedures: (any ProcedurePort)? = nil, network: any NetworkPort, timing: any TimingPort,
+        snapshots: any SnapshotPort, procedures: any ProcedurePort, network: any NetworkPort, timing: any TimingPort,
         client makeClient: ClientPort.Factory, elections: ElectionLimiter = ElectionLimiter(), leases: SharedLeases? = nil, ordinal: Int = 0
     ) {
         procedurePort = procedures
@@ -148,7 +148,7 @@ package final class ShardServer: CommandExecutor {
         if let existing = keyRangeProposer {
             existing.applySettings(next)
         } else {
-            procedurePort?.setServedRanges(keys: next.possiblyServedKeyRanges)
+            procedurePort.setServedRanges(keys: next.possiblyServedKeyRanges)
         }
         shardClient.updateSettings(next)
         snapshotExchange.peers = next.peers
@@ -213,7 +213,7 @@ package final class ShardServer: CommandExecutor {
                 from: node, session: session, sequence: sequence, previous: previous, command: command,
                 refusesScripts: keyRangeProposer?.mustScriptsAwaitKeyRange == true, keysAboutToMove: keySenders.rangesClosedToNewLocks)
         case .query(let token, var query, let connection):
-            if case .script(let sent) = query, let procedure = procedurePort?.addingScriptTexts(to: sent.procedure) {
+            if case .script(let sent) = query, let procedure = procedurePort.addingScriptTexts(to: sent.procedure) {
                 query = .script(scriptWaitLimiter.addingWaitLimit(makeScriptRead(of: procedure, stepsMax: .max)))
             }
             if settings.nodesWithoutReplica.contains(node) { clientQueries.sendFeatureLevel(to: node) }
@@ -250,7 +250,7 @@ package final class ShardServer: CommandExecutor {
             transactionRecovery.applyChanges(changes)
             clientQueries.openTransactionsChanged()
             clientProposals.procedureScheduler?.locksWereReleased()
-        case .tableWriteBlockedByReader: clientProposals.procedureScheduler?.restartScriptWithoutTableView()
+        case .tableWriteBlockedByReader: clientProposals.procedureScheduler?.interruptRunThatBlocksTable()
         case .tableDamaged(let reason): onTableDamaged(reason)
         case .entriesApplied(let slot, _): keyChangeReporting.recordApplied(upTo: slot)
         case .periodicTableHashReady(let hash): tableHashExchange.tableWasHashed(hash)
@@ -432,7 +432,7 @@ package final class ShardServer: CommandExecutor {
     }
 
     private func makeScriptRead(of procedure: Procedure, stepsMax: Int) -> ScriptRead {
-        guard let port = procedurePort?.tableThreadEngine, keyRangeProposer?.mustScriptsAwaitKeyRange != true,
+        guard let port = procedurePort.tableThreadEngine, keyRangeProposer?.mustScriptsAwaitKeyRange != true,
             replica.expiry.clockOffsetFromMonotonic != nil
         else {
             return ScriptRead(procedure)
@@ -485,7 +485,7 @@ package final class ShardServer: CommandExecutor {
             transactionRecovery: transactionRecovery,
             checkMissingRowsForDamage: { [unowned self] in replica.table.checkForDamage($0) },
             isScriptWithExtraTimeRunning: { [unowned self] in
-                replica.proposals.waitQueue.runningScript?.timeLimitExtension?.isAtLeastOneSecond == true
+                replica.proposals.waitQueue.runningScript?.timeLimit?.growth ?? .zero >= .milliseconds(1000)
             })
         return KeySenders(settings, host, timing)
     }

@@ -4,56 +4,33 @@ import DecreeRows
 import DecreeShardState
 import NIOCore
 
-/// An event loop's `ProcedureRows`, for a thread that waits for them.
+/// The rows of a run across shards. Its thread waits while the event loop fetches them (`ProcedureRows`).
 final class FetchedRows {
-    /// So many keys that are fetched together count as one more trip.
-    private static let keysOfThreadSwitch = 4
-
     let featureLevel: UInt16
-    let overtime: ScriptTimeLimitExtension?
     private let thread: any ScriptThread
     private let rows: NIOLoopBound<any ProcedureRows>
     /// The rows that trips have brought.
     private var known: [Key: FetchedRow] = [:]
     /// The collections of which all elements are here.
     private var whole: [UInt64: [Element]] = [:]
-    private var threadSwitchesBeforeView: Int
-    private var view: ScriptTableView?
     private(set) var waitedTime: TimeAmount = .zero
     /// Whether a key has been taken for absent without a read. The run is then thrown away.
     private(set) var hasGuessed: Bool = false
 
-    init(
-        _ rows: NIOLoopBound<any ProcedureRows>, level: UInt16, threadSwitchesBeforeView: Int, overtime: ScriptTimeLimitExtension?,
-        thread: any ScriptThread
-    ) {
-        self.overtime = overtime
-        self.threadSwitchesBeforeView = threadSwitchesBeforeView
+    init(_ rows: NIOLoopBound<any ProcedureRows>, level: UInt16, thread: any ScriptThread) {
         self.rows = rows
         featureLevel = level
         self.thread = thread
     }
 
-    deinit { view?.close() }
-
-    /// Whether keys that are read together cost less than one by one.
-    var switchesThreads: Bool { view == nil }
-
-    /// Returns a row that has been fetched, or that the view has.
-    func row(of key: Key) throws -> FoundRow? { try view == nil ? known[key]?.row : view?.row(of: key) }
+    /// Returns a row that has been fetched.
+    func row(of key: Key) -> FoundRow? { known[key]?.row }
 
     /// Fetches the keys that are not known yet, in one trip.
     func fetch(_ keys: [Key]) throws {
-        guard switchesThreads else { return }
         let missing: [Key] = keys.filter { known[$0] == nil }
         guard !missing.isEmpty else { return }
-        countThreadSwitch()
-        guard switchesThreads else { return }
         let found: [FetchedRow] = try wait { [rows] in rows.value.fetchRows(missing, completion: $0) }
-        // The view has to come before the script has claimed so many keys that it gets all.
-        if threadSwitchesBeforeView > 0 {
-            threadSwitchesBeforeView = max(1, threadSwitchesBeforeView - missing.count / Self.keysOfThreadSwitch)
-        }
         for (key, row) in zip(missing, found) {
             known[key] = row
             hasGuessed = hasGuessed || row.isDryRunPlaceholder
@@ -69,13 +46,10 @@ final class FetchedRows {
     }
 
     func element(at subkey: Bytes, of collection: UInt64) throws -> Bytes? {
-        if let view { return try view.element(at: subkey, of: collection) }
-        return try elements(in: ElementRange(from: subkey, to: subkey.appending(0)), of: collection, limit: 1).first?.value
+        try elements(in: ElementRange(from: subkey, to: subkey.appending(0)), of: collection, limit: 1).first?.value
     }
 
     func elements(in range: ElementRange, of collection: UInt64, limit: Int) throws -> [Element] {
-        countThreadSwitch()
-        if let view { return try view.elements(in: range, of: collection, limit: limit) }
         guard let all = whole[collection] else {
             guard let found = [Element](try answer(.elements(of: collection, range, limit: limit))) else { throw RowsUnavailable() }
             return found
@@ -85,11 +59,6 @@ final class FetchedRows {
     }
 
     func answer(_ query: Query) throws -> Outcome { try wait { [rows] in rows.value.answer(query, completion: $0) } }
-
-    private func countThreadSwitch() {
-        threadSwitchesBeforeView -= 1
-        if threadSwitchesBeforeView == 0 { view = try? wait { [rows] in rows.value.openTableView(completion: $0) } }
-    }
 
     private func wait<Value: Sendable>(_ ask: @escaping @Sendable (@escaping (Value?) -> Void) -> Void) throws -> Value {
         let askedAt: NIODeadline = thread.now

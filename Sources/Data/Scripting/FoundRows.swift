@@ -34,7 +34,6 @@ final class FoundRows: ReadableRows {
 
     @discardableResult private func add(_ key: Key) throws -> FoundRow? {
         let row = try source.row(of: key).flatMap { isDue($0.expiresAt, at: time) ? nil : $0 }
-        source.overtime?.recordKeyRead(row)
         all.append((key, row))
         index.update(count: all.count) { all[$0].key }
         return row
@@ -88,14 +87,11 @@ final class FoundRows: ReadableRows {
     func collection(of key: [UInt8]) throws -> Collection? { try row(of: key)?.collection() }
 
     func element(at subkey: [UInt8], of collection: UInt64) throws -> [UInt8]? {
-        source.overtime?.recordElementReads(count: 1)
-        return try source.element(at: subkey, of: collection)
+        try source.element(at: subkey, of: collection)
     }
 
     func elements(in range: ElementRange, of collection: UInt64, limit: Int) throws -> [Element] {
-        let elements = try source.elements(in: range, of: collection, limit: limit)
-        source.overtime?.recordElementReads(count: elements.count)
-        return elements
+        try source.elements(in: range, of: collection, limit: limit)
     }
 
     /// Collections that a procedure makes are staged over these rows.

@@ -228,7 +228,7 @@ final class ProcedureRun {
     /// Job queues delete several keys for each job, and most do not exist. The conditions name those already, and a long entry holds up
     /// every replica's table.
     private func withoutAbsentKeys(_ write: AnyWrite) throws(RequestError) -> AnyWrite {
-        guard source.fetched?.switchesThreads == false, let deletion = write.operation as? DeleteKeys else { return write }
+        guard source.view != nil, let deletion = write.operation as? DeleteKeys else { return write }
         try begin(.mutation(.write(write)))
         let present = try reading { try deletion.keys.filter { try rows.state(of: $0) != nil } }
         return present.isEmpty ? write : DeleteKeys(keys: present).erased
@@ -335,7 +335,6 @@ final class ProcedureRun {
             let which = named.first { !isHere($0) }.map { KeyText.quoted(Database.name(of: $0)) } ?? "a command for all keys"
             throw RequestError("CROSSSHARD the script runs in the shard of its keys, \(keys[0].text), and can't use \(which)")
         }
-        if named.count > 1, source.fetched?.switchesThreads == true { try reading { try found.find(command.usedKeys) } }
     }
 
     private func reading<Value>(_ body: () throws -> Value) throws(RequestError) -> Value {
@@ -451,15 +450,16 @@ extension ProcedureRun: ScriptCaller {
         if engine.killCount.load(ordering: .relaxed) != killCount {
             stopReason = "Error running script: Script killed by user with SCRIPT KILL"
         } else if elapsed.nanoseconds > engine.timeMax.nanoseconds {
-            checkOvertime(TimeSpan(nanoseconds: elapsed.nanoseconds) - engine.timeMax)
+            checkTimeLimit(after: TimeSpan(nanoseconds: elapsed.nanoseconds))
         }
         return stopReason != nil
     }
 
-    private func checkOvertime(_ excess: TimeSpan) {
-        let overtime = source.overtime?.earnedExtraTime ?? .zero
-        guard excess > overtime else { return }
-        let more = overtime < .milliseconds(1) ? "" : ", and \(Int(overtime.milliseconds)) ms more for its data"
+    private func checkTimeLimit(after elapsed: TimeSpan) {
+        let limit: TimeSpan = source.view?.timeLimit.current ?? engine.timeMax
+        guard elapsed > limit else { return }
+        let growth: TimeSpan = limit - engine.timeMax
+        let more = growth < .milliseconds(1) ? "" : ", and \(Int(growth.milliseconds)) ms more for its data"
         stopReason = "the script has run for \(Int(engine.timeMax.milliseconds)) ms, half of request-timeout\(more)"
     }
 

@@ -7,31 +7,45 @@ import DecreeShardState
 enum RowSource {
     /// The procedure runs beside the rows, within a budget of steps.
     case budgeted(BudgetedRows)
-    /// The procedure has its own thread, and only time limits it.
+    /// The procedure has its own thread at the leader, and only time limits it.
+    case view(ScriptTableView)
+    /// The procedure runs at the client's node, on the rows of several shards.
     case fetched(FetchedRows)
 
     var budgeted: BudgetedRows? { if case .budgeted(let rows) = self { rows } else { nil } }
+    var view: ScriptTableView? { if case .view(let view) = self { view } else { nil } }
     var fetched: FetchedRows? { if case .fetched(let rows) = self { rows } else { nil } }
     var hasGuessed: Bool { fetched?.hasGuessed ?? false }
-    var overtime: ScriptTimeLimitExtension? { fetched?.overtime }
 
     var featureLevel: UInt16 {
         switch self {
         case .budgeted(let rows): rows.featureLevel
+        case .view(let view): view.featureLevel
         case .fetched(let rows): rows.featureLevel
         }
     }
 
-    /// Returns the key's row, which may have expired. On its own thread, a run has to fetch the key first.
-    func row(of key: Key) throws -> FoundRow? { try budgeted?.row(of: key) ?? fetched?.row(of: key) }
+    /// Returns the key's row, which may have expired. A run across shards has to fetch the key first.
+    func row(of key: Key) throws -> FoundRow? {
+        switch self {
+        case .budgeted(let rows): try rows.row(of: key)
+        case .view(let view): try view.row(of: key)
+        case .fetched(let rows): rows.row(of: key)
+        }
+    }
 
     func element(at subkey: Bytes, of collection: UInt64) throws -> Bytes? {
-        try budgeted?.element(at: subkey, of: collection) ?? fetched?.element(at: subkey, of: collection)
+        switch self {
+        case .budgeted(let rows): try rows.element(at: subkey, of: collection)
+        case .view(let view): try view.element(at: subkey, of: collection)
+        case .fetched(let rows): try rows.element(at: subkey, of: collection)
+        }
     }
 
     func elements(in range: ElementRange, of collection: UInt64, limit: Int) throws -> [Element] {
         switch self {
         case .budgeted(let rows): try rows.elements(in: range, of: collection, limit: limit)
+        case .view(let view): try view.elements(in: range, of: collection, limit: limit)
         case .fetched(let rows): try rows.elements(in: range, of: collection, limit: limit)
         }
     }
@@ -40,6 +54,7 @@ enum RowSource {
     func answer(_ query: Query) throws -> Outcome {
         switch self {
         case .budgeted(let rows): try rows.answer(query)
+        case .view(let view): try view.answer(query)
         case .fetched(let rows): try rows.answer(query)
         }
     }

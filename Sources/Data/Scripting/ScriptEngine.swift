@@ -20,7 +20,7 @@ package final class ScriptEngine: Sendable {
     let interpreter: Interpreter
     let keysReplyMax: Int
     package let shardCount: Atomic<Int>
-    /// A script that runs for longer is ended, unless it has earned overtime.
+    /// A script that runs for longer is ended, unless its data has raised the limit (`ScriptTimeLimit`).
     let timeMax: TimeSpan
     /// Memory for the variables of a script, in bytes. A script that needs more is ended.
     let memoryMax: Int = 64 << 20
@@ -138,7 +138,7 @@ private final class ShardScripts: ProcedurePort, BudgetedProcedurePort {
         return engine.unlisted.insert(text).hash == source.hash ? text : nil
     }
 
-    func encodeOnScriptThread(_ work: @escaping @Sendable () -> Bytes, completion: @escaping (Bytes) -> Void) {
+    func runOnScriptThread<Value: Sendable>(_ work: @escaping @Sendable () -> Value, completion: @escaping (Value) -> Void) {
         thread.submit(for: eventLoop, work).assumeIsolated().whenSuccess(completion)
     }
 
@@ -146,11 +146,15 @@ private final class ShardScripts: ProcedurePort, BudgetedProcedurePort {
         engine.run(procedure, at: rows.expiryClockMilliseconds, keys.withLock { $0 }, .budgeted(rows))
     }
 
-    func run(_ procedure: Procedure, at time: UInt64, rows: any ProcedureRows, completion: @escaping (ProcedureResult?) -> Void) {
+    func run(_ procedure: Procedure, on view: ScriptTableView, completion: @escaping (ProcedureResult?) -> Void) {
         engine.running.add(1, ordering: .relaxed)
-        let result = thread.submit(over: rows, of: eventLoop) { [engine, keys = keys.withLock { $0 }] source in
-            defer { engine.running.subtract(1, ordering: .relaxed) }
-            return engine.run(procedure, at: time, keys, .fetched(source))
+        let result = thread.submit(for: eventLoop) { [engine, keys = keys.withLock { $0 }] in
+            defer {
+                // Close the view on this thread. Freeing its copy of the table's unwritten changes could hold up the event loop.
+                view.close()
+                engine.running.subtract(1, ordering: .relaxed)
+            }
+            return engine.run(procedure, at: view.time, keys, .view(view))
         }
         result.assumeIsolated().whenSuccess(completion)
     }

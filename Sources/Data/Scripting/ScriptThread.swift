@@ -23,10 +23,7 @@ extension ScriptThread {
         over rows: any ProcedureRows, of eventLoop: any EventLoop, _ work: @escaping @Sendable (FetchedRows) -> Value
     ) -> EventLoopFuture<Value> {
         let bound = NIOLoopBound(rows, eventLoop: eventLoop)
-        return submit(for: eventLoop) {
-            [level = rows.featureLevel, switches = rows.readsBeforeOpeningTableView, overtime = rows.timeLimitExtension] in
-            work(FetchedRows(bound, level: level, threadSwitchesBeforeView: switches, overtime: overtime, thread: self))
-        }
+        return submit(for: eventLoop) { [level = rows.featureLevel] in work(FetchedRows(bound, level: level, thread: self)) }
     }
 }
 

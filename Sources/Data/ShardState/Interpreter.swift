@@ -291,7 +291,7 @@ package struct Interpreter: Hashable, Sendable {
         return .transaction(outcomes)
     }
 
-    private mutating func stage(_ transaction: Transaction, slot: UInt64, over rows: some Rows, limit: WorkLimit?) throws -> (
+    mutating func stage(_ transaction: Transaction, slot: UInt64, over rows: some Rows, limit: WorkLimit?) throws -> (
         Outcome, StagedChanges?
     ) {
         var staged = StagedRows(over: rows, at: transaction.preconditions?.time, limit: limit)

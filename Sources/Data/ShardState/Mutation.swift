@@ -27,7 +27,9 @@ package enum Mutation: Sendable {
     case resetClock(wallTime: UInt64)
     /// Opens the session that the command itself names. `timeToLive` is in milliseconds of the log's stamps.
     case openSession(timeToLive: UInt64)
-    case keepSession
+    /// Renews the session. From feature level 7 on it may list, ascending, all earlier sequences that are `unanswered`. The session then
+    /// forgets the outcomes of the others, so that a command which waits does not keep them.
+    case keepSession(unanswered: [UInt64] = [])
     /// A quorum's tables had this hash at this slot. A replica whose table had another hash has gone wrong, and rebuilds its table.
     indirect case compareTables(slot: UInt64, hash: UInt64)
     /// The same for the hash of the table's rows alone, at any recent slot.
@@ -92,7 +94,8 @@ package enum Mutation: Sendable {
         case .write(let write): write.code.level
         case .transaction(let transaction): transaction.neededLevel
         case .transfer(let command): command.neededLevel
-        case .openSession, .keepSession, .compareTables: 1
+        case .openSession, .compareTables: 1
+        case .keepSession(let unanswered): unanswered.isEmpty ? 1 : 7
         case .procedure(let procedure): procedure.needsFourthLevel ? 4 : procedure.position == nil ? 2 : 3
         case .changeLibraries, .compareRows: 2
         case .removeExpired(_, let skipsUsed): skipsUsed ? 4 : 2
@@ -185,7 +188,8 @@ package enum Mutation: Sendable {
         case .twoPhase(let step): step.byteCount
         case .removeExpired(let keys, _), .watchAbsent(let keys): keys.reduce(13) { $0 + $1.count + 3 }
         case .cancel(let ids): 16 * ids.count + 8
-        case .openSession, .keepSession, .compareTables, .compareRows, .step, .resetClock: 16
+        case .keepSession(let unanswered): 8 * unanswered.count + 16
+        case .openSession, .compareTables, .compareRows, .step, .resetClock: 16
         }
     }
 
@@ -204,7 +208,7 @@ package enum Mutation: Sendable {
             for key in keys.dropFirst() { writer.write(counted: key) }
         case .watchAbsent(let keys): writer.write(list: keys)
         case .openSession(let timeToLive): writer.write(timeToLive)
-        case .keepSession: break
+        case .keepSession(let unanswered): if !unanswered.isEmpty { writer.write(list: unanswered) { $0.write($1) } }
         case .cancel(let ids):
             writer.write(list: ids) { writer, id in
                 writer.write(id.session.rawValue)
@@ -243,7 +247,13 @@ package enum Mutation: Sendable {
             self = .removeExpired(keys: keys, skipsUsed: kind == Kind.skippingRemoval.rawValue)
         case .watchAbsent: self = .watchAbsent(keys: try reader.readList())
         case .openSession: self = .openSession(timeToLive: try reader.read())
-        case .keepSession: self = .keepSession
+        case .keepSession:
+            let hasList: Bool = reader.remaining > 0
+            let unanswered: [UInt64] = hasList ? try reader.readList { (item) throws(CodingError) in try item.read(UInt64.self) } : []
+            guard hasList != unanswered.isEmpty, zip(unanswered, unanswered.dropFirst()).allSatisfy(<) else {
+                throw .malformed("the unanswered commands of a session")
+            }
+            self = .keepSession(unanswered: unanswered)
         case .step: self = .step(workMax: try reader.read())
         case .unlockingStep: self = .step(workMax: try reader.read(), unlocksFlushes: true)
         case .resetClock: self = .resetClock(wallTime: try reader.read())
@@ -278,7 +288,7 @@ extension Mutation: Hashable {
         case (.openSession(let left), .openSession(let right)): left == right
         case (.compareTables(let a, let b), .compareTables(let c, let d)), (.compareRows(let a, let b), .compareRows(let c, let d)):
             (a, b) == (c, d)
-        case (.keepSession, .keepSession): true
+        case (.keepSession(let left), .keepSession(let right)): left == right
         case (.step(let a, let b), .step(let c, let d)): (a, b) == (c, d)
         case (.resetClock(let left), .resetClock(let right)): left == right
         default: false

@@ -1,4 +1,4 @@
-import DecreeCommands
+package import DecreeCommands
 package import DecreeRESP
 package import DecreeRows
 
@@ -48,6 +48,11 @@ package struct Procedure: Hashable, Sendable {
 
     /// A `ProcedureReply` without notes.
     package static func reply(error: String) -> Bytes { [0] + "-\(error)\r\n".utf8 }
+
+    /// The reply of a transaction that the leader has run: a `ProcedureReply` without notes, around the outcome's byte form.
+    package static func reply(outcome: Outcome) -> Bytes { [0] + outcome.bytes }
+
+    package static func outcome(inReply reply: Bytes) -> Outcome? { try? Outcome(bytes: Bytes(reply.dropFirst())) }
 
     /// What the client has watched.
     package let watched: [WatchedKey]

@@ -1,4 +1,4 @@
-import DecreeCommands
+package import DecreeCommands
 
 /// The commands of a log entry that did not happen: they have failed, their condition did not hold, or the entry is a repetition.
 package enum RefusedCommands: Hashable, Sendable {
@@ -38,7 +38,8 @@ package enum RefusedCommands: Hashable, Sendable {
 }
 
 extension Outcome {
-    fileprivate var isRefusal: Bool {
+    /// Whether the command with this outcome has had no effect.
+    package var isRefusal: Bool {
         switch self {
         case .failed(.deferred): false
         case .failed, .transaction(nil), .set(isApplied: false, previous: _): true

@@ -301,6 +301,23 @@ package struct StateMachine: Hashable, Sendable {
         try interpreter.perform(command, slot: slot, on: &rows)
     }
 
+    /// Returns what a transaction whose conditions hold would answer, under the rules and limits of `command`. It changes nothing.
+    package func outcome(of transaction: Transaction, under command: SessionCommand, over rows: any ReadableRows) throws -> Outcome {
+        var interpreter = interpreter
+        interpreter.followRules(of: command)
+        return try interpreter.stage(transaction, slot: 0, over: StagedRows(over: rows), limit: nil).0
+    }
+
+    /// Runs the first part of a write without changing anything, so that `rows` learn which elements it needs. It skips a write whose keys
+    /// are locked or elsewhere, since their rows may be half changed.
+    package func rehearse(_ write: AnyWrite, over rows: any ReadableRows, workMax: Int) {
+        guard
+            areAllKeysFree || interpreter.serves(.write(write), rules: .newest) && !deferred.overlap(ReadWriteSet(.mutation(.write(write))))
+        else { return }
+        var staged = StagedRows(over: rows, limit: WorkLimit(workMax))
+        _ = try? interpreter.perform(write, slot: 0, on: &staged)
+    }
+
     /// The shard's time at `groupTime`. Nil unless a `GET` of the key may go straight to the rows. It is mutating so that the caller does not
     /// copy the machine.
     package mutating func time(ofReading key: Key, at groupTime: UInt64) -> UInt64? {

@@ -18,7 +18,7 @@ extension Mutation {
     package static func request(_ line: String, _ operands: [Bytes]..., in database: Database = .first) -> Mutation {
         if case .mutation(let mutation)? = Command.parsed(line, operands, in: database) { return mutation }
         Issue.record("\(line) is no write")
-        return .keepSession
+        return .keepSession()
     }
 }
 

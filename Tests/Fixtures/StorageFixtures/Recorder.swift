@@ -74,7 +74,7 @@ package final class Recorder: Sendable {
                     case .snapshotBytesStored(_, let upTo): seen.storedUpTo.append(upTo)
                     case .snapshotInstalled(let installed): seen.installed.append(installed)
                     case .snapshotRefused(_, let line): seen.refusals.append(line)
-                    case .longReadAnswered(_, let outcome): seen.longAnswers.append(outcome)
+                    case .longReadAnswered(let outcome): seen.longAnswers.append(outcome)
                     case .noDiskSpaceForSnapshot(let shortage): seen.shortages.append(shortage)
                     case .tableDamaged(let line):
                         seen.damages.append(line)

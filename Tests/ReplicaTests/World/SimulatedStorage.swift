@@ -90,7 +90,7 @@ final class NoSnapshots: SnapshotPort {
 final class QuickScripts: ProcedurePort {
     var tableThreadEngine: (any BudgetedProcedurePort)? { Scripts() }
     func scriptText(of source: Procedure.Source) -> Bytes? { source.text }
-    func run(_ procedure: Procedure, at time: UInt64, rows: any ProcedureRows, completion: @escaping (ProcedureResult?) -> Void) {}
+    func run(_ procedure: Procedure, on view: ScriptTableView, completion: @escaping (ProcedureResult?) -> Void) {}
 }
 
 extension SimulatedLedger {
@@ -133,22 +133,27 @@ final class SimulatedTable: TablePort {
     }
 
     func read(_ queries: [Query], at time: ReadTime) {
-        worker.add { [unowned life] in
-            let table = life.machine.disk.table.reference
-            let answers: [Outcome] = queries.map { query in
-                let keys = query.keys.all
-                if keys.contains(where: { $0 == life.machine.lockedKey }) { return .failed(.locked) }
-                let hasExpired = keys.contains { isDue(table.rows.state(of: $0)?.expiresAt, at: time.groupClockMilliseconds) }
-                let outcome =
-                    time.failsOnUnloggedExpiry && hasExpired ? .failed(.expiryPending) : (try? table.answer(query)) ?? .value(nil)
-                guard keys.contains(where: { $0 == life.machine.longKey }) else { return outcome }
-                life.machine.world.after(.milliseconds(100)) { [life] in
-                    life.perform { life.server.handleStorageEvent(.longReadAnswered(number: 0, outcome)) }
-                }
-                return .failed(.takesLong)
-            }
-            life.perform { life.server.handleStorageEvent(.readsAnswered(answers)) }
+        worker.add { [unowned self] in
+            let answers = queries.map { $0.keys.all.contains { $0 == life.machine.longKey } ? .failed(.takesLong) : answer($0, at: time) }
+            life.perform { [life] in life.server.handleStorageEvent(.readsAnswered(answers)) }
         }
+    }
+
+    /// Long reads run one after the other, and ten of them take 100 ms.
+    func readOnView(_ query: Query, at time: ReadTime) {
+        worker.add { [unowned self] in
+            let outcome = answer(query, at: time)
+            life.machine.world.after(.milliseconds(10)) { [life] in
+                life.perform { life.server.handleStorageEvent(.longReadAnswered(outcome)) }
+            }
+        }
+    }
+
+    private func answer(_ query: Query, at time: ReadTime) -> Outcome {
+        let (table, keys) = (life.machine.disk.table.reference, query.keys.all)
+        if keys.contains(where: { $0 == life.machine.lockedKey }) { return .failed(.locked) }
+        let hasExpired = keys.contains { isDue(table.rows.state(of: $0)?.expiresAt, at: time.groupClockMilliseconds) }
+        return time.failsOnUnloggedExpiry && hasExpired ? .failed(.expiryPending) : (try? table.answer(query)) ?? .value(nil)
     }
 
     func answerInline(_ query: Query, at point: InlineReadRequirements) -> Outcome? {

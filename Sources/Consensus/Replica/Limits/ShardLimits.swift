@@ -28,9 +28,6 @@ package struct ShardLimits: Hashable, Sendable {
     package var queuedProceduresMax = 4096
     /// The limit on a script's Lua instructions, roughly counted, while it runs on the table's thread. This many take about 10 ms.
     package var procedureInstructionsMax: Int = 1_000_000
-    /// A script on the slow-script thread sends this many reads to the table's thread, at four thread switches each. It then opens a
-    /// `RowsView`, and reads the rows directly. It does not do so from the start, because opening a view may have to wait for a commit.
-    package var scriptReadCountToOpenRowsView = 128
     /// A long command is applied in steps, so that other commands can run in between. This is the work limit of one step, in units of about
     /// a microsecond. The command's first entry gets twice as much, so that fewer commands need steps.
     package var longCommandStepWorkUnitsMax: UInt16 = 12_000

@@ -16,9 +16,8 @@ package enum StorageEvent: Sendable {
     case readsAnswered([Outcome])
     /// The table has dropped this many of its oldest pending reads, so no `readsAnswered` event will cover them.
     case readsDropped(Int)
-    /// The result of a read that was too long for the table's thread, and was first answered with `takesLong`. These events come in the
-    /// order of the reads, numbered consecutively. The outcome is nil if the read was dropped.
-    case longReadAnswered(number: UInt64, Outcome?)
+    /// Answers `TablePort.readOnView`. The outcome is nil if no view could be opened.
+    case longReadAnswered(Outcome?)
     /// The outcome of a read that was a log entry, and took so long that it finished on another thread. It comes after the `entriesApplied`
     /// event for that entry.
     case readThroughLogAnswered(AppliedCommand)

@@ -1,3 +1,4 @@
+package import DecreeCommands
 package import DecreePaxos
 package import DecreeRows
 package import DecreeShardState
@@ -17,9 +18,9 @@ package protocol TablePort: InlineTable {
     func read(_ queries: [Query], at time: ReadTime)
     /// Drops the oldest reads that have not begun, until at most `count` are left. The event `readsDropped` follows if any were dropped.
     func dropOldestReads(keeping count: Int)
-    /// Lets the table skip the long reads, which it runs on other threads and numbers consecutively, up to this number. Each still gets its
-    /// `longReadAnswered` event, which has no outcome if the read was skipped.
-    func dropLongReads(throughReadNumber number: UInt64)
+    /// Runs a query that `read` has answered with `takesLong`, on a view of the rows and another thread. The event `longReadAnswered`
+    /// follows. The caller has to await it before the next call.
+    func readOnView(_ query: Query, at time: ReadTime)
     /// Runs the job on the table's thread, in order with entries and reads. The event `tableJobDone` follows.
     func run(_ job: any TableJob)
     /// Opens a read-only view of the rows that includes all entries given to the table so far. The event `rowsViewOpened` follows.
@@ -44,7 +45,6 @@ extension TablePort {
     package var byteCount: Int { 0 }
     package func setKeyChangeReporting(_ isWanted: Bool) {}
     package func dropOldestReads(keeping count: Int) {}
-    package func dropLongReads(throughReadNumber number: UInt64) {}
 
     /// Runs the queries without a clock: keys expire as of the newest time in an applied entry.
     package func read(_ queries: [Query]) { read(queries, at: ReadTime()) }
@@ -65,4 +65,6 @@ package protocol RowsView: AnyObject, Sendable {
     func row(of key: Key) throws -> FoundRow?
     func element(at subkey: Bytes, of collection: UInt64) throws -> Bytes?
     func elements(in range: ElementRange, of collection: UInt64, limit: Int) throws -> [Element]
+    /// Answers a query from these rows and the state machine of the same moment. Keys expire as of the log's time.
+    func answer(_ query: Query, _ machine: StateMachine) throws -> Outcome
 }

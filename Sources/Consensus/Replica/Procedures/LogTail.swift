@@ -95,9 +95,8 @@ final class LogTail {
     /// Whether the table will execute this command. It skips a duplicate, and a command whose predecessor in the session is not executed.
     func willExecute(_ id: CommandID, after previous: UInt64, answeredBelow: UInt64) -> Bool {
         guard let kept = stateMachine.sessions.session(id.session)?.kept else { return false }
-        let base: UInt64 = max(kept.base, answeredBelow)
-        guard id.sequence >= base, kept[id.sequence] == nil, !unappliedLog.commandIDs.contains(id) else { return false }
-        return previous < base || kept[previous] != nil
+        guard id.sequence >= answeredBelow, kept.awaits(id.sequence), !unappliedLog.commandIDs.contains(id) else { return false }
+        return previous < answeredBelow || !kept.awaits(previous)
             || unappliedLog.commandIDs.contains(CommandID(session: id.session, sequence: previous))
     }
 

@@ -5,6 +5,11 @@ import DecreeShardState
 
 /// One request to run a procedure at the leader, with the sources of its scripts and its position in the sender's session.
 final class ProcedureCall: Sendable {
+    enum Body {
+        case procedure(Procedure)
+        case longTransaction(LongTransaction)
+    }
+
     let senderNode: NodeID
     let id: CommandID
     /// The sender has the answers to all of its session's sequence numbers below this one. This and the next two properties are copied from
@@ -12,19 +17,47 @@ final class ProcedureCall: Sendable {
     let firstUnansweredSequence: UInt64
     let previousSequenceInSession: UInt64
     let predecessorToWaitFor: CommandID?
-    let procedure: Procedure
+    let body: Body
+    /// The last slot that any replica may have regarded as chosen when the call arrived. Nil if this leader could not serve reads yet.
+    let readHorizon: Slot?
     private let keepsSessionOrder: Bool
     private let workUnitsPerLogEntryMax: UInt16
 
-    init(_ procedure: Procedure, of command: SessionCommand, from origin: NodeID, workUnitsPerLogEntryMax: UInt16) {
+    init(_ body: Body, of command: SessionCommand, from origin: NodeID, readHorizon: Slot?, workUnitsPerLogEntryMax: UInt16) {
         self.workUnitsPerLogEntryMax = workUnitsPerLogEntryMax
         id = CommandID(session: command.session, sequence: command.sequence)
         firstUnansweredSequence = command.answeredBelow
         previousSequenceInSession = command.previous
         predecessorToWaitFor = command.orderedPredecessor
         keepsSessionOrder = command.isOrdered
-        self.procedure = procedure
+        self.body = body
+        self.readHorizon = readHorizon
         self.senderNode = origin
+    }
+
+    /// The keys that the request names or has watched.
+    var declaredKeys: [Key] {
+        switch body {
+        case .procedure(let procedure): procedure.keys + procedure.watched.map(\.key)
+        case .longTransaction(let long): long.command.mutation.keys.all
+        }
+    }
+
+    /// Whether the versions of some keys decide the result. Rows that are not applied yet have no version.
+    var watchesKeys: Bool {
+        switch body {
+        case .procedure(let procedure): !procedure.watched.isEmpty
+        case .longTransaction(let long): !long.transaction.conditions.isEmpty
+        }
+    }
+
+    /// Whether a run on this state may be answered without conditions if it writes nothing. The state has to include the connection's
+    /// previous command. A client that tracks keys is left out: it would miss a change between that state and the log entry, where its
+    /// reads are registered.
+    func mayBeAnsweredAsRead(from machine: StateMachine) -> Bool {
+        if case .procedure(let procedure) = body, procedure.tracker != nil { return false }
+        guard readHorizon != nil, let kept = machine.sessions.session(id.session)?.kept else { return false }
+        return previousSequenceInSession < firstUnansweredSequence || !kept.awaits(previousSequenceInSession)
     }
 
     /// Returns the command that enters the log instead of the procedure. It holds the script's writes and reply (`effects`).
@@ -43,18 +76,16 @@ final class ProcedureCall: Sendable {
             rules: EntryRules(level: level.rawValue))
     }
 
-    /// Returns a log command that writes nothing, and answers the client with `error`. Unlike a refusal outside the log, it also settles
+    /// Returns a log command that writes nothing, and answers the client with `reply`. Unlike a refusal outside the log, it also settles
     /// any retries of the call that are in flight, and lets the session's later commands go on.
-    func makeLogCommand(answeringWithError error: String, at level: FeatureLevel) -> SessionCommand {
-        makeLogCommand(
-            Transaction(conditions: [], commands: [], reply: Procedure.reply(error: error)), Preconditions(time: 0), .zero, at: level)
+    func makeLogCommand(answering reply: Bytes, at level: FeatureLevel) -> SessionCommand {
+        makeLogCommand(Transaction(conditions: [], commands: [], reply: reply), Preconditions(time: 0), .zero, at: level)
     }
 
     /// Returns a transaction that changes nothing, because its condition never holds. It stands in for a procedure that can't run here.
-    /// Applying it gives the client's node the right answer: the stored outcome of a duplicate, the news that one of `keys` has moved to
+    /// Applying it gives the client's node the right answer: the stored outcome of a duplicate, the news that `key` has moved to
     /// another shard, or a failure after which the node sends the procedure again.
-    func alwaysFailingTransaction(naming keys: [Key]? = nil) -> Transaction {
-        let keys = keys ?? [procedure.keys.first ?? []]
-        return Transaction(conditions: keys.map { WatchedKey(key: $0, modifiedSlot: .max) }, commands: [])
+    func alwaysFailingTransaction(naming key: Key? = nil) -> Transaction {
+        Transaction(conditions: [WatchedKey(key: key ?? declaredKeys.first ?? [], modifiedSlot: .max)], commands: [])
     }
 }

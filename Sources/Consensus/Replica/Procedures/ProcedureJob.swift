@@ -68,7 +68,7 @@ final class ProcedureJob: TableJob {
         result = Mutex(Result(logTailState: tail))
     }
 
-    var keysToPrefetch: [Key] { queuedProposals.flatMap { $0.procedureCall?.procedure.keys ?? [] } }
+    var keysToPrefetch: [Key] { queuedProposals.flatMap { $0.procedureCall?.declaredKeys ?? [] } }
 
     /// Moves the result out of the job. It has no verdicts until the job has run.
     func takeResult() -> Result { result.withLock { $0.take() } ?? Result(logTailState: .empty) }
@@ -139,6 +139,7 @@ private struct JobExecution {
         // If the previous command of the session waits for locks, the script has to wait too. It does so here, before it runs, since a
         // script's log entry can't be deferred as other commands can.
         if let predecessor = call.predecessorToWaitFor, logTail.isAwaitingLocks(predecessor) { return .awaitsLockedKeys(ReadWriteSet()) }
+        guard case .procedure(let procedure) = call.body else { return .needsOwnThread }
         // Run the procedure on its own thread if its last attempt failed because the rows that it had read were wrong. The forecast of the
         // unapplied writes might be wrong for it again. A failure that only followed from its predecessor's does not count.
         if !job.leaderState.commandsFailedByConflict.isEmpty, job.leaderState.commandsFailedByConflict.contains(call.id),
@@ -148,7 +149,7 @@ private struct JobExecution {
             return .needsOwnThread
         }
         let rows = BudgetedRows(logTail, at: time, level: job.leaderState.featureLevel, stepsMax: job.luaStepBudget)
-        let found = try rows.run(call.procedure, with: job.scriptEngine)
+        let found = try rows.run(procedure, with: job.scriptEngine)
         usedLuaSteps += job.luaStepBudget - rows.luaStepsLeft
         guard let result = found else {
             return (rows.firstError as? KeysLockedError).map { verdictForLockedKeys(call, for: $0.lockedKeys, number: number) }
@@ -156,7 +157,7 @@ private struct JobExecution {
         }
         // On a full disk, log an entry that only holds the error reply. Refusing the script outside the log would make the session's later
         // commands retry, and among them may be the deletes that free space.
-        if job.leaderState.refusesWritesForFullDisk, !result.writesAndReply.isReadOnly, call.procedure.position != nil {
+        if job.leaderState.refusesWritesForFullDisk, !result.writesAndReply.isReadOnly, procedure.position != nil {
             let refusal = Transaction(conditions: [], commands: [], reply: Procedure.diskFullReply)
             return appendToLogTail(call.makeLogCommand(refusal, Preconditions(time: time), offset, at: .v3), number: number)
         }
@@ -178,7 +179,8 @@ private struct JobExecution {
     /// abort: then it answers with an error.
     private func verdictForLockedKeys(_ call: ProcedureCall, for keys: ReadWriteSet, number: UInt64) -> ProcedureVerdict {
         guard logTail.stateMachine.deferred.parts.stall(keys) else { return .awaitsLockedKeys(keys) }
-        return appendToLogTail(call.makeLogCommand(answeringWithError: CommandFailure.undecided.errorText, at: .v3), number: number)
+        return appendToLogTail(
+            call.makeLogCommand(answering: Procedure.reply(error: CommandFailure.undecided.errorText), at: .v3), number: number)
     }
 
     private func appendToLogTail(_ entry: SessionCommand, number: UInt64, isCarriedOut: Bool = true) -> ProcedureVerdict {

@@ -25,15 +25,18 @@ package protocol ProcedurePort: ScriptPort {
     func scriptText(of source: Procedure.Source) -> Bytes?
     /// Sets the key ranges that this shard may serve. A procedure that uses a key outside them needs another shard.
     func setServedRanges(keys: [KeyRange])
-    /// Runs a procedure on the shard's script thread, one at a time. `time` is the current time for the script, in Unix milliseconds. Calls
-    /// `completion` once, on the replica's event loop. It gets nil if the rows could not be read, and the procedure has then had no effect.
-    func run(_ procedure: Procedure, at time: UInt64, rows: any ProcedureRows, completion: @escaping (ProcedureResult?) -> Void)
+    /// Runs a procedure on the shard's script thread, one at a time. Calls `completion` once, on the replica's event loop. It gets nil if a
+    /// read of the view has failed, and the procedure has then had no effect.
+    func run(_ procedure: Procedure, on view: ScriptTableView, completion: @escaping (ProcedureResult?) -> Void)
     /// Runs `work` on the shard's script thread, and then `completion` on the replica's event loop.
-    func encodeOnScriptThread(_ work: @escaping @Sendable () -> Bytes, completion: @escaping (Bytes) -> Void)
+    func runOnScriptThread<Value: Sendable>(_ work: @escaping @Sendable () -> Value, completion: @escaping (Value) -> Void)
 }
 
 extension ProcedurePort {
-    package func encodeOnScriptThread(_ work: @escaping @Sendable () -> Bytes, completion: @escaping (Bytes) -> Void) { completion(work()) }
+    package func runOnScriptThread<Value: Sendable>(_ work: @escaping @Sendable () -> Value, completion: @escaping (Value) -> Void) {
+        completion(work())
+    }
+
     package func setServedRanges(keys: [KeyRange]) {}
 
     /// Returns the procedure with the texts of its scripts; nil if this node lacks one.
@@ -49,51 +52,6 @@ package protocol BudgetedProcedurePort: Sendable {
     /// Runs the procedure and returns its result. Nil if a call on `rows` has thrown, such as when the budget ran out. The procedure has
     /// then had no effect.
     func run(_ procedure: Procedure, rows: BudgetedRows) -> ProcedureResult?
-}
-
-/// The rows that a procedure reads when it runs on its own thread: those of the leader's shard, or those of all shards. Rows from several
-/// shards may show a state that never existed, so a result counts only once the coordinator has checked that they are unchanged. The
-/// methods are called on the event loop that has started the run, one at a time.
-package protocol ProcedureRows: AnyObject {
-    /// The group's feature level, which decides what some commands do.
-    var featureLevel: UInt16 { get }
-    var readsBeforeOpeningTableView: Int { get }
-    /// Tracks the extra time that the script earns beyond its time limit. Nil if the limit can't be extended.
-    var timeLimitExtension: ScriptTimeLimitExtension? { get }
-    /// Fetches the rows of `keys`. The completion gets nil if the rows can't be read now.
-    func fetchRows(_ keys: [[UInt8]], completion: @escaping ([FetchedRow]?) -> Void)
-    /// Answers a query that is not for the row of a key: for a fetched collection's elements, for a list or count of all keys, for the
-    /// function libraries, or for the versions of watched keys. The completion gets nil if the rows can't be read now.
-    func answer(_ query: Query, completion: @escaping (Outcome?) -> Void)
-    /// Opens a fixed snapshot of the table, which the script reads on its own thread, without a thread switch for each read. The completion
-    /// gets nil if none can be opened.
-    func openTableView(completion: @escaping (ScriptTableView?) -> Void)
-}
-
-extension ProcedureRows {
-    package var readsBeforeOpeningTableView: Int { .max }
-    package var timeLimitExtension: ScriptTimeLimitExtension? { nil }
-
-    package func openTableView(completion: @escaping (ScriptTableView?) -> Void) { completion(nil) }
-}
-
-package struct FetchedRow: Sendable {
-    /// The key's row; nil if the key does not exist. Collection IDs are unique within a run, even if the rows come from several shards.
-    package let row: FoundRow?
-    /// The time by which keys expire in this key's shard, in Unix milliseconds. It is fixed when the run first reads from that shard.
-    package let expiryClockMilliseconds: UInt64
-    /// All elements in ascending order, if the row is a small collection that was fetched whole.
-    package let prefetchedElements: [Element]?
-    /// Whether the row was not read, and the key is just assumed to be absent. A dry run does that to learn which keys a script needs, and
-    /// its result is discarded.
-    package let isDryRunPlaceholder: Bool
-
-    package init(row: FoundRow?, expiryClockMilliseconds: UInt64, prefetchedElements: [Element]? = nil, isDryRunPlaceholder: Bool = false) {
-        self.row = row
-        self.expiryClockMilliseconds = expiryClockMilliseconds
-        self.prefetchedElements = prefetchedElements
-        self.isDryRunPlaceholder = isDryRunPlaceholder
-    }
 }
 
 package final class ProcedureResult: Sendable {
@@ -127,6 +85,13 @@ package final class ProcedureResult: Sendable {
     /// Whether the result is so large that encoding its log entry, or listing its keys, would block an event loop for more than a few
     /// milliseconds.
     var isSlowToEncode: Bool { (readSet?.rows.count ?? 0) + writtenRows.count + writesAndReply.commands.count > 4096 }
+
+    /// The new rows of the written keys, if the next slow script can read them before they are applied. Nil if it can't: a collection's
+    /// elements are only in the table, and `writtenRows` does not tell what a flush has removed.
+    var writtenStrings: [Key: FoundRow?]? {
+        guard writesAndReply.isReadOnly || !writtenRows.isEmpty, writtenRows.allSatisfy({ $0.row?.content.kind == nil }) else { return nil }
+        return Dictionary(writtenRows.map { ($0.key, $0.row) }) { $1 }
+    }
 
     /// The transaction for the log: the writes, the reply, and the conditions that the rows which were read are unchanged. It is built on
     /// demand, since that hashes each long value, and a procedure that only reads may need no log entry.

@@ -31,7 +31,6 @@ final class ProcedureScheduler {
         }
     }
 
-    private static let rememberedConflictsMax: Int = 8192
     /// If the quorum is far away, a job runs only some of the queued procedures, so that their effects replicate while the next ones run.
     /// It takes at least this many, and at least a quarter of the queue, since each job costs a pass over the queue.
     private static let highLatencyJobSizeMin: Int = 8
@@ -41,6 +40,7 @@ final class ProcedureScheduler {
     private let table: any TablePort
     private let luaStepBudget: Int
     private let slowProcedures: SlowProcedureRunner
+    private let failedAttempts: FailedAttempts
 
     private var leaderBallot: Ballot?
     private var logTail: LogTailOwnership = .discarded
@@ -49,18 +49,15 @@ final class ProcedureScheduler {
     private var jobInFlight: (job: ProcedureJob, isVoid: Bool)?
     /// Set when locks may have been released, so that the scripts which wait for locks get another try.
     private var shouldRetryLockWaiters: Bool = false
-    /// The commands whose last attempt failed with `outOfOrder`: the rows that they had read had changed, or their predecessor in the
-    /// session had failed. Each stays here until a retry is applied.
-    private var commandsFailedByConflict: Set<CommandID> = []
 
     init(scriptEngine: any ProcedurePort, replica: Replica, table: any TablePort, requestTimeout: TimeSpan) {
         self.scriptEngine = scriptEngine
         self.replica = replica
         self.table = table
         luaStepBudget = replica.limits.procedureInstructionsMax
-        slowProcedures = SlowProcedureRunner(scriptEngine: scriptEngine, replica: replica, requestTimeout: requestTimeout)
+        failedAttempts = FailedAttempts(requestTimeout: requestTimeout)
+        slowProcedures = SlowProcedureRunner(scriptEngine: scriptEngine, replica: replica, failedAttempts, requestTimeout: requestTimeout)
         slowProcedures.onRunFinished = { [unowned self] in runNextProcedures() }
-        slowProcedures.didLastAttemptConflict = { [unowned self] in commandsFailedByConflict.contains($0) }
         slowProcedures.onProposalsReordered = { [unowned self] in
             logTail = .discarded
             jobInFlight?.isVoid = true
@@ -76,8 +73,29 @@ final class ProcedureScheduler {
         guard let procedure = scriptEngine.addingScriptTexts(to: sent), replica.status.leads != nil, !isHeld else {
             return replica.onAnswer(.proposalRefused(origin, session, sequence, replica.notLeaderRefusal))
         }
-        let call = ProcedureCall(procedure, of: command, from: origin, workUnitsPerLogEntryMax: replica.limits.workUnitsPerLogEntryMax)
-        replica.propose(from: origin, session: session, sequence: sequence, previous: previous, command: bytes, call: call)
+        enqueue(.procedure(procedure), of: command, bytes, from: origin, previous: previous)
+    }
+
+    /// Whether the replicas have refused this command as too long, so that the leader has to run it.
+    func isLongTransaction(_ id: CommandID) -> Bool {
+        !failedAttempts.longTransactions.isEmpty && failedAttempts.longTransactions.contains(id)
+    }
+
+    func enqueueLongTransaction(from origin: NodeID, previous: UInt64, _ bytes: [UInt8]) {
+        var limited: [UInt8] = bytes
+        replica.limits.addAnswerAndWorkLimits(to: &limited, of: origin, in: replica.group.configuration, at: replica.status.level)
+        guard let command = try? SessionCommand(bytes: limited), case .transaction(let transaction) = command.mutation else { return }
+        enqueue(
+            .longTransaction(LongTransaction(command: command, transaction: transaction)), of: command, bytes, from: origin,
+            previous: previous)
+    }
+
+    private func enqueue(_ body: ProcedureCall.Body, of command: SessionCommand, _ bytes: [UInt8], from origin: NodeID, previous: UInt64) {
+        let call = ProcedureCall(
+            body, of: command, from: origin,
+            readHorizon: replica.status.readsUnder == nil ? nil : replica.readHorizon.lastPossiblyChosenSlot,
+            workUnitsPerLogEntryMax: replica.limits.workUnitsPerLogEntryMax)
+        replica.propose(from: origin, session: command.session, sequence: command.sequence, previous: previous, command: bytes, call: call)
     }
 
     func checkDeadlines() {
@@ -87,26 +105,16 @@ final class ProcedureScheduler {
 
     func locksWereReleased() { shouldRetryLockWaiters = true }
 
-    func restartScriptWithoutTableView() { slowProcedures.restartScriptWithoutTableView() }
+    func interruptRunThatBlocksTable() { slowProcedures.interruptRunThatBlocksTable() }
 
     func commandWasApplied(_ command: AppliedCommand) {
         guard command.kind == .ordinaryCommand else { return locksWereReleased() }
         guard replica.status.leads != nil, syncBallotAndCheckIsLeader() else { return }
         let id = CommandID(session: command.session, sequence: command.sequence)
-        if case .failed(let failure) = command.outcome {
-            // Retry the scripts that wait for locks. The failed command may be a two-phase prepare, whose locks they were expecting.
-            locksWereReleased()
-            if failure == .outOfOrder { return recordConflict(of: id) }
-        }
-        if !commandsFailedByConflict.isEmpty { commandsFailedByConflict.remove(id) }
-    }
-
-    /// Records that a command has failed with `outOfOrder` when it was applied. Discards the forecast of the unapplied writes, which
-    /// assumed that this command and the later ones of its session would succeed.
-    private func recordConflict(of id: CommandID) {
-        logTail = .discarded
-        if commandsFailedByConflict.count >= Self.rememberedConflictsMax { commandsFailedByConflict = [] }
-        commandsFailedByConflict.insert(id)
+        // Retry the scripts that wait for locks. The failed command may be a two-phase prepare, whose locks they were expecting.
+        if case .failed = command.outcome { locksWereReleased() }
+        // The forecast of the unapplied writes has assumed that this command and the later ones of its session would succeed.
+        if failedAttempts.recordOutcome(command.outcome, of: id) { logTail = .discarded }
     }
 
     /// If the leader's ballot has changed, discards the forecast of the unapplied writes, the running job's results and the recorded
@@ -116,7 +124,7 @@ final class ProcedureScheduler {
             leaderBallot = replica.status.leads
             logTail = .discarded
             jobInFlight?.isVoid = true
-            commandsFailedByConflict = []
+            failedAttempts.removeAll()
         }
         return leaderBallot != nil
     }
@@ -151,7 +159,7 @@ final class ProcedureScheduler {
         let moment = ProcedureJob.LeaderState(
             groupClockMilliseconds: time, featureLevel: replica.status.level, firstUnappliedProposalNumber: first,
             refusesWritesForFullDisk: replica.status.refusesWrites,
-            commandsFailedByConflict: commandsFailedByConflict)
+            commandsFailedByConflict: failedAttempts.failedCommands)
         let next = ProcedureJob(proposals, over: logTail.lendToJob(), at: moment, scriptEngine: budgeted, luaStepBudget: luaStepBudget)
         jobInFlight = (next, false)
         table.run(next)
@@ -182,7 +190,7 @@ final class ProcedureScheduler {
     private func runResultIfUnproposable(entry: [UInt8], of call: ProcedureCall) -> ProposalQueue.ProcedureRunResult? {
         if let refusal = replica.refusal(of: entry) {
             return .producedLogEntry(
-                call.makeLogCommand(answeringWithError: replica.errorText(of: refusal), at: replica.status.level).bytes)
+                call.makeLogCommand(answering: Procedure.reply(error: replica.errorText(of: refusal)), at: replica.status.level).bytes)
         }
         return replica.proposals.waitQueue.keysConflictingWithRunningScript(of: entry).map {
             .mustWait(.blocked(.scriptUsingSameKeys), met: $0)

@@ -32,7 +32,7 @@ extension ScriptRead {
 }
 
 extension FoundRow {
-    fileprivate func hasExpiredKeyOrField(at time: UInt64) -> Bool {
+    func hasExpiredKeyOrField(at time: UInt64) -> Bool {
         if case .collection(let hash) = content, hash.kind == .hash, isDue(hash.details.first, at: time) { return true }
         return isDue(expiresAt, at: time)
     }

@@ -1,69 +1,134 @@
+package import DecreeCommands
+package import DecreePaxos
 package import DecreeRows
 package import DecreeShardState
 import Synchronization
 
-/// A fixed state of the table that a slow script reads on its own thread, without a switch to the table's thread. Once a call has thrown,
-/// the run's result is discarded.
+/// The fixed state of a shard that one run of a slow script reads on its own thread, while the table goes on. It records what the run has
+/// relied on. Once a call has thrown, the run's result is discarded.
 package final class ScriptTableView: Sendable {
-    private struct State {
-        /// The table's rows. Nil once the view is closed.
-        var rows: (any RowsView)?
-        /// The collections whose rows the script read before this view was opened, by ID. At the first use of each, the view checks that it
-        /// has not changed in between.
-        var collectionsReadBeforeOpening: [UInt64: (key: Key, row: FoundRow)]
-        var failure: SlowScriptRows.Failure?
+    enum Failure: Error {
+        /// A long command or a transaction across shards has locked a key that the script needs.
+        case keyLocked
+        /// A transaction across shards has locked a key that the script needs, and is overdue to commit or abort.
+        case lockedByUndecidedTransaction
+        case keyMovedToOtherShard(Key)
+        /// The leader has closed the view before the script's end.
+        case closed
+        case unreadable
     }
 
-    private let state: Mutex<State>
-    /// Kept to detect locked or moved keys. Nil if there are none.
-    private let stateMachine: StateMachine?
-
-    package init(_ rows: any RowsView, _ machine: StateMachine, collections: [UInt64: (key: Key, row: FoundRow)]) {
-        state = Mutex(State(rows: rows, collectionsReadBeforeOpening: collections))
-        self.stateMachine = machine.areAllKeysFree ? nil : machine
+    /// What the run has relied on so far.
+    struct Usage {
+        /// The keys that the leader had claimed for the run, and all further ones that it has used.
+        var keys: ReadWriteSet
+        var preconditions: Preconditions
+        var includesUnclaimedKeys = false
+        /// Whether the run has seen the writes of an earlier slow script that are not applied yet. Those may still fail.
+        var includesUnappliedWrites = false
+        /// Whether a key or field has expired by the script's time, but not yet by the log's. A later entry may still find it.
+        var includesUnloggedExpiry = false
+        var failure: Failure?
     }
 
-    var failure: SlowScriptRows.Failure? { state.withLock { $0.failure } }
+    /// The current time for the whole run, in Unix milliseconds. It decides which keys have expired.
+    package let time: UInt64
+    package let featureLevel: UInt16
+    package let timeLimit: ScriptTimeLimit
+    let stateMachine: StateMachine
+    private let hasLockedOrMovedKeys: Bool
+    private let unappliedRows: [Key: FoundRow?]
+    /// `rows` is nil once the view is closed.
+    private let state: Mutex<(rows: (any RowsView)?, usage: Usage)>
 
-    /// Returns the key's row, or nil if it has none. The caller has to check whether it has expired.
-    package func row(of key: Key) throws -> FoundRow? {
-        try read { rows in
-            if let blocker = failureIfLockedOrMoved(key: key) { throw blocker }
-            return try rows.row(of: key)
+    /// `unappliedRows` are laid over `rows`. A nil row is a deleted key.
+    package init(
+        _ rows: any RowsView, _ machine: StateMachine, at time: UInt64, level: FeatureLevel, timeLimit: ScriptTimeLimit,
+        claimedKeys: ReadWriteSet = ReadWriteSet(), unappliedRows: [Key: FoundRow?] = [:]
+    ) {
+        self.time = time
+        featureLevel = level.rawValue
+        self.timeLimit = timeLimit
+        stateMachine = machine
+        hasLockedOrMovedKeys = !machine.areAllKeysFree
+        self.unappliedRows = unappliedRows
+        state = Mutex((rows, Usage(keys: claimedKeys, preconditions: Preconditions(time: time))))
+    }
+
+    var usage: Usage { state.withLock { $0.usage } }
+
+    /// The conditions under which the unapplied writes in this view have taken effect. Sorted, so that a simulation can be repeated.
+    var unappliedRowsAsExpected: [ExpectedRow] {
+        unappliedRows.sorted { $0.key.precedes($1.key) }.map {
+            ExpectedRow(key: $0.key, content: $0.value?.content, expiresAt: $0.value?.expiresAt)
         }
     }
 
+    /// Returns the key's row, or nil if it has none or has expired.
+    package func row(of key: Key) throws -> FoundRow? {
+        let row: FoundRow? = try read { rows, usage in
+            try use(key, &usage)
+            let unapplied: FoundRow?? = unappliedRows.isEmpty ? nil : unappliedRows[key]
+            if unapplied != nil { usage.includesUnappliedWrites = true }
+            let row: FoundRow? = try unapplied ?? rows.row(of: key)
+            if row?.hasExpiredKeyOrField(at: time) == true { usage.includesUnloggedExpiry = true }
+            return isDue(row?.expiresAt, at: time) ? nil : row
+        }
+        timeLimit.recordKeyRead(row)
+        return row
+    }
+
     package func element(at subkey: Bytes, of collection: UInt64) throws -> Bytes? {
-        try read(collection) { try $0.element(at: subkey, of: collection) }
+        timeLimit.recordElementReads(count: 1)
+        return try read { rows, _ in try rows.element(at: subkey, of: collection) }
     }
 
     package func elements(in range: ElementRange, of collection: UInt64, limit: Int) throws -> [Element] {
-        try read(collection) { try $0.elements(in: range, of: collection, limit: limit) }
+        let elements: [Element] = try read { rows, _ in try rows.elements(in: range, of: collection, limit: limit) }
+        timeLimit.recordElementReads(count: elements.count)
+        return elements
     }
 
+    /// Answers a query for a list or count of all keys, for the function libraries, or for the versions of watched keys.
+    package func answer(_ query: Query) throws -> Outcome {
+        try read { rows, usage in
+            for key in query.keys.all { try use(key, &usage) }
+            if Command.query(query).concernsAllKeys, usage.preconditions.keySet == nil { try useAllKeys(of: rows, &usage) }
+            let outcome: Outcome = try rows.answer(query, stateMachine)
+            if case .libraries = query { usage.preconditions.libraries = Preconditions.digest(of: outcome) }
+            return outcome
+        }
+    }
+
+    /// Ends the view's read transaction. Further reads throw.
     package func close() { state.withLock { $0.rows = nil } }
 
-    private func failureIfLockedOrMoved(key: Key) -> SlowScriptRows.Failure? {
-        guard let stateMachine else { return nil }
-        guard stateMachine.transfers.serves(key) else { return .keysMovedToOtherShard([key]) }
-        guard stateMachine.deferred.use(key) else { return nil }
-        return stateMachine.deferred.stall(.rows(keys: [key]), for: .users) ? .lockedByUndecidedTransaction : .keyLocked
+    private func use(_ key: Key, _ usage: inout Usage) throws(Failure) {
+        if !usage.keys.writes(key) {
+            usage.keys.write(key)
+            usage.includesUnclaimedKeys = true
+        }
+        guard hasLockedOrMovedKeys else { return }
+        guard stateMachine.transfers.serves(key) else { throw .keyMovedToOtherShard(key) }
+        guard stateMachine.deferred.use(key) else { return }
+        throw stateMachine.deferred.parts.stall(ReadWriteSet([key], isExclusive: true)) ? .lockedByUndecidedTransaction : .keyLocked
     }
 
-    private func read<Value: Sendable>(_ collection: UInt64? = nil, _ body: (any RowsView) throws -> Value) throws -> Value {
+    private func useAllKeys(of rows: any RowsView, _ usage: inout Usage) throws {
+        if !usage.keys.usesWholeDatabase { usage.includesUnclaimedKeys = true }
+        if !unappliedRows.isEmpty { usage.includesUnappliedWrites = true }
+        usage.keys = .allKeys(isExclusive: true)
+        guard stateMachine.deferred.isIdle else { throw Failure.keyLocked }
+        usage.preconditions.keySet = Preconditions.digest(of: try rows.answer(.keySet, stateMachine))
+    }
+
+    private func read<Value: Sendable>(_ body: (any RowsView, inout Usage) throws -> Value) throws -> Value {
         try state.withLock { state in
             do {
-                guard let rows = state.rows else { throw SlowScriptRows.Failure.unavailable }
-                // Fail if the collection has changed since the script read its row. The row holds the sum of the elements' checksums, so an
-                // unchanged row means unchanged elements.
-                if let collection, let found = state.collectionsReadBeforeOpening.removeValue(forKey: collection),
-                    try rows.row(of: found.key) != found.row
-                {
-                    throw SlowScriptRows.Failure.readSetChanged
-                }
-                return try body(rows)
+                guard let rows = state.rows else { throw Failure.closed }
+                return try body(rows, &state.usage)
             } catch {
-                state.failure = error as? SlowScriptRows.Failure ?? .tableViewUnreadable
+                state.usage.failure = state.usage.failure ?? error as? Failure ?? .unreadable
                 throw error
             }
         }

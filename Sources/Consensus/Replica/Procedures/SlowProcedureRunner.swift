@@ -4,67 +4,99 @@ import DecreePaxos
 import DecreeRows
 import DecreeShardState
 
-/// Runs the scripts that take too long for the table's thread (docs/internals/scripts.md). They wait in the leader's `ProposalWaitQueue`, and run
-/// one after the other on a thread that each shard has for them. This type also fails scripts that have waited or run for too long.
+/// Runs the scripts and transactions that take too long for the table's thread (docs/internals/scripts.md). They wait in the leader's
+/// `ProposalWaitQueue`, and take turns on a thread that each shard has for them. A run claims keys, waits for their earlier writers, and
+/// then reads a `ScriptTableView`. This type also fails those that have waited or run for too long.
 final class SlowProcedureRunner {
     private typealias Waiter = ProposalWaitQueue.Waiter
 
-    private struct Run {
-        let waitQueueEntry: Waiter
+    private final class Run {
+        enum Phase {
+            /// The view opens once the table has been given this proposal, and every entry that the call has to see.
+            case awaitsEarlierWrites(last: ProposalSummary?)
+            case opensView
+            case reads(ScriptTableView)
+        }
+
+        let waiter: Waiter
         let call: ProcedureCall
-        let rows: SlowScriptRows
+        let timeLimit: ScriptTimeLimit
+        var phase: Phase
+        /// When the run got the thread, and later when its view was opened.
+        var startedAt: Instant
         /// The correction from `DECREE RESETCLOCK` that was in force when the script read the time. It is saved, since another reset may
         /// change it during the run.
-        let clockResetOffset: ClockOffset
-        let startedAt: Instant
-        /// The engine's count of `SCRIPT KILL` calls when the run began. Only a later call kills this run, and not one that came while the
-        /// script waited.
-        let scriptKillCallsAtStart: Int
+        var clockResetOffset: ClockOffset = .zero
+        /// The engine's count of `SCRIPT KILL` calls when the script began. Only a later call kills this run, and not one that came while
+        /// the script waited.
+        var scriptKillCallsAtStart: Int = 0
+        /// Whether the view could serve a linearizable read of the call's connection. A result without writes then needs no conditions.
+        var isViewLinearizable: Bool = false
+
+        init(_ waiter: Waiter, _ call: ProcedureCall, _ timeLimit: ScriptTimeLimit, after writer: ProposalSummary?, at now: Instant) {
+            self.waiter = waiter
+            self.call = call
+            self.timeLimit = timeLimit
+            phase = .awaitsEarlierWrites(last: writer)
+            startedAt = now
+        }
+
+        /// Makes the script end soon: its next read fails, and its time limit no longer grows.
+        func interrupt() {
+            timeLimit.resetToInitial()
+            if case .reads(let view) = phase { view.close() }
+        }
     }
 
     private let scriptEngine: any ProcedurePort
     private let replica: Replica
+    private let failedAttempts: FailedAttempts
     private let requestTimeout: TimeSpan
     /// The run that occupies the script thread. It stays set until the thread is free, even if the script has been answered already.
     private var currentRun: Run?
-    /// When a script last finished, or was seen to use its earned extra time. The timeouts of waiting scripts count from here. A script
-    /// that was interrupted at its time limit is no progress: otherwise no script in a queue of endless ones would ever time out.
+    /// When a script last finished, or was seen to use the time that its data had added to its limit. The timeouts of waiting scripts count
+    /// from here. A script that was interrupted at its limit is no progress: otherwise no script in a queue of endless ones would time out.
     private var lastProgressAt: Instant = .zero
     /// Called after each run.
     var onRunFinished: () -> Void = {}
-    /// Whether this command's last attempt failed when it was applied, such as because the rows that it had read had changed.
-    var didLastAttemptConflict: (CommandID) -> Bool = { _ in false }
     /// Called when a slow script's log entry has been queued ahead of other scripts. The order of unapplied commands that `LogTail` has
     /// assumed for those scripts is then wrong.
     var onProposalsReordered: () -> Void = {}
 
-    init(scriptEngine: any ProcedurePort, replica: Replica, requestTimeout: TimeSpan) {
+    init(scriptEngine: any ProcedurePort, replica: Replica, _ failedAttempts: FailedAttempts, requestTimeout: TimeSpan) {
         self.scriptEngine = scriptEngine
         self.replica = replica
+        self.failedAttempts = failedAttempts
         self.requestTimeout = requestTimeout
     }
 
-    /// A running script may outlive the replica. Fail its reads, so that its thread does not wait for rows forever.
-    deinit { currentRun?.rows.fail(.unavailable) }
+    /// A running script may outlive the replica, and must not keep the table's file open.
+    deinit { currentRun?.interrupt() }
 
     private var waitQueue: ProposalWaitQueue { replica.proposals.waitQueue }
 
+    /// Whether the run still counts. It does not once its script has been answered, or the leader has changed.
+    private func isWanted(_ run: Run) -> Bool { waitQueue.runningScript === run.waiter && !replica.isClosed }
+
     func startOrResumeRun() {
-        guard let currentRun else { return startNext() }
-        if waitQueue.runningScript === currentRun.waitQueueEntry {
-            currentRun.rows.retryDelayedRead()
-        } else {
-            currentRun.rows.fail(.unavailable)
+        if let run = currentRun, !isWanted(run) {
+            if case .awaitsEarlierWrites = run.phase { currentRun = nil } else { run.interrupt() }
         }
+        if currentRun == nil { startNext() }
+        if let currentRun { openViewIfDue(for: currentRun) }
     }
 
-    /// Fails a run that reads from a snapshot of the table, so that it runs again without one. This breaks a deadlock: the table may be
-    /// waiting for the snapshot's read transaction to end, while the script waits for the table.
-    func restartScriptWithoutTableView() { if let rows = currentRun?.rows, rows.hasTableView { rows.fail(.tableViewUnreadable) } }
+    /// Ends a run whose view keeps a table on a tight disk from writing. The script then runs again exclusively: without other writes, the
+    /// table has nothing to write while that view is open.
+    func interruptRunThatBlocksTable() {
+        if let run = currentRun, case .reads = run.phase, !run.waiter.isExclusive { run.interrupt() }
+    }
+
+    // MARK: Time limits
 
     func endOverdueWaits() {
         let now: Instant = replica.timing.now
-        if let currentRun, waitQueue.runningScript === currentRun.waitQueueEntry { enforceTimeLimit(of: currentRun, at: now) }
+        if let currentRun, isWanted(currentRun) { enforceTimeLimit(of: currentRun, at: now) }
         for waiter in waitQueue.waiters where waiter.proposal.procedureToRun != nil {
             switch waiter.state {
             case .scriptIsRunning, .blocked(.earlierCommand), .blocked(.keyCopyToOtherShard): break
@@ -77,15 +109,12 @@ final class SlowProcedureRunner {
     }
 
     private func enforceTimeLimit(of run: Run, at now: Instant) {
-        let excess = now - run.startedAt - requestTimeout / 2
-        let overtime = run.rows.timeLimitExtension?.earnedExtraTime ?? .zero
-        if excess >= .zero, excess < overtime {
-            run.waitQueueEntry.isRunningPastTimeLimit = true
-            lastProgressAt = now
-        }
+        let elapsed: TimeSpan = now - run.startedAt
+        let limit: TimeSpan = run.timeLimit.current
+        if elapsed >= requestTimeout / 2, elapsed < limit { lastProgressAt = now }
         // The engine stops a script at its limit by itself. Answer here only some time later, in case its thread hangs.
-        guard excess >= overtime + requestTimeout / 10 else { return }
-        answerWithError(run.waitQueueEntry, "ERR the script has run for more than half of request-timeout: nothing was written")
+        guard elapsed >= limit + requestTimeout / 10 else { return }
+        answerWithError(run.waiter, "ERR the script has run for more than half of request-timeout: nothing was written")
     }
 
     /// Whether a script has waited too long. The wait counts only from when another slow script or a long command last made progress, since
@@ -100,50 +129,135 @@ final class SlowProcedureRunner {
         return now - max(lockedSince, progressAt) >= requestTimeout / 2 || now - lockedSince >= requestTimeout * 10
     }
 
-    private func startNext() {
-        invariant(currentRun == nil, "slow scripts run one at a time")
-        // No script starts until the table has applied what earlier leaders have left in the log.
-        guard waitQueue.procedureCount > 0, replica.status.isReadable, replica.hasGivenTableAllChosenEntries,
-            let time = replica.expiry.groupTimeMinusSetback,
-            let waiter = waitQueue.waiters.first(where: {
-                $0.needsSlowScriptThread && ($0.state == .awaitsSlowScriptThread || $0.state == .retryingScript)
-            }),
-            let call = waiter.proposal.procedureToRun, !replica.proposals.hasQueuedScript(dueBefore: waiter)
-        else { return }
-        waiter.claimsAllKeys = waiter.claimsAllKeys || didLastAttemptConflict(call.id)
-        waiter.isRunningPastTimeLimit = false
-        waitQueue.setState(.scriptIsRunning, of: waiter)
-        let rows = SlowScriptRows(replica, at: time, overtimeMax: requestTimeout / 2 * 7)
-        waiter.timeLimitExtension = rows.timeLimitExtension
-        currentRun = Run(
-            waitQueueEntry: waiter, call: call, rows: rows, clockResetOffset: replica.expiry.totalClockSetback,
-            startedAt: replica.timing.now,
-            scriptKillCallsAtStart: scriptEngine.scriptKillCallCount)
-        scriptEngine.run(call.procedure, at: time, rows: rows) { [weak self] in self?.handleRunResult(with: $0) }
+    private func makeTimeLimit(for call: ProcedureCall, claiming keys: ReadWriteSet) -> ScriptTimeLimit {
+        // A transaction has no loops, so it needs no low limit to catch an endless one.
+        if case .longTransaction = call.body { return ScriptTimeLimit(initial: requestTimeout * 4, growthMax: .zero) }
+        // The limit stays low for a script that holds up all writes of the shard. It also does below feature level 6: the client's node
+        // may be of an older release, which gives up at its timeout.
+        let grows: Bool = replica.status.level >= .v6 && !keys.usesWholeDatabase
+        return ScriptTimeLimit(initial: requestTimeout / 2, growthMax: grows ? requestTimeout / 2 * 7 : .zero)
     }
 
-    private func handleRunResult(with result: ProcedureResult?) {
-        guard let currentRun else { return }
-        if waitQueue.runningScript === currentRun.waitQueueEntry {
-            currentRun.rows.failIfTableViewFailed()
-            if let result, result.isSlowToEncode, currentRun.rows.failure == nil { return proposeLargeResult(result, of: currentRun) }
-            proposeOrRetry(currentRun, currentRun.rows.failure == nil ? result : nil)
+    // MARK: Starting a run
+
+    private func startNext() {
+        // No script starts until the table has applied what earlier leaders have left in the log.
+        guard waitQueue.procedureCount > 0, replica.status.isReadable, let waiter = waitQueue.nextSlowScript,
+            let call = waiter.proposal.procedureToRun, !replica.proposals.hasQueuedScript(dueBefore: waiter)
+        else { return }
+        let claim: ScriptClaim = failedAttempts.claim(of: call.id)
+        // Below feature level 3 a retry is a new command, whose failed runs the leader can't know. So the first run claims all keys.
+        var keys: ReadWriteSet = replica.status.level >= .v3 ? claim.keys : .allKeys(isExclusive: true)
+        keys.formUnion(waiter.summary.readWriteSet)
+        keys.formUnion(ReadWriteSet(call.declaredKeys, isExclusive: true))
+        let limit: ScriptTimeLimit = makeTimeLimit(for: call, claiming: keys)
+        waitQueue.startScript(waiter, claiming: keys, isExclusive: claim.isExclusive, timeLimit: limit)
+        let writer: ProposalSummary? = replica.proposals.newestProposal(toAwaitBy: call, claiming: keys)
+        currentRun = Run(waiter, call, limit, after: writer, at: replica.timing.now)
+    }
+
+    private func openViewIfDue(for run: Run) {
+        guard case .awaitsEarlierWrites(let writer) = run.phase, replica.hasGivenTable(upTo: run.call.readHorizon ?? .none),
+            writer.map(replica.proposals.containsProposal) != true
+        else { return }
+        run.phase = .opensView
+        let unapplied: [Key: FoundRow?] = replica.proposals.rowsWrittenBySlowScripts
+        replica.openRowsView { [weak self] rows, machine in self?.begin(run, on: rows, machine, unapplied: unapplied) }
+    }
+
+    private func begin(_ run: Run, on rows: (any RowsView)?, _ machine: StateMachine, unapplied: [Key: FoundRow?]) {
+        invariant(currentRun === run, "a run keeps the thread while its view opens")
+        guard isWanted(run) else { return releaseScriptThread() }
+        guard let rows, let time = replica.expiry.groupTimeMinusSetback else {
+            answerWithError(run.waiter, Self.unreadableText)
+            return releaseScriptThread()
         }
+        // The script would only run up to the locked key. A lock that is overdue is left for the script to meet, which then fails.
+        let keys: ReadWriteSet = run.waiter.summary.readWriteSet
+        if !machine.deferred.isIdle, !keys.usesWholeDatabase, machine.deferred.overlap(keys), !machine.deferred.parts.stall(keys) {
+            waitQueue.setState(.awaitsKeyUnlock, of: run.waiter)
+            return releaseScriptThread()
+        }
+        let view = ScriptTableView(
+            rows, machine, at: time, level: replica.status.level, timeLimit: run.timeLimit, claimedKeys: keys, unappliedRows: unapplied)
+        run.phase = .reads(view)
+        run.startedAt = replica.timing.now
+        run.clockResetOffset = replica.expiry.totalClockSetback
+        run.scriptKillCallsAtStart = scriptEngine.scriptKillCallCount
+        run.isViewLinearizable = run.call.mayBeAnsweredAsRead(from: machine) && replica.holdsLeaseAndKnowsGroupClock
+        let completion: (ProcedureResult?) -> Void = { [weak self] in self?.finish(run, on: view, with: $0) }
+        switch run.call.body {
+        case .procedure(let procedure): scriptEngine.run(procedure, on: view, completion: completion)
+        case .longTransaction(let transaction): scriptEngine.runOnScriptThread({ transaction.result(on: view) }, completion: completion)
+        }
+    }
+
+    private static let unreadableText: String = "BUSY the leader can't read its table now: nothing happened"
+
+    // MARK: Ending a run
+
+    private func finish(_ run: Run, on view: ScriptTableView, with result: ProcedureResult?) {
+        view.close()
+        guard isWanted(run) else { return releaseScriptThread() }
+        let usage: ScriptTableView.Usage = view.usage
+        if let result, usage.failure == nil, !result.wasInterrupted { return proposeEffects(of: result, run, usage) }
+        let onlyTime = Preconditions(time: view.time)
+        if case .procedure = run.call.body, run.scriptKillCallsAtStart != scriptEngine.scriptKillCallCount {
+            answerWithError(run.waiter, Procedure.killedText)
+        } else if let result, usage.failure == nil {
+            // If the interrupted script has read an earlier script's unapplied writes, make its error reply conditional on the rows that it
+            // has read. Those writes may yet fail, and the error would then come from a state that never existed.
+            let expected: [ExpectedRow] = usage.includesUnappliedWrites ? view.unappliedRowsAsExpected : []
+            propose(Transaction(conditions: [], expected: expected, commands: [], reply: result.writesAndReply.reply), of: run, onlyTime)
+        } else {
+            retryOrFail(run, usage)
+        }
+        releaseScriptThread()
+    }
+
+    private func retryOrFail(_ run: Run, _ usage: ScriptTableView.Usage) {
+        switch usage.failure {
+        case .keyLocked?:
+            let claim: ScriptClaim = failedAttempts.claim(of: run.call.id).widened(by: usage)
+            failedAttempts.setClaim(claim, of: run.call.id, at: replica.timing.now)
+            if usage.includesUnclaimedKeys { run.waiter.summary.readWriteSet = claim.keys }
+            waitQueue.setState(.awaitsKeyUnlock, of: run.waiter)
+        case .closed?:
+            failedAttempts.setClaim(.exclusive, of: run.call.id, at: replica.timing.now)
+            waitQueue.setState(.retryingScript, of: run.waiter)
+        case .lockedByUndecidedTransaction?: answerWithError(run.waiter, CommandFailure.undecided.errorText, or: .undecided)
+        case .keyMovedToOtherShard(let key)?:
+            propose(run.call.alwaysFailingTransaction(naming: key), of: run, Preconditions(time: usage.preconditions.time))
+        case .unreadable?, nil: answerWithError(run.waiter, Self.unreadableText)
+        }
+    }
+
+    private func proposeEffects(of result: ProcedureResult, _ run: Run, _ usage: ScriptTableView.Usage) {
+        lastProgressAt = replica.timing.now
+        let effects: Transaction = result.writesAndReply
+        if effects.isReadOnly, run.isViewLinearizable, !usage.includesUnappliedWrites, !usage.includesUnloggedExpiry {
+            // The run has taken effect when its view was opened, as a read does. So later changes of its keys don't matter.
+            let reply = Transaction(conditions: [], commands: [], reply: effects.reply)
+            propose(reply, of: run, Preconditions(time: usage.preconditions.time), written: [:])
+            return releaseScriptThread()
+        }
+        failedAttempts.recordProposedRun(of: run.call, usage, at: lastProgressAt)
+        guard !result.isSlowToEncode else { return proposeLargeResult(result, of: run, usage.preconditions) }
+        propose(result.transactionWithReadChecks, of: run, usage.preconditions, written: result.writtenStrings)
         releaseScriptThread()
     }
 
     /// Proposes a script's result that has very many keys. The script's thread encodes the log entry, and the leader treats it as a write
     /// of all keys. If the event loop went through the keys, it would miss its heartbeats, and the next leader would run the script again.
-    private func proposeLargeResult(_ result: ProcedureResult, of run: Run) {
-        scriptEngine.encodeOnScriptThread {
-            [call = run.call, preconditions = run.rows.preconditions, offset = run.clockResetOffset, level = replica.status.level] in
+    private func proposeLargeResult(_ result: ProcedureResult, of run: Run, _ preconditions: Preconditions) {
+        scriptEngine.runOnScriptThread { [call = run.call, offset = run.clockResetOffset, level = replica.status.level] in
             call.makeLogCommand(result.transactionWithReadChecks, preconditions, offset, at: level).bytes
         } completion: { [weak self] entry in
             guard let self else { return }
             replica.extendLeaseForLargeCommand(byteCount: entry.count)
-            if waitQueue.runningScript === run.waitQueueEntry {
+            if isWanted(run) {
                 lastProgressAt = replica.timing.now
-                propose(entry, of: run.waitQueueEntry, ProposalSummary(writingAllKeysAfter: run.call.previousSequenceInSession))
+                propose(entry, of: run.waiter, ProposalSummary(writingAllKeysAfter: run.call.previousSequenceInSession))
             }
             releaseScriptThread()
         }
@@ -156,51 +270,29 @@ final class SlowProcedureRunner {
         replica.timing.scheduleEndOfIteration()
     }
 
-    private func proposeOrRetry(_ run: Run, _ result: ProcedureResult?) {
-        let onlyTime = Preconditions(time: run.rows.preconditions.time)
-        if let result, !result.wasInterrupted {
-            lastProgressAt = replica.timing.now
-            let written: [Key: FoundRow?] = Dictionary(result.writtenRows.map { ($0.key, $0.row) }) { $1 }
-            return propose(result.transactionWithReadChecks, of: run, run.rows.preconditions, written: written)
-        }
-        guard run.scriptKillCallsAtStart == scriptEngine.scriptKillCallCount else {
-            return answerWithError(run.waitQueueEntry, Procedure.killedText)
-        }
-        if let result {
-            // If the interrupted script has read an earlier script's unapplied writes, make its error reply conditional on the rows that it
-            // has read. Those writes may yet fail, and the error would then come from a state that never existed.
-            let expected: [ExpectedRow] = run.rows.hasReadUnappliedWrites ? run.rows.readSetAsExpectedRows : []
-            return propose(
-                Transaction(conditions: [], expected: expected, commands: [], reply: result.writesAndReply.reply), of: run, onlyTime)
-        }
-        switch run.rows.failure {
-        case .readSetChanged?:
-            run.waitQueueEntry.claimsAllKeys = true
-            waitQueue.setState(.retryingScript, of: run.waitQueueEntry)
-        case .tableViewUnreadable?:
-            run.waitQueueEntry.mayReadFromRowsView = false
-            waitQueue.setState(.retryingScript, of: run.waitQueueEntry)
-        case .keyLocked?, .unavailable?, nil: waitQueue.setState(.awaitsKeyUnlock, of: run.waitQueueEntry)
-        case .lockedByUndecidedTransaction?: answerWithError(run.waitQueueEntry, CommandFailure.undecided.errorText)
-        case .keysMovedToOtherShard(let keys)?: propose(run.call.alwaysFailingTransaction(naming: keys), of: run, onlyTime)
-        }
-    }
-
-    private func propose(_ effects: Transaction, of run: Run, _ preconditions: Preconditions, written: [Key: FoundRow?] = [:]) {
+    private func propose(_ effects: Transaction, of run: Run, _ preconditions: Preconditions, written: [Key: FoundRow?]? = nil) {
         let entry: [UInt8] = run.call.makeLogCommand(effects, preconditions, run.clockResetOffset, at: replica.status.level).bytes
-        let summary = written.isEmpty ? nil : ProposalSummary(entry)
+        replica.extendLeaseForLargeCommand(byteCount: entry.count)
+        guard isWanted(run) else { return }
+        let summary = written == nil ? nil : ProposalSummary(entry)
         summary?.writtenRows = written
-        propose(entry, of: run.waitQueueEntry, summary)
+        propose(entry, of: run.waiter, summary)
     }
 
     private func propose(_ entry: [UInt8], of waiter: Waiter, _ summary: ProposalSummary?) {
         guard let refusal = replica.refusal(of: entry) else { return replaceWithLogEntry(waiter, with: entry, summary) }
-        answerWithError(waiter, replica.errorText(of: refusal))
+        answerWithError(waiter, replica.errorText(of: refusal), or: refusal == .diskFull ? nil : .conflict)
     }
 
-    private func answerWithError(_ waiter: Waiter, _ error: String) {
+    /// A script gets `error` as its reply. A long transaction gets `failure` as its outcome instead, where nil stands for a full disk.
+    private func answerWithError(_ waiter: Waiter, _ error: String, or failure: CommandFailure? = .conflict) {
         guard let call = waiter.proposal.procedureToRun else { return }
-        replaceWithLogEntry(waiter, with: call.makeLogCommand(answeringWithError: error, at: replica.status.level).bytes, nil)
+        let reply: Bytes =
+            switch call.body {
+            case .procedure: Procedure.reply(error: error)
+            case .longTransaction: failure.map { Procedure.reply(outcome: .failed($0)) } ?? Procedure.diskFullReply
+            }
+        replaceWithLogEntry(waiter, with: call.makeLogCommand(answering: reply, at: replica.status.level).bytes, nil)
     }
 
     private func replaceWithLogEntry(_ waiter: Waiter, with entry: [UInt8], _ summary: ProposalSummary?) {

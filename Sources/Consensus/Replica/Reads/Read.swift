@@ -22,7 +22,7 @@ struct Read {
     /// The time that this read compares expiry times with. Nil to use the time at which the read is sent to the table.
     var pinnedReadTime: ReadTime?
     /// Whether the read waits at this replica if its keys are locked, as the node's internal reads do. Any other read fails with `locked`,
-    /// and its sender takes over: a client's read is sent again through the log, and a script runs again.
+    /// and its sender takes over and sends it again through the log.
     var waitsForLocks = false
     var result: Result?
 }

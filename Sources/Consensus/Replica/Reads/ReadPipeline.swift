@@ -1,5 +1,6 @@
 import DecreeInvariants
 import DecreePaxos
+import DecreeShardState
 import DequeModule
 
 /// The unanswered reads of one client connection at a replica. Only this type keeps them in order there (docs/internals/pipelines.md).
@@ -33,10 +34,25 @@ final class ReadPipeline {
     private var firstSequenceNumber = 0
     private var startedReadCount = 0
     private var isPaused = false
+    /// Whether the reads may have waited here for so long that they have to be checked for timeouts.
+    private(set) var hasHadLongRead = false
+    /// How many reads may be started and unanswered. It falls to 1 after a long read, since the next ones are probably long too, and the
+    /// table would try each of them in vain. Each short read raises it again.
+    private var windowSize = ReadPipeline.windowSizeMax
+
+    private static let windowSizeMax = 256
+    /// Beyond this many started reads, only a `GET` may start. Any other read can occupy the table for milliseconds.
+    private static let costlyReadsWindowSize = 16
 
     init(id: ID?) { self.id = id }
 
-    var nextToStart: Read? { isPaused || startedReadCount == reads.count ? nil : reads[startedReadCount] }
+    /// The next read that may go to the table. The table serves all connections' reads in one queue, so each gets only a few places there.
+    var nextToStart: Read? {
+        guard !isPaused, startedReadCount < reads.count, startedReadCount < windowSize else { return nil }
+        let next: Read = reads[startedReadCount]
+        guard startedReadCount >= Self.costlyReadsWindowSize else { return next }
+        if case .get = next.query { return next } else { return nil }
+    }
 
     func append(_ read: Read) { reads.append(read) }
 
@@ -51,6 +67,7 @@ final class ReadPipeline {
         invariant(startedReadCount > 0, "only a read that has started is answered")
         firstSequenceNumber += 1
         startedReadCount -= 1
+        windowSize = min(windowSize + 1, Self.windowSizeMax)
         return reads.removeFirst()
     }
 
@@ -62,9 +79,18 @@ final class ReadPipeline {
         isPaused = true
     }
 
+    /// Resumes the pipeline after its first read has been answered on a view.
+    func resumeAfterLongRead() {
+        invariant(isPaused && startedReadCount == 1, "a long read runs alone")
+        windowSize = 0
+        hasHadLongRead = true
+        isPaused = false
+    }
+
     func resume(withExpiryClock time: (Read) -> ReadTime) {
         invariant(isPaused, "a pipeline waits in one place")
         for index in reads.indices { reads[index].pinnedReadTime = time(reads[index]) }
+        windowSize = max(windowSize, 1)
         isPaused = false
     }
 }

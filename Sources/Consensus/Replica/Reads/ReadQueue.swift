@@ -27,8 +27,10 @@ struct ReadQueue {
     private(set) var earliestReadTimeOfBatch: UInt64?
     /// When the table last answered a read, or was sent one while it was idle.
     private var lastTableProgressAt: Instant = .zero
-    /// The reads that take too long for the table's thread. Another thread answers them, in this order.
-    var readsOnBackgroundThread: Deque<ReadPipeline.StartedRead> = []
+    /// The pipelines that are paused because their first read is too long for the table's thread. They take turns on another thread, with one
+    /// read each, so a connection's many long reads don't delay those of another.
+    var pipelinesAwaitingLongRead: Deque<ReadPipeline> = []
+    var runningLongRead: ReadPipeline.StartedRead?
     /// The pipelines whose first read has found a key that has expired by the clock, but not yet by the timestamps in the log. They are
     /// paused until a log entry with a later time is applied, so that no later leader can bring the key back.
     var pipelinesAwaitingExpiryInLog: [ReadPipeline] = []
@@ -45,7 +47,8 @@ struct ReadQueue {
     var tableBusySince: Instant? { startedReads.count > queriesForNextBatch.count ? lastTableProgressAt : nil }
 
     var localCallerCompletions: [(ServiceReply) -> Void] {
-        ((readsOnBackgroundThread + startedReads).compactMap(\.read) + pipelinesAwaitingLocks.flatMap(\.reads)).compactMap {
+        let started: [Read] = startedReads.compactMap(\.read) + (runningLongRead?.read.map { [$0] } ?? [])
+        return (started + (pipelinesAwaitingLocks + pipelinesAwaitingLongRead).flatMap(\.reads)).compactMap {
             if case .localCaller(let completion) = $0.requester { completion } else { nil }
         }
     }

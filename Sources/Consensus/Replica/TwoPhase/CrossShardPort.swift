@@ -1,5 +1,5 @@
 package import DecreeCommands
-import DecreeRows
+package import DecreeRows
 package import DecreeShardState
 
 /// Runs a command, a transaction or a script whose keys lie in several shards, at the client's node.
@@ -16,5 +16,37 @@ package struct CrossShardResult: Sendable {
     package init(outcome: Outcome, writes: [AnyWrite]) {
         self.outcome = outcome
         self.writes = writes
+    }
+}
+
+/// The rows that a command across shards reads on its own thread. Rows from several shards may show a state that never existed, so a result
+/// counts only once the coordinator has checked that they are unchanged. The methods are called on the event loop that has started the
+/// run, one at a time.
+package protocol ProcedureRows: AnyObject {
+    /// The feature level, which decides what some commands do.
+    var featureLevel: UInt16 { get }
+    /// Fetches the rows of `keys`. The completion gets nil if the rows can't be read now.
+    func fetchRows(_ keys: [[UInt8]], completion: @escaping ([FetchedRow]?) -> Void)
+    /// Answers a query that is not for the row of a key: for a fetched collection's elements, for a list or count of all keys, for the
+    /// function libraries, or for the versions of watched keys. The completion gets nil if the rows can't be read now.
+    func answer(_ query: Query, completion: @escaping (Outcome?) -> Void)
+}
+
+package struct FetchedRow: Sendable {
+    /// The key's row; nil if the key does not exist. Collection IDs are unique within a run, even if the rows come from several shards.
+    package let row: FoundRow?
+    /// The time by which keys expire in this key's shard, in Unix milliseconds. It is fixed when the run first reads from that shard.
+    package let expiryClockMilliseconds: UInt64
+    /// All elements in ascending order, if the row is a small collection that was fetched whole.
+    package let prefetchedElements: [Element]?
+    /// Whether the row was not read, and the key is just assumed to be absent. A dry run does that to learn which keys a script needs, and
+    /// its result is discarded.
+    package let isDryRunPlaceholder: Bool
+
+    package init(row: FoundRow?, expiryClockMilliseconds: UInt64, prefetchedElements: [Element]? = nil, isDryRunPlaceholder: Bool = false) {
+        self.row = row
+        self.expiryClockMilliseconds = expiryClockMilliseconds
+        self.prefetchedElements = prefetchedElements
+        self.isDryRunPlaceholder = isDryRunPlaceholder
     }
 }

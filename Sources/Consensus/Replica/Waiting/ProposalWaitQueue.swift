@@ -44,19 +44,14 @@ final class ProposalWaitQueue {
         let waitingSince: Instant
         fileprivate(set) var state: State
         /// Whether the script has exceeded its instruction limit on the table's thread, and so has to run on the thread for slow scripts.
-        var needsSlowScriptThread: Bool = false
-        /// Whether the script holds up all writes while it runs, and all entries that would expire keys. This is the fallback after a run
-        /// has failed although its own keys were protected, as when one of them expired meanwhile.
-        var claimsAllKeys: Bool = false
-        /// Whether the script may read the table's file directly, through a `RowsView`. False once that has failed. The script then reads
-        /// through the table's thread, which reports the fault if the file is damaged.
-        var mayReadFromRowsView = true
-        /// The extension of the time limit for the script's latest run. A run earns it by reading stored data, which an endless loop does
-        /// not do.
-        var timeLimitExtension: ScriptTimeLimitExtension?
-        /// Whether the running script has passed its usual time limit, and continues on `timeLimitExtension`. The writes that wait behind
-        /// it do not time out meanwhile.
-        var isRunningPastTimeLimit = false
+        var needsSlowScriptThread: Bool { slowScriptTurn != 0 }
+        /// Orders the scripts that wait for that thread. A connection's next script gets its number only when the one before it has run, so
+        /// connections take turns.
+        fileprivate var slowScriptTurn: UInt64 = 0
+        /// Whether the script holds up all writes while it runs, and all entries that would expire keys (`ScriptClaim`).
+        fileprivate(set) var isExclusive: Bool = false
+        /// The time limit of the script's latest run on that thread.
+        fileprivate(set) var timeLimit: ScriptTimeLimit?
         /// When the script first found its keys locked.
         fileprivate(set) var firstBlockedByLocksAt: Instant?
         /// When the node that sent the command is next told that it still waits, so that the node does not send it again.
@@ -72,7 +67,7 @@ final class ProposalWaitQueue {
         }
     }
 
-    /// The keys that running or waiting scripts have reserved (claimed). Other commands that would change or lock them have to wait.
+    /// The keys that waiting scripts have reserved (claimed). Other commands that would change or lock them have to wait.
     private struct KeysClaimedByScripts {
         var keys = ReadWriteSet()
         /// Whether all new locks have to wait. This is so while a script that uses the whole database, as with `KEYS`, waits for every
@@ -80,7 +75,9 @@ final class ProposalWaitQueue {
         var blocksAllNewLocks: Bool = false
 
         mutating func add(_ waiter: Waiter) {
-            if waiter.state != .scriptIsRunning, waiter.summary.readWriteSet.usesWholeDatabase {
+            // The running script's keys are checked by themselves. They can be so many that merging them would block the event loop.
+            guard waiter.state != .scriptIsRunning else { return }
+            if waiter.summary.readWriteSet.usesWholeDatabase {
                 blocksAllNewLocks = true
             } else {
                 keys.formUnion(waiter.summary.readWriteSet)
@@ -95,7 +92,7 @@ final class ProposalWaitQueue {
     private static let stillWaitingNoticeInterval: TimeSpan = .milliseconds(400)
 
     private let timing: any TimingPort
-    /// The longest that a write waits behind scripts that use its keys. It is then proposed anyway, so that it is answered before the
+    /// The longest that a write waits behind waiting scripts that use its keys. It is then proposed anyway, so that it is answered before the
     /// request times out.
     private let waitBehindScriptsTimeout: TimeSpan
     /// The waiting commands, oldest first.
@@ -107,6 +104,7 @@ final class ProposalWaitQueue {
     /// has run, even if it has left this queue. Otherwise new transactions could lock the keys again ahead of each script of a pipeline.
     private var scriptsDelayedByLocks: [CommandID: ProposalSummary] = [:]
     private(set) var runningScript: Waiter?
+    private var lastSlowScriptTurn: UInt64 = 0
     /// The key ranges that a split or merge is copying to another shard, and whose writes wait so that the copy can catch up.
     private var rangesWithPausedWrites: [KeyBounds] = []
     /// Whether a waiter may have become ready, so that `takeReadyProposals` has to check them all again.
@@ -164,7 +162,10 @@ final class ProposalWaitQueue {
         guard known?.state != .scriptIsRunning else { return }
         let waiter: Waiter = known ?? insert(&proposal, state)
         waiter.summary.readWriteSet.formUnion(met)
-        waiter.needsSlowScriptThread = waiter.needsSlowScriptThread || state == .awaitsSlowScriptThread
+        if state == .awaitsSlowScriptThread, !waiter.needsSlowScriptThread {
+            lastSlowScriptTurn += 1
+            waiter.slowScriptTurn = lastSlowScriptTurn
+        }
         // A script that was already waiting, as for locks, keeps holding up writes to its keys while it waits for the slow-script thread.
         setState(known != nil && state == .awaitsSlowScriptThread ? .retryingScript : state, of: waiter)
     }
@@ -194,7 +195,7 @@ final class ProposalWaitQueue {
 
     /// Returns why the proposal has to wait, or nil if it may be proposed.
     private func waitReason(of proposal: Proposal, _ summary: ProposalSummary) -> WaitingCommand.Reason? {
-        if runningScript?.claimsAllKeys == true, proposal.procedureToRun != nil || SessionCommand.needsTime(proposal.command) {
+        if runningScript?.isExclusive == true, proposal.procedureToRun != nil || SessionCommand.needsTime(proposal.command) {
             return .scriptUsingSameKeys
         }
         // A command of the leader itself has no session. It waits only if it removes expired keys while a running script uses the whole
@@ -207,7 +208,12 @@ final class ProposalWaitQueue {
         if !rangesWithPausedWrites.isEmpty, summary.usesWholeDatabase || summary.keysInArguments.contains(where: areWritesPaused) {
             return .keyCopyToOtherShard
         }
-        if proposal.procedureToRun == nil, hasWaitBehindScriptsTimedOut(summary) { return nil }
+        // A write never passes the running script, whose time is limited: it would only make that script run again. A request for locks
+        // may pass after a timeout, since its transaction holds up other shards.
+        if summary.lockRequest == nil, isClaimedByRunningScript(summary.readWriteSet) { return .scriptUsingSameKeys }
+        if proposal.procedureToRun == nil, let since = summary.firstWaitBeganAt, timing.now - since >= waitBehindScriptsTimeout {
+            return nil
+        }
         guard let request = summary.lockRequest else {
             return keysClaimedByScripts.keys.overlaps(summary.readWriteSet) ? .scriptUsingSameKeys : nil
         }
@@ -215,12 +221,7 @@ final class ProposalWaitQueue {
             && wouldLocksDelayScript(summary.readWriteSet, requestedAt: summary.firstWaitBeganAt) ? .scriptUsingSameKeys : nil
     }
 
-    /// Whether the command has waited behind scripts for `waitBehindScriptsTimeout`, and so goes ahead. A write keeps waiting while the running
-    /// script is on an extended time limit. A transaction's request for locks does not, since the transaction holds up other shards.
-    private func hasWaitBehindScriptsTimedOut(_ summary: ProposalSummary) -> Bool {
-        guard let since = summary.firstWaitBeganAt, timing.now - since >= waitBehindScriptsTimeout else { return false }
-        return summary.lockRequest != nil || runningScript?.isRunningPastTimeLimit != true
-    }
+    private func isClaimedByRunningScript(_ keys: ReadWriteSet) -> Bool { runningScript?.summary.readWriteSet.overlaps(keys) ?? false }
 
     private func areWritesPaused(_ key: Key) -> Bool { rangesWithPausedWrites.contains { $0.contains(key) } }
 
@@ -229,12 +230,13 @@ final class ProposalWaitQueue {
     func keysConflictingWithRunningScript(of entry: [UInt8]) -> ReadWriteSet? {
         guard let script = runningScript else { return nil }
         let used: ReadWriteSet = ProposalSummary(entry).readWriteSet
-        return script.claimsAllKeys || used.overlaps(script.summary.readWriteSet) ? used : nil
+        return script.isExclusive || used.overlaps(script.summary.readWriteSet) ? used : nil
     }
 
     /// Whether new locks on these keys would keep a script from running.
     func wouldLocksDelayScript(_ keys: ReadWriteSet, requestedAt since: Instant? = nil) -> Bool {
-        !waiters.isEmpty && (keysClaimedByScripts.blocksAllNewLocks || keysClaimedByScripts.keys.overlaps(keys))
+        !waiters.isEmpty
+            && (keysClaimedByScripts.blocksAllNewLocks || keysClaimedByScripts.keys.overlaps(keys) || isClaimedByRunningScript(keys))
             || scriptsDelayedByLocks.values.contains {
                 $0.firstWaitBeganAt ?? .zero <= since ?? .distantFuture && $0.readWriteSet.overlaps(keys)
             }
@@ -246,7 +248,6 @@ final class ProposalWaitQueue {
         invariant(state != .scriptIsRunning || runningScript == nil, "one slow script runs at a time")
         if runningScript === waiter { runningScript = nil }
         if state == .scriptIsRunning { runningScript = waiter }
-        if state == .scriptIsRunning, waiter.claimsAllKeys { waiter.summary.readWriteSet = .allKeys(isExclusive: true) }
         if state == .awaitsKeyUnlock { waiter.firstBlockedByLocksAt = waiter.firstBlockedByLocksAt ?? timing.now }
         if state == .awaitsKeyUnlock { scriptsDelayedByLocks[waiter.proposal.id] = waiter.summary }
         mayHaveReadyWaiters = mayHaveReadyWaiters || waiter.state == .scriptIsRunning || waiter.state.claimsKeys && !state.claimsKeys
@@ -255,10 +256,18 @@ final class ProposalWaitQueue {
         if state.claimsKeys { keysClaimedByScripts.add(waiter) }
     }
 
-    /// Makes later writes to these keys wait for the running script too.
-    func claimKeysForRunningScript(_ readWriteSet: ReadWriteSet) {
-        runningScript?.summary.readWriteSet.formUnion(readWriteSet)
-        keysClaimedByScripts.keys.formUnion(readWriteSet)
+    /// The script whose turn it is on the slow-script thread.
+    var nextSlowScript: Waiter? {
+        waiters.lazy.filter { $0.needsSlowScriptThread && ($0.state == .awaitsSlowScriptThread || $0.state == .retryingScript) }
+            .min { $0.slowScriptTurn < $1.slowScriptTurn }
+    }
+
+    /// Marks the script as running. Later writes to `keys` wait until it has ended.
+    func startScript(_ waiter: Waiter, claiming keys: ReadWriteSet, isExclusive: Bool, timeLimit: ScriptTimeLimit) {
+        waiter.summary.readWriteSet = keys
+        waiter.isExclusive = isExclusive
+        waiter.timeLimit = timeLimit
+        setState(.scriptIsRunning, of: waiter)
     }
 
     /// Removes a script that is done: its writes are ready to be proposed, or it has been answered. If the script was sent twice, `waiter`
@@ -291,7 +300,6 @@ final class ProposalWaitQueue {
         var ready: [Proposal] = []
         while exchange(&mayHaveReadyWaiters, with: false) {
             keysClaimedByScripts = KeysClaimedByScripts()
-            if let script = runningScript { keysClaimedByScripts.add(script) }
             // Collect the scripts' claimed keys anew, oldest first. So a command waits only for older scripts, and for the running one.
             var staying: [Waiter] = []
             for waiter in waiters {

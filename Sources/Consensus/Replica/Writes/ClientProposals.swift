@@ -1,3 +1,4 @@
+import DecreeCommands
 import DecreePaxos
 import DecreeRows
 import DecreeShardState
@@ -11,12 +12,12 @@ final class ClientProposals {
     private let requestTimeout: TimeSpan
     private let replica: Replica
     private let transactionRecovery: TransactionRecovery
-    private let procedurePort: (any ProcedurePort)?
+    private let procedurePort: any ProcedurePort
     private let table: any TablePort
     private let loopback: Loopback
 
     init(
-        _ settings: ShardServer.Settings, _ replica: Replica, _ transactions: TransactionRecovery, procedures: (any ProcedurePort)?,
+        _ settings: ShardServer.Settings, _ replica: Replica, _ transactions: TransactionRecovery, procedures: any ProcedurePort,
         table: any TablePort, loopback: Loopback
     ) {
         localNode = settings.localNode
@@ -46,7 +47,9 @@ final class ClientProposals {
             loopback.send(.level(replica.status.level.rawValue), to: origin)
         }
         if SessionCommand.isProcedure(command) {
-            lazyProcedureScheduler?.enqueue(from: origin, previous: previous, command, isHeld: holdsScripts())
+            lazyProcedureScheduler.enqueue(from: origin, previous: previous, command, isHeld: holdsScripts())
+        } else if let procedureScheduler, procedureScheduler.isLongTransaction(CommandID(session: session, sequence: sequence)) {
+            procedureScheduler.enqueueLongTransaction(from: origin, previous: previous, command)
         } else if mustRefuseLocks(of: command, keysAboutToMove: barredKeys) {
             refuse(session: session, sequence: sequence, .busy, to: origin)
         } else {
@@ -79,18 +82,19 @@ final class ClientProposals {
         return barredKeys().contains(where: locks.uses) || !waits && replica.proposals.waitQueue.wouldLocksDelayScript(locks)
     }
 
-    /// Returns `procedures`, and creates it on first use. Nil if this node can't run procedures.
-    private var lazyProcedureScheduler: ProcedureScheduler? {
-        if procedureScheduler == nil, let procedurePort {
-            procedureScheduler = ProcedureScheduler(
-                scriptEngine: procedurePort, replica: replica, table: table, requestTimeout: requestTimeout)
-        }
-        return procedureScheduler
+    /// Returns `procedureScheduler`, and creates it on first use.
+    private var lazyProcedureScheduler: ProcedureScheduler {
+        let scheduler =
+            procedureScheduler
+            ?? ProcedureScheduler(scriptEngine: procedurePort, replica: replica, table: table, requestTimeout: requestTimeout)
+        procedureScheduler = scheduler
+        return scheduler
     }
 
     // MARK: Sending outcomes back to the nodes
 
     func sendOutcome(_ command: AppliedCommand, isLeader: Bool) {
+        if isLeader, case .failed(.takesLong) = command.outcome { _ = lazyProcedureScheduler }
         procedureScheduler?.commandWasApplied(command)
         // Every replica applies the command, but only two answer it: the replica on the sending node, from its own table, and the leader.
         let origin = NodeID(rawValue: command.session.node)

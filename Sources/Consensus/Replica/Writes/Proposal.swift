@@ -42,8 +42,8 @@ final class ProposalSummary {
     /// prepare.
     private(set) var lockRequest: (id: TransactionID, isLock: Bool)?
     /// The rows that a script from the slow-script thread has written, so that the next script can read them before the table has applied
-    /// them. A nil row is a deleted key.
-    var writtenRows: [Key: FoundRow?] = [:]
+    /// them. A nil row is a deleted key. Nil for other commands, and if the script has written anything but strings.
+    var writtenRows: [Key: FoundRow?]?
     /// When the command first entered the wait queue, which is ordered by this time. So a command that has to wait again keeps its
     /// position.
     var firstWaitBeganAt: Instant?

@@ -229,20 +229,33 @@ final class ProposalQueue {
             }
     }
 
-    /// Returns the newest proposal that will change or lock some of these keys, or nil if there is none.
-    func newestConflictingProposal(of keys: ReadWriteSet) -> ProposalSummary? {
+    /// Returns the newest proposal that the table has to be given before the slow script `call` opens its view: its connection's previous
+    /// command, or one that will change or lock a claimed key. The script need not wait for `rowsWrittenBySlowScripts`.
+    func newestProposal(toAwaitBy call: ProcedureCall, claiming keys: ReadWriteSet) -> ProposalSummary? {
+        let predecessor = CommandID(session: call.id.session, sequence: call.previousSequenceInSession)
+        let readsUnappliedRows: Bool = !call.watchesKeys && !keys.usesWholeDatabase
         func writer(_ proposal: inout Proposal) -> ProposalSummary? {
             guard proposal.procedureToRun == nil else { return nil }
             let summary: ProposalSummary = proposal.summarize()
+            guard summary.writtenRows == nil || !readsUnappliedRows else { return nil }
             let isInTheWay: Bool = summary.readWriteSet.overlaps(keys) || summary.lockRequest != nil && summary.readWriteSet.shares(keys)
-            return isInTheWay ? summary : nil
+            return isInTheWay || proposal.id == predecessor ? summary : nil
         }
         for index in queued.indices.reversed() { if let found = writer(&queued[index]) { return found } }
         for index in proposalsWithSlots.indices.reversed() { if let found = writer(&proposalsWithSlots[index].proposal) { return found } }
         return nil
     }
 
-    /// Whether a proposal that `newestConflictingProposal` has returned is still here, so that the table has not been given it yet.
+    /// The strings that slow scripts have proposed, and that the table has not been given yet. The next script reads these instead of
+    /// waiting for them, so that several scripts on one key share a commit.
+    var rowsWrittenBySlowScripts: [Key: FoundRow?] {
+        var rows: [Key: FoundRow?] = [:]
+        for (_, proposal) in proposalsWithSlots { if let written = proposal.summary?.writtenRows { rows.merge(written) { $1 } } }
+        for proposal in queued { if let written = proposal.summary?.writtenRows { rows.merge(written) { $1 } } }
+        return rows
+    }
+
+    /// Whether a proposal that `newestProposal` has returned is still here, so that the table has not been given it yet.
     func containsProposal(_ writer: ProposalSummary) -> Bool {
         proposalsWithSlots.contains { $0.proposal.summary === writer } || queued.contains { $0.summary === writer }
     }

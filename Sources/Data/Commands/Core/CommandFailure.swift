@@ -51,7 +51,7 @@ package enum CommandFailure: UInt8, Error, Hashable, Sendable {
     case deferred = 44
     /// A deferred command holds one of the keys.
     case locked = 45
-    /// Another thread answers the read. This never leaves the replica.
+    /// The read or transaction is too long for the table's thread, and has had no effect. It is repeated on a view of the table.
     case takesLong = 46
     /// Another command is in the way of a transaction across shards. Its coordinator tries again.
     case conflict = 47

@@ -24,7 +24,7 @@ struct CommandRun {
         let isFirst = exchange(&progress.lastStep, with: step) == 0
         defer { rows.advance(to: now) }
         rows.setTime(to: progress.time)
-        if isFirst, let outcome = try performIfShort(&interpreter, on: &rows, report: report) {
+        if isFirst, let outcome = try performIfShort(isAtOwnSlot: step == slot, &interpreter, on: &rows, report: report) {
             if step != slot { try report(.wrote(command.mutation, slot: slot, isLast: true), &rows) }
             return outcome
         }
@@ -43,7 +43,7 @@ struct CommandRun {
 
     /// Nil for a write, which finds out by itself whether it is short.
     private mutating func performIfShort<Base: Rows>(
-        _ interpreter: inout Interpreter, on rows: inout Base, report: (ApplyEvent, inout Base) throws -> Void
+        isAtOwnSlot: Bool, _ interpreter: inout Interpreter, on rows: inout Base, report: (ApplyEvent, inout Base) throws -> Void
     ) throws -> Outcome? {
         // A write without a limit in its entry has the rules of an earlier release, or is always short.
         if case .write = command.mutation, command.workMax != nil, interpreter.serves(command.mutation, rules: command.rules) { return nil }
@@ -63,6 +63,12 @@ struct CommandRun {
             }
             let bytesMax = command.answerBytesMax.map(Int.init) ?? .max
             guard Interpreter.hasShortAnswers(transaction, within: bytesMax) else {
+                // Only a command at its own slot can be refused: later ones of its connection must not have been applied.
+                if isAtOwnSlot, command.isOrdered, !ReadWriteSet(.mutation(command.mutation)).usesWholeDatabase {
+                    return .failed(.takesLong)
+                }
+                // Leave no work for other commands in this step. Otherwise several such transactions could follow each other without a break.
+                if command.isOrdered { limit.workLeft = -Int(UInt32.max) }
                 return try interpreter.perform(command, slot: slot, on: &rows)
             }
             // Its conditions hold, and its keys are locked from here on. The attempt has used up this turn.

@@ -135,8 +135,6 @@ package struct DeferredCommands: Sendable {
         case writers
         /// Only those of them that have begun. The answer is then of no single slot.
         case runningWriters
-        /// For a script that may go on to write what it reads.
-        case users
     }
 
     /// Whether the rows can't answer a query at the moment.
@@ -146,7 +144,7 @@ package struct DeferredCommands: Sendable {
         case .transaction(let transaction):
             let parts = transaction.commands.compactMap { if case .query(let part) = $0 { part } else { nil } }
             return (parts + [.modifiedSlots(keys: transaction.conditions.map(\.key))]).contains { lock($0, for: wait) }
-        case .rows(let keys): return keys.contains(where: wait == .users ? use : write)
+        case .rows(let keys): return keys.contains(where: write)
         case .keySet: return true
         // A split copies any state, and follows its changes.
         case .scan(_, _, _, _, in: nil): return false
@@ -163,9 +161,7 @@ package struct DeferredCommands: Sendable {
     }
 
     /// For a query that is locked: whether it would wait for a transaction whose decision is overdue.
-    package func stall(_ query: Query, for wait: Wait) -> Bool {
-        parts.stall(wait == .users ? ReadWriteSet(query.keys.all, isExclusive: true) : ReadWriteSet(.query(query)))
-    }
+    package func stall(_ query: Query) -> Bool { parts.stall(ReadWriteSet(.query(query))) }
 
     /// Whether a coordinator's read has to be refused. Commands that wait for its own locks are not in its way.
     func lock(_ read: PartRead) -> Bool {

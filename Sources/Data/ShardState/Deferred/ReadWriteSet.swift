@@ -77,7 +77,7 @@ package struct ReadWriteSet: Hashable, Sendable {
         databases.read |= Self.bit(Database(of: key))
     }
 
-    mutating func write(_ key: Key) {
+    package mutating func write(_ key: Key) {
         writes.insert(key)
         databases.written |= Self.bit(Database(of: key))
     }
@@ -131,7 +131,7 @@ package struct ReadWriteSet: Hashable, Sendable {
         (wholeDatabases.read | wholeDatabases.written) & Self.bit(Database(of: key)) != 0 || writes.contains(key) || reads.contains(key)
     }
 
-    func writes(_ key: Key) -> Bool { wholeDatabases.written & Self.bit(Database(of: key)) != 0 || writes.contains(key) }
+    package func writes(_ key: Key) -> Bool { wholeDatabases.written & Self.bit(Database(of: key)) != 0 || writes.contains(key) }
 
     package var usesWholeDatabase: Bool { (wholeDatabases.read | wholeDatabases.written | flushedDatabases) & ~Self.drafts != 0 }
 

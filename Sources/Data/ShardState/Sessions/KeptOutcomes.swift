@@ -3,10 +3,18 @@ package import DecreeRows
 
 /// The outcomes that a session keeps for retries. It keeps each one until the client has its answer.
 ///
-/// Sequences ascend, and the lowest ones are forgotten first. So the outcomes stand in an array, by their distance from `base`.
+/// Sequences ascend, and the lowest ones are forgotten first. So the outcomes stand in an array, by their distance from `base`. The few
+/// commands that thousands of later ones have overtaken are listed by themselves, so that they don't hold `base` back.
 package struct KeptOutcomes: Sendable {
-    /// The lowest sequence that may have an outcome. The client has its answers to all sequences below it.
+    private struct Overtaken: Hashable {
+        let sequence: UInt64
+        var outcome: Outcome?
+    }
+
+    /// The client has its answers to all sequences below this one, except for the overtaken ones.
     package private(set) var base: UInt64
+    /// The unanswered sequences below `base`, ascending.
+    private var overtaken: [Overtaken] = []
     /// The outcome of sequence `base + i` stands at `head + i`. The cells before `head` are unused.
     private var cells: [Outcome?] = []
     private var head = 0
@@ -23,21 +31,53 @@ package struct KeptOutcomes: Sendable {
 
     /// Nil for a sequence without an outcome.
     package subscript(_ sequence: UInt64) -> Outcome? {
-        guard sequence >= base, sequence - base < UInt64(width) else { return nil }
-        return cells[head + Int(sequence - base)]
+        guard sequence >= base else { return indexOfOvertaken(sequence).flatMap { overtaken[$0].outcome } }
+        return sequence - base < UInt64(width) ? cells[head + Int(sequence - base)] : nil
     }
 
-    /// Requires that `sequence` has no outcome yet, and is at or above `base`. The caller limits its distance from `base`.
+    /// The lowest sequence that the client may still wait for.
+    var lowestUnanswered: UInt64 { overtaken.first?.sequence ?? base }
+
+    /// Whether the client has its answer to this sequence, or has given up on it.
+    func hasForgotten(_ sequence: UInt64) -> Bool { sequence < base && indexOfOvertaken(sequence) == nil }
+
+    /// Whether a command with this sequence has yet to be applied.
+    package func awaits(_ sequence: UInt64) -> Bool { !hasForgotten(sequence) && self[sequence] == nil }
+
+    private func indexOfOvertaken(_ sequence: UInt64) -> Int? {
+        guard !overtaken.isEmpty else { return nil }
+        let index: Int = overtaken.partitioningIndex { $0.sequence >= sequence }
+        return index < overtaken.count && overtaken[index].sequence == sequence ? index : nil
+    }
+
+    /// Requires that the session `awaits` this sequence. The caller limits its distance from `base`.
     package mutating func keep(_ outcome: Outcome, for sequence: UInt64) {
         precondition(self[sequence] == nil, "a sequence keeps one outcome")
+        byteCount += outcome.byteCount
+        if sequence < base, let index = indexOfOvertaken(sequence) { return overtaken[index].outcome = outcome }
         let index = Int(sequence - base)
         while width <= index { cells.append(nil) }
         cells[head + index] = outcome
-        byteCount += outcome.byteCount
+    }
+
+    /// Forgets all outcomes below `sequence`, except those of `unanswered`, which ascends. A sequence that is forgotten already stays so.
+    mutating func forget(below sequence: UInt64, except unanswered: [UInt64]) {
+        var staying: [Overtaken] = unanswered.filter { $0 < sequence && !hasForgotten($0) }.map {
+            Overtaken(sequence: $0, outcome: self[$0])
+        }
+        forget(below: sequence)
+        for case let outcome? in staying.map(\.outcome) { byteCount += outcome.byteCount }
+        staying += overtaken
+        overtaken = staying
     }
 
     /// Forgets all outcomes below `sequence`. `base` never moves back.
     package mutating func forget(below sequence: UInt64) {
+        if !overtaken.isEmpty, overtaken[0].sequence < sequence {
+            let count: Int = overtaken.partitioningIndex { $0.sequence >= sequence }
+            for case let outcome? in overtaken[..<count].map(\.outcome) { byteCount -= outcome.byteCount }
+            overtaken.removeFirst(count)
+        }
         guard sequence > base else { return }
         let count = Int(min(sequence - base, UInt64(width)))
         for index in head..<head + count {
@@ -59,7 +99,7 @@ package struct KeptOutcomes: Sendable {
 /// Two values are equal if they keep the same outcomes, wherever these stand in the array.
 extension KeptOutcomes: Hashable {
     package static func == (left: KeptOutcomes, right: KeptOutcomes) -> Bool {
-        left.base == right.base && left.cells[left.head...] == right.cells[right.head...]
+        left.base == right.base && left.overtaken == right.overtaken && left.cells[left.head...] == right.cells[right.head...]
     }
 
     package func hash(into hasher: inout Hasher) {
@@ -71,12 +111,22 @@ extension KeptOutcomes: Hashable {
 /// The byte form, as part of a session's record. It begins with the version (u8: 1) and the number of outcomes (varint). Then, for each
 /// outcome in ascending order of sequence, come the number of sequences without an outcome before it (varint), and the outcome in its own
 /// form.
+///
+/// Version 2 needs feature level 7, and is only for a session with overtaken commands. Their list follows the version: for each the
+/// sequence (u64) and its optional outcome.
 extension KeptOutcomes {
     private static let version: UInt8 = 1
+    private static let overtakenVersion: UInt8 = 2
 
     package var bytes: [UInt8] {
         var writer = ByteWriter(capacity: 16 + width * 4 + byteCount / 2)
-        writer.write(Self.version)
+        writer.write(overtaken.isEmpty ? Self.version : Self.overtakenVersion)
+        if !overtaken.isEmpty {
+            writer.write(list: overtaken) { writer, command in
+                writer.write(command.sequence)
+                writer.write(optional: command.outcome?.bytes)
+            }
+        }
         writer.writeVarint(UInt64(cells[head...].count { $0 != nil }))
         var gap: UInt64 = 0
         for cell in cells[head...] {
@@ -96,7 +146,13 @@ extension KeptOutcomes {
         self = try ByteReader.reading(bytes) { (reader) throws(CodingError) in
             var kept = KeptOutcomes(base: base)
             let version = try reader.read(UInt8.self)
-            guard version == Self.version else { throw .unknownVersion(version) }
+            guard version == Self.version || version == Self.overtakenVersion else { throw .unknownVersion(version) }
+            for _ in 0..<(version == Self.version ? 0 : try reader.readCount()) {
+                let sequence = try reader.read(UInt64.self)
+                guard sequence < base, sequence > kept.overtaken.last?.sequence ?? 0 else { throw .malformed("a kept sequence") }
+                kept.overtaken.append(Overtaken(sequence: sequence))
+                if let bytes = try reader.readOptional() { kept.keep(try Outcome(bytes: bytes), for: sequence) }
+            }
             let count = try reader.readCount()
             for _ in 0..<count {
                 let gap = try reader.readVarint()

@@ -30,15 +30,18 @@ package struct Session: Hashable, Sendable {
 
     /// The outcome of a command that must not be applied, or not again; nil if it is to be applied.
     func settled(_ sequence: UInt64, after previous: UInt64) -> Outcome? {
-        if sequence < kept.base { return .failed(.alreadyAnswered) }
+        if kept.hasForgotten(sequence) { return .failed(.alreadyAnswered) }
         if let outcome = kept[sequence] { return outcome }
-        if previous >= kept.base, kept[previous] == nil { return .failed(.outOfOrder) }
+        if kept.awaits(previous) { return .failed(.outOfOrder) }
         // The lowest command is always taken. Later ones may have passed it, and their outcomes stay until it is answered.
-        if sequence - kept.base >= UInt64(Sessions.outcomesMax) || kept.byteCount >= Sessions.outcomeBytesMax && sequence > kept.base {
+        let isTooFarAhead: Bool = sequence > kept.base && sequence - kept.base >= UInt64(Sessions.outcomesMax)
+        if isTooFarAhead || kept.byteCount >= Sessions.outcomeBytesMax && sequence > kept.lowestUnanswered {
             return .failed(.sessionFull)
         }
         return nil
     }
+
+    mutating func forget(below sequence: UInt64, except unanswered: [UInt64]) { kept.forget(below: sequence, except: unanswered) }
 
     mutating func keep(_ outcome: Outcome, for sequence: UInt64) { kept.keep(outcome, for: sequence) }
 }

@@ -7,7 +7,7 @@ package import DecreeRows
 /// is applied. The second one is answered with the kept outcome (Ongaro's thesis, §6.3). A command is refused if its session may have
 /// forgotten it, so it is never applied twice.
 package struct Sessions: Sendable {
-    /// The largest distance between a sequence and the lowest one that its session keeps.
+    /// The largest distance between a sequence and its session's `KeptOutcomes.base`.
     package static let outcomesMax = 8192
     /// A session that keeps this many bytes of outcomes applies nothing more. The last outcome may exceed the limit.
     package static let outcomeBytesMax = 16 << 20
@@ -63,7 +63,10 @@ package struct Sessions: Sendable {
         }
         entries[index].isChanged = true
         entries[index].session.renew(at: stamp, answeredBelow: command.answeredBelow)
-        if case .keepSession = command.mutation { return .settled(.done) }
+        if case .keepSession(let unanswered) = command.mutation {
+            if !unanswered.isEmpty { entries[index].session.forget(below: command.sequence, except: unanswered) }
+            return .settled(.done)
+        }
         if let outcome = entries[index].session.settled(command.sequence, after: command.previous) { return .settled(outcome) }
         return .fresh(index: index)
     }
@@ -71,9 +74,9 @@ package struct Sessions: Sendable {
     /// Has to follow directly after `admit` has returned `fresh`.
     package mutating func keep(_ outcome: Outcome, of command: SessionCommand, at index: Int) {
         precondition(entries[index].session.id == command.session, "an outcome is kept in its own session")
-        // A script whose preconditions have failed, or a command for which `DeferredCommands` has no room, keeps its sequence for
-        // the next attempt, and the commands behind it wait for that.
-        if case .failed(.outOfOrder) = outcome { return }
+        // A script whose preconditions have failed, a command that `DeferredCommands` can't take, or a transaction that the leader has to
+        // run, keeps its sequence for the next attempt, and the commands behind it wait for that.
+        if case .failed(let failure) = outcome, failure == .outOfOrder || failure == .takesLong { return }
         var kept = outcome
         if command.isPipelinedRead {
             let remaining = min(Self.keptReadBytesMax.each, Self.keptReadBytesMax.all - entries[index].session.kept.byteCount)

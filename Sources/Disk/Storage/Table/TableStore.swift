@@ -105,7 +105,7 @@ package final class TableStore: TablePort, TableMaintenanceHooks, Sendable {
 
     package func dropOldestReads(keeping count: Int) { executor.enqueue { [self] in performOrQueue(.dropOldestReads(keeping: count)) } }
 
-    package func dropLongReads(throughReadNumber number: UInt64) { longReadRunner.cancelQueries(through: number) }
+    package func readOnView(_ query: Query, at time: ReadTime) { executor.enqueue { [self] in performOrQueue(.readOnView(query, time)) } }
 
     package func answerInline(_ query: Query, at point: InlineReadRequirements) -> Outcome? {
         tryInlineRead { $0.answerInline(query, at: point) }
@@ -284,7 +284,7 @@ package final class TableStore: TablePort, TableMaintenanceHooks, Sendable {
             try body(&table, &after)
             try table.endReadTransaction()
             isPollingForDiskPages.store(
-                table.waitingReads.waitReason == .diskRead || table.backlog.threadYield?.keysAwaitingDisk.isEmpty == false,
+                table.waitingReads.isAwaitingDisk || table.backlog.threadYield?.loadsAwaitingDisk.isEmpty == false,
                 ordering: .relaxed)
             if let parts = table.takeTransactionRecordChanges() { after.insertRecordChangesEvent(parts) }
             appliedKeyCount.store(table.keyCount, ordering: .relaxed)
@@ -307,9 +307,7 @@ package final class TableStore: TablePort, TableMaintenanceHooks, Sendable {
             }
             // Put this event before `applied`, or the leader would propose another step for a long command that needs none.
             if let wants = table.takeNeedsCommandStepIfChanged() { after.events.insert(.longCommandNeedsStep(wants), at: 0) }
-            for (read, source) in table.eventRecorder.longReadViews.takeReadsToStart() {
-                after.callbacks.append { [self] in startLongRead(read, from: source) }
-            }
+            for read in table.eventRecorder.longReadViews.takeReadsToStart() { after.callbacks.append { [self] in startLongRead(read) } }
             return after
         }
         if let after { runActionsAfterUnlock(after) }
@@ -327,22 +325,28 @@ package final class TableStore: TablePort, TableMaintenanceHooks, Sendable {
         if delay == .zero { executor.enqueue(work) } else { executor.enqueue(after: delay, work) }
     }
 
-    /// Passes a long read to another thread (`LongReadRunner`). When the read is done, this releases its view of the rows, and resumes the
-    /// reads that waited because too many views were open.
-    private func startLongRead(_ read: LongReadViews.Read, from source: LongReadViews.ViewAndChanges) {
-        longReadRunner.answer(read, from: source) { [self] error in
-            executor.enqueue { [self] in
-                guard !table.isClosing else { return }
-                withTableLocked { (table, after) throws(StorageError) in
-                    if let error { throw error }
-                    table.eventRecorder.longReadViews.finishOldestRead()
-                    if table.waitingReads.waitReason == .tooManyLongReads {
-                        table.waitingReads.waitReason = nil
-                        try performWork(.resumeWaitingReads, &table, &after)
-                    }
-                }
+    /// Passes a long read in the log to another thread (`LongReadRunner`), and releases its view of the rows when it is done.
+    private func startLongRead(_ read: LongReadViews.ReadOnView) {
+        longReadRunner.answer(read) { [self] error in
+            if let error { return failTable(with: error) }
+            enqueueUnlessClosing(after: .zero) { [self] in
+                withTableLocked { table, _ in table.eventRecorder.longReadViews.finishOldestRead() }
             }
         }
+    }
+
+    private func startLongRead(_ query: Query, at time: ReadTime, _ table: inout AppliedTable, _ after: inout ActionsAfterUnlock) {
+        if let parts = table.takeTransactionRecordChanges() { after.insertRecordChangesEvent(parts) }
+        if let failure = table.failureIfLocked(query, at: time) { return after.events.append(.longReadAnswered(failure)) }
+        guard let view = table.openView(onFailure: { _ in }) else { return after.events.append(.longReadAnswered(nil)) }
+        after.callbacks.append { [self, time = table.convertedToShardTime(time), machine = table.stateMachine] in
+            longReadRunner.answer(query, at: time, machine, on: view) { [self] error in if let error { failTable(with: error) } }
+        }
+    }
+
+    /// Treats an error of a read on another thread as if the table's own thread had met it.
+    private func failTable(with error: StorageError) {
+        enqueueUnlessClosing(after: .zero) { [self] in withTableLocked { (_, _) throws(StorageError) in throw error } }
     }
 
     private func runActionsAfterUnlock(_ after: ActionsAfterUnlock) {
@@ -403,7 +407,7 @@ package final class TableStore: TablePort, TableMaintenanceHooks, Sendable {
             endReadTimeSlice(&table, &after)
         case .resumeWaitingReads:
             table.beginReadTimeSlice()
-            while !table.isReadTimeSliceUsedUp, table.waitingReads.waitReason == nil,
+            while !table.isReadTimeSliceUsedUp, !table.waitingReads.isAwaitingDisk,
                 let (queries, time) = table.waitingReads.nextQueriesWithSameTime
             {
                 let count = try answerQueries(queries, at: time, &table, &after)
@@ -416,7 +420,9 @@ package final class TableStore: TablePort, TableMaintenanceHooks, Sendable {
         case .runJob(let job):
             try table.run(job)
             after.events.append(.tableJobDone)
-        case .openRowsView: after.events.append(table.openRowsView())
+        case .readOnView(let query, let time): startLongRead(query, at: time, &table, &after)
+        case .openRowsView:
+            after.events.append(.rowsViewOpened(table.openView { [weak self] in self?.failTable(with: $0) }, table.stateMachine))
         case .findExpiredKeys(let time, let fromStart, let onlyDebt):
             after.events.append(
                 .keyExpiryReported(try table.findExpiredKeys(at: time, includingReported: fromStart, onlyToKeepUp: onlyDebt)))
@@ -477,6 +483,7 @@ enum TableWork: Sendable {
     /// Continues answering the reads that had to wait (`WaitingReads`), for one more time slice.
     case resumeWaitingReads
     case dropOldestReads(keeping: Int)
+    case readOnView(Query, ReadTime)
     case runJob(any TableJob)
     case openRowsView
     case findExpiredKeys(UInt64, includingReported: Bool, onlyToKeepUp: Bool)

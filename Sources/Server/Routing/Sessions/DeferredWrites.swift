@@ -68,7 +68,9 @@ struct DeferredWrites {
         switch outcome {
         case .failed(.deferred): writes[id]?.presumedLostAt = now + timeout
         // These failures answer a resent copy of the command, so ignore them. The deferred original is still waiting in the log.
-        case .failed(.noSession), .failed(.alreadyAnswered), .failed(.outOfOrder), .failed(.sessionFull), .failed(.locked): break
+        case .failed(.noSession), .failed(.alreadyAnswered), .failed(.outOfOrder), .failed(.sessionFull), .failed(.locked),
+            .failed(.takesLong):
+            break
         default:
             guard let write = remove(id) else { break }
             answeredSinceLastPoll = (min(id, answeredSinceLastPoll?.id ?? id), now)

@@ -4,42 +4,83 @@ import DequeModule
 /// A queue of requests that wait for an answer, numbered consecutively. They can be removed in any order, and the lowest unanswered number
 /// is known without a search.
 struct PendingRequestRing<Element> {
+    /// `cells` may have this many more answered requests than unanswered ones. Beyond that, the unanswered ones move to `overtaken`, so that
+    /// memory does not grow while one request waits and others pass it.
+    private static var answeredCellsMax: Int { 4096 }
+
     /// The number of the oldest unanswered request, or `nextNumber` if there is none.
     private(set) var lowestUnansweredNumber: UInt64
-    private var elements: Deque<Element?> = []
-
-    /// How many requests are unanswered. `elements` can be longer, since it keeps a nil for each request that was answered out of order.
+    /// One cell for each number from `firstCellNumber` on. It is nil if the request was answered out of order.
+    private var cells: Deque<Element?> = []
+    private var firstCellNumber: UInt64
+    /// The unanswered requests below `firstCellNumber`, ascending.
+    private var overtaken: Deque<(number: UInt64, element: Element)> = []
     private(set) var unansweredCount: Int = 0
 
-    init(lowestUnansweredNumber: UInt64 = 1) { self.lowestUnansweredNumber = lowestUnansweredNumber }
+    init(lowestUnansweredNumber: UInt64 = 1) {
+        self.lowestUnansweredNumber = lowestUnansweredNumber
+        firstCellNumber = lowestUnansweredNumber
+    }
 
-    var nextNumber: UInt64 { lowestUnansweredNumber + UInt64(elements.count) }
-    var countIncludingAnswered: Int { elements.count }
-    var isEmpty: Bool { elements.isEmpty }
+    var nextNumber: UInt64 { firstCellNumber + UInt64(cells.count) }
+    var isEmpty: Bool { unansweredCount == 0 }
+    /// Whether a request has been answered although an earlier one still waits.
+    var hasGaps: Bool { nextNumber - lowestUnansweredNumber > UInt64(unansweredCount) }
 
     mutating func append(_ element: Element) -> UInt64 {
         let number = nextNumber
-        elements.append(element)
+        cells.append(element)
         unansweredCount += 1
         return number
     }
 
     subscript(number: UInt64) -> Element? {
-        number >= lowestUnansweredNumber && number < nextNumber ? elements[Int(number - lowestUnansweredNumber)] : nil
+        if number >= firstCellNumber { return number < nextNumber ? cells[Int(number - firstCellNumber)] : nil }
+        guard number >= lowestUnansweredNumber else { return nil }
+        let index: Int = indexOfFirstOvertaken(from: number)
+        return index < overtaken.count && overtaken[index].number == number ? overtaken[index].element : nil
+    }
+
+    /// The lowest unanswered number that is not below `number`. If there is none, `nextNumber`.
+    func firstUnansweredNumber(from number: UInt64) -> UInt64 {
+        if number < firstCellNumber, case let index = indexOfFirstOvertaken(from: number), index < overtaken.count {
+            return overtaken[index].number
+        }
+        var next: UInt64 = min(max(number, firstCellNumber), nextNumber)
+        while next < nextNumber, cells[Int(next - firstCellNumber)] == nil { next += 1 }
+        return next
     }
 
     mutating func remove(_ number: UInt64) -> Element? {
         guard let element = self[number] else { return nil }
-        elements[Int(number - lowestUnansweredNumber)] = nil
-        unansweredCount -= 1
-        while let first = elements.first, first == nil {
-            elements.removeFirst()
-            lowestUnansweredNumber += 1
+        if number < firstCellNumber {
+            overtaken.remove(at: indexOfFirstOvertaken(from: number))
+        } else {
+            cells[Int(number - firstCellNumber)] = nil
         }
-        invariant((unansweredCount == 0) == elements.isEmpty, "a ring that is not empty begins with an unanswered element")
+        unansweredCount -= 1
+        let areCellsSparse: Bool = cells.count > 2 * unansweredCount + Self.answeredCellsMax
+        while let first = cells.first, first == nil || areCellsSparse {
+            if let first { overtaken.append((firstCellNumber, first)) }
+            cells.removeFirst()
+            firstCellNumber += 1
+        }
+        lowestUnansweredNumber = overtaken.isEmpty ? firstCellNumber : overtaken[0].number
+        invariant(isEmpty == (cells.isEmpty && overtaken.isEmpty), "a ring that is not empty begins with an unanswered element")
         return element
     }
 
     /// The numbers of the requests that still wait for an answer, ascending.
-    var unansweredNumbers: [UInt64] { elements.indices.compactMap { elements[$0] == nil ? nil : lowestUnansweredNumber + UInt64($0) } }
+    var unansweredNumbers: [UInt64] {
+        overtaken.map(\.number) + cells.indices.compactMap { cells[$0] == nil ? nil : firstCellNumber + UInt64($0) }
+    }
+
+    private func indexOfFirstOvertaken(from number: UInt64) -> Int {
+        var range: Range<Int> = overtaken.indices
+        while !range.isEmpty {
+            let middle: Int = range.lowerBound + range.count / 2
+            range = overtaken[middle].number < number ? middle + 1..<range.upperBound : range.lowerBound..<middle
+        }
+        return range.lowerBound
+    }
 }

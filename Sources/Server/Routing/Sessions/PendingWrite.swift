@@ -45,6 +45,15 @@ final class PendingWrite {
         return .procedure(procedure)
     }
 
+    /// Returns the outcome that the client expects. If the leader has run a long transaction by itself, the log has answered with that
+    /// outcome's byte form, in the place of a script's reply.
+    func clientOutcome(from logged: Outcome) -> Outcome {
+        guard case .value(let reply?) = logged, isPlainTransaction else { return logged }
+        return Procedure.outcome(inReply: reply) ?? .failed(.alreadyAnswered)
+    }
+
+    var isPlainTransaction: Bool { if case .transaction(let transaction) = mutation { transaction.reply == nil } else { false } }
+    var keepsSession: Bool { if case .keepSession = mutation { true } else { false } }
     var procedure: Procedure? { if case .procedure(let procedure) = mutation { procedure } else { nil } }
     var isLockRequest: Bool { if case .twoPhase(let step) = mutation { step.isLock } else { false } }
 

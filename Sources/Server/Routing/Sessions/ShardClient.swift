@@ -64,6 +64,9 @@ final class ShardClient {
     /// The most writes that may be in flight, not counting those that the leader has reported as queued. A leader that refuses one write
     /// also refuses all later ones, which then have to be sent again. So a refusal halves this window, and each answer widens it by one.
     private var sendWindow = UInt64.max
+    /// The sequence numbers of the last `keepSession` that was queued, and of the last that was answered. Each tells the shard which earlier
+    /// writes are unanswered, and the shard then stores no outcomes for the others.
+    private var lastKeepSession: (queued: UInt64, answered: UInt64) = (0, 0)
     private var lastSentAt = Instant.zero
     /// When an answer last removed the write at the front of `pendingWrites`. No write times out until a full request timeout after this,
     /// so that writes do not fail in a backlog that is making progress.
@@ -117,6 +120,11 @@ final class ShardClient {
         if let refusal = limits.tooLargeError(of: .mutation(mutation)) { return completion(.failed(refusal)) }
         guard remainingWriteCapacity > 0 else { return completion(.failed(clientErrors.queueFull)) }
         openSessionIfNeeded()
+        if pendingWrites.nextNumber - max(pendingWrites.lowestUnansweredNumber, lastKeepSession.queued) >= Sessions.outcomesMax / 2,
+            featureLevel >= .v7
+        {
+            queueKeepSession()
+        }
         _ = pendingWrites.append(
             PendingWrite(mutation: mutation, connection: connection, deadline: timing.now + requestTimeout, completion: completion))
         sendPendingWrites()
@@ -135,6 +143,10 @@ final class ShardClient {
         if leader != localNode, let refusal = limits.tooLargeError(of: .query(query)) { return completion(.failed(refusal)) }
         guard unansweredQueryCount < limits.unansweredClientReadsMax else { return completion(.failed(clientErrors.queueFull)) }
         pendingQueries.add(query, of: connection, completion: completion)
+    }
+
+    private func queueKeepSession() {
+        lastKeepSession.queued = pendingWrites.append(PendingWrite(mutation: .keepSession(), deadline: .distantFuture, completion: nil))
     }
 
     private func openSessionIfNeeded() {
@@ -174,16 +186,17 @@ final class ShardClient {
         sendPass.advanceSendWindowStart(in: pendingWrites)
         guard sendPass.nextSequenceToSend < pendingWrites.nextNumber, let leader, let id = session.id, retryAt == nil else { return }
         let now: Instant = timing.now
-        // The shard stores the outcomes of all writes from the oldest unanswered one on, but at most `Sessions.outcomesMax` for a session.
-        // So send no write that is further ahead than that.
-        let end: UInt64 = min(pendingWrites.nextNumber, pendingWrites.lowestUnansweredNumber + UInt64(Sessions.outcomesMax))
+        // The shard stores the outcomes of all writes from `base` on, but at most `Sessions.outcomesMax` for a session. So send no write
+        // that is further ahead than that.
+        let base: UInt64 = max(pendingWrites.lowestUnansweredNumber, lastKeepSession.answered)
+        let end: UInt64 = min(pendingWrites.nextNumber, base + UInt64(Sessions.outcomesMax))
         while sendPass.nextSequenceToSend < end,
             sendPass.nextSequenceToSend < sendPass.sendWindowStartSequence
                 || sendPass.nextSequenceToSend - sendPass.sendWindowStartSequence < sendWindow
         {
             let number: UInt64 = sendPass.nextSequenceToSend
             guard let write = pendingWrites[number] else {
-                sendPass.nextSequenceToSend += 1
+                sendPass.nextSequenceToSend = pendingWrites.firstUnansweredNumber(from: number)
                 continue
             }
             guard session.isOpen || write.opensSession else { return }
@@ -191,7 +204,12 @@ final class ShardClient {
             let lastDeferred = isOrdered ? deferredWrites.lastSequence(of: write.connection, in: id) : 0
             let previous = sendPass.recordSend(write, in: pendingWrites, lastDeferred: lastDeferred, at: featureLevel)
             if number < sendPass.skipResendBelowSequence, write.possiblyAppliedSendCount > 0 { continue }
-            let mutation = write.mutationForNextAttempt(at: featureLevel)
+            var mutation = write.mutationForNextAttempt(at: featureLevel)
+            if write.keepsSession, featureLevel >= .v7, number > pendingWrites.lowestUnansweredNumber {
+                mutation = .keepSession(unanswered: Array(pendingWrites.unansweredNumbers.prefix { $0 < number }))
+                // Other writes are in flight around this one, so its refusal says nothing about them (`handleLostSession`).
+                write.predecessorSequence = 0
+            }
             lastSentAt = now
             write.possiblyAppliedSendCount += 1
             write.totalSendCount += 1
@@ -260,10 +278,14 @@ final class ShardClient {
         case .failed where write.opensSession:
             handleLostSession(at: sequence)
             scheduleRetry()
-        case .failed(.outOfOrder), .failed(.sessionFull):
-            // Send everything again. That also makes space in a session whose store of outcomes is full, since each command tells the shard
-            // which outcomes it can drop. `possiblyAppliedSendCount` is not decremented: both the leader and this node's replica can report this
-            // failure, which would count it twice.
+        case .failed(.outOfOrder), .failed(.sessionFull), .failed(.takesLong):
+            if outcome == .failed(.sessionFull), featureLevel >= .v7, pendingWrites.hasGaps, pendingWrites[lastKeepSession.queued] == nil {
+                queueKeepSession()
+            }
+            // Send everything again. If a transaction was too long, the leader now runs it by itself. Resending also makes space in a
+            // session whose store of outcomes is full, since each command tells the shard which outcomes it can drop.
+            // `possiblyAppliedSendCount` is not decremented: both the leader and this node's replica can report this failure, which would
+            // count it twice.
             sendPass.skipResendBelowSequence = 0
             scheduleRetry()
         case .failed(.deferred):
@@ -271,7 +293,7 @@ final class ShardClient {
             if let id = session.id { deferredWrites.add(write, as: CommandID(session: id, sequence: sequence), at: timing.now) }
         case .failed(.alreadyAnswered):
             pendingWrites.remove(sequence)?.completion?(.failed(clientErrors.indeterminate))
-        case .value(Procedure.diskFullReply) where write.procedure != nil:
+        case .value(Procedure.diskFullReply) where write.procedure != nil || write.isPlainTransaction:
             removeWrite(answered: sequence)
             write.completion?(.failed(clientErrors.diskFull))
         case _ where write.isProcedureReadConflict(outcome):
@@ -286,12 +308,14 @@ final class ShardClient {
                 session = .open(id)
                 sendPass = WriteSendPass(from: pendingWrites.lowestUnansweredNumber)
             }
-            write.completion?(.outcome(outcome))
+            if write.keepsSession { lastKeepSession.answered = max(lastKeepSession.answered, sequence) }
+            write.completion?(.outcome(write.clientOutcome(from: outcome)))
         }
     }
 
     private func recordDeferredWriteOutcome(_ id: CommandID, _ outcome: Outcome) {
-        deferredWrites.recordOutcome(outcome, of: id, at: timing.now)?(.outcome(outcome))
+        guard let write = deferredWrites[id] else { return }
+        deferredWrites.recordOutcome(outcome, of: id, at: timing.now)?(.outcome(write.clientOutcome(from: outcome)))
     }
 
     /// Asks the leader for the outcomes of the writes that wait in its log, since the messages with those outcomes can get lost. Also fails
@@ -390,6 +414,7 @@ final class ShardClient {
         }
         session = .none
         pendingWrites = PendingRequestRing()
+        lastKeepSession = (0, 0)
         if !retries.isEmpty {
             openSessionIfNeeded()
             for write in retries { _ = pendingWrites.append(write) }
@@ -455,7 +480,7 @@ final class ShardClient {
         var number = pendingWrites.lowestUnansweredNumber
         while number < pendingWrites.nextNumber {
             if let write = pendingWrites[number], write.deadline != .distantFuture { return number }
-            number += 1
+            number = pendingWrites.firstUnansweredNumber(from: number + 1)
         }
         return nil
     }
@@ -475,9 +500,7 @@ final class ShardClient {
             leaderSearch.skipSilentLeader()
             resendAll()
         }
-        if now >= nextKeepAliveAt {
-            _ = pendingWrites.append(PendingWrite(mutation: .keepSession, deadline: .distantFuture, completion: nil))
-        }
+        if now >= nextKeepAliveAt { queueKeepSession() }
         sendPendingWrites()
     }
 

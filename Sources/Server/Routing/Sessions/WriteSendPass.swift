@@ -35,7 +35,7 @@ struct WriteSendPass {
     mutating func advanceSendWindowStart(in writes: PendingRequestRing<PendingWrite>) {
         sendWindowStartSequence = max(sendWindowStartSequence, writes.lowestUnansweredNumber)
         while sendWindowStartSequence < writes.nextNumber, writes[sendWindowStartSequence]?.isQueuedAtLeader != false {
-            sendWindowStartSequence += 1
+            sendWindowStartSequence = writes.firstUnansweredNumber(from: sendWindowStartSequence + 1)
         }
         nextSequenceToSend = max(nextSequenceToSend, writes.lowestUnansweredNumber)
     }

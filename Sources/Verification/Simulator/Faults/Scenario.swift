@@ -35,6 +35,8 @@ package enum Scenario: String, CaseIterable, Hashable, Sendable {
     case lostShard = "lost-shard"
     /// Pipelines at witnesses, at nodes without a replica, and beside transactions across shards.
     case pipelines
+    /// Some clients pipeline their costliest commands, and the others have to be served in time.
+    case fairness
     /// The holder of a read lease dies, is cut off, or gets heartbeats and no entries.
     case failingHolder = "failing-holder"
     /// The replicas of a shard are removed while they are candidates.
@@ -48,7 +50,7 @@ package enum Scenario: String, CaseIterable, Hashable, Sendable {
 
     var hasWholeNodes: Bool { checksProgress || self == .expiryLoad || self == .clockReset }
     /// Such a scenario has a fixed number of nodes, three shards and the default timeout, since its load is stated for those.
-    var checksProgress: Bool { [.contention, .pipelines, .lostShard, .failingHolder, .removedShard].contains(self) }
+    var checksProgress: Bool { [.contention, .pipelines, .fairness, .lostShard, .failingHolder, .removedShard].contains(self) }
 
     var handicap: SettlingRun.Handicap? { [.farLeader: .farLeader, .thinLink: .thinLink, Self.slowProcessors: .slowProcessors][self] }
 
@@ -57,7 +59,7 @@ package enum Scenario: String, CaseIterable, Hashable, Sendable {
         case .farLeader, .thinLink, .slowProcessors, .removedShard: 0
         case .service: 4_000
         case .laggard, .expiryLoad, .clockReset: 2_500
-        case .olderCopy, .contention, .pipelines, .lostShard, .failingHolder: 6_000
+        case .olderCopy, .contention, .pipelines, .fairness, .lostShard, .failingHolder: 6_000
         case .witness: 11_000
         case .openWrites, .busyLaggard: 4_500
         case .pause, .pauseOfQuorumReads, .correctedPause: 10_000
@@ -71,7 +73,7 @@ package enum Scenario: String, CaseIterable, Hashable, Sendable {
     var reads: ReadMode? {
         switch self {
         case .service, .laggard, .olderCopy, .openWrites, .busyLaggard, .witness, .expiryLoad, .clockReset, .contention, .pipelines,
-            .lostShard, .farLeader, .thinLink, .removedShard:
+            .fairness, .lostShard, .farLeader, .thinLink, .removedShard:
             nil
         case .pause, .correctedPause, .slowProcessors: .lease
         case .pauseOfQuorumReads: .quorum
@@ -89,6 +91,13 @@ package enum Scenario: String, CaseIterable, Hashable, Sendable {
             // Messages are scaled down with the link. One takes a second, as it does at 10 Mbit/s.
             limits.group.messageBytesMax = 8_000
             limits.group.flightBytesMax = 64_000
+        }
+        if self == .fairness {
+            // With these budgets, a read of 150 elements is long, and a script that makes one is slow.
+            limits.storage.elementsReadBeforeYield = 8
+            limits.runsInlineWork = false
+            limits.shard.procedureInstructionsMax = 1_500
+            limits.shard.longCommandStepWorkUnitsMax = 50
         }
         if hasWholeNodes || handicap != nil { return limits }
         limits.checkpointFrames = 20
@@ -114,6 +123,8 @@ package enum Scenario: String, CaseIterable, Hashable, Sendable {
         case .lostShard: simulation.whole?.startClient("director") { try LostShard(ProgressCheck($0)).run(milliseconds: loadMilliseconds) }
         case .pipelines:
             simulation.whole?.startClient("director") { try DeepPipelines(check: ProgressCheck($0)).run(milliseconds: loadMilliseconds) }
+        case .fairness:
+            simulation.whole?.startClient("director") { try Fairness(check: ProgressCheck($0)).run(milliseconds: loadMilliseconds) }
         case .failingHolder:
             simulation.whole?.startClient("director") { try FailingHolder(check: ProgressCheck($0)).run(milliseconds: loadMilliseconds) }
         case .removedShard: simulation.whole?.startClient("director") { try RemovedCandidates(director: $0).run() }

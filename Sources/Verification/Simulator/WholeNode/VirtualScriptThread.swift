@@ -3,8 +3,8 @@ import DecreeScripting
 import DecreeVirtualWorld
 import NIOCore
 
-/// A node's thread for scripts. Lua runs on a fiber, and virtual time passes before each read and after the last one. So other entries are
-/// applied while a script runs.
+/// A node's thread for scripts. Lua runs on a fiber. Virtual time passes before each read from another shard, and after the script's
+/// end. So other entries are applied while a script runs.
 final class VirtualScriptThread {
     private struct Job {
         /// Returns what is left to do on the event loop.
@@ -23,7 +23,7 @@ final class VirtualScriptThread {
 
     init(_ process: NodeProcess) {
         self.process = process
-        slowPerMille = process.node.random.pick([20, 100, 300])
+        slowPerMille = process.simulation.options.scenario == .fairness ? 1000 : process.node.random.pick([20, 100, 300])
     }
 
     var isBusy: Bool { fiber != nil }

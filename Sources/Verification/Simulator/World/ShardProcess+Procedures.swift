@@ -10,11 +10,9 @@ extension ShardProcess: ProcedurePort {
 
     func scriptText(of source: Procedure.Source) -> Bytes? { source.text }
 
-    func run(_ procedure: Procedure, at time: UInt64, rows: any ProcedureRows, completion: @escaping (ProcedureResult?) -> Void) {
-        rows.fetchRows(procedure.keys) { [weak self] found in
-            // Meanwhile other commands may write the key, and this replica may cease to lead.
-            self?.afterAWhile { completion(found.map { IncrementProcedure.result(procedure.keys[0], $0[0].row) }) }
-        }
+    func run(_ procedure: Procedure, on view: ScriptTableView, completion: @escaping (ProcedureResult?) -> Void) {
+        // Meanwhile other commands may write the key, and this replica may cease to lead.
+        afterAWhile { completion(try? IncrementProcedure.result(procedure.keys[0], view.row(of: procedure.keys[0]))) }
     }
 
     private func afterAWhile(_ body: @escaping () -> Void) {

@@ -286,7 +286,12 @@ extension ShardProcess: LedgerPort, TablePort {
     var knowsServedKeyRange: Bool { stores?.table.knowsServedKeyRange ?? false }
 
     func dropOldestReads(keeping count: Int) { stores?.table.dropOldestReads(keeping: count) }
-    func dropLongReads(throughReadNumber number: UInt64) { stores?.table.dropLongReads(throughReadNumber: number) }
+
+    func readOnView(_ query: Query, at time: ReadTime) {
+        simulation.count("long read on a view")
+        stores?.table.readOnView(query, at: time)
+    }
+
     func run(_ job: any TableJob) { stores?.table.run(job) }
 
     func openRowsView() {

@@ -57,7 +57,6 @@ struct SimulationLimits {
         }
         // With few steps, the longer scripts or all of them run on their own thread.
         shard.procedureInstructionsMax = random.pick([1_000_000, 1_000_000, 1_000_000, 1_500, 1_500, 1])
-        shard.scriptReadCountToOpenRowsView = [1, 2, 3, 5, 24][Int(seed % 5)]
     }
 
     /// Production allows a message twice the bytes of a command.

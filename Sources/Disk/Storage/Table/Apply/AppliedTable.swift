@@ -58,6 +58,7 @@ struct AppliedTable: ~Copyable {
     var backlog = TableBacklog()
     /// Disk reads have been started for the rows of all entries up to this slot, so they are not started again.
     private var diskReadsStartedUpTo: Slot = .none
+    private var elementPrefetch = ElementPrefetch()
     /// Whether disk reads have been started for the rows that the next `TableJob` needs, so that they are not started again.
     private var hasPrefetchedForNextJob = false
     /// A buffer of key hashes that `prefetchIntoCPUCache` reuses, to save an allocation for each call.
@@ -296,35 +297,46 @@ struct AppliedTable: ~Copyable {
     /// its thread until they arrive.
     mutating func requestRowsFromDisk(for work: TableWork, followedBy works: ArraySlice<TableWork>) {
         guard !rows.memory.hasAllRowsInMemory, !nonRowState.tableState.incarnation.isWitness else { return }
-        var missing: [HashedKey] = []
+        var loads: [TableBacklog.DiskLoad] = []
         switch work {
         case .runJob(let job) where !hasPrefetchedForNextJob:
             hasPrefetchedForNextJob = true
-            missing = rows.startDiskReads(job.keysToPrefetch)
-        case .apply(let first) where first.last?.slot ?? .none > diskReadsStartedUpTo:
-            guard first.commandCount <= Self.inlineCommandsMax || rows.fileReader.admitPrefetchIfRecentlyUsed() else { return }
-            var entries = first
-            for case .apply(let later) in works {
-                guard entries.commandCount < Self.lookAheadKeyCount else { break }
-                entries += later
-            }
-            diskReadsStartedUpTo = entries.last?.slot ?? .none
-            prefetchIntoCPUCache(of: entries[...])
-            for slotted in entries { slotted.entry.forFirstKeyOfEachCommand { rows.startDiskReads(Key($0), missing: &missing) } }
-            // A command's keys after the first are found only by decoding it again. That is worth it only if the table has to wait for the
-            // disk anyway.
-            if !missing.isEmpty {
-                missing += rows.startDiskReads(entries.flatMap { $0.entry.commandKeysExceptFirst.prefix(Self.lookAheadKeyCount) })
-            }
+            loads = rows.startDiskReads(job.keysToPrefetch).map { .row($0) }
+        case .apply(let first):
+            if first.last?.slot ?? .none > diskReadsStartedUpTo { loads = requestRows(of: first, followedBy: works).map { .row($0) } }
+            // The elements come second, since their look-ups need the rows.
+            if loads.isEmpty, elementPrefetch.hasEntries { loads = elementPrefetch.requestElements(from: rows, nonRowState.machine) }
         default: return
         }
-        if !missing.isEmpty { backlog.threadYield = TableBacklog.ThreadYield(keysAwaitingDisk: missing) }
+        if !loads.isEmpty { backlog.threadYield = TableBacklog.ThreadYield(loadsAwaitingDisk: loads) }
+    }
+
+    /// Returns the keys whose rows have not arrived yet.
+    private mutating func requestRows(of first: [SlottedEntry], followedBy works: ArraySlice<TableWork>) -> [HashedKey] {
+        guard first.commandCount <= Self.inlineCommandsMax || rows.fileReader.admitPrefetchIfRecentlyUsed() else { return [] }
+        var entries = first
+        for case .apply(let later) in works {
+            guard entries.commandCount < Self.lookAheadKeyCount else { break }
+            entries += later
+        }
+        diskReadsStartedUpTo = entries.last?.slot ?? .none
+        prefetchIntoCPUCache(of: entries[...])
+        var missing: [HashedKey] = []
+        var mayWriteCollections: Bool = false
+        for slotted in entries {
+            slotted.entry.forFirstKeyOfEachCommand { if rows.startDiskReads(Key($0), missing: &missing) { mayWriteCollections = true } }
+        }
+        if mayWriteCollections { elementPrefetch.consider(entries) }
+        // A command's keys after the first are found only by decoding it again. That is worth it only if the table has to wait for the disk
+        // anyway.
+        guard !missing.isEmpty else { return [] }
+        return missing + rows.startDiskReads(entries.flatMap { $0.entry.commandKeysExceptFirst.prefix(Self.lookAheadKeyCount) })
     }
 
     /// Starts disk reads for these entries' rows if earlier work already waits for the disk, so that the reads run in parallel. It covers
     /// only the first key of each command.
     mutating func requestRowsFromDisk(forLater entries: [SlottedEntry]) {
-        if backlog.threadYield?.keysAwaitingDisk.isEmpty == false { _ = rows.startDiskReads(Self.keysToLoadAhead(of: entries[...])) }
+        if backlog.threadYield?.loadsAwaitingDisk.isEmpty == false { _ = rows.startDiskReads(Self.keysToLoadAhead(of: entries[...])) }
     }
 
     private static func keysToLoadAhead(of entries: ArraySlice<SlottedEntry>) -> [Key] {
@@ -349,22 +361,27 @@ struct AppliedTable: ~Copyable {
     mutating func claimNextDiskPollDelay() -> TimeSpan? {
         guard let yield = backlog.threadYield, !yield.isDiskPollScheduled else { return nil }
         backlog.threadYield?.isDiskPollScheduled = true
-        return yield.keysAwaitingDisk.isEmpty ? .zero : yield.diskPollBackoff.delay
+        return yield.loadsAwaitingDisk.isEmpty ? .zero : yield.diskPollBackoff.delay
     }
 
     /// Checks whether the disk has delivered the pages that the queued work waits for. The wait ends if all have arrived, or if they have
     /// taken too long.
     mutating func pollForRequestedPages() {
-        guard var yield = backlog.threadYield.take(), let last = yield.keysAwaitingDisk.last else { return }
+        guard var yield = backlog.threadYield.take(), let last = yield.loadsAwaitingDisk.last else { return }
         rows.fileReader.beginSharedTransaction()
-        // Poll only the last key, whose page was requested last. Once that page has arrived, the look-up of every key can go one level
+        // Poll only the last load, whose page was requested last. Once that page has arrived, every look-up can go one level
         // deeper in the B-tree.
-        guard yield.diskPollBackoff.admitPoll(forPageAt: rows.loadRowOrReturnPendingOffset(of: last)) else { return }
-        if yield.diskPollBackoff.isFirstPollForPage {
-            yield.keysAwaitingDisk.removeAll { rows.loadRowOrReturnPendingOffset(of: $0) == nil }
-        }
+        guard yield.diskPollBackoff.admitPoll(forPageAt: pendingOffset(of: last)) else { return }
+        if yield.diskPollBackoff.isFirstPollForPage { yield.loadsAwaitingDisk.removeAll { pendingOffset(of: $0) == nil } }
         yield.isDiskPollScheduled = false
-        if !yield.keysAwaitingDisk.isEmpty { backlog.threadYield = yield }
+        if !yield.loadsAwaitingDisk.isEmpty { backlog.threadYield = yield }
+    }
+
+    private func pendingOffset(of load: TableBacklog.DiskLoad) -> Int64? {
+        switch load {
+        case .row(let key): rows.loadRowOrReturnPendingOffset(of: key)
+        case .elements(let write): ElementPrefetch.pendingOffset(of: write, in: rows, nonRowState.machine)
+        }
     }
 
     /// Loads the rows of the next entries into the row cache, and blocks on the disk to do so. Blocking is acceptable for replayed entries,
@@ -433,17 +450,14 @@ struct AppliedTable: ~Copyable {
     mutating func beginReadTimeSlice() {
         rows.costMeter.costUnits = -readCostPerTimeSlice - (waitingReads.isAwaitingTimeSlice ? rows.costMeter.costUnits : 0)
         waitingReads.isAwaitingTimeSlice = false
-        waitingReads.waitReason = nil
+        waitingReads.isAwaitingDisk = false
     }
 
-    /// Ends the reads' time slice, and returns the delay before their next one. Returns nil if no read waits, or if the first one has to
-    /// wait until a long read on another thread has finished.
+    /// Ends the reads' time slice, and returns the delay before their next one. Returns nil if no read waits.
     mutating func endReadSliceReturningDelay() -> TimeSpan? {
-        waitingReads.isAwaitingTimeSlice = isReadTimeSliceUsedUp || waitingReads.waitReason != nil
+        waitingReads.isAwaitingTimeSlice = isReadTimeSliceUsedUp || waitingReads.isAwaitingDisk
         rows.costMeter.costUnits = 0
-        guard waitingReads.waitReason == .diskRead else {
-            return waitingReads.isAwaitingTimeSlice && waitingReads.waitReason == nil ? .zero : nil
-        }
+        guard waitingReads.isAwaitingDisk else { return waitingReads.isAwaitingTimeSlice ? .zero : nil }
         // Try the later queued reads too, and ignore the results. This makes the disk fetch their pages while the first read waits for its
         // own.
         if waitingReads.diskPollBackoff.isFirstPollForPage {
@@ -480,12 +494,15 @@ struct AppliedTable: ~Copyable {
         return answers
     }
 
-    /// Answers one query. A query that takes too long for this thread is passed to another one (`LongReadViews`), and answered with
-    /// `takesLong` for now. Returns nil if the query has to wait for the disk, or because too many long reads are running.
+    /// The answer to a query whose keys are locked, or nil if they are not.
+    func failureIfLocked(_ query: Query, at time: ReadTime) -> Outcome? {
+        guard nonRowState.machine.deferred.lock(query, for: time.deferredCommandsToAwait) else { return nil }
+        return .failed(nonRowState.machine.deferred.stall(query) ? .undecided : .locked)
+    }
+
+    /// Answers one query, with `takesLong` if it is too long for this thread. Returns nil if the query has to wait for the disk.
     private mutating func answer(_ query: Query, at time: ReadTime) throws -> Outcome? {
-        if nonRowState.machine.deferred.lock(query, for: time.deferredCommandsToAwait) {
-            return .failed(nonRowState.machine.deferred.stall(query, for: time.deferredCommandsToAwait) ? .undecided : .locked)
-        }
+        if let failure = failureIfLocked(query, at: time) { return failure }
         if query.isOfClient { rows.costMeter.costUnitsMax = rows.costMeter.costUnits + Self.timeSlicesPerReadMax * readCostPerTimeSlice }
         defer { rows.costMeter.costUnitsMax = .max }
         do {
@@ -497,25 +514,26 @@ struct AppliedTable: ~Copyable {
             case (nil, .success(let answer)): return answer
             case (nil, .failure(let error as TooMuchWork)): throw error
             case (.pending(let offset)?, _) where waitingReads.diskPollBackoff.admitPoll(forPageAt: offset):
-                waitingReads.waitReason = .diskRead
+                waitingReads.isAwaitingDisk = true
                 return nil
             default: break
             }
             return try rows.answer(query, at: time, nonRowState.machine)
         } catch is TooMuchWork {
-            rows.costMeter.costUnitsMax = .max
-            let isAdded = try eventRecorder.longReadViews.tryAssignView(query, at: time, nonRowState.machine, over: rows, slot: appliedUpTo)
-            if !isAdded { waitingReads.waitReason = .tooManyLongReads }
-            return isAdded ? .failed(.takesLong) : nil
+            return .failed(.takesLong)
         }
     }
 
     /// A client's read that costs more than this many time slices is abandoned on the table's thread, and starts again on another thread.
     private static let timeSlicesPerReadMax: Int = 4
 
-    /// Opens a read-only view of the current rows, for use on another thread. If that fails, the event's view is nil. The error can be
-    /// dropped, since the next read of the file meets it again and reports it.
-    func openRowsView() -> StorageEvent { .rowsViewOpened(try? TableView(rows.memory, over: rows.fileReader), nonRowState.machine) }
+    /// Opens a read-only view of the current rows, for use on another thread. Nil if that fails, as for lack of file descriptors. The error
+    /// can be dropped: if the file is at fault, the table's next read meets it again and reports it.
+    func openView(onFailure: @escaping @Sendable (StorageError) -> Void) -> TableView? {
+        try? TableView(rows.memory, over: rows.fileReader, onFailure: onFailure)
+    }
+
+    var stateMachine: StateMachine { nonRowState.machine }
 
     mutating func run(_ job: any TableJob) throws(StorageError) {
         hasPrefetchedForNextJob = false
@@ -563,7 +581,7 @@ struct AppliedTable: ~Copyable {
 
     mutating func takeReportIfClockJumped() -> KeyExpiryReport? { expiryReporter.takeReportIfClockJumped(&rows, nonRowState.machine) }
 
-    private func convertedToShardTime(_ time: ReadTime) -> ReadTime {
+    func convertedToShardTime(_ time: ReadTime) -> ReadTime {
         ReadTime(
             groupClockMilliseconds: nonRowState.machine.clockOffset.shardTime(of: time.groupClockMilliseconds),
             failsOnUnloggedExpiry: time.failsOnUnloggedExpiry, deferredCommandsToAwait: time.deferredCommandsToAwait)
@@ -749,7 +767,7 @@ extension Entry {
         return (try? SessionCommand(bytes: bytes))?.mutation.keys.all.dropFirst() ?? []
     }
 
-    fileprivate func forFirstKeyOfEachCommand(_ body: (UnsafeRawBufferPointer) -> Void) {
+    func forFirstKeyOfEachCommand(_ body: (UnsafeRawBufferPointer) -> Void) {
         if case .command(let bytes) = content { SessionCommand.forEachFirstKey(in: bytes, body) }
     }
 }

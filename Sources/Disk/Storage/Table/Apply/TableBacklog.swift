@@ -1,3 +1,4 @@
+import DecreeCommands
 import DecreePaxos
 import DecreeReplica
 import DecreeRows
@@ -8,10 +9,16 @@ struct TableBacklog {
     /// A pause before the first queued request, in which the table releases its thread and its lock, mostly to wait for the disk. Meanwhile
     /// a new read can be answered ahead of the queue, if no queued entry changes its keys.
     struct ThreadYield {
-        /// The keys whose pages the disk is still reading. If there are none, the table has paused only to let other work use its thread.
-        var keysAwaitingDisk: [HashedKey] = []
+        /// What the disk is still reading. If there is nothing, the table has paused only to let other work use its thread.
+        var loadsAwaitingDisk: [DiskLoad] = []
         var diskPollBackoff = DiskPollBackoff()
         var isDiskPollScheduled = false
+    }
+
+    enum DiskLoad {
+        case row(HashedKey)
+        /// The elements of a large collection that this write will look up.
+        case elements(of: AnyWrite)
     }
 
     var threadYield: ThreadYield?

@@ -247,18 +247,31 @@ struct OverlaidRows: Rows {
     /// yet.
     mutating func startDiskReads(_ keys: [Key]) -> [HashedKey] {
         var missing: [HashedKey] = []
-        for key in keys { startDiskReads(key, missing: &missing) }
+        for key in keys { _ = startDiskReads(key, missing: &missing) }
         return missing
     }
 
-    /// Starts the disk read for one row, and appends its key to `missing` if its page has not arrived. It is `mutating` only so that the
-    /// compiler does not copy `self` for the call.
-    @inline(never) mutating func startDiskReads(_ key: Key, missing: inout [HashedKey]) {
+    /// Starts the disk read for one row, and appends its key to `missing` if its page has not arrived. Returns whether the row may be a
+    /// collection. It is `mutating` only so that the compiler does not copy `self` for the call.
+    @inline(never) mutating func startDiskReads(_ key: Key, missing: inout [HashedKey]) -> Bool {
         let hashed = HashedKey(key)
-        guard needsFileRead(hashed), (try? fileReader.open()) != nil else { return }
+        if let cached = rowCache[hashed] { return cached.header.kind != nil }
+        if case .known(let row) = lookUpInChanges(hashed) { return row?.kind != nil }
+        guard (try? fileReader.open()) != nil else { return false }
         fileReader.beginSharedTransaction()
-        if loadRowOrReturnPendingOffset(of: hashed) != nil { missing.append(hashed) }
+        guard loadRowOrReturnPendingOffset(of: hashed) != nil else { return rowCache[hashed]?.header.kind != nil }
+        missing.append(hashed)
+        return true
     }
+
+    /// Whether memory shows that the key has a collection of more than one page or so. Loading its row does not bring all its elements.
+    func hasLargeCollectionInMemory(of key: Key) -> Bool {
+        guard case .known(let row?) = lookUpInMemory(HashedKey(key)), row.kind != nil, let collection = try? collection(in: row.header)
+        else { return false }
+        return collection.count > Self.smallCollectionCountMax
+    }
+
+    private static let smallCollectionCountMax: UInt64 = 128
 
     /// Tries to load the key's row into the cache without waiting for the disk. Returns the file offset of the page that it still waits
     /// for, or nil if it waits for none.

@@ -1,15 +1,25 @@
+import DecreeCommands
 import DecreeReplica
 import DecreeSQLite
 import DecreeShardState
+import DequeModule
 import Synchronization
 
 /// Answers the reads that are too long for the table's thread, one after the other, on an executor of its own. Each read sees the rows
 /// through a `TableView`.
 final class LongReadRunner: Sendable {
+    /// Gets the error if the rows could not be read, and otherwise nil.
+    typealias Completion = @Sendable (StorageError?) -> Void
+
+    private struct Work: Sendable {
+        let path: String
+        let answer: @Sendable () throws -> StorageEvent
+        let done: Completion
+    }
+
     private let executor: any StorageExecutor
     private let handlers: StorageHandlers
-    /// Queries with numbers up to this one are skipped, since the replica no longer wants their answers.
-    private let lastCancelledQueryNumber = Atomic<UInt64>(0)
+    private let queue = Mutex<Deque<Work>>([])
     private let isClosed = Atomic<Bool>(false)
 
     init(executor: any StorageExecutor, handlers: StorageHandlers) {
@@ -17,30 +27,32 @@ final class LongReadRunner: Sendable {
         self.handlers = handlers
     }
 
-    func cancelQueries(through number: UInt64) { lastCancelledQueryNumber.store(number, ordering: .relaxed) }
     func close() { isClosed.store(true, ordering: .relaxed) }
 
-    /// Answers the read, and then calls `done`: with the error if the rows could not be read, and otherwise with nil.
-    func answer(_ read: LongReadViews.Read, from source: LongReadViews.ViewAndChanges, done: @escaping @Sendable (StorageError?) -> Void) {
-        executor.enqueue { [self] in
-            guard !isClosed.load(ordering: .relaxed) else { return }
-            do {
-                handlers.onCompletion(try computeAnswerEvent(for: read, source))
-                done(nil)
-            } catch {
-                done(StorageError(reading: error, path: source.view.path))
-            }
-        }
+    /// Answers a read in the log, after the earlier ones.
+    func answer(_ logged: LongReadViews.ReadOnView, done: @escaping Completion) {
+        let work = Work(
+            path: logged.view.path, answer: { .readThroughLogAnswered(AppliedCommand(logged.read.command.id, late: try logged.outcome())) },
+            done: done)
+        queue.withLock { $0.append(work) }
+        executor.enqueue { [self] in answerNext() }
     }
 
-    private func computeAnswerEvent(for read: LongReadViews.Read, _ source: LongReadViews.ViewAndChanges) throws -> StorageEvent {
-        switch read {
-        case .readThroughLog(let read):
-            .readThroughLogAnswered(AppliedCommand(read.command.id, late: try source.read { try read.outcome(from: $0) }))
-        case .query(let number, _, _, _) where number <= lastCancelledQueryNumber.load(ordering: .relaxed):
-            .longReadAnswered(number: number, nil)
-        case .query(let number, let query, let time, let machine):
-            .longReadAnswered(number: number, try source.read { try $0.answer(query, at: time, machine) })
+    /// Answers a query ahead of the waiting reads in the log. The replica has only one such query at a time, so the two kinds take turns.
+    func answer(_ query: Query, at time: ReadTime, _ machine: StateMachine, on view: TableView, done: @escaping Completion) {
+        let work = Work(
+            path: view.path, answer: { .longReadAnswered(try view.read { try $0.answer(query, at: time, machine) }) }, done: done)
+        queue.withLock { $0.prepend(work) }
+        executor.enqueue { [self] in answerNext() }
+    }
+
+    private func answerNext() {
+        guard let work = queue.withLock({ $0.popFirst() }), !isClosed.load(ordering: .relaxed) else { return }
+        do {
+            handlers.onCompletion(try work.answer())
+            work.done(nil)
+        } catch {
+            work.done(StorageError(reading: error, path: work.path))
         }
     }
 }

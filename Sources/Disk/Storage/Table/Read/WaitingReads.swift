@@ -5,22 +5,16 @@ import DecreeReplica
 import DecreeRows
 import DecreeShardState
 
-/// The queue of reads that the table could not answer yet. They wait because reads have used up their time slice, because a page has to
-/// come from the disk, or because too many long reads are running. The table alternates between them and its other work.
+/// The queue of reads that the table could not answer yet. They wait because reads have used up their time slice, or because a page has to
+/// come from the disk. The table alternates between them and its other work.
 struct WaitingReads {
-    enum WaitReason {
-        case diskRead
-        /// `LongReadViews` has reached its limit of open views. The queue does not move until a running long read finishes.
-        case tooManyLongReads
-    }
-
     /// The queued reads. Those before `firstUnansweredIndex` are already answered, and are removed in bulk later.
     private var reads: [(query: Query, time: ReadTime)] = []
     private var firstUnansweredIndex: Int = 0
     /// Whether reads are waiting for their next turn on the table's thread. New reads then have to queue behind them.
     var isAwaitingTimeSlice: Bool = false
-    /// What the first queued read waits for, or nil if it waits only for its turn.
-    var waitReason: WaitReason?
+    /// Whether the first queued read waits for a page, and not only for its turn.
+    var isAwaitingDisk: Bool = false
     var diskPollBackoff = DiskPollBackoff()
 
     var upcomingQueries: [Query] { reads[firstUnansweredIndex...].prefix(64).map(\.query) }

@@ -1,0 +1,51 @@
+package import DecreePaxos
+import DecreeRows
+import Synchronization
+
+/// How long one run of a slow script may take (docs/internals/scripts.md). The limit grows with each stored key or element that the script
+/// reads, so a script that works off a backlog can finish, while an endless loop is still stopped. The script's thread counts the rows, and
+/// both it and the event loop read the limit.
+package final class ScriptTimeLimit: Sendable {
+    private struct State {
+        var growthMax: TimeSpan
+        var keyReadCount = 0
+        var keyHitCount: UInt64 = 0
+        var elementReadCount: UInt64 = 0
+        var totalCollectionCardinality: UInt64 = 0
+
+        /// The number of keys and elements that raise the limit. A script fetches each key once, but can read an element again and again,
+        /// so elements count only up to the size of their collections.
+        var storedRowCount: Int64 { Int64(keyHitCount + min(elementReadCount, totalCollectionCardinality)) }
+    }
+
+    /// What reading one key or element adds to the limit. It is several times what such a read takes on a busy machine.
+    private static let growthPerRow = TimeSpan(nanoseconds: 250_000)
+    /// A script that reads more keys than this falls back to the initial limit. To apply its log entry, the table checks each of those
+    /// keys for changes, and serves nobody else meanwhile. This many take about a second.
+    private static let keyReadsMax = 250_000
+
+    private let initial: TimeSpan
+    private let state: Mutex<State>
+
+    package init(initial: TimeSpan, growthMax: TimeSpan) {
+        self.initial = initial
+        state = Mutex(State(growthMax: growthMax))
+    }
+
+    package var current: TimeSpan { initial + growth }
+    var growth: TimeSpan { state.withLock { min(Self.growthPerRow * $0.storedRowCount, $0.growthMax) } }
+
+    /// Counts one key that the script has read. `row` is nil if the key does not exist.
+    func recordKeyRead(_ row: FoundRow?) {
+        state.withLock { state in
+            state.keyReadCount += 1
+            if state.keyReadCount > Self.keyReadsMax { state.growthMax = .zero }
+            if row != nil { state.keyHitCount += 1 }
+            if case .collection(let collection)? = row?.content { state.totalCollectionCardinality &+= collection.count }
+        }
+    }
+
+    func recordElementReads(count: Int) { state.withLock { $0.elementReadCount += UInt64(count) } }
+
+    func resetToInitial() { state.withLock { $0.growthMax = .zero } }
+}
