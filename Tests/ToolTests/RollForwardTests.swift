@@ -4,6 +4,7 @@ import DecreePaxos
 import DecreeReplica
 import DecreeRows
 import DecreeShardState
+import DecreeSharding
 import DecreeStorage
 import DecreeStorageFixtures
 import Foundation
@@ -89,6 +90,27 @@ private func keys(_ a: Copied, _ b: Copied) throws -> [String] {
         let copies = [try Copied("a", log: [.request("DEL a")]), try Copied("b", log: [.request("DEL b")])]
         let ends = try? RestorePoint.before(shard: "a", Slot(2)).ends(of: copies.map(\.logged))
         withKnownIssue("--before is exact only in the shard that it names") { #expect(ends == nil || ends == [Slot(1), Slot(1)]) }
+    }
+
+    /// The hand-over at slot 5 is refused, since a transaction has locked a key. The one at slot 7 counts, if the log goes that far.
+    @Test(arguments: [false, true], [0, 1_000] as [UInt64])
+    func anOpenNeedsTheHandOverThatWasNotRefused(hasHandOver: Bool, slotsBefore: UInt64) throws {
+        let (low, high, moved) = (ShardID(name: "a"), ShardID(name: "b"), KeyBounds(lower: [109], upper: nil))
+        let first = KeyTransfer(.first, keys: .all, attempt: 0, stage: .finished, slotsBefore: slotsBefore)
+        let handOver: Mutation = .transfer(.handOver(receiver: high.rawValue, attempt: 3))
+        let source = try Copied(
+            "a", snapshot: [.transfer(.establish(KeyTransfers([first])))],
+            log: [.transfer(.begin(receiver: high.rawValue, moved)), prepare(1, "INCR x"), handOver]
+                + (hasHandOver ? [.twoPhase(.abort(id(1))), handOver] : []))
+        let receiver = try Copied(
+            "b", log: [.transfer(.prepare(attempt: 3, moved)), .transfer(.open(attempt: 3, time: 0, slotsBefore: slotsBefore + 7))])
+        let shards = [
+            ShardDescription(id: low, name: "a", keys: try KeyRange(text: "..m"), preferredLeader: nil),
+            ShardDescription(id: high, name: "b", keys: try KeyRange(text: "m.."), preferredLeader: nil, source: low),
+        ]
+        let cluster = ClusterDescription(name: "demo", nodes: [], shards: shards, settings: ClusterSettings())
+        let rewind = try Rewind([source.logged, receiver.logged], of: cluster, to: .until(1 << 50))
+        #expect(rewind.cut == (hasHandOver ? ["a": 7, "b": 3] : ["a": 5, "b": 2]))
     }
 
     @Test func whatAllHavePreparedIsCommitted() throws {

@@ -122,7 +122,7 @@ package struct KeyTransfers: Hashable, Sendable {
     }
 
     /// As many slots as any shard had used whose keys have come here.
-    var slotsBefore: UInt64 { all.reduce(0) { max($0, $1.slotsBefore) } }
+    package var slotsBefore: UInt64 { all.reduce(0) { max($0, $1.slotsBefore) } }
 
     /// What the row of a key gets that has moved here. Without a slot of its former shard it counts as changed.
     static func storedSlot(former: UInt64?, own: UInt64) -> UInt64 { former.map { 0 &- $0 } ?? own }

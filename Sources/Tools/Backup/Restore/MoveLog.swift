@@ -15,11 +15,18 @@ struct MoveLog {
     private let before: KeyTransfers
     private var handOvers: [KeyTransfer.Link: Attempts] = [:]
     private var opens: [KeyTransfer.Link: Attempts] = [:]
+    /// For each attempt, the `slotsBefore` of its first `open`: the slot of the hand-over, plus the source's own `slotsBefore` at that slot.
+    private var slotsBeforeOfOpens: [KeyTransfer.Link: [UInt64: UInt64]] = [:]
+    /// For each attempt, the highest `slotsBefore` that a hand-over in this log may have sent to the receiver.
+    private var slotsBeforeOfHandOvers: [KeyTransfer.Link: [UInt64: UInt64]] = [:]
+    /// An upper bound of the shard's own `slotsBefore`, as of the entries that have been taken. It also counts entries that were refused.
+    private var ownSlotsBeforeMax: UInt64
     /// The first deletion of rows that have moved, and the newest attempt that had been handed over by then.
     private var removals: [KeyTransfer.Link: (slot: UInt64, attempt: UInt64)] = [:]
 
     init(_ log: BackupLog, before: KeyTransfers) throws(StorageError) {
         self.before = before
+        ownSlotsBeforeMax = before.slotsBefore
         try log.forEachEntryBatch(through: log.lastSlot) { entries in
             for row in entries {
                 guard case .command(let bytes) = row.entry.content, SessionCommand.isTransfer(bytes),
@@ -33,11 +40,23 @@ struct MoveLog {
     private mutating func take(_ command: TransferCommand, at slot: UInt64) {
         let link: KeyTransfer.Link = command.link
         switch command.step {
-        case .handOver(_, let attempt): handOvers[link, default: [:]][attempt] = (handOvers[link]?[attempt]?.lowerBound ?? slot)...slot
-        case .open(let attempt, _, _): opens[link, default: [:]][attempt] = (opens[link]?[attempt]?.lowerBound ?? slot)...slot
+        case .handOver(_, let attempt):
+            handOvers[link, default: [:]][attempt] = (handOvers[link]?[attempt]?.lowerBound ?? slot)...slot
+            slotsBeforeOfHandOvers[link, default: [:]][attempt] = slot &+ ownSlotsBeforeMax
+        case .open(let attempt, _, let slotsBefore):
+            opens[link, default: [:]][attempt] = (opens[link]?[attempt]?.lowerBound ?? slot)...slot
+            slotsBeforeOfOpens[link, default: [:]][attempt] = slotsBeforeOfOpens[link]?[attempt] ?? slotsBefore
+            ownSlotsBeforeMax = max(ownSlotsBeforeMax, slotsBefore)
+        case .establish(let transfers): ownSlotsBeforeMax = max(ownSlotsBeforeMax, transfers.slotsBefore)
         case .remove: removals[link] = removals[link] ?? (slot, handOvers[link]?.keys.max() ?? 0)
         default: break
         }
+    }
+
+    /// Returns the slot of the attempt's last hand-over. Nil if the log ends before the one that the receiver's `open` follows, which
+    /// has this `slotsBefore`. The log may then still have hand-overs that were refused because keys were locked.
+    private func lastHandOver(_ link: KeyTransfer.Link, attempt: UInt64, reaching slotsBefore: UInt64) -> UInt64? {
+        slotsBeforeOfHandOvers[link]?[attempt] ?? 0 >= slotsBefore ? handOvers[link]?[attempt]?.upperBound : nil
     }
 
     /// Whether the shard has given all its keys away.
@@ -76,7 +95,8 @@ struct MoveLog {
             guard given?.stage ?? .copying < .handedOver, given?.attempt ?? 0 <= attempt,
                 given?.attempt != attempt || given?.hasLeft != true
             else { return nil }
-            let handOver: UInt64 = giving.handOvers[source.link]?[attempt]?.upperBound ?? .max
+            let slotsBefore: UInt64 = taking.slotsBeforeOfOpens[receiver.link]?[attempt] ?? 0
+            let handOver: UInt64 = giving.lastHandOver(source.link, attempt: attempt, reaching: slotsBefore) ?? .max
             guard handOver != .max || !sourceMayLag else { return nil }
             return MoveStep(
                 own: PreparedSlot(shard: receiver.name, slot: slots.lowerBound), needs: PreparedSlot(shard: source.name, slot: handOver))
