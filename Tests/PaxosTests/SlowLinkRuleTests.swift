@@ -8,15 +8,18 @@ import Testing
 
     private func text(_ number: Int) -> String { "\(number)" + String(repeating: ".", count: Self.entryBytes) }
 
-    private func makeFixture(of nodes: UInt16 = 3, entriesInAMessage: Int = 3) throws -> Fixture {
+    /// - Parameter knowsStreams: if false, leaders take all messages for datagrams, so only their timeouts prevent copies.
+    private func makeFixture(of nodes: UInt16 = 3, entriesInAMessage: Int = 3, knowsStreams: Bool = true) throws -> Fixture {
         var settings = Settings()
+        if !knowsStreams { settings.streamBytesMin = .max }
         settings.messageBytesMax = entriesInAMessage * (Self.entryBytes + 100)
         return try Fixture(nodes, settings: settings)
     }
 
     /// The other nodes have accepted the entries of n1, but do not know that they are chosen. n1 is down.
-    private func makeOpenLinks(_ count: Int, of nodes: UInt16 = 3, bytesPerMillisecond: Int) throws -> SlowLinks {
-        var fixture = try makeFixture(of: nodes)
+    private func makeOpenLinks(_ count: Int, of nodes: UInt16 = 3, bytesPerMillisecond: Int, knowsStreams: Bool = true) throws -> SlowLinks
+    {
+        var fixture = try makeFixture(of: nodes, knowsStreams: knowsStreams)
         try fixture.elect(n1)
         fixture.propose((1...count).map(text), at: n1)
         let accepts = fixture.mail
@@ -92,8 +95,8 @@ import Testing
     }
 
     /// The new leader proposes all entries again. Each message takes longer than two heartbeat intervals.
-    @Test func whatASlowLinkCarriesIsNotTakenForLost() throws {
-        var links = try makeOpenLinks(Self.count, bytesPerMillisecond: 200)
+    @Test(arguments: [false, true]) func whatASlowLinkCarriesIsNotTakenForLost(knowsStreams: Bool) throws {
+        var links = try makeOpenLinks(Self.count, bytesPerMillisecond: 200, knowsStreams: knowsStreams)
         let last = Slot(UInt64(Self.count))
         #expect(try links.run(milliseconds: 12_000) { max($0[n2].chosenUpTo, $0[n3].chosenUpTo) > last })
         #expect(links.bytesSent < 5 * Self.count * Self.entryBytes, "to both of the others, and little of it twice")
@@ -101,8 +104,8 @@ import Testing
 
     /// Entries are proposed faster than the links carry them. Acknowledgements come one after the other, each long after its entry was sent,
     /// and a long message then keeps them waiting for a while.
-    @Test func aQueueOnALinkIsNotTakenForALoss() throws {
-        var fixture = try makeFixture(entriesInAMessage: 12)
+    @Test(arguments: [false, true]) func aQueueOnALinkIsNotTakenForALoss(knowsStreams: Bool) throws {
+        var fixture = try makeFixture(entriesInAMessage: 12, knowsStreams: knowsStreams)
         try fixture.elect(n1)
         for number in 1...20 { fixture.propose([text(number)], at: n1) }
         var links = SlowLinks(fixture, bytesPerMillisecond: 400)
@@ -116,6 +119,62 @@ import Testing
         let last = Slot(UInt64(count))
         #expect(try links.run(milliseconds: 12_000) { fixture in fixture.members.allSatisfy { fixture[$0].chosenUpTo > last } })
         #expect(links.bytesSent < 9 * count * Self.entryBytes / 4, "\(links.bytesSent / Self.entryBytes) entries for \(count) at two nodes")
+    }
+
+    /// n1 has just proposed one message of `count` long entries, after round trips that took no time.
+    private func makeBurst() throws -> Fixture {
+        var fixture = try makeFixture(entriesInAMessage: Self.count)
+        try fixture.elect(n1)
+        try fixture.beat(n1, times: 2)
+        fixture.propose((1...Self.count).map(text), at: n1)
+        return fixture
+    }
+
+    private func hasChosenBurst(_ fixture: Fixture) -> Bool {
+        fixture.members.allSatisfy { fixture[$0].chosenUpTo > Slot(UInt64(Self.count)) }
+    }
+
+    /// The burst takes 2 s. Heartbeats overtake it, and so do short entries, for which the followers report gaps.
+    @Test(arguments: [false, true]) func aBurstCrossesANarrowLinkOnce(isOvertaken: Bool) throws {
+        var links = SlowLinks(try makeBurst(), bytesPerMillisecond: 200)
+        for _ in 0..<100 {
+            if isOvertaken { links.fixture.propose(["short"], at: n1) }
+            _ = try links.run(milliseconds: 50) { _ in false }
+        }
+        #expect(hasChosenBurst(links.fixture))
+        #expect(links.bytesSent < 2 * Self.count * Self.entryBytes * 5 / 4)
+    }
+
+    /// n2 gets the burst at once, so it is chosen long before it reaches n3.
+    @Test func aFollowerDoesNotFetchWhatIsOnItsStream() throws {
+        var fixture = try makeBurst()
+        let toSlowFollower = fixture.mail.filter { $0.to.node == n3 }
+        try fixture.settle { $0.to.node == n3 }
+        fixture.mail = toSlowFollower
+        var links = SlowLinks(fixture, bytesPerMillisecond: 200)
+        #expect(try links.run(milliseconds: 3_000, until: hasChosenBurst))
+        #expect(links.bytesSent < Self.count * Self.entryBytes * 5 / 4)
+    }
+
+    @Test(arguments: [false, true]) func aProbeRevealsALostBurst(isFollowerRestarted: Bool) throws {
+        var fixture = try makeBurst()
+        fixture.mail = []
+        if isFollowerRestarted { fixture.restart(n3) }
+        var links = SlowLinks(fixture, bytesPerMillisecond: 1_000_000)
+        #expect(try links.run(milliseconds: 500, until: hasChosenBurst))
+    }
+
+    /// A message of one entry can't be probed. On the slowest link this one would take 5 s.
+    @Test(arguments: [false, true]) func aLostLongEntryIsSentAgain(hasStreamClosed: Bool) throws {
+        var fixture = try makeFixture(entriesInAMessage: 1)
+        try fixture.elect(n1)
+        let before: Slot = fixture[n1].chosenUpTo
+        fixture.propose([text(1)], at: n1)
+        fixture.mail = []
+        if hasStreamClosed { fixture.step(n1, .streamClosed(n2)) }
+        var links = SlowLinks(fixture, bytesPerMillisecond: 1_000_000)
+        #expect(try links.run(milliseconds: 500) { $0[n1].chosenUpTo > before } == hasStreamClosed)
+        #expect(try links.run(milliseconds: 5_000) { $0[n1].chosenUpTo > before })
     }
 
     /// n1 leads with n2, and n3 has missed all entries.

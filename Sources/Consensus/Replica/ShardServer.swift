@@ -192,7 +192,11 @@ package final class ShardServer: CommandExecutor {
     /// only from this node's cluster file.
     package func clusterMapBecameKnown() { keyRangeProposer?.shardMapBecameKnown() }
 
-    package func peerConnectionClosed(to node: NodeID) { if replica.status.leader == node { step(.streamClosed(node)) } }
+    package func peerConnectionClosed(to node: NodeID) {
+        // A leader may have lost entries with the connection. A quiescent one has none in flight, and the input would only wake it.
+        let mayHaveLostEntries: Bool = replica.status.leads != nil && !replica.status.isQuiescent
+        if replica.status.leader == node || mayHaveLostEntries { step(.streamClosed(node)) }
+    }
 
     /// Wakes an idle (quiescent) group, which then sends its own heartbeats again instead of relying on the node's shared ones.
     package func endQuiescence() { step(.wakeWanted) }

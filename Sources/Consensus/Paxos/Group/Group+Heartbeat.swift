@@ -74,8 +74,10 @@ extension Group {
             let boot = peers[follower.node]?.boot
             let probe = leadership?.followers[index].answerProbe(of: boot, confirmedAt: confirmed, holdsLease: holdsLease)
             let acknowledged = Acknowledgement(ballot: current.ballot, upTo: follower.acknowledged)
+            // A follower accepts an offer of quiescence once it has applied what is announced, so an offer needs the whole index.
+            let announced: Slot = offer == nil ? follower.window.announcement(of: chosenUpTo, in: log) : chosenUpTo
             let message = Heartbeat(
-                ballot: current.ballot, ballotFirst: current.first, chosenUpTo: chosenUpTo, sentAt: now,
+                ballot: current.ballot, ballotFirst: current.first, chosenUpTo: announced, sentAt: now,
                 lease: askedLease,
                 lastAcknowledged: acknowledged.upTo >= current.first ? acknowledged : .none,
                 answeredProbe: current.isReady ? probe : nil, quiescenceOffer: offer, storedByAll: storedByAll, horizon: horizon)
@@ -128,7 +130,7 @@ extension Group {
         noteQuiescence(in: message, at: index, now)
         advanceChosen(now, &output)
         if wasSilent || leadership?.followers[index].window.detectLoss(heartbeatSentAt: message.sentAt, at: now) == true {
-            leadership?.followers[index].window.rewind(settings)
+            repairStall(at: index, now, &output)
         }
         replicate(to: index, now, &output)
     }

@@ -50,15 +50,15 @@ extension Group {
         leadership?.followers[index].window.resume(from: max(log.start, first), at: now)
         while let slot = leadership?.followers[index].window.nextSlot(through: last, alpha: settings.alpha) {
             let entries = sendEntries(from: slot, to: index, &output)
-            leadership?.followers[index].window.sent(entries, at: now)
+            leadership?.followers[index].window.sent(entries, settings, at: now)
         }
     }
 
     /// Sends one message with as many entries as fit, and returns them.
     @discardableResult
-    private func sendEntries(from slot: Slot, to index: Int, _ output: inout Output) -> [Entry] {
+    private func sendEntries(from slot: Slot, through last: Slot? = nil, to index: Int, _ output: inout Output) -> [Entry] {
         guard let leadership else { return [] }
-        let entries = log.entries(from: slot, through: leadership.last, byteLimit: settings.messageBytesMax)
+        let entries = log.entries(from: slot, through: last ?? leadership.last, byteLimit: settings.messageBytesMax)
         invariant(entries.first?.ballot == leadership.ballot, "a leader proposes what it has accepted under its own ballot")
         let message = Accept(
             ballot: leadership.ballot, ballotFirst: leadership.first, chosenUpTo: chosenUpTo, first: slot, entries: entries)
@@ -90,7 +90,30 @@ extension Group {
         guard first <= current.last, leadership?.followers[index].window.fillsGap(entryBytes: bytes, settings, at: now) == true else {
             return
         }
-        sendEntries(from: first, to: index, &output)
+        switch leadership?.followers[index].window.planRepair(in: log, settings, at: now) {
+        case nil, .wait: break
+        case .resend(let last): sendEntries(from: first, through: last, to: index, &output)
+        case .assumeLoss: sendEntries(from: first, to: index, &output)
+        }
+    }
+
+    /// Resends to a follower that has been silent, or that answers heartbeats and acknowledges nothing new.
+    mutating func repairStall(at index: Int, _ now: Instant, _ output: inout Output) {
+        guard let missing = leadership?.followers[index].acknowledged.next else { return }
+        switch leadership?.followers[index].window.planRepair(in: log, settings, at: now) {
+        case nil, .wait: break
+        case .resend(let last):
+            sendEntries(from: missing, through: last, to: index, &output)
+            leadership?.followers[index].window.backOff(settings, at: now)
+        case .assumeLoss: leadership?.followers[index].window.rewind(settings)
+        }
+    }
+
+    mutating func noteClosedStream(to node: NodeID, _ now: Instant) {
+        election.noteClosedStream(to: node, at: now)
+        for index in leadership?.followers.indices ?? 0..<0 where leadership?.followers[index].node == node {
+            leadership?.followers[index].window.noteClosedStream()
+        }
     }
 
     /// An acknowledgement counts only if the configuration names its sender's node and incarnation (`MemberID`) as a voter.

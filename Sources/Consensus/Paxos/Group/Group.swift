@@ -113,7 +113,7 @@ package struct Group: Hashable, Sendable {
         case .hasNoReplica(let node): hasNoReplica(node, now, &output)
         case .freeSpaceChanged(let hasFreeSpace): self.hasFreeSpace = hasFreeSpace
         case .streamsChanged(let nodes): streams = nodes
-        case .streamClosed(let node): election.noteClosedStream(to: node, at: now)
+        case .streamClosed(let node): noteClosedStream(to: node, now)
         case .readsChanged(let reads): use(reads)
         case .pauseNoticed: pauseNoticed(now)
         case .confirmationWanted: confirmLeadership(now, &output)

@@ -64,6 +64,8 @@ package struct Settings: Hashable, Sendable {
     package var messageBytesMax = 1 << 20
     /// A message with more bytes of entries than this may go by stream. It then takes long on a slow link, and is hardly ever lost.
     package var promptBytesMax = 1000
+    /// A message with this many bytes of entries fits into no datagram, so it certainly goes by stream.
+    package var streamBytesMin = 2000
     /// The most bytes of unacknowledged entries in flight to one peer.
     package var flightBytesMax = 8 << 20
     /// Applied entries that are kept in memory for followers a little behind.
@@ -142,6 +144,12 @@ package struct Settings: Hashable, Sendable {
 
     /// A peer that has sent nothing for this long counts as silent.
     var peerTimeout: TimeSpan { usualTimeout * 2 + addedTime }
+
+    /// How long a message may take on the slowest supported link, which carries `messageBytesMax` in `transferTimeout`. It is at least
+    /// `peerTimeout`, since a stream stalls for about that long while it repairs its own losses.
+    func crossingTimeMax(byteCount: Int) -> TimeSpan {
+        max(peerTimeout, transferTimeout / Int64(messageBytesMax) * Int64(min(byteCount, messageBytesMax)))
+    }
 
     /// What a process has sent before its end may be read up to this long after its stream has closed.
     var stragglerTime: TimeSpan { heartbeatInterval / 2 }

@@ -19,6 +19,7 @@ struct SendWindow: Hashable, Sendable {
     private var seenAcknowledged: Slot?
     /// The last slot after which the follower reported a gap, and when the leader filled it.
     private var filledGap: SlotTime?
+    private var streamed = StreamedMessages()
 
     private struct SlotTime: Hashable, Sendable {
         let slot: Slot
@@ -46,13 +47,15 @@ struct SendWindow: Hashable, Sendable {
         next <= last && flightBytes < flightBytesMax && acknowledged.distance(to: next) <= alpha ? next : nil
     }
 
-    mutating func sent(_ entries: [Entry], at now: Instant) {
+    mutating func sent(_ entries: [Entry], _ settings: Settings, at now: Instant) {
+        let byteCount: Int = entries.byteCount
+        if byteCount >= settings.streamBytesMin { streamed.sent(next...next.advanced(by: entries.count - 1)) }
         next = next.advanced(by: entries.count)
         if next.previous > sentUpTo {
             sentUpTo = next.previous
             timed = timed ?? SlotTime(slot: sentUpTo, sentAt: now)
         }
-        flightBytes += entries.byteCount
+        flightBytes += byteCount
         sentAt = now
     }
 
@@ -72,18 +75,40 @@ struct SendWindow: Hashable, Sendable {
         acknowledged = slot
         next = max(next, slot.next)
         flightBytes = next == slot.next ? 0 : max(0, flightBytes)
+        if streamed.isLossProven(byAcknowledgementUpTo: slot) { rewind(settings) } else { streamed.acknowledge(upTo: slot) }
+    }
+
+    mutating func noteClosedStream() { streamed.noteClosedStream() }
+
+    /// The chosen index that a heartbeat announces to this follower. A follower fetches announced slots that it lacks. So the index stops
+    /// before messages that are still on the stream, as long as they bring everything that is chosen and the leader could resend them.
+    func announcement(of chosenUpTo: Slot, in log: Log) -> Slot {
+        guard let first = streamed.firstSlot, chosenUpTo < next, log.start <= acknowledged.next else { return chosenUpTo }
+        return min(chosenUpTo, max(acknowledged, first.previous))
+    }
+
+    /// Decides how much to send again for a follower that seems to lack the slot after `acknowledged`.
+    mutating func planRepair(in log: Log, _ settings: Settings, at now: Instant) -> StreamedMessages.Repair {
+        streamed.planRepair(of: acknowledged.next, in: log, stall: now - oldestAt, settings)
+    }
+
+    /// Restarts the retransmission timer with a longer timeout, after a part of what is in flight was sent again.
+    mutating func backOff(_ settings: Settings, at now: Instant) {
+        oldestAt = now
+        timeout.expired(settings.heartbeatInterval)
     }
 
     /// Goes back to the last acknowledged slot, with room for one message. The link may just be slow, and the other messages still in flight.
     mutating func rewind(_ settings: Settings) {
         next = acknowledged.next
         timed = nil
+        streamed = StreamedMessages()
         flightBytes = 0
         flightBytesMax = min(settings.messageBytesMax, settings.flightBytesMax)
         timeout.expired(settings.heartbeatInterval)
     }
 
-    /// A message counts as lost if the follower has answered two heartbeats that left after the last `accept`, and has acknowledged nothing
+    /// A message seems lost if the follower has answered two heartbeats that left after the last `accept`, and has acknowledged nothing
     /// new within the timeout.
     mutating func detectLoss(heartbeatSentAt: Instant, at now: Instant) -> Bool {
         let isOutstanding = acknowledged.next < next && heartbeatSentAt > sentAt
@@ -95,6 +120,8 @@ struct SendWindow: Hashable, Sendable {
     /// Whether to resend the entry after `acknowledged` now, for a reported gap. This is rate-limited for each slot, since each resent
     /// message causes another report.
     mutating func fillsGap(entryBytes: Int, _ settings: Settings, at now: Instant) -> Bool {
+        // With nothing in flight, the window itself sends the entry next.
+        guard acknowledged.next < next else { return false }
         // A large entry travels by stream. There it may be overtaken but not lost, so it gets the time that this link needs.
         let isDatagram = entryBytes <= settings.promptBytesMax
         let wait = max(isDatagram ? .zero : timeout.measured ?? .zero, settings.peerTimeout)

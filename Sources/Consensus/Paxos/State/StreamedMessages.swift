@@ -1,0 +1,65 @@
+/// The unacknowledged `accept` messages to one follower that are too long for a datagram (docs/internals/paxos.md, "Slow or lost").
+///
+/// They travel on a stream, which keeps their order and hardly ever loses one. On a narrow link they wait for seconds, while heartbeats and
+/// short messages overtake them. So neither a gap nor a missing acknowledgement shows that one is lost. A *probe* does: the first few
+/// entries of the oldest message, sent behind it on the stream. An acknowledgement ends with the probe only if the message never arrived.
+struct StreamedMessages: Hashable, Sendable {
+    /// What to do if the follower seems to lack the oldest unacknowledged slot.
+    enum Repair {
+        /// Nothing, since a message that can't be probed may still be in flight.
+        case wait
+        /// Send the entries up to this slot again. They are a probe, or those that went by datagram before the oldest streamed message.
+        case resend(through: Slot)
+        /// Assume that the follower gets nothing of what is in flight.
+        case assumeLoss
+    }
+
+    /// A probe is at most this fraction of its message.
+    private static let probeFraction = 4
+
+    /// The slots of each message, ascending.
+    private var messages: [ClosedRange<Slot>] = []
+    private var probeEnd: Slot?
+    /// Whether the stream has closed, and no message that was sent since then has been acknowledged.
+    private var isBroken = false
+
+    /// The first slot of the oldest message. Nil if no message is known to be on a working stream.
+    var firstSlot: Slot? { isBroken ? nil : messages.first?.lowerBound }
+
+    mutating func sent(_ slots: ClosedRange<Slot>) { messages.append(slots) }
+
+    mutating func noteClosedStream() {
+        self = StreamedMessages()
+        isBroken = true
+    }
+
+    /// Whether an acknowledgement up to `slot` shows that a probe has arrived without its message.
+    func isLossProven(byAcknowledgementUpTo slot: Slot) -> Bool { slot == probeEnd }
+
+    mutating func acknowledge(upTo slot: Slot) {
+        let arrivedCount: Int = messages.prefix { $0.upperBound <= slot }.count
+        messages.removeFirst(arrivedCount)
+        if arrivedCount > 0 { isBroken = false }
+        if let end = probeEnd, end <= slot { probeEnd = nil }
+    }
+
+    /// - Parameter stall: how long the follower has acknowledged nothing new.
+    mutating func planRepair(of missing: Slot, in log: Log, stall: TimeSpan, _ settings: Settings) -> Repair {
+        guard !isBroken, let oldest = messages.first, log[missing] != nil else { return .assumeLoss }
+        guard oldest.contains(missing) else { return .resend(through: oldest.lowerBound.previous) }
+        let entries: [Entry] = log.entries(from: missing, through: oldest.upperBound, byteLimit: settings.messageBytesMax)
+        // A probe that went by datagram could overtake its message, so it takes entries until it is too long for one.
+        var probeCount: Int = 0
+        var probeBytes: Int = 0
+        for entry in entries where probeBytes < settings.streamBytesMin {
+            probeCount += 1
+            probeBytes += entry.byteCount
+        }
+        guard probeBytes * Self.probeFraction <= entries.byteCount else {
+            return stall < settings.crossingTimeMax(byteCount: entries.byteCount) ? .wait : .assumeLoss
+        }
+        let end: Slot = missing.advanced(by: probeCount - 1)
+        probeEnd = end
+        return .resend(through: end)
+    }
+}
