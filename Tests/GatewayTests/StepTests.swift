@@ -210,7 +210,7 @@ import Testing
         var random = SplitMix64(seed: seed)
         let (client, workMax) = (try TestClient(), [20, 60, 200][Int(seed % 3)] as UInt16)
         var (whole, stepped) = (Shard(workMax: nil), Shard(workMax: workMax))
-        whole.rules = seed <= 12 ? .third : seed.isMultiple(of: 2) ? .fourth : .fifth
+        whole.rules = seed <= 12 ? .third : seed.isMultiple(of: 2) ? .fourth : seed % 4 == 1 ? .fifth : .seventh
         stepped.rules = whole.rules
         var (slot, stepCount, lines): (UInt64, Int, [UInt64: String]) = (1, 0, [:])
         try whole.apply(.openSession(timeToLive: .max), slot: slot)

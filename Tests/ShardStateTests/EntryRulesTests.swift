@@ -31,6 +31,17 @@ import Testing
         #expect(!SessionCommand.needsLimits(command(.set("a", "b")).bytes))
     }
 
+    @Test(arguments: EntryRules.allCases) func aFlushOfOneDatabaseIsMarkedFromLevelSevenOn(rules: EntryRules) throws {
+        let unlimited: Bytes = command(.write(Flush(database: Database(1)))).bytes
+        var proposal: Bytes = unlimited
+        SessionCommand.add(answerBytesMax: 77, workMax: 500, rules: rules, to: &proposal)
+        let read = try SessionCommand(bytes: proposal)
+        #expect(proposal.count - unlimited.count == (rules == .seventh ? 3 : 2))
+        #expect(read.rules == (rules == .seventh ? .seventh : .third))
+        #expect(read.workMax == 500)
+        #expect(read.bytes == proposal)
+    }
+
     @Test(arguments: [65_535, 65_536, 70_000]) func aFirstKeyOfAnyLengthIsEncoded(length: Int) throws {
         let long = command(try .request("LPOP", [Array(repeating: 1, count: length)]))
         #expect(try SessionCommand(bytes: long.bytes) == long)

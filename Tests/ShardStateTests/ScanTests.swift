@@ -29,7 +29,26 @@ import Testing
 
     @Test func aPageCountsTheRowsItLooksAtNotThoseItGives() throws {
         #expect(try scan(try shard(keys: 5), count: 3, "*3") == (3, ["key3"]))
-        #expect(try scan(try shard(keys: 5), count: 3, "no*") == (3, []))
+        #expect(try scan(try shard(keys: 5), count: 3, "*no") == (3, []))
+    }
+
+    @Test func theFirstPageHasAllKeysOfAPrefixIfTheyFit() throws {
+        let shard = try shard(keys: 30)
+        #expect(try scan(shard, count: 2, "key3*") == (0, ["key3", "key30"]))
+        #expect(try scan(shard, count: 2, "key3?") == (0, ["key30"]))
+        #expect(try scan(shard, count: 2, "no*") == (0, []))
+        #expect(try scan(shard, count: 2, "key2*") == (2, ["key2"]), "eleven keys do not fit")
+    }
+
+    @Test(arguments: EntryRules.allCases) func anEntryUsesTheIndexOfKeysFromLevelSevenOn(rules: EntryRules) throws {
+        var table = try shard(keys: 30).table
+        let slot = table.appliedUpTo + 1
+        let scan = Transaction(conditions: [], commands: [.query(.scan(after: 0, count: 2, pattern: bytes("key3*")))])
+        let command = SessionCommand(
+            session: Shard.session, sequence: slot, answeredBelow: slot, mutation: .transaction(scan), time: 9, answerBytesMax: 1 << 20,
+            workMax: .max, rules: rules)
+        let page: Outcome = rules == .seventh ? .page(next: 0, keys: ["key3", "key30"].map(bytes)) : .page(next: 2, keys: [])
+        #expect(try table.apply(bytes: command.bytes, slot: slot, stamp: 1_000) == .transaction([page]))
     }
 
     @Test func aPageHasABound() throws {

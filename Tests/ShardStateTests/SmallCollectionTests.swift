@@ -193,7 +193,7 @@ import Testing
         }
         #expect(try Self.words(page(10, in: other)) == ["100", "200", "300"])
         #expect(try page(2, in: other) == .page(next: 201, keys: [bytes("100"), bytes("200")]))
-        #expect(try page(after: 201, 2, in: other) == .page(next: 201 + 4_096, keys: [bytes("300")]))
+        #expect(try page(after: 201, 2, in: other) == .page(next: 0, keys: [bytes("300")]))
         #expect(try page(10, in: Database(2)) == .page(next: 0, keys: []))
     }
 }

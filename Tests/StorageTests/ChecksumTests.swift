@@ -107,7 +107,7 @@ import Testing
             """)
         try replicas.open(recorder).close()
         #expect(try shell(replicas.tablePath(), checksums) == before)
-        #expect(try shell(replicas.tablePath(), "SELECT max(number) FROM migrations; PRAGMA user_version") == "23\n23")
+        #expect(try shell(replicas.tablePath(), "SELECT max(number) FROM migrations; PRAGMA user_version") == "24\n24")
     }
 
     private static func history(through last: UInt64) -> [SlottedEntry] {

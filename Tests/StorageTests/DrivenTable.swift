@@ -15,6 +15,7 @@ final class DrivenTable {
     /// The group's time.
     var time: UInt64 = 1_000_000
     var workMax: UInt16 = .max
+    var rules: EntryRules = .third
     private(set) var slot: UInt64 = 0
 
     init() throws {
@@ -27,7 +28,8 @@ final class DrivenTable {
     @discardableResult func apply(_ mutation: Mutation, session id: SessionID = session) -> Outcome? {
         slot += 1
         let command = SessionCommand(
-            session: id, sequence: slot, answeredBelow: slot, mutation: mutation, time: time, answerBytesMax: 1 << 20, workMax: workMax)
+            session: id, sequence: slot, answeredBelow: slot, mutation: mutation, time: time, answerBytesMax: 1 << 20, workMax: workMax,
+            rules: rules)
         let entry = SlottedEntry(slot: Slot(slot), entry: Entry(ballot: ballot(1), stamp: .zero, content: .command(command.bytes)))
         replica.ledger.commit(LedgerWrite(number: slot, entries: [entry], chosenUpTo: entry.slot))
         replica.table.apply([entry])

@@ -23,6 +23,11 @@ package protocol ReadableRows {
     func found(at key: Key, reading byteCount: Int) throws -> FoundRow?
     /// The keys of rows with ids above `id`, ascending by id. These may include keys that have expired and are not removed yet.
     func keys(after id: UInt64, limit: Int) throws -> [(id: UInt64, key: [UInt8])]
+    /// The same for the rows of one database. A table has an index of them, except for the first database.
+    func keys(in database: Database, after id: UInt64, limit: Int) throws -> [(id: UInt64, key: Key)]
+    /// The keys of all rows that begin with `prefix`, in any database, ascending by id. Nil if they exceed `limit` or the size that
+    /// `KeysWithPrefix` allows. A table finds them in its index of keys.
+    func keys(withPrefix prefix: Bytes, limit: Int) throws -> [Key]?
     /// Includes keys that have expired and are not removed yet.
     var count: UInt64 { get }
     /// The same by database.
@@ -61,8 +66,8 @@ package protocol Rows: ReadableRows {
     mutating func remove(_ key: [UInt8]) throws -> Bool
     /// Removes all rows at once, however many there are.
     mutating func removeAll()
-    /// Removes the rows of one database.
-    mutating func removeAll(in database: Database) throws
+    /// Removes the rows of one database. Unless it `usesIndex`, it reads the keys of all databases, which counts as work.
+    mutating func removeAll(in database: Database, usesIndex: Bool) throws
     /// These rows count as expired, in place of those of the last call.
     mutating func hide(_ flushed: FlushedRows)
 
@@ -96,10 +101,10 @@ extension Rows {
     /// Writes a value that never expires.
     package mutating func put(_ key: [UInt8], _ value: [UInt8], slot: UInt64) throws { try put(key, value, expiry: .never, slot: slot) }
 
-    package mutating func removeAll(in database: Database) throws {
+    package mutating func removeAll(in database: Database, usesIndex: Bool) throws {
         let size = size(of: database)
         if size == count { return removeAll() }
-        if size > 0 { try removeEach(in: database) }
+        if size > 0 { try removeEach(in: database, usesIndex: usesIndex) }
     }
 
     /// Writes or removes an element, and keeps the collection's hash right. The caller has to write the collection's row.
@@ -114,17 +119,49 @@ extension Rows {
         }
     }
 
-    mutating func removeEach(in database: Database) throws {
-        var page = try keys(after: 0, limit: scanCountMax)
+    mutating func removeEach(in database: Database, usesIndex: Bool) throws {
+        let indexed: Database? = usesIndex ? database : nil
+        var page = try keys(after: 0, limit: scanCountMax, onlyIn: indexed)
         while let last = page.last {
             for row in page where Database(of: row.key) == database { _ = try remove(row.key) }
-            page = try keys(after: last.id, limit: scanCountMax)
+            page = try keys(after: last.id, limit: scanCountMax, onlyIn: indexed)
         }
     }
 }
 
 extension ReadableRows {
     package func mayHaveMade(_ keys: [Key], after id: UInt64) -> Bool { largestID > id }
+
+    /// The keys of one database, or those of all if `database` is nil.
+    package func keys(after id: UInt64, limit: Int, onlyIn database: Database?) throws -> [(id: UInt64, key: Key)] {
+        guard let database else { return try keys(after: id, limit: limit) }
+        return try keys(in: database, after: id, limit: limit)
+    }
+
+    package func keys(in database: Database, after id: UInt64, limit: Int) throws -> [(id: UInt64, key: Key)] {
+        try searchAllRows(for: database, after: id, limit: limit)
+    }
+
+    /// Does what `keys(in:after:limit:)` does, without an index.
+    package func searchAllRows(for database: Database, after id: UInt64, limit: Int) throws -> [(id: UInt64, key: Key)] {
+        var found: [(id: UInt64, key: Key)] = []
+        var position: UInt64 = id
+        while found.count < limit, case let page = try keys(after: position, limit: scanCountMax), let last = page.last {
+            found += page.filter { Database(of: $0.key) == database }.prefix(limit - found.count)
+            position = last.id
+        }
+        return found
+    }
+
+    package func keys(withPrefix prefix: Bytes, limit: Int) throws -> [Key]? {
+        var found = KeysWithPrefix(limit: limit)
+        var position: UInt64 = 0
+        while !found.isOverLimit, case let page = try keys(after: position, limit: scanCountMax), let last = page.last {
+            for row in page where row.key.starts(with: prefix) { found.add(row) }
+            position = last.id
+        }
+        return found.keys
+    }
 
     package var countsWork: Bool { true }
 

@@ -119,9 +119,9 @@ package struct StagedRows: Rows {
     }
 
     /// Also those that are only staged.
-    package mutating func removeAll(in database: Database) throws {
+    package mutating func removeAll(in database: Database, usesIndex: Bool) throws {
         if size(of: database) == count { return removeAll() }
-        try removeEach(in: database)
+        try removeEach(in: database, usesIndex: usesIndex)
         for change in changes.rows where Database(of: change.key) == database { _ = try remove(change.key) }
     }
 
@@ -137,6 +137,18 @@ package struct StagedRows: Rows {
         let page = isCleared ? [] : try base.keys(after: id, limit: limit)
         try self.limit?.spend(page.count)
         return page
+    }
+
+    package func keys(in database: Database, after id: UInt64, limit: Int) throws -> [(id: UInt64, key: Key)] {
+        let page = isCleared ? [] : try base.keys(in: database, after: id, limit: limit)
+        try self.limit?.spend(page.count)
+        return page
+    }
+
+    package func keys(withPrefix prefix: Bytes, limit: Int) throws -> [Key]? {
+        let found: [Key]? = isCleared ? [] : try base.keys(withPrefix: prefix, limit: limit)
+        try self.limit?.spend(found?.count ?? limit)
+        return found
     }
 
     /// Ascending by subkey. Nil for an element that is gone.

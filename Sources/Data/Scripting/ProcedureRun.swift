@@ -377,8 +377,9 @@ final class ProcedureRun {
     private func allKeys(_ pattern: [UInt8]?, in database: Database, enough: Int = .max) throws(RequestError) -> [[UInt8]] {
         var keys: [[UInt8]] = []
         var next: UInt64 = 0
+        let count: Int = KeysWithPrefix.pageCount(forPattern: pattern)
         repeat {
-            let page = try page(of: ListedKeys(pattern: pattern, kind: nil, database: database), after: next, count: 1000)
+            let page = try page(of: ListedKeys(pattern: pattern, kind: nil, database: database), after: next, count: count)
             keys += page.keys
             next = page.next
             guard keys.count <= engine.keysReplyMax else { throw RequestError("ERR too many keys: use SCAN") }

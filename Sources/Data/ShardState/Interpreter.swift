@@ -206,7 +206,7 @@ package struct Interpreter: Hashable, Sendable {
     }
 
     private func keyspace<Base>(_ rows: Base) -> Keyspace<Base> {
-        Keyspace(rows: rows, transfers: transfers, isSecondLevel: isSecondLevel, isFourthLevel: rules >= .fourth)
+        Keyspace(rows: rows, transfers: transfers, isSecondLevel: isSecondLevel, rules: rules)
     }
 
     static func row(of key: Key, in rows: some ReadableRows, withOrder: Bool = true) throws -> Outcome {

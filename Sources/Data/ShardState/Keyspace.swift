@@ -6,7 +6,7 @@ struct Keyspace<Base: ReadableRows> {
     let rows: Base
     let transfers: KeyTransfers
     let isSecondLevel: Bool
-    let isFourthLevel: Bool
+    let rules: EntryRules
 
     func size(of database: Database) -> Int64 { transfers.size(of: database, rowCount: rows.size(of: database)) }
 
@@ -16,16 +16,17 @@ struct Keyspace<Base: ReadableRows> {
     }
 
     private func storedRandomKey(seed: UInt64, in database: Database) throws -> Key? {
-        var draw = RandomKey(seed: seed)
+        let indexed: Database? = indexed(database)
+        var draw = RandomKey(seed: seed, onlyIn: indexed)
         let size = rows.size(of: database)
         guard size > 0 else { return nil }
         if transfers.servesAll, size == rows.count { return try draw.draw(from: rows) }
         func isWanted(_ key: [UInt8]) -> Bool { Database(of: key) == database && transfers.serves(key) }
         for _ in 0..<64 { if let key = try draw.draw(from: rows), isWanted(key) { return key } }
-        var page = try rows.keys(after: 0, limit: scanCountMax)
+        var page = try rows.keys(after: 0, limit: scanCountMax, onlyIn: indexed)
         while let last = page.last {
             if let found = page.first(where: { isWanted($0.key) }) { return found.key }
-            page = try rows.keys(after: last.id, limit: scanCountMax)
+            page = try rows.keys(after: last.id, limit: scanCountMax, onlyIn: indexed)
         }
         return nil
     }
@@ -33,17 +34,35 @@ struct Keyspace<Base: ReadableRows> {
     /// A row that exists during the whole scan is returned exactly once, because ids neither change nor come back.
     func page(after: UInt64, count: Int, pattern: Bytes?, _ kind: KeyKind?, in database: Database?) throws -> Outcome {
         let limit = min(max(count, 1), scanCountMax)
-        var (keys, next): ([Key], UInt64) = try shownKeys(after: after, limit: limit, in: database)
-        if let glob = pattern.map({ Glob($0) }) { keys = keys.filter { glob.matches(name(of: $0, in: database)) } }
+        let glob: Glob? = pattern.map { Glob($0) }
+        let candidates: [Key]? = after == 0 ? try shownKeys(withPrefix: glob?.literalPrefix ?? [], count: count, in: database) : nil
+        var (keys, next): ([Key], UInt64) = try candidates.map { ($0, 0) } ?? shownKeys(after: after, limit: limit, in: database)
+        if let glob { keys = keys.filter { glob.matches(name(of: $0, in: database)) } }
         if let kind { keys = try keys.filter { try rows.state(of: $0).map { KeyKind($0.kind) == kind } ?? false } }
         return .page(next: next, keys: keys.map { name(of: $0, in: database) })
+    }
+
+    /// Returns `database` if its index spares reading the rows of other databases, and otherwise nil.
+    private func indexed(_ database: Database?) -> Database? {
+        database.flatMap { rules.usesIndex(of: $0) && rows.size(of: $0) != rows.count ? $0 : nil }
+    }
+
+    /// Returns all keys of the database that begin with `prefix`. Nil if the scan has to go by row ids instead: more than `count` rows
+    /// have the prefix, or one such page covers the database anyway.
+    private func shownKeys(withPrefix prefix: Bytes, count: Int, in database: Database?) throws -> [Key]? {
+        guard rules >= .seventh, !prefix.isEmpty, let database else { return nil }
+        let limit: Int = min(max(count, 1), KeysWithPrefix.countMax)
+        if indexed(database) != nil, rows.size(of: database) <= min(limit, scanCountMax) { return nil }
+        return try rows.keys(withPrefix: prefix, limit: limit)?.filter {
+            Database(of: $0) == database && (transfers.servesAll || transfers.shows($0))
+        }
     }
 
     /// From feature level 4 on, the rows of other databases and of other shards do not count towards a client's limit.
     private func shownKeys(after: UInt64, limit: Int, in database: Database?) throws -> ([Key], next: UInt64) {
         let size: UInt64 = database.map(rows.size) ?? rows.count
         let hasOthers: Bool = size != rows.count
-        let fills: Bool = isFourthLevel && database != nil
+        let fills: Bool = rules >= .fourth && database != nil
         if fills, size == 0 { return ([], 0) }
         let rowsMax: Int = fills ? scanCountMax : limit
         var keys: [Key] = []
@@ -51,7 +70,7 @@ struct Keyspace<Base: ReadableRows> {
         var readCount: Int = 0
         while keys.count < limit, readCount < rowsMax {
             let wanted: Int = min(max(limit, readCount), rowsMax - readCount)
-            let found: [(id: UInt64, key: Key)] = try rows.keys(after: position, limit: wanted)
+            let found: [(id: UInt64, key: Key)] = try rows.keys(after: position, limit: wanted, onlyIn: indexed(database))
             for row in found where keys.count < limit {
                 position = row.id
                 if transfers.servesAll || transfers.shows(row.key), !hasOthers || Database(of: row.key) == database { keys.append(row.key) }

@@ -13,24 +13,29 @@ struct RandomKey {
     /// Ranges of ids without a row, ascending and separate from each other.
     private var gaps: [Range<UInt64>] = []
     private var random: SplitMix64
+    /// The database among whose rows it draws, or nil for all rows.
+    private let database: Database?
 
-    init(seed: UInt64) { random = SplitMix64(seed: seed) }
+    init(seed: UInt64, onlyIn database: Database?) {
+        random = SplitMix64(seed: seed)
+        self.database = database
+    }
 
     mutating func draw(from rows: some ReadableRows) throws -> [UInt8]? {
         // SQLite's ids end at this maximum. The stored number may be larger if the disk has corrupted it.
         let end = min(rows.largestID, UInt64(Int64.max) - 1) + 1
         for _ in 0..<Self.drawsMax {
             guard let id = drawnID(below: end) else { return nil }
-            let next = try rows.keys(after: id - 1, limit: 1).first
+            let next = try rows.keys(after: id - 1, limit: 1, onlyIn: database).first
             if let next, next.id == id { return next.key }
             leaveOut(id..<min(next?.id ?? end, end))
         }
         guard let id = drawnID(below: end) else { return nil }
         let index = random.number(below: Self.drawsMax)
-        let neighbours = try rows.keys(after: id - 1, limit: index + 1)
+        let neighbours = try rows.keys(after: id - 1, limit: index + 1, onlyIn: database)
         if neighbours.count > index { return neighbours[index].key }
         // The first rows follow after the last one.
-        let first = try rows.keys(after: 0, limit: index - neighbours.count + 1)
+        let first = try rows.keys(after: 0, limit: index - neighbours.count + 1, onlyIn: database)
         return first.isEmpty ? nil : first[(index - neighbours.count) % first.count].key
     }
 

@@ -24,7 +24,7 @@ package struct SessionCommand: Hashable, Sendable {
     /// The `Work` that the entry itself may do; further steps do the rest. From feature level 3 on, the leader adds it to all commands that
     /// can be long.
     package let workMax: UInt16?
-    /// From feature level 4 on, the leader marks the commands that have both limits.
+    /// From feature level 4 on, the leader marks the commands that have both limits, and from level 7 on also `FLUSHDB`.
     package let rules: EntryRules
 
     package init(
@@ -75,6 +75,7 @@ package struct SessionCommand: Hashable, Sendable {
 /// A command whose effect depends on time ends with the group's time, u64, in milliseconds since 1970. Clients send 0, and the leader writes the time over it.
 /// From feature level 3 on, the leader inserts `answerBytesMax`, u32, before the time of a transaction, of shared writes, or of a command on collections.
 /// `workMax`, u16, follows it, or else the operands. From feature level 4 on, the level, u8, follows the two.
+/// From feature level 7 on, it also follows the `workMax` of a `FLUSHDB`.
 ///
 /// Version 2 needs feature level 3, and is only for a first key of more than 65,535 bytes. It has k = 0, and the key precedes the rest, as a
 /// count of bytes and the bytes.
@@ -108,7 +109,9 @@ extension SessionCommand: ByteForm {
         mutation.writeRest(to: &writer)
         if let answerBytesMax, Self.hasAnswerLimit(kind: kind) { writer.write(answerBytesMax) }
         if let workMax, Self.takesSteps(kind: kind) { writer.write(workMax) }
-        if let mark = rules.mark, Self.hasAnswerLimit(kind: kind) { writer.write(mark) }
+        if let mark = rules.mark, Self.hasAnswerLimit(kind: kind) || workMax != nil && Self.isMarkedFlush(kind: kind, rules: rules) {
+            writer.write(mark)
+        }
         if Self.hasTime(kind: kind) { writer.write(time) }
     }
 
@@ -132,9 +135,11 @@ extension SessionCommand: ByteForm {
         let hasLimit = Self.hasAnswerLimit(kind: kind) && reader.remaining >= Self.limitByteCount + timeByteCount
         let answerBytesMax = hasLimit ? try reader.read(UInt32.self) : nil
         let hasWork = Self.takesSteps(kind: kind) && hasLimit == Self.hasAnswerLimit(kind: kind)
-        let isMarked: Bool = hasLimit && reader.remaining == Self.workByteCount + 1 + timeByteCount
+        let isMarked: Bool = (hasLimit || kind == Flush.oneDatabaseKind) && reader.remaining == Self.workByteCount + 1 + timeByteCount
         let workMax = isMarked || hasWork && reader.remaining == Self.workByteCount + timeByteCount ? try reader.read(UInt16.self) : nil
-        guard let rules = isMarked ? EntryRules(mark: try reader.read()) : .third else {
+        guard let rules = isMarked ? EntryRules(mark: try reader.read()) : .third,
+            !isMarked || hasLimit || Self.isMarkedFlush(kind: kind, rules: rules)
+        else {
             throw .malformed("the feature level of a command")
         }
         self.init(
@@ -174,7 +179,11 @@ extension SessionCommand: ByteForm {
         func insert(_ limit: UnsafeRawBufferPointer) {
             bytes.insert(contentsOf: limit, at: bytes.count - (needsTime(bytes) ? timeByteCount : 0))
         }
-        guard hasAnswerLimit(kind: bytes[1]) else { return withUnsafeBytes(of: workMax.littleEndian, insert) }
+        guard hasAnswerLimit(kind: bytes[1]) else {
+            withUnsafeBytes(of: workMax.littleEndian, insert)
+            if isMarkedFlush(kind: bytes[1], rules: rules) { withUnsafeBytes(of: rules.rawValue, insert) }
+            return
+        }
         let all = UInt64(answerBytesMax) | UInt64(workMax) << 32 | UInt64(rules.rawValue) << 48
         let count: Int = limitByteCount + workByteCount + (rules.mark == nil ? 0 : 1)
         withUnsafeBytes(of: all.littleEndian) { insert(UnsafeRawBufferPointer(rebasing: $0[..<count])) }
@@ -233,6 +242,9 @@ extension SessionCommand: ByteForm {
 
     /// False for commands that free room or need none: deletes, and a session's own commands. A leader accepts these while a disk is full.
     package static func needsDiskSpace(_ bytes: [UInt8]) -> Bool { (try? SessionCommand(bytes: bytes))?.mutation.needsDiskSpace ?? true }
+
+    /// Whether the command is a `FLUSHDB` that carries a mark, though it has no limit on its answer. Release 0.6.0 can't read that form.
+    private static func isMarkedFlush(kind: UInt8, rules: EntryRules) -> Bool { kind == Flush.oneDatabaseKind && rules >= .seventh }
 
     static func hasAnswerLimit(kind: UInt8) -> Bool {
         kind == Mutation.Kind.transaction.rawValue || kind == Mutation.Kind.collection.rawValue || kind == Mutation.Kind.shared.rawValue

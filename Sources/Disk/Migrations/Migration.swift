@@ -51,5 +51,6 @@ package struct Migration: Hashable, Sendable {
         Migration(number: 21, name: "V0021_page_sums", release: "0.6.0", sql: PackageResources.V0021_page_sums_sql),
         Migration(number: 22, name: "V0022_table_guards", release: "0.6.0", sql: PackageResources.V0022_table_guards_sql),
         Migration(number: 23, name: "V0023_exact_keys", release: "0.7.0", sql: PackageResources.V0023_exact_keys_sql),
+        Migration(number: 24, name: "V0024_keys_by_database", release: "0.7.0", sql: PackageResources.V0024_keys_by_database_sql),
     ]
 }

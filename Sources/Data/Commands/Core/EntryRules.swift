@@ -1,3 +1,5 @@
+package import DecreeRows
+
 /// The feature level whose rules a command follows. Its entry names it, so that replicas of all releases get the same result
 /// (docs/internals/sizes.md). The numbers are part of the log's format.
 package enum EntryRules: UInt8, Comparable, Sendable, CaseIterable {
@@ -7,16 +9,21 @@ package enum EntryRules: UInt8, Comparable, Sendable, CaseIterable {
     case fourth = 4
     /// Commands have an `AnswerBudget`, and ranges include names that go on after bytes 0xFF.
     case fifth = 5
+    /// Scans, random keys and flushes use the indexes of keys and of databases.
+    case seventh = 7
 
     /// What holds outside of the log.
-    package static let newest: EntryRules = .fifth
+    package static let newest: EntryRules = .seventh
 
-    package init(level: UInt16) { self = level >= 5 ? .fifth : level == 4 ? .fourth : .third }
+    package init(level: UInt16) { self = level >= 7 ? .seventh : level >= 5 ? .fifth : level == 4 ? .fourth : .third }
 
     package init?(mark: UInt8) {
         guard mark > Self.third.rawValue else { return nil }
         self.init(rawValue: mark)
     }
+
+    /// Whether commands find the rows of this database by an index. The first database has none, since it would slow down most inserts.
+    package func usesIndex(of database: Database) -> Bool { self >= .seventh && database != .first }
 
     package var mark: UInt8? { self == .third ? nil : rawValue }
 

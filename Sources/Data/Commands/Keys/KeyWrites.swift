@@ -35,7 +35,7 @@ package struct DeleteKeys: WriteOperation, SplitsByShard {
     package var redisCommand: CommandText { "DEL \(keys: keys)" }
 }
 
-/// Deletes the shard's keys. For one database it goes through all keys in steps, unless the other databases have none.
+/// Deletes the shard's keys. For one database it goes through the keys in steps, unless the other databases have none.
 package struct Flush: WriteOperation {
     /// Nil for all.
     package var database: Database?
@@ -58,7 +58,9 @@ package struct Flush: WriteOperation {
         }
     }
 
-    package var code: OperationCode { database == nil ? .kind(23) : .kind(29, takesSteps: true) }
+    package static let oneDatabaseKind: UInt8 = 29
+
+    package var code: OperationCode { database == nil ? .kind(23) : .kind(Self.oneDatabaseKind, takesSteps: true) }
     package var variants: [Flush] { [Flush(), Flush(database: .first)] }
     package var onlyRemoves: Bool { true }
     package var isFlush: Bool { true }
@@ -71,7 +73,7 @@ package struct Flush: WriteOperation {
     }
 
     package func apply(to rows: inout some Rows, in context: OperationContext) throws -> Outcome {
-        if let database { try rows.removeAll(in: database) } else { rows.removeAll() }
+        if let database { try rows.removeAll(in: database, usesIndex: context.rules.usesIndex(of: database)) } else { rows.removeAll() }
         return .done
     }
 
@@ -84,8 +86,10 @@ package struct Flush: WriteOperation {
     package func proceed(_ progress: inout WriteProgress, on rows: inout some Rows, in context: OperationContext) throws -> Outcome? {
         let lastRow: UInt64 = Self.lastRow(in: progress) ?? .max
         guard let database, lastRow < .max || rows.size(of: database) != rows.count else { return try apply(to: &rows, in: context) }
+        let indexed: Database? = context.rules.usesIndex(of: database) ? database : nil
         while rows.size(of: database) > 0, progress.count < lastRow {
-            let page = try rows.keys(after: UInt64(progress.count), limit: min(progress.affordable(Self.removalWork), scanCountMax))
+            let limit: Int = min(progress.affordable(Self.removalWork), scanCountMax)
+            let page = try rows.keys(after: UInt64(progress.count), limit: limit, onlyIn: indexed)
             guard let last = page.last else { break }
             for row in page where row.id <= lastRow && Database(of: row.key) == database {
                 _ = try rows.remove(row.key)

@@ -6,7 +6,7 @@ enum ManualSchemaAdditions {
     /// A subquery for the names of Decree's own tables. They are the ones with triggers, which Decree adds to block other programs' writes.
     private static let decreeTableNamesSQL = "(SELECT tbl_name FROM sqlite_schema WHERE type = 'trigger')"
     /// The names of Decree's own indexes. A migration that adds an index must list it here, or each node drops it as a person's addition.
-    private static let decreeIndexNamesSQL = "('key_values_by_expiry', 'transaction_locks_by_id')"
+    private static let decreeIndexNamesSQL = "('key_values_by_database', 'key_values_by_expiry', 'transaction_locks_by_id')"
     private static let selectAdditionsSQL = """
         SELECT format('%s "%w"', type, name) FROM sqlite_schema
         WHERE type = 'table' AND name GLOB 'sqlite_stat*'

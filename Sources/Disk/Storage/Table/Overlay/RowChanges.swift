@@ -18,6 +18,8 @@ struct RowChanges: Sendable {
     private var changeByKey = KeyMap<RowChange>()
     /// The rows that were created, ascending by id. Some may have been removed again.
     private(set) var createdRows: [(id: UInt64, key: [UInt8])] = []
+    /// The same for each database but the first, as in the file's index of databases.
+    private var createdRowsByDatabase: [DecreeRows.Database: [(id: UInt64, key: Key)]] = [:]
     /// The memory that these changes take. The size of the log entries is no substitute, since a short entry may change a long value.
     var memoryBytes: Int { rowBytes + elementBytes }
     /// The estimated overhead of the maps and the allocator for each row or element.
@@ -65,7 +67,10 @@ struct RowChanges: Sendable {
         rowBytes += row.value.count - (earlier?.row?.value.count ?? 0) + (earlier == nil ? Self.entryOverheadBytes : 0)
         pagedStringBytes += row.pagedStringBytes - (earlier?.row?.pagedStringBytes ?? 0)
         if row.expiresAt != nil { hasExpiringRows = true }
-        if isNew { createdRows.append((row.id, key.bytes)) }
+        guard isNew else { return }
+        createdRows.append((row.id, key.bytes))
+        let database = DecreeRows.Database(of: key.bytes)
+        if database != .first { createdRowsByDatabase[database, default: []].append((row.id, key.bytes)) }
     }
 
     mutating func remove(_ key: HashedKey, id: UInt64) {
@@ -106,15 +111,16 @@ struct RowChanges: Sendable {
         zip(changeByKey.keys, changeByKey.values).lazy.compactMap { key, change in change.row.map { (key, $0) } }
     }
 
-    /// Returns the index in `createdRows` of the first id above `id`.
-    func indexOfFirstCreatedRow(above id: UInt64) -> Int {
+    /// Returns the created rows with ids above `id`. They are those of `database`, which is not the first, or of all databases if it is nil.
+    func createdRows(after id: UInt64, onlyIn database: DecreeRows.Database?) -> ArraySlice<(id: UInt64, key: Key)> {
+        let rows: [(id: UInt64, key: Key)] = database.map { createdRowsByDatabase[$0] ?? [] } ?? createdRows
         var low = 0
-        var high = createdRows.count
+        var high = rows.count
         while low < high {
             let middle = (low + high) / 2
-            if createdRows[middle].id <= id { low = middle + 1 } else { high = middle }
+            if rows[middle].id <= id { low = middle + 1 } else { high = middle }
         }
-        return low
+        return rows[low...]
     }
 
     /// How many changes touch a page at a random position in an index. The writer sizes its page cache by this number. The other changes

@@ -1,3 +1,4 @@
+import DecreeInvariants
 import DecreePaxos
 import DecreeRows
 import DecreeSQLite
@@ -10,6 +11,8 @@ final class ReadStatements {
     private let selectByKey: Statement
     private let selectByID: Statement
     private let selectKeysAfterID: Statement
+    private let selectKeysOfDatabaseAfterID: Statement
+    private let selectKeysFromKey: Statement
     private let selectExpiringAtTimeAfterID: Statement
     private let selectExpiringAfterTime: Statement
     private let selectElement: Statement
@@ -30,6 +33,13 @@ final class ReadStatements {
         selectByKey = try connection.prepare(row + " WHERE key = ?1")
         selectByID = try connection.prepare(row + " WHERE id = ?3 AND +key = ?1")
         selectKeysAfterID = try connection.prepare("SELECT id, key FROM key_values WHERE id > ?1 ORDER BY id LIMIT ?2")
+        // SQLite uses the index `key_values_by_database` only if the query repeats its expression and its condition word for word.
+        selectKeysOfDatabaseAfterID = try connection.prepare(
+            """
+            SELECT id, key FROM key_values WHERE substr(key, -6, 5) = x'00FF6462FF' AND unicode(substr(key, -1)) = ?3 AND id > ?1
+            ORDER BY id LIMIT ?2
+            """)
+        selectKeysFromKey = try connection.prepare("SELECT id, key FROM key_values WHERE key >= ?1 ORDER BY key")
         selectExpiringAtTimeAfterID = try connection.prepare(
             "SELECT expires_at, id, key, kind FROM key_values WHERE expires_at = ?1 AND id > ?2 ORDER BY id LIMIT ?3")
         selectExpiringAfterTime = try connection.prepare(
@@ -141,14 +151,33 @@ final class ReadStatements {
         return found
     }
 
-    /// Returns up to `limit` keys with ids above `id`, ascending by id.
-    func keys(after id: UInt64, limit: Int) throws(StorageError) -> [(id: UInt64, key: [UInt8])] {
-        var found: [(id: UInt64, key: [UInt8])] = []
-        defer { selectKeysAfterID.reset() }
-        try selectKeysAfterID.bind(min(id, UInt64(Int64.max)), at: 1)
-        try selectKeysAfterID.bind(Int64(limit), at: 2)
-        while try selectKeysAfterID.step() { found.append((selectKeysAfterID.unsigned(0), selectKeysAfterID.bytes(1))) }
+    /// Returns up to `limit` keys with ids above `id`, ascending by id. They are those of `database`, or of all databases if it is nil.
+    func keys(after id: UInt64, limit: Int, onlyIn database: DecreeRows.Database?) throws(StorageError) -> [(id: UInt64, key: Key)] {
+        guard let database else { return try Self.keys(after: id, limit: limit, by: selectKeysAfterID) }
+        invariant(database != .first, "the keys of the first database have no mark to be indexed by")
+        try selectKeysOfDatabaseAfterID.bind(Int64(database.number), at: 3)
+        return try Self.keys(after: id, limit: limit, by: selectKeysOfDatabaseAfterID)
+    }
+
+    private static func keys(after id: UInt64, limit: Int, by select: borrowing Statement) throws(StorageError) -> [(id: UInt64, key: Key)]
+    {
+        var found: [(id: UInt64, key: Key)] = []
+        defer { select.reset() }
+        try select.bind(min(id, UInt64(Int64.max)), at: 1)
+        try select.bind(Int64(limit), at: 2)
+        while try select.step() { found.append((select.unsigned(0), select.bytes(1))) }
         return found
+    }
+
+    /// Returns up to `limit` keys that begin with `prefix`, from `first` on, in the order of their bytes.
+    func keys(withPrefix prefix: Bytes, from first: Key, limit: Int) throws(StorageError) -> [(id: UInt64, key: Key)] {
+        try selectKeysFromKey.binding(first, at: 1) { () throws(StorageError) in
+            var found: [(id: UInt64, key: Key)] = []
+            while found.count < limit, try selectKeysFromKey.step(), case let key = selectKeysFromKey.bytes(1), key.starts(with: prefix) {
+                found.append((selectKeysFromKey.unsigned(0), key))
+            }
+            return found
+        }
     }
 }
 

@@ -1,0 +1,29 @@
+/// Collects the keys that begin with a prefix, as long as one page of a scan can hold them all.
+///
+/// A scan's cursor is a row id, so a walk in the order of keys can't be continued by a second page. It answers everything or nothing.
+package struct KeysWithPrefix {
+    // These limits decide the outcome of a scan within a log entry, so they are part of the log's format.
+    package static let countMax: Int = 65_536
+    private static let bytesMax: Int = 4 << 20
+
+    private let limit: Int
+    private var keysByID: [UInt64: Key] = [:]
+    private var byteCount: Int = 0
+
+    package init(limit: Int) { self.limit = limit }
+
+    /// The count with which `KEYS` asks for its pages. It is large if the first page may find all matches by their prefix.
+    package static func pageCount(forPattern pattern: Bytes?) -> Int {
+        pattern.map { Glob($0).literalPrefix.isEmpty } == false ? countMax : 1000
+    }
+
+    /// A row that is added twice counts once.
+    package mutating func add(_ row: (id: UInt64, key: Key)) {
+        if keysByID.updateValue(row.key, forKey: row.id) == nil { byteCount += row.key.count }
+    }
+
+    package var isOverLimit: Bool { keysByID.count > limit || byteCount > Self.bytesMax }
+
+    /// The keys, ascending by id. Nil if they are too many or too long.
+    package var keys: [Key]? { isOverLimit ? nil : keysByID.sorted { $0.key < $1.key }.map(\.value) }
+}
