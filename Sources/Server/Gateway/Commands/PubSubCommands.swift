@@ -46,7 +46,9 @@ enum PubSubCommands {
                 return nil
             },
             handler: { arguments, client, gateway in
-                .changeSubscriptions(.subscribe(try validatedChannelsOrPatterns(arguments, client, gateway)), kind)
+                let names = try channelsOrPatterns(arguments, gateway)
+                try checkSubscriptionLimit(adding: names, kind, to: client, gateway)
+                return .changeSubscriptions(.subscribe(names), kind)
             })
     }
 
@@ -55,8 +57,8 @@ enum PubSubCommands {
             kind.commandNames.unsubscribed, arity: -1, [.pubsub] + .anyServerStateNoScript,
             keys: kind == .shardChannel ? .all(.notKey) : .none, .pubsub,
             since: since, complexity: "O(N)", summary, traits: .isAllowedToSubscribers
-        ) { arguments, client, gateway in
-            .changeSubscriptions(.unsubscribe(try validatedChannelsOrPatterns(arguments, client, gateway)), kind)
+        ) { arguments, _, gateway in
+            .changeSubscriptions(.unsubscribe(try channelsOrPatterns(arguments, gateway)), kind)
         }
     }
 
@@ -110,15 +112,21 @@ enum PubSubCommands {
         return .array((arguments.count == 3 ? names.filter(Glob(arguments.copy(2)).matches) : names).map { .bulk($0) })
     }
 
-    /// Returns the channels or patterns that a request names. Throws if the client would have too many subscriptions, or if a name exceeds
-    /// the length limit for keys, since each name stays in memory. Unlike keys, channels are shared by all databases.
-    private static func validatedChannelsOrPatterns(_ arguments: Arguments, _ client: ClientState, _ gateway: Gateway) throws(RequestError)
-        -> [[UInt8]]
+    /// Returns the channels or patterns that a request names. Throws if a name exceeds the length limit for keys, since each name stays in
+    /// memory. Unlike keys, channels are shared by all databases.
+    private static func channelsOrPatterns(_ arguments: Arguments, _ gateway: Gateway) throws(RequestError) -> [[UInt8]] {
+        try (1..<arguments.count).map { (index) throws(RequestError) in try gateway.parser.name(arguments, index) }
+    }
+
+    /// Throws if the client would have too many subscriptions. A name that is repeated, or that it has already, adds none.
+    private static func checkSubscriptionLimit(
+        adding names: [[UInt8]], _ kind: SubscriptionKind, to client: ClientState, _ gateway: Gateway
+    )
+        throws(RequestError)
     {
-        let names = try (1..<arguments.count).map { (index) throws(RequestError) in try gateway.parser.name(arguments, index) }
-        guard client.subscriptions.values.reduce(0, { $0 + $1.count }) + names.count <= gateway.limits.subscriptionsPerClientMax else {
+        let addedCount = Set(names).count { client.subscriptions[kind]?.contains($0) != true }
+        guard client.subscriptions.values.reduce(addedCount, { $0 + $1.count }) <= gateway.limits.subscriptionsPerClientMax else {
             throw RequestError("ERR a connection may have \(gateway.limits.subscriptionsPerClientMax) subscriptions")
         }
-        return names
     }
 }
