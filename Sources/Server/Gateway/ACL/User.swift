@@ -190,7 +190,9 @@ extension UserDefinition {
 }
 
 /// The error for an invalid ACL rule.
-struct RuleProblem: Error, Hashable {
+struct RuleProblem: Error, Hashable, CustomStringConvertible {
     let text: String
     init(_ text: String) { self.text = text }
+
+    var description: String { text }
 }

@@ -9,7 +9,7 @@ enum ACLCommands {
     static let all: [CommandSpecification] = [
         CommandSpecification(
             "auth", arity: -2, .allowedBeforeAuthentication, .connection, since: "1.0.0",
-            "Authenticates the connection: the one user has no password.",
+            "Authenticates the connection as the named user, or as the default one.",
             handler: authenticate),
         CommandSpecification(
             container: "acl", .server, since: "6.0.0", "A container for commands about users and rights.", subcommands),

@@ -36,7 +36,7 @@ enum ConfigCommands {
         },
         CommandSpecification(
             "config|set", arity: -4, .administrative, .server, tips: [.askAllNodes, .allSucceed], since: "2.0.0", complexity: "O(N)",
-            "Changes maxclients of this node; the other settings are those of the cluster file."
+            "Changes settings of this node until its next start, such as maxclients; the others are set in the cluster file."
         ) { arguments, _, gateway in
             guard arguments.count.isMultiple(of: 2) else { throw RequestError.wrongArity("config|set") }
             try gateway.shared.options.withLock { (options) throws(RequestError) in
