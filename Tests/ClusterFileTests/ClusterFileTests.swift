@@ -271,6 +271,18 @@ import Testing
         expect("# later\n", gives: "cluster.yaml: is empty; a cluster file has cluster, nodes and shards")
     }
 
+    private func file(removedNodes: Int, presentNodes: Int) -> String {
+        let removed = (0..<removedNodes).map { "  former\($0): removed\n" }
+        let present = (0..<presentNodes).map { "  node\($0): { datacenter: A, peer: 'h\($0):1', client: 'h\($0):2' }\n" }
+        return "cluster: demo\nnodes:\n" + (removed + present).joined() + "shards: { all: { keys: '*', replicas: 1 } }\n"
+    }
+
+    @Test func removedNodesDoNotCountTowardsTheLimitOfNodes() throws {
+        let cluster = try ClusterFile.parse(file(removedNodes: 300, presentNodes: 100), file: "cluster.yaml")
+        #expect(cluster.nodes.last?.id == NodeID(rawValue: 400))
+        expect(file(removedNodes: 300, presentNodes: 101), gives: "cluster.yaml:2: nodes: a cluster has 1 to 100 nodes, this one has 101")
+    }
+
     @Test func aFileWithoutNodesOrShardsIsRefused() {
         expect("cluster: demo\nnodes: {}\nshards: {}\n", gives: "cluster.yaml:2: nodes: a cluster has 1 to 100 nodes, this one has 0")
         expect("cluster: demo\n", gives: "cluster.yaml:1: 'nodes' is missing")

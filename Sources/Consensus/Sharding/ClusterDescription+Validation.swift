@@ -1,7 +1,10 @@
 import DecreeInvariants
 
 extension ClusterDescription {
+    /// Removed nodes do not count.
     package static let nodesMax = 100
+    /// The highest number of a node. A removed node keeps its number, and some arrays are indexed by it.
+    package static let nodeNumberMax = 10_000
     /// The most replicas that a shard may have.
     package static let replicasMax = 15
     package static let shardsMax = 1024

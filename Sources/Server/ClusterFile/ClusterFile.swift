@@ -82,8 +82,8 @@ package enum ClusterFile {
     }
 
     private static func node(from fields: inout YAMLFields, number: Int) throws(ConfigurationProblem) -> NodeDescription {
-        guard number <= ClusterDescription.nodesMax else {
-            throw fields.problem("a cluster has at most \(ClusterDescription.nodesMax) nodes")
+        guard number <= ClusterDescription.nodeNumberMax else {
+            throw fields.problem("a cluster file lists at most \(ClusterDescription.nodeNumberMax) nodes, removed ones included")
         }
         let node = NodeDescription(
             id: NodeID(rawValue: UInt16(number)), name: fields.name, datacenter: try fields.text("datacenter"),
