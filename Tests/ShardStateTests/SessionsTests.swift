@@ -138,6 +138,62 @@ import Testing
         #expect(shard.table.sessions.count == 1)
     }
 
+    /// Opens a session as a leader of feature level 7 does.
+    private func openMarked(_ session: SessionID, in shard: inout Shard) throws -> Outcome {
+        var bytes = SessionCommand(session: session, sequence: 0, answeredBelow: 1, mutation: .openSession(timeToLive: 10_000)).bytes
+        SessionCommand.allowClosingAnotherSession(in: &bytes)
+        return try shard.table.apply(try SessionCommand(bytes: bytes), slot: shard.table.appliedUpTo + 1, stamp: shard.stamp)
+    }
+
+    /// Node 1 has the oldest session. Node 2 has all others, of which the first has applied a command.
+    private func shardAfterCrashLoop() throws -> Shard {
+        var shard = try Shard(timeToLive: 10_000)
+        for number in 1..<UInt64(Sessions.sessionsMax) {
+            shard.stamp += 1
+            try shard.send(.openSession(timeToLive: 10_000), sequence: 0, session: SessionID(node: 2, random: number))
+            if number == 1 { try shard.send(.increment("n"), sequence: 1, session: SessionID(node: 2, random: 1)) }
+        }
+        return shard
+    }
+
+    @Test(arguments: [2, 3] as [UInt16]) func theOldestSessionOfTheNodeWithTheMostMakesWay(opener: UInt16) throws {
+        var shard = try shardAfterCrashLoop()
+        #expect(try openMarked(SessionID(node: opener, random: 5000), in: &shard) == .done)
+        #expect(try shard.send(.keepSession, sequence: 2, session: SessionID(node: 2, random: 1)) == .failed(.noSession))
+        #expect(try shard.send(.keepSession, sequence: 2, session: SessionID(node: 2, random: 2)) == .done)
+        #expect(try shard.send(.keepSession, sequence: 2) == .done)
+    }
+
+    @Test func lateCopiesOfAClosedSessionsCommandsApplyNothing() throws {
+        var shard = try shardAfterCrashLoop()
+        let closed = SessionID(node: 2, random: 1)
+        _ = try openMarked(SessionID(node: 2, random: 5000), in: &shard)
+        shard.table = ReferenceTable(machine: StateMachine(sessions: try Sessions(records: shard.table.sessions.records)))
+        shard.stamp += 5000
+        _ = try openMarked(SessionID(node: 2, random: 5001), in: &shard)
+        #expect(try openMarked(closed, in: &shard) == .failed(.noSession))
+        #expect(try shard.send(.increment("n"), sequence: 1, session: closed) == .failed(.noSession))
+    }
+
+    @Test func closedSessionsAreBoundedAndExpire() throws {
+        let noOutcomes = try Shard().table.sessions.records[0].results
+        let records = (1...UInt64(Sessions.rememberedSessionsMax)).map {
+            SessionRecord(id: SessionID(node: 2, random: $0), timeToLive: 0, lastStamp: 2000, answeredBelow: 1, results: noOutcomes)
+        }
+        var shard = try Shard(machine: StateMachine(sessions: try Sessions(records: records)))
+        #expect(try openMarked(Shard.session, in: &shard) == .failed(.sessionFull))
+        shard.stamp = 2001
+        #expect(try openMarked(Shard.session, in: &shard) == .done)
+        #expect(shard.table.sessions.count == 1)
+    }
+
+    @Test func onlyALeaderMarksTheOpeningOfASession() throws {
+        var bytes = SessionCommand(session: Shard.session, sequence: 0, answeredBelow: 1, mutation: .openSession(timeToLive: 1)).bytes
+        SessionCommand.allowClosingAnotherSession(in: &bytes)
+        #expect(try SessionCommand(bytes: bytes).bytes == bytes)
+        #expect(!SessionCommand.isReadable(bytes, atLevel: 7))
+    }
+
     @Test func theAnsweredMarkMayJumpAnywhere() throws {
         var shard = try Shard()
         for sequence in 1...300 as ClosedRange<UInt64> {

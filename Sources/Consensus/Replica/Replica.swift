@@ -216,6 +216,7 @@ final class Replica {
             if status.level >= .v3, SessionCommand.needsLimits(command) {
                 limits.addAnswerAndWorkLimits(to: &command, of: origin, in: group.configuration, at: status.level)
             }
+            if status.level >= .v7 { SessionCommand.allowClosingAnotherSession(in: &command) }
         }
         sessionOrder.recordProposed(sequence, of: session)
         proposals.add(Proposal(origin: origin, session: session, sequence: sequence, command: command, procedureToRun: call))

@@ -26,6 +26,9 @@ package struct SessionCommand: Hashable, Sendable {
     package let workMax: UInt16?
     /// From feature level 4 on, the leader marks the commands that have both limits.
     package let rules: EntryRules
+    /// Whether opening this session may close another one, if the shard has as many as it takes. From feature level 7 on, the leader marks
+    /// each `openSession`.
+    package private(set) var mayCloseAnotherSession = false
 
     package init(
         session: SessionID, sequence: UInt64, answeredBelow: UInt64, previous: UInt64 = 0, isOrdered: Bool = false, mutation: Mutation,
@@ -75,6 +78,7 @@ package struct SessionCommand: Hashable, Sendable {
 /// A command whose effect depends on time ends with the group's time, u64, in milliseconds since 1970. Clients send 0, and the leader writes the time over it.
 /// From feature level 3 on, the leader inserts `answerBytesMax`, u32, before the time of a transaction, of shared writes, or of a command on collections.
 /// `workMax`, u16, follows it, or else the operands. From feature level 4 on, the level, u8, follows the two.
+/// From feature level 7 on, the leader appends the byte 7 to `openSession`, for `mayCloseAnotherSession`.
 ///
 /// Version 2 needs feature level 3, and is only for a first key of more than 65,535 bytes. It has k = 0, and the key precedes the rest, as a
 /// count of bytes and the bytes.
@@ -82,6 +86,7 @@ extension SessionCommand: ByteForm {
     package static let version: UInt8 = 1
     private static let longKeyVersion: UInt8 = 2
     private static let orderedBit: UInt64 = 1 << 63
+    private static let mayCloseSessionMark: UInt8 = 7
     /// The longest first key of version 1. A database's mark can make a stored key longer.
     package static let keyBytesMax = Int(UInt16.max)
 
@@ -110,6 +115,7 @@ extension SessionCommand: ByteForm {
         if let workMax, Self.takesSteps(kind: kind) { writer.write(workMax) }
         if let mark = rules.mark, Self.hasAnswerLimit(kind: kind) { writer.write(mark) }
         if Self.hasTime(kind: kind) { writer.write(time) }
+        if mayCloseAnotherSession { writer.write(Self.mayCloseSessionMark) }
     }
 
     package init(from reader: inout ByteReader) throws(CodingError) {
@@ -141,6 +147,15 @@ extension SessionCommand: ByteForm {
             session: session, sequence: sequence, answeredBelow: answeredBelow, previous: previous,
             isOrdered: previous & Self.orderedBit != 0,
             mutation: mutation, time: hasTime ? try reader.read() : 0, answerBytesMax: answerBytesMax, workMax: workMax, rules: rules)
+        if kind == Mutation.Kind.openSession.rawValue, reader.remaining == 1 {
+            guard try reader.read(UInt8.self) == Self.mayCloseSessionMark else { throw .malformed("the feature level of a command") }
+            mayCloseAnotherSession = true
+        }
+    }
+
+    /// Sets `mayCloseAnotherSession` in an `openSession` that does not have it yet. Leaves other commands as they are.
+    package static func allowClosingAnotherSession(in bytes: inout [UInt8]) {
+        if bytes.count > 1, bytes[1] == Mutation.Kind.openSession.rawValue { bytes.append(mayCloseSessionMark) }
     }
 
     /// Whether the command has the form of version 2.
@@ -226,8 +241,9 @@ extension SessionCommand: ByteForm {
     /// would stop the other replicas.
     package static func isReadable(_ bytes: [UInt8], atLevel level: UInt16) -> Bool {
         guard let command = try? SessionCommand(bytes: bytes) else { return false }
-        // The leader adds the limits. Second ones would make the entry unreadable.
-        return command.answerBytesMax == nil && command.workMax == nil && command.mutation.neededLevel <= level
+        // The leader adds the limits and marks. Second ones would make the entry unreadable.
+        return command.answerBytesMax == nil && command.workMax == nil && !command.mayCloseAnotherSession
+            && command.mutation.neededLevel <= level
             && (level >= 3 || !hasLongKey(bytes)) && (level >= 7 || !command.isOrdered)
     }
 

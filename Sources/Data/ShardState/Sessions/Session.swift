@@ -4,9 +4,9 @@ import DecreeRows
 /// One open session.
 package struct Session: Hashable, Sendable {
     package let id: SessionID
-    /// In milliseconds of the log's stamps.
-    package let timeToLive: UInt64
-    /// The stamp of the session's latest command. It never decreases.
+    /// In milliseconds of the log's stamps. 0 once the session is closed.
+    package private(set) var timeToLive: UInt64
+    /// The stamp of the session's latest command, or the one at which a closed session expires. It never decreases.
     package private(set) var lastStamp: UInt64
     package private(set) var kept: KeptOutcomes
 
@@ -20,6 +20,15 @@ package struct Session: Hashable, Sendable {
     package func isExpired(at stamp: UInt64) -> Bool {
         let (deadline, overflows) = lastStamp.addingReportingOverflow(timeToLive)
         return !overflows && stamp > deadline
+    }
+
+    /// Whether the session has made way for another one. It takes no command, and is remembered only so that it is not opened again.
+    var isClosed: Bool { timeToLive == 0 }
+
+    /// Drops the outcomes, and keeps the moment of expiry.
+    mutating func close() {
+        let (deadline, overflows) = lastStamp.addingReportingOverflow(timeToLive)
+        self = Session(id: id, timeToLive: 0, stamp: overflows ? .max : deadline, answeredBelow: 1)
     }
 
     /// Renews the session, and forgets the outcomes below `answeredBelow`, since the client has these answers.

@@ -1,7 +1,7 @@
 package import DecreeCommands
 package import DecreeRows
 
-/// Every open session of a shard. This is replicated state: it is the same on every replica at the same slot.
+/// Every open session of a shard, and those that were closed lately. This is replicated state: it is the same on every replica at the same slot.
 ///
 /// A client that gets no answer sends its command again, perhaps through another node, so the log may hold the command twice. The first one
 /// is applied. The second one is answered with the kept outcome (Ongaro's thesis, §6.3). A command is refused if its session may have
@@ -11,8 +11,10 @@ package struct Sessions: Sendable {
     package static let outcomesMax = 8192
     /// A session that keeps this many bytes of outcomes applies nothing more. The last outcome may exceed the limit.
     package static let outcomeBytesMax = 16 << 20
-    /// The most sessions that may be open. Each process of a node opens one, which stays open until it expires.
+    /// The most sessions that may be open. Each process of a node opens up to three, and nobody closes them when it ends.
     package static let sessionsMax = 1024
+    /// The most sessions that are remembered, open and closed ones together.
+    package static let rememberedSessionsMax = 16 * sessionsMax
     /// A pipeline's reads keep their outcomes up to these sizes: each one, and the session's sum. They must leave room for those of writes.
     private static let keptReadBytesMax: (each: Int, all: Int) = (256 << 10, outcomeBytesMax / 4)
 
@@ -49,7 +51,8 @@ package struct Sessions: Sendable {
     /// Nil if the session is not open. An expired session stays open until another one opens.
     package func session(_ id: SessionID) -> Session? {
         let index = firstIndex(notBelow: id)
-        return index < entries.count && entries[index].session.id == id ? entries[index].session : nil
+        guard index < entries.count, entries[index].session.id == id, !entries[index].session.isClosed else { return nil }
+        return entries[index].session
     }
 
     /// Checks a command before it is applied. A session's own commands are carried out here. They are harmless when repeated, so their
@@ -58,7 +61,7 @@ package struct Sessions: Sendable {
         if case .openSession(let timeToLive) = command.mutation {
             return .settled(open(command, timeToLive: timeToLive, stamp: stamp))
         }
-        guard let index = self.index(of: command.session), !entries[index].session.isExpired(at: stamp) else {
+        guard let index = self.index(of: command.session), takesCommands(index, at: stamp) else {
             return .settled(.failed(.noSession))
         }
         entries[index].isChanged = true
@@ -105,18 +108,41 @@ package struct Sessions: Sendable {
 
     private mutating func open(_ command: SessionCommand, timeToLive: UInt64, stamp: UInt64) -> Outcome {
         if let index = self.index(of: command.session) {
-            // If an expired session were opened again, it would have forgotten what it has applied.
-            guard !entries[index].session.isExpired(at: stamp) else { return .failed(.noSession) }
+            // If an expired or closed session were opened again, it would have forgotten what it has applied.
+            guard takesCommands(index, at: stamp) else { return .failed(.noSession) }
             entries[index].isChanged = true
             entries[index].session.renew(at: stamp, answeredBelow: command.answeredBelow)
             return .done
         }
         removeExpired(at: stamp)
-        guard entries.count < Self.sessionsMax else { return .failed(.sessionFull) }
+        guard entries.count < Self.rememberedSessionsMax else { return .failed(.sessionFull) }
+        if entries.count(where: { !$0.session.isClosed }) >= Self.sessionsMax {
+            guard command.mayCloseAnotherSession else { return .failed(.sessionFull) }
+            closeSessionOfFormerProcess()
+        }
         let session = Session(id: command.session, timeToLive: timeToLive, stamp: stamp, answeredBelow: command.answeredBelow)
         entries.insert(Entry(session: session, isChanged: true), at: firstIndex(notBelow: session.id))
         removed.removeAll { $0 == session.id }
         return .done
+    }
+
+    private func takesCommands(_ index: Int, at stamp: UInt64) -> Bool {
+        !entries[index].session.isClosed && !entries[index].session.isExpired(at: stamp)
+    }
+
+    /// Closes the least recently used session of the node that has the most. The log does not say which processes still run, but that node
+    /// has more sessions than one process opens, and a former process has used its own before the present one began. A wrong guess is
+    /// safe: the node then goes on as after an expiry.
+    private mutating func closeSessionOfFormerProcess() {
+        let open = entries.indices.filter { !entries[$0].session.isClosed }
+        var countByNode: [UInt16: Int] = [:]
+        for index in open { countByNode[entries[index].session.id.node, default: 0] += 1 }
+        func rank(_ index: Int) -> (Int, UInt64, Int) {
+            (-countByNode[entries[index].session.id.node, default: 0], entries[index].session.lastStamp, index)
+        }
+        guard let index = open.min(by: { rank($0) < rank($1) }) else { return }
+        entries[index].session.close()
+        entries[index].isChanged = true
     }
 
     private mutating func removeExpired(at stamp: UInt64) {

@@ -257,6 +257,7 @@ final class ShardClient {
         guard let write = pendingWrites[sequence] else { return }
         switch outcome {
         case .failed(.noSession): handleLostSession(at: sequence)
+        case .failed(.sessionFull) where write.opensSession: failWritesForLackOfSession()
         case .failed where write.opensSession:
             handleLostSession(at: sequence)
             scheduleRetry()
@@ -369,6 +370,15 @@ final class ShardClient {
         guard mayBePassed else { return replaceSession() }
         if session.isOpen { session = .expired(id, until: timing.now + resendTimeout) }
         scheduleRetry()
+    }
+
+    /// Fails the writes that have waited for a session which the shard has refused to open. None of them has been sent.
+    private func failWritesForLackOfSession() {
+        let completions = pendingWrites.unansweredNumbers.compactMap { pendingWrites.remove($0)?.completion }
+        session = .none
+        pendingWrites = PendingRequestRing()
+        sendPass = WriteSendPass(from: pendingWrites.lowestUnansweredNumber)
+        for completion in completions { completion(.failed(clientErrors.tooManySessions)) }
     }
 
     private func replaceSessionIfExpired() {

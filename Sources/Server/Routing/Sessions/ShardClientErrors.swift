@@ -21,5 +21,10 @@ struct ShardClientErrors {
         .busy("other commands have changed the keys of this script again and again: nothing happened")
     }
 
+    var tooManySessions: ServiceFailure {
+        .unavailable(
+            "shard \(shardName) has too many sessions, since nodes have restarted too often; they expire within minutes: nothing happened")
+    }
+
     var diskFull: ServiceFailure { .diskFull(in: shardName) }
 }
