@@ -1,16 +1,18 @@
 import DecreeInvariants
-import DecreePaxos
-import DecreeShardState
+package import DecreePaxos
+package import DecreeShardState
 
 /// Tracks what a leader has proposed for each session under its ballot, so that it proposes a session's commands in order, and each only
 /// once.
-struct SessionOrder {
+package struct SessionOrder {
     private struct SessionProgress {
         var lastProposedSequence: UInt64 = 0
         var lastAppliedSequence: UInt64 = 0
         /// The sequence numbers of commands that were held in the wait queue, and are not applied yet. Later commands overtake them, so
         /// `lastProposedSequence` and `lastAppliedSequence` do not tell whether they are in flight.
         var sequencesDelayedInWaitQueue: Set<UInt64> = []
+
+        var hasCommandsInFlight: Bool { lastProposedSequence > lastAppliedSequence || !sequencesDelayedInWaitQueue.isEmpty }
     }
 
     private var ballot: Ballot?
@@ -20,7 +22,10 @@ struct SessionOrder {
     /// several times.
     private var cachedIndexLookup: (session: SessionID, position: Int)?
 
-    init(ballot: Ballot? = nil) { self.ballot = ballot }
+    /// When this many sessions are tracked, the idle ones are forgotten.
+    private var pruneThreshold = Sessions.sessionsMax
+
+    package init(ballot: Ballot? = nil) { self.ballot = ballot }
 
     private mutating func progressIndex(of session: SessionID) -> Int? {
         if cachedIndexLookup?.session != session { cachedIndexLookup = progressIndexBySession[session].map { (session, $0) } }
@@ -32,7 +37,7 @@ struct SessionOrder {
     mutating func resetIfBallotChanged(_ ballot: Ballot) { if self.ballot != ballot { self = SessionOrder(ballot: ballot) } }
 
     /// Whether the command has been proposed and not applied yet.
-    mutating func isInFlight(_ sequence: UInt64, of session: SessionID) -> Bool {
+    package mutating func isInFlight(_ sequence: UInt64, of session: SessionID) -> Bool {
         guard let index = progressIndex(of: session) else { return false }
         return sequence <= sessions[index].lastProposedSequence && sequence > sessions[index].lastAppliedSequence
             || sessions[index].sequencesDelayedInWaitQueue.contains(sequence)
@@ -40,19 +45,30 @@ struct SessionOrder {
 
     /// Whether a command may be proposed now, given the sequence number of its predecessor in the session (0 if it has none). The
     /// predecessor has to be the command that was proposed last, or still be in flight.
-    mutating func mayPropose(after previous: UInt64, in session: SessionID) -> Bool {
+    package mutating func mayPropose(after previous: UInt64, in session: SessionID) -> Bool {
         guard previous != 0, let index = progressIndex(of: session) else { return previous == 0 }
         return sessions[index].lastProposedSequence == previous || isInFlight(previous, of: session)
     }
 
-    mutating func recordProposed(_ sequence: UInt64, of session: SessionID) {
+    package mutating func recordProposed(_ sequence: UInt64, of session: SessionID) {
         invariant(ballot != nil, "commands are proposed under a ballot")
         if progressIndex(of: session) == nil {
+            if sessions.count >= pruneThreshold { forgetIdleSessions() }
             progressIndexBySession[session] = sessions.count
             sessions.append(SessionProgress())
             invariant(progressIndexBySession.count == sessions.count, "each session has one position")
         }
         updateProgress(session) { $0.lastProposedSequence = sequence }
+    }
+
+    /// Forgets the sessions without a command in flight, since nothing tells a leader that a session has ended. If one of them is still
+    /// used, its next command is refused, and its node sends it again without a predecessor, as after an election.
+    private mutating func forgetIdleSessions() {
+        let kept = progressIndexBySession.filter { sessions[$0.value].hasCommandsInFlight }.sorted { $0.value < $1.value }
+        sessions = kept.map { sessions[$0.value] }
+        progressIndexBySession = Dictionary(uniqueKeysWithValues: kept.enumerated().map { ($1.key, $0) })
+        cachedIndexLookup = nil
+        pruneThreshold = kept.count + Sessions.sessionsMax
     }
 
     private mutating func updateProgress(_ session: SessionID, _ body: (inout SessionProgress) -> Void) {
@@ -63,7 +79,7 @@ struct SessionOrder {
         updateProgress(id.session) { $0.sequencesDelayedInWaitQueue.insert(id.sequence) }
     }
 
-    mutating func recordApplied(_ command: AppliedCommand) {
+    package mutating func recordApplied(_ command: AppliedCommand) {
         let sequence: UInt64 = command.sequence
         updateProgress(command.session) { progress in
             let wasOvertaken: Bool =
