@@ -65,14 +65,14 @@ extension ClusterTests {
             cluster.expect(most >= 100 && most < 400, "maxclients is \(most)")
 
             let clients = try (0..<most).map { _ in try BlockingSocket(node.client, seconds: 30) }
-            let refusals = try (0..<(500 - most)).map { _ in try BlockingSocket(node.client, seconds: 30).answer(to: "") }
+            let refusals = try (0..<(500 - most)).map { _ in try BlockingSocket(node.client, seconds: 30).answer(to: "PING\r\n") }
             cluster.expect(Set(refusals) == ["-ERR max number of clients reached\r\n"], "the others are told \(Set(refusals))")
             cluster.expect(clients.allSatisfy { $0.answer(to: "PING\r\n") == "+PONG\r\n" }, "one of those that came first is not served")
             // A returning peer can still connect, and a backup can open files.
             cluster.expect(cluster.terminate(others[0]) == .exited(0), "\(others[0].name) does not stop")
             try cluster.start(others[0])
             cluster.waitUntilServing([others[0]])
-            let backup = [DecreeExecutable.path, "backup", "--endpoint", "\(others[0].client)", "--out", cluster.directory + "/backup"]
+            let backup = [DecreeExecutable.path, "backup", "--endpoint", "\(node.client)", "--out", cluster.directory + "/backup"]
             cluster.expect(try Program.run(backup).ending == .exited(0), "no backup")
             cluster.expect(process.poll() == nil, "it ended: \(String(describing: process.poll()))")
         }

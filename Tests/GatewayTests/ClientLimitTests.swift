@@ -23,4 +23,44 @@ struct ClientLimitTests {
         #expect(try client.ask("SUBSCRIBE", "a") == "*3\r\n$9\r\nsubscribe\r\n$1\r\na\r\n:2\r\n")
         #expect(try client.ask("PSUBSCRIBE", "a") == "-ERR a connection may have 2 subscriptions\r\n")
     }
+
+    private static let refusal = "-ERR max number of clients reached\r\n"
+
+    /// The one client of a node that has one reserved connection besides.
+    private func onlyClient() throws -> TestClient {
+        var limits = GatewayLimits()
+        limits.clientsMax = 1
+        limits.reservedConnectionsMax = 1
+        return try TestClient(limits: limits)
+    }
+
+    @Test func anOperatorsToolIsServedAtTheLimitOfClients() throws {
+        let tool = try TestClient(beside: try onlyClient())
+        tool.gateway.clusterFileText = "text"
+        #expect(try tool.ask("DECREE", "CONFIG") == "$4\r\ntext\r\n")
+        tool.channel.embeddedEventLoop.advanceTime(by: .minutes(1))
+        #expect(try tool.ask("DECREE", "CONFIG") == "$4\r\ntext\r\n")
+        #expect(try TestClient(beside: tool).received() == Self.refusal)
+    }
+
+    @Test func aReservedConnectionServesNoApplication() throws {
+        let surplus = try TestClient(beside: try onlyClient())
+        #expect(try surplus.ask("GET", "key") == Self.refusal)
+        #expect(!surplus.isConnected)
+    }
+
+    @Test func aSilentClientLosesAReservedConnection() throws {
+        let surplus = try TestClient(beside: try onlyClient())
+        surplus.channel.embeddedEventLoop.advanceTime(by: surplus.gateway.limits.reservedConnectionTimeout)
+        #expect(try surplus.received() == Self.refusal)
+        #expect(try TestClient(beside: surplus).ask("DECREE", "CONFIG") == "$0\r\n\r\n")
+    }
+
+    @Test func aReservedConnectionTakesNoClientsPlace() throws {
+        let first = try onlyClient()
+        let tool = try TestClient(beside: first)
+        _ = try tool.ask("DECREE", "CONFIG")
+        try first.channel.close().wait()
+        #expect(try TestClient(beside: tool).ask("PING") == "+PONG\r\n")
+    }
 }

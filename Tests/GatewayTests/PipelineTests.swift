@@ -210,6 +210,7 @@ import Testing
     @Test func oneClientTooManyIsToldSo() throws {
         var limits = GatewayLimits()
         limits.clientsMax = 1
+        limits.reservedConnectionsMax = 0
         let first = try TestClient(limits: limits)
         let second = try TestClient(beside: first)
         #expect(try second.received() == "-ERR max number of clients reached\r\n")

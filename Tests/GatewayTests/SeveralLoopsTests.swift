@@ -47,7 +47,7 @@ import Testing
     @Test func whatHasBeenAnsweredHoldsOnALoopThatHasNotWokenYet() throws {
         let (first, second) = try clients()
         #expect(try first.ask("CONFIG", "SET", "slowlog-log-slower-than", "0", "maxclients", "2") == "+OK\r\n")
-        #expect(try TestClient(beside: second).received() == "-ERR max number of clients reached\r\n")
+        #expect(try TestClient(beside: second).ask("PING") == "-ERR max number of clients reached\r\n")
         _ = try second.ask("ECHO", "slow")
         #expect(try first.ask("SLOWLOG", "GET", "1").contains("ECHO"))
         _ = try second.ask("AUTH", "nobody", "wrong")

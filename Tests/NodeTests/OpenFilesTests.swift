@@ -3,13 +3,13 @@ import Testing
 
 @Suite struct OpenFilesTests {
     @Test(arguments: [
-        (1_048_576, 1, 10_000), (10_336, 1, 10_000), (10_335, 1, 9_999), (4096, 2, 3744), (1024, 1, 688), (1024, 60, 256), (3, 1, 1),
+        (1_048_576, 1, 10_000), (10_368, 1, 10_000), (10_367, 1, 9_999), (4096, 2, 3712), (1024, 1, 656), (1024, 60, 256), (3, 1, 1),
     ])
     func clientsGetWhatFilesAndPeersLeave(limit: Int, shards: Int, clients: Int) {
         #expect(OpenFiles(limit: limit).clientsMax(shards: shards, atMost: 10_000) == clients)
     }
 
     @Test func monitoringHasFilesOfItsOwn() {
-        #expect(OpenFiles(limit: 4096).clientsMax(shards: 2, monitoring: 80, atMost: 10_000) == 3664)
+        #expect(OpenFiles(limit: 4096).clientsMax(shards: 2, monitoring: 80, atMost: 10_000) == 3632)
     }
 }

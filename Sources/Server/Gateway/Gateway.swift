@@ -24,6 +24,7 @@ import Synchronization
 package final class Gateway: LoopMember {
     /// The version of Redis whose commands the gateway offers. Clients adapt their behaviour to it.
     static let redisVersion = "7.2.0"
+    static let tooManyClientsError = "ERR max number of clients reached"
 
     package let loop: Loop
     let shared: SharedGatewayState
@@ -137,10 +138,14 @@ package final class Gateway: LoopMember {
 
     // MARK: - Client connections
 
-    /// Registers a new connection, and returns its client's state. Returns nil if the node has reached its limit on clients.
+    /// Registers a new connection, and returns its client's state. Returns nil if the node has reached its limit on clients, and has
+    /// no reserved connection left.
     func admitClient(_ handler: ClientHandler, _ channel: any Channel) -> ClientState? {
         counters.connectionsReceived += 1
-        guard let id = shared.clients.withLock({ $0.addClient(on: loop.index, clientsMax: options.clientsMax) }) else {
+        let added = shared.clients.withLock {
+            $0.addClient(on: loop.index, clientsMax: options.clientsMax, reservedMax: limits.reservedConnectionsMax)
+        }
+        guard let (id, isReserved) = added else {
             counters.connectionsOverClientLimit += 1
             return nil
         }
@@ -150,6 +155,7 @@ package final class Gateway: LoopMember {
             id: id, listenerKind: handler.listenerKind, remoteAddress: Self.addressText(remote),
             localAddress: Self.addressText(channel.localAddress),
             connectedAt: eventLoop.now, user: users.unauthenticatedClientUser)
+        client.isOnReservedConnection = isReserved
         shared.clientCount.add(1, ordering: .relaxed)
         handlersByClientID[client.id] = handler
         // If the gateway is shutting down, stop this connection too. It was accepted just before the shutdown began, and so `stop` has

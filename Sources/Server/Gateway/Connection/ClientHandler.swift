@@ -79,10 +79,23 @@ package final class ClientHandler: ChannelDuplexHandler {
             interpreter = CommandInterpreter(gateway: gateway, client: client)
             replies.client = client
             connection = client.connectionID
+            guard client.isOnReservedConnection else { return }
+            context.eventLoop.assumeIsolated().scheduleTask(in: gateway.limits.reservedConnectionTimeout) { [weak self] in
+                self?.closeIfReservedConnectionIsUnclaimed()
+            }
         } else {
-            closeAfterReplies(withError: "ERR max number of clients reached")
+            closeAfterReplies(withError: Gateway.tooManyClientsError)
             processRequestsAndReplies()
         }
+    }
+
+    private func closeIfReservedConnectionIsUnclaimed() {
+        guard client?.hasClaimedReservedConnection == false, !flowControl.hasStoppedTakingRequests else { return }
+        gateway.counters.connectionsOverClientLimit += 1
+        closeAfterReplies(withError: Gateway.tooManyClientsError)
+        processRequestsAndReplies()
+        // Do not wait until the error is sent: a client that never finishes its TLS handshake would keep the connection meanwhile.
+        closeNow()
     }
 
     package func channelInactive(context: ChannelHandlerContext) {

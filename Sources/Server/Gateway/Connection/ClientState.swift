@@ -14,6 +14,11 @@ final class ClientState {
     let listenerKind: ListenerKind
     var sentinelState = ClientRoleReporter.ConnectionState()
 
+    /// Whether the client has connected beyond `maxclients`, and so may only log in and send `DECREE` commands.
+    var isOnReservedConnection = false
+    /// Whether the client has sent a `DECREE` command over a reserved connection, and had the right to.
+    var hasClaimedReservedConnection = false
+
     let connectedAt: NIODeadline
     var lastRequestAt: NIODeadline
     var lastCommand: CommandSpecification?

@@ -27,6 +27,10 @@ final class CommandInterpreter {
         // Reset this first, so that an unknown command is not attributed to the command before it.
         client.lastCommand = nil
         if client.transaction == nil { client.tracking?.expireCachingChoice() }
+        if client.isOnReservedConnection, !arguments.isWord(0, "DECREE"), !arguments.isWord(0, "AUTH") {
+            gateway.counters.connectionsOverClientLimit += 1
+            return .replyAndClose(.error(Gateway.tooManyClientsError))
+        }
         do {
             guard let command = try lookUpCommand(for: arguments) else {
                 client.transaction?.isAborted = true
@@ -39,6 +43,7 @@ final class CommandInterpreter {
                 }
                 try checkACL(command, arguments)
             }
+            if client.isOnReservedConnection, arguments.isWord(0, "DECREE") { client.hasClaimedReservedConnection = true }
             try checkAllowedToSubscriber(command)
             if client.transaction != nil, !command.traits.contains(.bypassesMultiQueue) {
                 return transactionBuilder.enqueue(command, arguments)

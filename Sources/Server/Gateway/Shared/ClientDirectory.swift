@@ -26,6 +26,8 @@ struct ClientDirectory {
     /// The ids of the clients that have sent `MONITOR`.
     var monitorClientIDs: Set<UInt64> = []
     private var eventLoopByClient: [UInt64: Int] = [:]
+    /// The clients that have connected beyond `maxclients`.
+    private var reservedClientIDs: Set<UInt64> = []
     private var lastClientID: UInt64 = 0
     /// The pushes that wait for each event loop, with the size of those that were added since that loop was last notified.
     private var pushQueuesByLoop: [(pushes: [ClientPush], newBytes: Int)]
@@ -34,15 +36,21 @@ struct ClientDirectory {
 
     func contains(_ client: UInt64) -> Bool { eventLoopByClient[client] != nil }
 
-    /// Registers a client on this event loop, and returns its new id. Returns nil if the node already has `clientsMax` clients.
-    mutating func addClient(on loop: Int, clientsMax countMax: Int) -> UInt64? {
-        guard eventLoopByClient.count < countMax else { return nil }
+    /// Registers a client on this event loop, and returns its new id. If the node already has `clientsMax` clients, it gets one of the
+    /// reserved connections. Returns nil if these are taken too.
+    mutating func addClient(on loop: Int, clientsMax: Int, reservedMax: Int) -> (id: UInt64, isReserved: Bool)? {
+        let isReserved = eventLoopByClient.count - reservedClientIDs.count >= clientsMax
+        guard !isReserved || reservedClientIDs.count < reservedMax else { return nil }
         lastClientID += 1
         eventLoopByClient[lastClientID] = loop
-        return lastClientID
+        if isReserved { reservedClientIDs.insert(lastClientID) }
+        return (lastClientID, isReserved)
     }
 
-    mutating func remove(_ client: UInt64) { eventLoopByClient[client] = nil }
+    mutating func remove(_ client: UInt64) {
+        eventLoopByClient[client] = nil
+        reservedClientIDs.remove(client)
+    }
 
     /// Queues a message for this node's subscribers, and returns the number of its subscribers on all nodes. For a message that arrives
     /// late from another node, `time` is when it was published. Clients that subscribed after that are skipped, since they may already have

@@ -3,9 +3,9 @@ import Glibc
 
 /// How many files and connections this process may have open at once, and how many of them are for clients.
 package struct OpenFiles: Hashable, Sendable {
-    /// Reserved for peers, for unknown connections to the peers' port (`TransportLimits.inboundConnectionsMax`), and for what every process
-    /// has open.
-    private static let reserved = 320
+    /// Reserved for peers, for unknown connections to the peers' port (`TransportLimits.inboundConnectionsMax`), for the operator's tools
+    /// (`GatewayLimits.reservedConnectionsMax`), and for what every process has open.
+    private static let reserved = 352
     /// Reserved for each shard: its files, and those that are open while a snapshot of it is made.
     private static let reservedPerShard = 16
     /// Reserved for each event loop but the first: what it waits with, and its pipe.
