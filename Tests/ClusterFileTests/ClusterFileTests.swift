@@ -188,7 +188,7 @@ import Testing
         (
             "shards:", "durability: low\nshards:",
             "cluster.yaml:6: durability: is not known here: the fields are "
-                + "cluster, nodes, replicas, placed, added, shards, reads, transport, monitoring, replace, cluster-mode, request-timeout, staleness, keyspace-events, family-delimiter, limits, tls, users, users-file"
+                + "cluster, nodes, replicas, placed, added, shards, reads, transport, monitoring, replace, cluster-mode, request-timeout, staleness, idle-timeout, keyspace-events, family-delimiter, limits, tls, users, users-file"
         ),
         (
             "shards:", "keyspace-events: KEQ\nshards:",
@@ -281,6 +281,11 @@ import Testing
         let cluster = try ClusterFile.parse(file(removedNodes: 300, presentNodes: 100), file: "cluster.yaml")
         #expect(cluster.nodes.last?.id == NodeID(rawValue: 400))
         expect(file(removedNodes: 300, presentNodes: 101), gives: "cluster.yaml:2: nodes: a cluster has 1 to 100 nodes, this one has 101")
+    }
+
+    @Test func theIdleTimeoutIsRoundedUpToSeconds() throws {
+        let text = file(removedNodes: 0, presentNodes: 1) + "idle-timeout: 1500ms\n"
+        #expect(try ClusterFile.parse(text, file: "cluster.yaml").settings.idleTimeoutSeconds == 2)
     }
 
     @Test func aFileWithoutNodesOrShardsIsRefused() {

@@ -63,4 +63,28 @@ struct ClientLimitTests {
         try first.channel.close().wait()
         #expect(try TestClient(beside: tool).ask("PING") == "+PONG\r\n")
     }
+
+    @Test func aClientIsClosedOnceItHasBeenIdleForTheTimeout() throws {
+        let client = try TestClient()
+        #expect(try client.ask("CONFIG", "SET", "timeout", "10") == "+OK\r\n")
+        client.channel.embeddedEventLoop.advanceTime(by: .seconds(9))
+        #expect(try client.ask("CONFIG", "GET", "timeout") == "*2\r\n$7\r\ntimeout\r\n$2\r\n10\r\n")
+        client.channel.embeddedEventLoop.advanceTime(by: .seconds(10))
+        #expect(client.isConnected)
+        client.channel.embeddedEventLoop.advanceTime(by: .seconds(1))
+        #expect(!client.isConnected)
+    }
+
+    @Test(arguments: [["SUBSCRIBE", "news"], ["BLPOP", "jobs", "0"], ["SET", "unanswered", "1"], ["MONITOR"], ["DECREE", "CONFIG"]])
+    func theTimeoutSparesThoseWhoWaitOrListen(words: [String]) throws {
+        var settings = ClusterSettings()
+        settings.idleTimeoutSeconds = 1
+        let spared = try TestClient(settings: settings)
+        let idle = try TestClient(beside: spared)
+        spared.service.answersAtOnce = false
+        try spared.send(request(words))
+        spared.channel.embeddedEventLoop.advanceTime(by: .seconds(3))
+        #expect(spared.isConnected)
+        #expect(!idle.isConnected)
+    }
 }

@@ -22,6 +22,8 @@ package struct ClusterSettings: Hashable, Sendable {
     package var requestTimeout = TimeSpan.milliseconds(5000)
     /// How old a `READONLY` answer may be.
     package var stalenessMax = TimeSpan.milliseconds(5000)
+    /// After how many seconds an idle client is closed, as by Redis's `timeout`. 0 means never.
+    package var idleTimeoutSeconds = 0
 
     /// Which changes of keys are published, in the letters of Redis's `notify-keyspace-events`.
     package var keyspaceEvents = ""

@@ -13,6 +13,7 @@ extension ClusterFile {
     private static let diskReserveLimit = (1 << 20)...(1 << 40)
     private static let cacheBytesLimit = (16 << 20)...(1 << 40)
     private static let timeoutLimit = 10...600_000
+    private static let idleTimeoutLimit = 1000...(7 * 86_400_000)
 
     /// Those of Redis's `notify-keyspace-events`.
     private static let keyspaceEventLetters = "KEAg$lshzxetdmn"
@@ -26,6 +27,9 @@ extension ClusterFile {
         if let mode = try fields.choice("cluster-mode", of: ClusterMode.self) { settings.clusterMode = mode }
         if let timeout = try fields.span("request-timeout", withinMilliseconds: timeoutLimit) { settings.requestTimeout = timeout }
         if let staleness = try fields.span("staleness", withinMilliseconds: timeoutLimit) { settings.stalenessMax = staleness }
+        if let timeout = try fields.span("idle-timeout", withinMilliseconds: idleTimeoutLimit) {
+            settings.idleTimeoutSeconds = (Int(timeout.milliseconds) + 999) / 1000
+        }
         if let events = try fields.optionalText("keyspace-events") {
             guard events.allSatisfy({ keyspaceEventLetters.contains($0) }) else {
                 throw fields.problem("keyspace-events", "'\(events)' may only have the letters \(keyspaceEventLetters), as in KEA")

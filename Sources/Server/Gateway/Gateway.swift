@@ -70,6 +70,7 @@ package final class Gateway: LoopMember {
     /// Calls the completion of `stop` if no connection is left. It runs each time a connection closes, and is nil until `stop` has been
     /// called.
     private var completeShutdownIfIdle: (() -> Void)?
+    private var isIdleCheckScheduled = false
     let parser: CommandParser
     let wallClockMicroseconds: @Sendable () -> UInt64
     private(set) var handlersByClientID: [UInt64: ClientHandler] = [:]
@@ -104,6 +105,7 @@ package final class Gateway: LoopMember {
         mayPauseOrRefuseCommands = options.mayPauseCommands
         shared.gateways.add(self, on: loop)
         if !options.keyspaceEvents.isOff { service.setKeyChangeReporting(true) }
+        scheduleIdleCheckIfNeeded()
     }
 
     package var members: PerLoop<Gateway> { shared.gateways }
@@ -134,6 +136,7 @@ package final class Gateway: LoopMember {
         // Ask the shards to report changed keys only while keyspace notifications are on, or a client uses `CLIENT TRACKING`.
         service.setKeyChangeReporting(!options.keyspaceEvents.isOff || isTracked)
         scheduler.resumePaused()
+        scheduleIdleCheckIfNeeded()
     }
 
     // MARK: - Client connections
@@ -173,6 +176,28 @@ package final class Gateway: LoopMember {
         if client.tracking != nil { setTracking(client, nil) }
         scheduler.removeClient(client.id)
         completeShutdownIfIdle?()
+    }
+
+    /// Looks for idle clients once a second, for as long as `timeout` is set.
+    private func scheduleIdleCheckIfNeeded() {
+        guard options.idleTimeoutSeconds > 0, !exchange(&isIdleCheckScheduled, with: true) else { return }
+        eventLoop.assumeIsolated().scheduleTask(in: .seconds(1)) { [weak self] in self?.closeIdleClients() }
+    }
+
+    private func closeIdleClients() {
+        isIdleCheckScheduled = false
+        guard options.idleTimeoutSeconds > 0 else { return }
+        let now = eventLoop.now
+        let timeout = TimeAmount.seconds(Int64(options.idleTimeoutSeconds))
+        let idle = handlersByClientID.values.filter { $0.idleSince.map { now - $0 > timeout } ?? false }
+        // As in Redis, a monitor is exempt: it only listens.
+        let monitors = hasMonitors ? shared.clients.withLock { $0.monitorClientIDs } : []
+        for handler in idle {
+            guard let client = handler.client, !monitors.contains(client.id) else { continue }
+            counters.disconnectsForIdleness += 1
+            handler.closeGracefully()
+        }
+        scheduleIdleCheckIfNeeded()
     }
 
     /// Stops accepting requests, sends the outstanding replies (for at most `limits.shutdownTimeout`), and closes this loop's connections.

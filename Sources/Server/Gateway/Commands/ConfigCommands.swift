@@ -50,7 +50,7 @@ enum ConfigCommands {
         },
     ]
 
-    /// Returns the names and values for `CONFIG GET`, sorted by name. `appendonly`, `databases`, `maxmemory`, `save` and `timeout` are not
+    /// Returns the names and values for `CONFIG GET`, sorted by name. `appendonly`, `databases`, `maxmemory` and `save` are not
     /// real settings: they have the fixed values with which a Redis would behave like Decree.
     private static func configNamesAndValues(of gateway: Gateway) -> [(String, String)] {
         let settings = gateway.settings
@@ -73,7 +73,7 @@ enum ConfigCommands {
             ("slowlog-log-slower-than", String(gateway.options.slowLog.slowerThanMicroseconds ?? -1)),
             ("slowlog-max-len", String(gateway.options.slowLog.entriesMax)),
             ("staleness", String(settings.stalenessMax.nanoseconds / 1_000_000)),
-            ("timeout", "0"),
+            ("timeout", String(gateway.options.idleTimeoutSeconds)),
             ("tracking-table-max-keys", String(gateway.options.trackedKeysMax)),
             ("transport", settings.transport.rawValue),
             ("unixsocket", socket?.path ?? ""),
@@ -103,6 +103,7 @@ enum ConfigCommands {
             }
             switch name {
             case "maxclients": options.clientsMax = try number(in: 1...gateway.limits.clientsMax)
+            case "timeout": options.idleTimeoutSeconds = try number(in: 0...Int(Int32.max))
             case "tracking-table-max-keys": options.trackedKeysMax = try number(in: 0...Int.max)
             case "latency-monitor-threshold": options.slowLog.latencyMonitorThresholdMilliseconds = try number(in: 0...Int.max)
             case "slowlog-max-len": options.slowLog.entriesMax = try number(in: 0...SlowLog.entriesMaxUpperBound)

@@ -44,6 +44,8 @@ package final class ClientHandler: ChannelDuplexHandler {
     /// Whether a read from the socket was skipped because of backpressure. That read is issued once reading is allowed again.
     private var isSocketReadDeferred: Bool = false
     private let stalledClientTimer = StalledClientTimer()
+    /// When replies or pushes were last handed to the channel.
+    private var lastOutputAt = NIODeadline.distantPast
     private let isOnlyChannelHandler: Bool
     let listenerKind: ListenerKind
 
@@ -65,6 +67,16 @@ package final class ClientHandler: ChannelDuplexHandler {
     var client: ClientState? { interpreter?.client }
     var sender: CommandSender { CommandSender(handler: self) }
     private var areRequestsHeldBack: Bool { replies.requestsHeldUntilReplySequence != nil || reader.isParsingOnWorker || isRelaying }
+
+    /// When the connection last had traffic, for `timeout`. Nil if it is exempt: it waits for the node, as in `BLPOP`, or is a subscriber.
+    /// An operator's tool is exempt too, since a backup is silent while it checks what it has read.
+    var idleSince: NIODeadline? {
+        guard let client, !client.isSubscriber, !isRelaying, !flowControl.hasStoppedTakingRequests else { return nil }
+        guard replies.owedReplies.isEmpty, replies.output.isEmpty, flowControl.pauseReason == .awaitingInput else { return nil }
+        guard waitingRequests.actionWaitingToStart == nil, waitingRequests.blockedCommand == nil else { return nil }
+        guard client.lastCommand?.name.hasPrefix("decree|") != true else { return nil }
+        return max(client.connectedAt, reader.currentRequest.startedAt, lastOutputAt)
+    }
 
     // MARK: - Events of the NIO channel
 
@@ -444,6 +456,7 @@ package final class ClientHandler: ChannelDuplexHandler {
             if flowControl.pauseReason == .replyBacklog { scheduleProcessing() }
         }
         gateway.counters.outputBytes += UInt64(byteCount)
+        if gateway.options.idleTimeoutSeconds > 0 { lastOutputAt = gateway.eventLoop.now }
     }
 
     // MARK: - Pub/Sub messages and other pushes

@@ -5,6 +5,7 @@ import DecreeCommands
 package struct GatewayCounters: Hashable, Sendable {
     package internal(set) var connectionsReceived: UInt64 = 0
     package internal(set) var connectionsOverClientLimit: UInt64 = 0
+    package internal(set) var disconnectsForIdleness: UInt64 = 0
     /// The number of requests that could be parsed, including those answered with an error.
     package internal(set) var commandsProcessed: UInt64 = 0
     package internal(set) var protocolErrors: UInt64 = 0
@@ -42,7 +43,8 @@ package struct GatewayCounters: Hashable, Sendable {
 
     mutating func add(_ other: GatewayCounters) {
         let counters: [WritableKeyPath<GatewayCounters, UInt64>] = [
-            \.connectionsReceived, \.connectionsOverClientLimit, \.commandsProcessed, \.protocolErrors, \.inputBytes, \.outputBytes,
+            \.connectionsReceived, \.connectionsOverClientLimit, \.disconnectsForIdleness, \.commandsProcessed, \.protocolErrors,
+            \.inputBytes, \.outputBytes,
             \.disconnectsForUnreadReplies,
             \.disconnectsForUnreadMessages, \.disconnectsForLostMessages, \.refusedPlaintextConnections, \.failedAuthentications,
             \.aclCommandDenials, \.aclKeyDenials,

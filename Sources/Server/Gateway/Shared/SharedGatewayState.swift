@@ -11,6 +11,8 @@ package final class SharedGatewayState: Sendable {
     /// The settings that apply to the whole node and can change at run time. Each gateway works with a copy.
     struct RuntimeOptions {
         var clientsMax: Int
+        /// After how long an idle client is closed. 0 means never.
+        var idleTimeoutSeconds: Int
         var trackedKeysMax: Int
         var keyspaceEvents: KeyspaceEventFlags
         var encodingThresholds: EncodingBounds = .standard
@@ -62,7 +64,10 @@ package final class SharedGatewayState: Sendable {
         self.settings = settings
         gateways = PerLoop(loops)
         let events = KeyspaceEventFlags(settings.keyspaceEvents) ?? KeyspaceEventFlags()
-        options = Mutex(RuntimeOptions(clientsMax: limits.clientsMax, trackedKeysMax: limits.trackedKeysMax, keyspaceEvents: events))
+        options = Mutex(
+            RuntimeOptions(
+                clientsMax: limits.clientsMax, idleTimeoutSeconds: settings.idleTimeoutSeconds, trackedKeysMax: limits.trackedKeysMax,
+                keyspaceEvents: events))
         clients = Mutex(ClientDirectory(loopCount: loops.count))
         clientMemory = ClientMemoryTotals(limits)
     }

@@ -103,6 +103,7 @@ struct NodeMetrics {
             "decree_client_connections_closed_total", "Connections that the node refused or closed, by reason.",
             [
                 .init(Double(counters.connectionsOverClientLimit), ("reason", "too_many")),
+                .init(Double(counters.disconnectsForIdleness), ("reason", "idle")),
                 .init(Double(counters.disconnectsForUnreadReplies), ("reason", "replies_not_taken")),
                 .init(Double(counters.disconnectsForUnreadMessages), ("reason", "messages_not_taken")),
                 .init(Double(counters.disconnectsForLostMessages), ("reason", "messages_lost")),
