@@ -158,6 +158,14 @@ groups:
           summary: "Hung disks leave {{ $labels.shard }} without a majority: its writes wait"
           action: "decree status names the disks."
 
+      - alert: DecreeManyClients
+        expr: decree_clients / decree_clients_max >= 0.9
+        for: 1m
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ $labels.instance }} has nearly as many clients as it takes"
+          action: "CLIENT LIST shows whose they are. If they are leaked, set idle-timeout in the cluster file."
+
       - alert: DecreeFewFilesLeft
         expr: process_open_fds{job="decree"} / process_max_fds{job="decree"} > 0.9
         for: 5m

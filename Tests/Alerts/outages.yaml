@@ -37,6 +37,19 @@ tests:
           - { labels: '{alertname="DecreeManyElections"}', value: 1 }
           - { labels: '{alertname="DecreeWritesSlowed"}', value: 1 }
 
+  - name: an application leaks connections
+    interval: 1m
+    input_series:
+      - { series: 'up{job="decree", instance="a"}', values: 1 1 1 1 1 }
+      - { series: 'decree_clients{instance="a"}', values: 10 50 90 92 94 }
+      - { series: 'decree_clients{instance="b"}', values: 10 50 80 80 80 }
+      - { series: 'decree_clients_max{instance="a"}', values: 100 100 100 100 100 }
+      - { series: 'decree_clients_max{instance="b"}', values: 100 100 100 100 100 }
+    promql_expr_test:
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 4m
+        exp_samples: [{ labels: '{alertname="DecreeManyClients", instance="a"}', value: 1 }]
+
   - name: two disks of three hang
     interval: 1m
     input_series:

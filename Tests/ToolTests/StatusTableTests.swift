@@ -52,6 +52,13 @@ import Testing
         #expect(findings.map(\.text).contains("dc1 needs 5 MiB more room on its disk to \(verb) a snapshot of shard1."))
     }
 
+    @Test(arguments: [(89, false), (90, true)]) func aNodeNearItsLimitOfClientsIsNamed(count: Int, isNamed: Bool) throws {
+        let status = status(of: "dc1", peer: "dc2", role: "leader", applied: 1)
+            .replacing(/"clients": \d+/, with: #""clients": \#(count), "clientsMax": 100"#)
+        let findings = ClusterDiagnosis(try cluster([answer(1, #""status": \#(status)"#)])).findingsBesideTable
+        #expect(findings.contains { $0.text.hasSuffix("has \(count) of the 100 clients that it takes.") } == isNamed)
+    }
+
     @Test func thePictureShowsLeadersLagAndWhoIsDown() throws {
         let cluster = try cluster([
             answer(1, #""status": \#(status(of: "dc1", peer: "dc2", role: "leader", applied: 12))"#),

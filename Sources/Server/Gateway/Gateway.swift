@@ -121,6 +121,9 @@ package final class Gateway: LoopMember {
     /// The number of clients that are connected to this node, on all event loops.
     package var connectedClientCount: Int { shared.clientCount.load(ordering: .relaxed) }
 
+    /// The node's `maxclients`.
+    package var clientsMax: Int { options.clientsMax }
+
     /// Makes every event loop refresh what it caches of the node-wide state: the options, and whether any client uses `CLIENT TRACKING` or
     /// `MONITOR`. It must be called after each change to these. Every loop reads the latest state, so the order of concurrent calls does
     /// not matter.

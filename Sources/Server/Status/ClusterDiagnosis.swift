@@ -375,6 +375,7 @@ package struct ClusterDiagnosis {
                     advice: "Make room there. Deletes are still accepted; writes go on by themselves once there is room."))
         }
         if let disk = ClusterFinding.slowDisk(of: Self.name(of: node), document) { findings.append(disk) }
+        if let clients = ClusterFinding.manyClients(at: Self.name(of: node), document) { findings.append(clients) }
         for peer in document.peers where status.answers(peer.node) {
             let way: String = status.text(peer)
             guard way.contains(", no ") || peer.path == "down" else { continue }

@@ -41,6 +41,15 @@ extension ClusterFinding {
                 "Look at the device of its data directory, and at what else writes there. Nodes with faster disks lead until it recovers.")
     }
 
+    /// Nil unless the node has nine tenths of the clients that it takes, or more.
+    static func manyClients(at node: String, _ status: StatusDocument) -> ClusterFinding? {
+        guard let limit = status.clientsMax, status.clients >= limit - limit / 10 else { return nil }
+        // `clients` includes the tools that have connected beyond the limit.
+        return ClusterFinding(
+            weight: .warning, text: "\(node) has \(min(status.clients, limit)) of the \(limit) clients that it takes.",
+            advice: "CLIENT LIST shows whose they are. If they are leaked, set idle-timeout in the cluster file.")
+    }
+
     /// Nil if commands are fast enough. `traffic` is by the datacenter's name.
     package static func slowness(_ traffic: [(datacenter: String, p99Milliseconds: Double?)]) -> ClusterFinding? {
         let slow = traffic.filter { ($0.p99Milliseconds ?? 0) >= slowMilliseconds }

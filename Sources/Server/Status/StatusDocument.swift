@@ -14,6 +14,8 @@ package struct StatusDocument: Codable, Hashable, Sendable {
     /// The node's wall clock, in milliseconds since 1970. Nil before release 0.3.0.
     package var clockMilliseconds: UInt64?
     package var clients: Int
+    /// The node's `maxclients`. Nil before release 0.7.0.
+    package var clientsMax: Int?
     /// Every node of the cluster file, in its order.
     package var nodes: [Member]
     /// Ascending by key range.

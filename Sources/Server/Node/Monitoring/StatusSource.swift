@@ -147,6 +147,7 @@ final class StatusSource: NodeDescriber {
         document.clockMilliseconds = WallClock.microseconds() / 1000
         document.uptimeSeconds = Int64((WallClock.microseconds() &- startedAt) / 1_000_000)
         document.clients = shards.gateway?.connectedClientCount ?? 0
+        document.clientsMax = shards.gateway?.clientsMax
         return document
     }
 }
