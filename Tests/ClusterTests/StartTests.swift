@@ -144,6 +144,15 @@ extension ClusterTests {
         }
     }
 
+    /// A thread's stack has the size of `ulimit -s`, so `ulimit -v` limits the threads. Unlike `ulimit -u`, that also binds root.
+    @Test(.timeLimit(.minutes(2)), arguments: [0, 3, 8, 12]) func aStartWithoutEnoughThreadsEndsWithOneLine(threads: Int) async throws {
+        try await withCluster { cluster in
+            let limits = "ulimit -s \(4 << 20); ulimit -v \((4 * threads + 3) << 20)"
+            let command = ["sh", "-c", "\(limits); exec \"$0\" \"$@\""] + cluster.command(cluster.nodes[0])
+            try expectOneLine(of: command, containing: "no thread could be started", cluster)
+        }
+    }
+
     /// Expects the command to end by itself, with a failure and one line that gives the reason.
     private func expectOneLine(of command: [String], containing text: String, _ cluster: Cluster) throws {
         let (ending, output) = try Program.run(command, seconds: 20)

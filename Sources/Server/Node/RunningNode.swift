@@ -47,7 +47,10 @@ package final class RunningNode: Sendable {
         let groups = NodeGroups(cluster, LoopPlacement(count: loopCount, cluster, node: node.id))
         let mailboxes = (0..<loopCount).map { _ in StorageMailbox() }
         try StartCheck.requirePorts(of: node, in: cluster, directory: directory)
-        let storage = try NodeStorage(directory: directory, groups: groups, node: node, mailboxes: mailboxes, log: log)
+        // The storage's pools grow for as long as they get threads, so keep some back for the event loops, the HTTP port and Dispatch.
+        let storage = try ThreadReservation.keeping(loopCount + 1 + ThreadReservation.countForDispatch) { () throws(ExitFailure) in
+            try NodeStorage(directory: directory, groups: groups, node: node, mailboxes: mailboxes, log: log)
+        }
         log.notice("decree \(Version.text): node \(node.name) (\(node.datacenter)) of cluster \(cluster.name), data in \(directory)")
         storage.describe(cluster, to: log)
         for problem in SecretFiles.protectAll(in: directory) { log.warning("\(problem)") }

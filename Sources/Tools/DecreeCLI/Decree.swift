@@ -28,8 +28,11 @@ struct Decree: AsyncParsableCommand {
                 throw ExitFailure.usage("can't read the arguments: mount /proc, or unset LD_PRELOAD")
             }
             var command = try parseAsRoot(Array(ProcessSetup.arguments.dropFirst()))
-            // Help needs no library.
-            if !(command is Decree), type(of: command).configuration.commandName != "help" { try ProcessSetup.checkLibraries() }
+            // Help needs no thread and no library.
+            if !(command is Decree), type(of: command).configuration.commandName != "help" {
+                ProcessSetup.requireThreads()
+                try ProcessSetup.checkLibraries()
+            }
             if var command = command as? any AsyncParsableCommand {
                 try await command.run()
             } else {

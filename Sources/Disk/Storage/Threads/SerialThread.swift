@@ -54,7 +54,10 @@ package final class SerialThread: StorageExecutor {
         let code = pthread_create(&thread, nil, serialThreadMain, box.toOpaque())
         guard code == 0 else {
             box.release()
-            throw StorageError(.other, "no thread could be started: \(String(cString: strerror(code)))")
+            throw StorageError(
+                .other,
+                "no thread could be started: \(String(cString: strerror(code))); see the limits (ulimit -u, ulimit -v, TasksMax=, pids.max)"
+            )
         }
         let started = thread
         state.withLock { $0.threadToJoin = started }

@@ -1,6 +1,7 @@
 package import DecreeClusterFile
 import DecreeProcesses
 import DecreeSQLite
+import DecreeStatus
 import Foundation
 
 /// Guards a server against the state that its process inherits.
@@ -27,6 +28,16 @@ package enum ProcessSetup {
     }
 
     package static func endOnSignals() { DefaultSignals.install() }
+
+    /// Ends the process with one line if it can't start the threads without which it would hang. Has to run before the first `await`.
+    package static func requireThreads() {
+        // Two more threads watch signals and standard input.
+        do throws(ExitFailure) { try ThreadReservation.keeping(ThreadReservation.countForDispatch + 2) {} } catch {
+            // `LineOutput` needs a thread itself.
+            try? FileHandle.standardError.write(contentsOf: Data((LogLine.of(error) + "\n").utf8))
+            exit(error.code)
+        }
+    }
 
     package static func checkLibraries() throws(ExitFailure) {
         if let problem = SQLiteLibrary.problem { throw .configuration(problem) }

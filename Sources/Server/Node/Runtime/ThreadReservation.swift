@@ -1,0 +1,23 @@
+import DecreeClusterFile
+import DecreeNodeDirectory
+import DecreeSQLite
+import DecreeStorage
+
+/// Idle threads that stand in for those which Dispatch and NIO will start. These libraries report no failure to get a thread: Dispatch
+/// tries again for ever, and NIO traps.
+enum ThreadReservation {
+    /// What Dispatch needs to make progress: its manager, a thread for tasks, and two for queues such as that of the log.
+    static let countForDispatch = 4
+
+    /// Runs `body` while `count` threads are reserved. Throws if the process can't have that many more.
+    static func keeping<Value>(_ count: Int, during body: () throws(ExitFailure) -> Value) throws(ExitFailure) -> Value {
+        var threads: [SerialThread] = []
+        defer { for thread in threads { thread.stop() } }
+        do throws(StorageError) {
+            while threads.count < count { threads.append(try SerialThread(name: "reserved")) }
+        } catch {
+            throw ExitFailure(error)
+        }
+        return try body()
+    }
+}
