@@ -71,6 +71,7 @@ package final class Gateway: LoopMember {
     /// called.
     private var completeShutdownIfIdle: (() -> Void)?
     private var isIdleCheckScheduled = false
+    private var clientPauseTimer: Scheduled<Void>?
     let parser: CommandParser
     let wallClockMicroseconds: @Sendable () -> UInt64
     private(set) var handlersByClientID: [UInt64: ClientHandler] = [:]
@@ -139,6 +140,7 @@ package final class Gateway: LoopMember {
         // Ask the shards to report changed keys only while keyspace notifications are on, or a client uses `CLIENT TRACKING`.
         service.setKeyChangeReporting(!options.keyspaceEvents.isOff || isTracked)
         scheduler.resumePaused()
+        scheduleEndOfClientPause()
         scheduleIdleCheckIfNeeded()
     }
 
@@ -244,7 +246,12 @@ package final class Gateway: LoopMember {
             $0.clientPause = (max(until, $0.clientPause?.until ?? until), onlyWrites && $0.clientPause?.onlyWrites ?? true)
         }
         sharedStateChanged()
-        eventLoop.assumeIsolated().scheduleTask(deadline: until) { [self] in endClientPause(ifExpiredAt: until) }
+    }
+
+    private func scheduleEndOfClientPause() {
+        clientPauseTimer.take()?.cancel()
+        guard let until = options.clientPause?.until else { return }
+        clientPauseTimer = eventLoop.assumeIsolated().scheduleTask(deadline: until) { [self] in endClientPause(ifExpiredAt: until) }
     }
 
     func endClientPause(ifExpiredAt time: NIODeadline = .distantFuture) {
