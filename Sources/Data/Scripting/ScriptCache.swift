@@ -15,6 +15,8 @@ package final class ScriptCache: Sendable {
 
     /// The oldest make room for new ones.
     private static let byteCountMax: Int = 64 << 20
+    /// What a script takes besides its source: its hash, and its entries in the dictionaries. For a short script that is most of it.
+    private static let overheadBytes = 256
 
     private let state = Mutex<State>(State())
 
@@ -36,12 +38,12 @@ package final class ScriptCache: Sendable {
             state.sources[HashedKey(hash)] = source
             state.hashes[HashedKey(source)] = hash
             state.order.append(hash)
-            state.byteCount += source.count
+            state.byteCount += source.count + Self.overheadBytes
             while state.byteCount > Self.byteCountMax, state.order.count > 1,
                 let oldest = state.sources.removeValue(forKey: HashedKey(state.order.removeFirst()))
             {
                 state.hashes[HashedKey(oldest)] = nil
-                state.byteCount -= oldest.count
+                state.byteCount -= oldest.count + Self.overheadBytes
             }
             return (hash, true)
         }
