@@ -51,6 +51,25 @@ extension ClusterTests {
         }
     }
 
+    /// The lock's file is closed only when the storage is freed, and most parts of a node refer to that storage.
+    @Test(.timeLimit(.minutes(2))) func aChangeOfSettingsFreesTheFormerNodeAlsoWithABlockedClient() async throws {
+        try await withCluster { cluster in
+            try cluster.startServing()
+            let node = cluster.nodes[0]
+            let blocked = try RESPClient(node.client, seconds: 30)
+            try blocked.send([["BLPOP", "a:jobs", "0"]])
+            try cluster.apply(shards: Cluster.usualShards, settings: "request-timeout: 7s")
+            let folder = "/proc/\(cluster.process(node)?.identifier ?? 0)/fd"
+            func lockCount() -> Int {
+                ((try? FileManager.default.contentsOfDirectory(atPath: folder)) ?? []).count {
+                    (try? FileManager.default.destinationOfSymbolicLink(atPath: "\(folder)/\($0)"))?.hasSuffix("/LOCK") == true
+                }
+            }
+            cluster.expect(Deadline(10).wait { lockCount() == 1 }, "LOCK is open \(lockCount()) times")
+            withExtendedLifetime(blocked) {}
+        }
+    }
+
     @Test(.timeLimit(.minutes(2))) func clientsLeaveDescriptorsForFilesAndPeers() async throws {
         try await withCluster { cluster in
             let (node, others) = (cluster.nodes[0], Array(cluster.nodes.dropFirst()))

@@ -54,6 +54,18 @@ import Testing
         }
     }
 
+    /// The lock's file is closed only when the node's storage is freed, and most parts of a node refer to that storage.
+    @Test(.timeLimit(.minutes(1))) func aStoppedNodeIsFreed() async throws {
+        try await withNode { try await $0.store.set("a", to: "1") }
+        func isLockOpen() throws -> Bool {
+            try FileManager.default.contentsOfDirectory(atPath: "/proc/self/fd").contains {
+                (try? FileManager.default.destinationOfSymbolicLink(atPath: "/proc/self/fd/\($0)"))?.hasPrefix(directory) == true
+            }
+        }
+        // The node's cancelled tasks let go of it a moment after the stop. The time limit fails the test.
+        while try isLockOpen() { try await Task.sleep(for: .milliseconds(10)) }
+    }
+
     @Test(.timeLimit(.minutes(1))) func whatIsSetIsThereUntilItIsDeleted() async throws {
         try await withNode { node in
             let store = node.store

@@ -503,6 +503,9 @@ package final class ShardServer: CommandExecutor {
         timing.scheduleEndOfIteration()
     }
 
+    /// Answers those who wait for a handover or an operator's task, because the node stops.
+    package func abandonOperatorTasks() { operatorTasks.close() }
+
     /// Stops the replica abruptly, as a crash would. Local reads and operators' tasks that still wait get an error.
     package func close() {
         replica.close()

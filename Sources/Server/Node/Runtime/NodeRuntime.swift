@@ -27,6 +27,7 @@ final class NodeRuntime {
     private let sentinel: SentinelWatch?
     /// As of the start.
     private let node: NodeDescription
+    private var isStopped = false
 
     init(
         _ parts: NodeParts, loop: Loop, group: any EventLoopGroup, shards allShards: PerLoop<NodeShards>, gateway shared: SharedGatewayState
@@ -77,7 +78,9 @@ final class NodeRuntime {
     }
 
     private static func makeTransport(_ parts: NodeParts, _ shards: NodeShards) -> PeerTransport {
-        PeerTransport(
+        // The shards own the transport through their servers, so its handlers must not own the shards.
+        unowned let shards = shards
+        return PeerTransport(
             description: parts.groups.cluster, node: parts.node.id, eventLoop: shards.loop.eventLoop, encryption: parts.encryption,
             handlers: TransportHandlers(
                 onEnvelope: { shards.received($0, $1) }, onService: { shards.received($0, from: $1, $2) },
@@ -159,20 +162,27 @@ final class NodeRuntime {
         roleStatus?.stop()
         sentinel?.stop()
         let answered = ports?.clients.stop()
-        shards.handOver { [shards] in
+        shards.handOver { [weak self] in
             // While clients take their last replies, leadership may have returned to this node, if the cluster file prefers it. So it is
-            // handed over again.
-            answered?.assumeIsolated().whenComplete { _ in shards.handOver(completion: completion) }
+            // handed over again, unless the stop has run out of time meanwhile: a stopped shard would never answer.
+            answered?.assumeIsolated().whenComplete { [weak self] _ in
+                guard let self, !isStopped else { return completion() }
+                shards.handOver(completion: completion)
+            }
         }
     }
 
     /// Once all loops have stopped, the node receives, sends and decides nothing.
     func stop() -> EventLoopFuture<Void> {
+        isStopped = true
         sentinel?.stop()
         gateway.pubSub?.setPeers(nodes: [])
         mailbox.stopNotifying()
         replicas.stop()
         localCommands.stop()
+        // A completion that is never called would keep the whole node in memory, since it refers to the parts that own it.
+        for server in shards.servers { server.abandonOperatorTasks() }
+        for access in shards.table.accesses { access?.failUnansweredCommands() }
         return ports?.peers.stop() ?? loop.eventLoop.makeSucceededVoidFuture()
     }
 }

@@ -62,6 +62,9 @@ struct DeferredWrites {
         return write
     }
 
+    /// Removes all writes, and returns their completions.
+    mutating func removeAll() -> [Completion] { writes.keys.sorted().compactMap { remove($0)?.completion } }
+
     /// Records an outcome of a deferred write. If the outcome is final, removes the write and returns its completion for the caller to
     /// call.
     mutating func recordOutcome(_ outcome: Outcome, of id: CommandID, at now: Instant) -> Completion? {

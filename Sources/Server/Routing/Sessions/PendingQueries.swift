@@ -161,6 +161,14 @@ final class PendingQueries {
         pending.completion(reply)
     }
 
+    /// Fails the present queries, and not those that their completions add.
+    func failAll(with failure: ServiceFailure) {
+        for retry in exchange(&pipelinesAwaitingRetry, with: []) { finishLockWait(retry.pipeline) }
+        for number in queries.unansweredNumbers {
+            if let pending = queries[number] { finish(pending, with: .failed(failure)) }
+        }
+    }
+
     func tick(at now: Instant) {
         while let pending = queries[queries.lowestUnansweredNumber], pending.deadline <= now {
             let waited = "\(Int(requestTimeout.milliseconds)) ms"

@@ -504,6 +504,13 @@ final class ShardClient {
         }
     }
 
+    /// Fails the present commands, because the node stops.
+    func failUnansweredCommands() {
+        let writes = pendingWrites.unansweredNumbers.compactMap { pendingWrites.remove($0)?.completion } + deferredWrites.removeAll()
+        for completion in writes { completion(.failed(clientErrors.indeterminate)) }
+        pendingQueries.failAll(with: ShardClientErrors.nodeStopped)
+    }
+
     private func failTimedOutCommands(_ now: Instant) {
         let waited = "\(Int(requestTimeout.milliseconds)) ms"
         while nextWriteTimeoutAt <= now, let number = oldestSequenceWithDeadline, let write = pendingWrites.remove(number) {

@@ -2,6 +2,8 @@ import DecreeReplica
 
 /// The errors that a `ShardClient` itself returns for a command, when the shard has refused it or has not answered.
 struct ShardClientErrors {
+    static let nodeStopped = ServiceFailure.unavailable("this node has stopped: nothing happened")
+
     let shardName: String
     /// The error when too many commands are waiting. It is built only once, because an overloaded shard returns it for every command.
     let queueFull: ServiceFailure

@@ -63,6 +63,11 @@ final class FeatureLevelGate {
         tick()
     }
 
+    func failHeldCommands(with failure: ServiceFailure) {
+        connectionsWithHeldCommands = []
+        for held in exchange(&heldCommands, with: []) { held.completion(.failed(failure)) }
+    }
+
     func tick() {
         guard !heldCommands.isEmpty else { return }
         while let first = heldCommands.first, timing.now >= first.until {

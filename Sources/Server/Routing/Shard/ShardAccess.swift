@@ -44,6 +44,9 @@ package final class ShardAccess {
         shardClients.onKeysChanged = { [unowned self] in onKeysChanged($0) }
     }
 
+    /// Fails the commands that have no answer when the node stops.
+    package func failUnansweredCommands() { shardClients.failUnansweredCommands() }
+
     // MARK: Attaching and detaching this node's replica
 
     /// Attaches this node's replica, whose server `make` creates. `make` returns nil if the node has no replica. While attached, the server

@@ -81,6 +81,12 @@ package final class ShardClients: ClientPort {
 
     package func flushBatchedWrites() { writeGatherer.flush() }
 
+    func failUnansweredCommands() {
+        featureLevelGate.failHeldCommands(with: ShardClientErrors.nodeStopped)
+        flushBatchedWrites()
+        for client in [mainClient] + secondaryClients { client.failUnansweredCommands() }
+    }
+
     private func client(for mutation: Mutation) -> ShardClient {
         switch mutation {
         case .procedure(let procedure) where procedure.position != .amongCommands: return existingOrNewClient(&procedureClient)
