@@ -24,6 +24,7 @@ import Synchronization
 package final class Gateway: LoopMember {
     /// The version of Redis whose commands the gateway offers. Clients adapt their behaviour to it.
     static let redisVersion = "7.2.0"
+    static let tooManyClientsError = "ERR max number of clients reached"
 
     package let loop: Loop
     let shared: SharedGatewayState
@@ -69,6 +70,8 @@ package final class Gateway: LoopMember {
     /// Calls the completion of `stop` if no connection is left. It runs each time a connection closes, and is nil until `stop` has been
     /// called.
     private var completeShutdownIfIdle: (() -> Void)?
+    private var isIdleCheckScheduled = false
+    private var clientPauseTimer: Scheduled<Void>?
     let parser: CommandParser
     let wallClockMicroseconds: @Sendable () -> UInt64
     private(set) var handlersByClientID: [UInt64: ClientHandler] = [:]
@@ -103,6 +106,7 @@ package final class Gateway: LoopMember {
         mayPauseOrRefuseCommands = options.mayPauseCommands
         shared.gateways.add(self, on: loop)
         if !options.keyspaceEvents.isOff { service.setKeyChangeReporting(true) }
+        scheduleIdleCheckIfNeeded()
     }
 
     package var members: PerLoop<Gateway> { shared.gateways }
@@ -117,6 +121,9 @@ package final class Gateway: LoopMember {
 
     /// The number of clients that are connected to this node, on all event loops.
     package var connectedClientCount: Int { shared.clientCount.load(ordering: .relaxed) }
+
+    /// The node's `maxclients`.
+    package var clientsMax: Int { options.clientsMax }
 
     /// Makes every event loop refresh what it caches of the node-wide state: the options, and whether any client uses `CLIENT TRACKING` or
     /// `MONITOR`. It must be called after each change to these. Every loop reads the latest state, so the order of concurrent calls does
@@ -133,14 +140,20 @@ package final class Gateway: LoopMember {
         // Ask the shards to report changed keys only while keyspace notifications are on, or a client uses `CLIENT TRACKING`.
         service.setKeyChangeReporting(!options.keyspaceEvents.isOff || isTracked)
         scheduler.resumePaused()
+        scheduleEndOfClientPause()
+        scheduleIdleCheckIfNeeded()
     }
 
     // MARK: - Client connections
 
-    /// Registers a new connection, and returns its client's state. Returns nil if the node has reached its limit on clients.
+    /// Registers a new connection, and returns its client's state. Returns nil if the node has reached its limit on clients, and has
+    /// no reserved connection left.
     func admitClient(_ handler: ClientHandler, _ channel: any Channel) -> ClientState? {
         counters.connectionsReceived += 1
-        guard let id = shared.clients.withLock({ $0.addClient(on: loop.index, clientsMax: options.clientsMax) }) else {
+        let added = shared.clients.withLock {
+            $0.addClient(on: loop.index, clientsMax: options.clientsMax, reservedMax: limits.reservedConnectionsMax)
+        }
+        guard let (id, isReserved) = added else {
             counters.connectionsOverClientLimit += 1
             return nil
         }
@@ -150,6 +163,7 @@ package final class Gateway: LoopMember {
             id: id, listenerKind: handler.listenerKind, remoteAddress: Self.addressText(remote),
             localAddress: Self.addressText(channel.localAddress),
             connectedAt: eventLoop.now, user: users.unauthenticatedClientUser)
+        client.isOnReservedConnection = isReserved
         shared.clientCount.add(1, ordering: .relaxed)
         handlersByClientID[client.id] = handler
         // If the gateway is shutting down, stop this connection too. It was accepted just before the shutdown began, and so `stop` has
@@ -167,6 +181,28 @@ package final class Gateway: LoopMember {
         if client.tracking != nil { setTracking(client, nil) }
         scheduler.removeClient(client.id)
         completeShutdownIfIdle?()
+    }
+
+    /// Looks for idle clients once a second, for as long as `timeout` is set.
+    private func scheduleIdleCheckIfNeeded() {
+        guard options.idleTimeoutSeconds > 0, !exchange(&isIdleCheckScheduled, with: true) else { return }
+        eventLoop.assumeIsolated().scheduleTask(in: .seconds(1)) { [weak self] in self?.closeIdleClients() }
+    }
+
+    private func closeIdleClients() {
+        isIdleCheckScheduled = false
+        guard options.idleTimeoutSeconds > 0 else { return }
+        let now = eventLoop.now
+        let timeout = TimeAmount.seconds(Int64(options.idleTimeoutSeconds))
+        let idle = handlersByClientID.values.filter { $0.idleSince.map { now - $0 > timeout } ?? false }
+        // As in Redis, a monitor is exempt: it only listens.
+        let monitors = hasMonitors ? shared.clients.withLock { $0.monitorClientIDs } : []
+        for handler in idle {
+            guard let client = handler.client, !monitors.contains(client.id) else { continue }
+            counters.disconnectsForIdleness += 1
+            handler.closeGracefully()
+        }
+        scheduleIdleCheckIfNeeded()
     }
 
     /// Stops accepting requests, sends the outstanding replies (for at most `limits.shutdownTimeout`), and closes this loop's connections.
@@ -210,7 +246,12 @@ package final class Gateway: LoopMember {
             $0.clientPause = (max(until, $0.clientPause?.until ?? until), onlyWrites && $0.clientPause?.onlyWrites ?? true)
         }
         sharedStateChanged()
-        eventLoop.assumeIsolated().scheduleTask(deadline: until) { [self] in endClientPause(ifExpiredAt: until) }
+    }
+
+    private func scheduleEndOfClientPause() {
+        clientPauseTimer.take()?.cancel()
+        guard let until = options.clientPause?.until else { return }
+        clientPauseTimer = eventLoop.assumeIsolated().scheduleTask(deadline: until) { [self] in endClientPause(ifExpiredAt: until) }
     }
 
     func endClientPause(ifExpiredAt time: NIODeadline = .distantFuture) {
