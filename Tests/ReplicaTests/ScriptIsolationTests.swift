@@ -554,6 +554,26 @@ private final class Leader: ProcedurePort {
         #expect(leader.outcomes["behind"] == .integer(isWatchedKeyChanged ? 30_001 : 30_002))
     }
 
+    /// The sender has no table, so its answers have a low limit. `XREADGROUP` stops at half of that.
+    @Test func aLongTransactionConsumesOnlyTheEntriesThatItsClientGets() throws {
+        var limits = ShardLimits()
+        (limits.remoteWriteAnswerBytesMax, limits.longCommandStepWorkUnitsMax) = (20_000, 50)
+        let (shard, node) = (try LoneShard(limits: limits), NodeID(rawValue: 9))
+        shard.run()
+        for _ in 0..<300 { _ = shard.ask(.request("XADD stream * field ?", [Bytes(repeating: 1, count: 100)])) }
+        _ = shard.ask(.request("XGROUP CREATE stream group 0"))
+        let read = Transaction(conditions: [], commands: [.mutation(.request("XREADGROUP GROUP group consumer STREAMS stream >"))])
+        let session = SessionID(node: node.rawValue, random: 1)
+        for (sequence, mutation): (UInt64, Mutation) in [
+            (1, .openSession(timeToLive: 60_000)), (2, .transaction(read)), (2, .transaction(read)),
+        ] {
+            let command = SessionCommand(session: session, sequence: sequence, answeredBelow: 1, isOrdered: true, mutation: mutation)
+            shard.hear(.propose(session: session, sequence: sequence, previous: 0, command: command.bytes), from: node.rawValue)
+        }
+        let entries = try shard.commands.map { try SessionCommand(bytes: $0) }.filter { $0.session == session && $0.sequence == 2 }
+        #expect(entries.map(\.answerBytesMax) == [20_000, 20_000] && entries[0].mutation != entries[1].mutation)
+    }
+
     /// A node of release 0.2.0 sends the reads behind a `WATCH` along with it.
     @Test func watchReadsBeforeWhatComesBehindIt() throws {
         let leader = try Leader()

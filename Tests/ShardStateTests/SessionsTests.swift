@@ -159,9 +159,9 @@ import Testing
     @Test(arguments: [2, 3] as [UInt16]) func theOldestSessionOfTheNodeWithTheMostMakesWay(opener: UInt16) throws {
         var shard = try shardAfterCrashLoop()
         #expect(try openMarked(SessionID(node: opener, random: 5000), in: &shard) == .done)
-        #expect(try shard.send(.keepSession, sequence: 2, session: SessionID(node: 2, random: 1)) == .failed(.noSession))
-        #expect(try shard.send(.keepSession, sequence: 2, session: SessionID(node: 2, random: 2)) == .done)
-        #expect(try shard.send(.keepSession, sequence: 2) == .done)
+        #expect(try shard.send(.keepSession(), sequence: 2, session: SessionID(node: 2, random: 1)) == .failed(.noSession))
+        #expect(try shard.send(.keepSession(), sequence: 2, session: SessionID(node: 2, random: 2)) == .done)
+        #expect(try shard.send(.keepSession(), sequence: 2) == .done)
     }
 
     @Test func lateCopiesOfAClosedSessionsCommandsApplyNothing() throws {

@@ -60,9 +60,17 @@ final class ProcedureCall: Sendable {
         return previousSequenceInSession < firstUnansweredSequence || !kept.awaits(previousSequenceInSession)
     }
 
+    /// The limit on answer sizes under which the call has run. Its log entry gets the same, since under another limit a write can act
+    /// differently: `XREADGROUP` delivers as many entries as fit.
+    private var answerBytesMax: UInt32? {
+        switch body {
+        case .procedure: UInt32(Outcome.bytesMax)
+        case .longTransaction(let long): long.command.answerBytesMax
+        }
+    }
+
     /// Returns the command that enters the log instead of the procedure. It holds the script's writes and reply (`effects`).
     ///
-    /// It gets the highest limit on answer sizes, since under a lower one the writes could act differently from what the script has seen.
     /// `offset` is the correction from `DECREE RESETCLOCK` that was in force when the script read the time.
     func makeLogCommand(_ effects: Transaction, _ preconditions: Preconditions, _ offset: ClockOffset, at level: FeatureLevel)
         -> SessionCommand
@@ -72,7 +80,7 @@ final class ProcedureCall: Sendable {
             isOrdered: keepsSessionOrder,
             mutation: .transaction(level >= .v3 ? effects.with(preconditions: preconditions) : effects),
             time: offset.groupTime(of: preconditions.time),
-            answerBytesMax: level >= .v3 ? UInt32(Outcome.bytesMax) : nil, workMax: level >= .v3 ? workUnitsPerLogEntryMax : nil,
+            answerBytesMax: level >= .v3 ? answerBytesMax : nil, workMax: level >= .v3 ? workUnitsPerLogEntryMax : nil,
             rules: EntryRules(level: level.rawValue))
     }
 

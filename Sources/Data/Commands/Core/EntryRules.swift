@@ -9,7 +9,8 @@ package enum EntryRules: UInt8, Comparable, Sendable, CaseIterable {
     case fourth = 4
     /// Commands have an `AnswerBudget`, and ranges include names that go on after bytes 0xFF.
     case fifth = 5
-    /// Scans, random keys and flushes use the indexes of keys and of databases.
+    /// Scans, random keys and flushes use the indexes of keys and of databases. A script's long pop from a list or a sorted set goes in
+    /// steps.
     case seventh = 7
 
     /// What holds outside of the log.

@@ -85,6 +85,22 @@ struct CommandRun {
         return outcome
     }
 
+    /// A script has seen the result of its writes already. So a write goes in steps only if it then does the same as in one go.
+    private mutating func proceed(inTransaction write: AnyWrite, _ interpreter: inout Interpreter, on rows: inout some Rows) throws
+        -> Outcome?
+    {
+        guard write.mayAnswerManyElements else { return try proceed(write, &interpreter, on: &rows) }
+        if command.rules >= .seventh, (write.operation as? any PopOperation)?.takesSameElementsInSteps == true {
+            // Steps estimate the answer's size in another way. If they find it too large, they have removed nothing.
+            let outcome: Outcome? = try proceed(write, &interpreter, on: &rows)
+            guard outcome == .failed(.answersTooLarge) else { return outcome }
+        }
+        let outcome: Outcome = try interpreter.perform(write, slot: slot, on: &rows)
+        workLeft = workLeft - 16 * Work.write
+        try interpreter.absentKeys.forgetWritten(by: .write(write), in: rows)
+        return outcome
+    }
+
     private mutating func proceed<Base: Rows>(
         _ transaction: Transaction, _ interpreter: inout Interpreter, on rows: inout Base, report: (ApplyEvent, inout Base) throws -> Void
     ) throws -> Outcome? {
@@ -96,14 +112,7 @@ struct CommandRun {
                 outcome = try interpreter.answer(query, from: rows, at: rows.time)
                 workLeft = workLeft - Work.lookUp
             case .mutation(.write(let write)):
-                // In steps such a pop may take other elements than its script has seen.
-                if write.mayAnswerManyElements {
-                    outcome = try interpreter.perform(write, slot: slot, on: &rows)
-                    workLeft = workLeft - 16 * Work.write
-                    try interpreter.absentKeys.forgetWritten(by: .write(write), in: rows)
-                } else {
-                    outcome = try proceed(write, &interpreter, on: &rows)
-                }
+                outcome = try proceed(inTransaction: write, &interpreter, on: &rows)
                 try report(.wrote(.write(write), slot: slot, isLast: outcome != nil), &rows)
             case .mutation: preconditionFailure("a transaction has no other mutations than writes")
             }
