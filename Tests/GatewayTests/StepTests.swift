@@ -126,15 +126,17 @@ import Testing
     @Test(arguments: ["ZPOPMIN z 90", "ZPOPMAX z 200", "LPOP l 90", "RPOP l 200"]) func aScriptsLongPopGoesInStepsAndTakesTheSame(
         pop: String
     ) throws {
+        let client = try TestClient()
+        func mutation(_ line: String) throws -> Mutation { .write(try #require(try commands(line, client).first?.write)) }
         var shards = [Shard(workMax: 20), Shard(workMax: nil)]
         for index in shards.indices {
             shards[index].rules = .seventh
             let workMax = shards[index].workMax.take()
             try shards[index].apply(.openSession(timeToLive: 1000), slot: 1)
-            try shards[index].apply(.request("ZADD z " + (0..<100).map { "\($0 % 7) m\($0)" }.joined(separator: " ")), slot: 2)
-            try shards[index].apply(.request("RPUSH l " + (0..<100).map(String.init).joined(separator: " ")), slot: 3)
+            try shards[index].apply(mutation("ZADD z " + (0..<100).map { "\($0 % 7) m\($0)" }.joined(separator: " ")), slot: 2)
+            try shards[index].apply(mutation("RPUSH l " + (0..<100).map(String.init).joined(separator: " ")), slot: 3)
             shards[index].workMax = workMax
-            try shards[index].apply(.transaction(Transaction(conditions: [], commands: [.mutation(.request(pop))], reply: [1])), slot: 4)
+            try shards[index].apply(.transaction(Transaction(conditions: [], commands: [.mutation(mutation(pop))], reply: [1])), slot: 4)
         }
         var slot: UInt64 = 4
         while shards[0].machine.deferred.wantsStep, slot < 1000 {
@@ -142,7 +144,7 @@ import Testing
             try shards[0].apply(.step(workMax: 20), slot: slot)
         }
         #expect(slot > 8 && shards[0].outcomes[4] == .value([1]))
-        for query in [Query.request("ZRANGE z 0 -1"), .request("LRANGE l 0 -1")] {
+        for case .query(let query) in try commands("ZRANGE z 0 -1", client) + commands("LRANGE l 0 -1", client) {
             #expect(try shards[0].machine.answer(query, from: shards[0].rows) == shards[1].machine.answer(query, from: shards[1].rows))
         }
     }
