@@ -37,6 +37,25 @@ import Testing
         #expect(replies.count == 10, "a leader that falls silent still fails the rest")
     }
 
+    @Test func writesDoNotTimeOutWhileTheShardRefusesLongTransactionsOneByOne() throws {
+        let (clock, leader) = (try LoneShard(), NodeID(rawValue: 2))
+        var session = SessionID.none
+        var replies: [ServiceReply] = []
+        let clients = ShardClients(clock.server.settings, clock) { message, _ in
+            if case .propose(let sent, _, _, _) = message { session = sent }
+        }
+        clients.updateLeader(leader, isNotMember: false)
+        for _ in 2...5 { clients.execute(.mutation(set("k", "1")), of: .nodeInternal) { replies.append($0) } }
+        clients.received(.outcome(session: session, sequence: 1, .done), from: leader)
+        for sequence: UInt64 in [2, 3, 4, 5, 5, 5] {
+            #expect(replies.isEmpty)
+            clock.now = clock.now + .milliseconds(3000)
+            clients.tick()
+            clients.received(.outcome(session: session, sequence: sequence, .failed(.takesLong)), from: leader)
+        }
+        #expect(replies.count == 4, "a repeated refusal is no progress")
+    }
+
     @Test func aWriteNamesTheOneBeforeItThatWaitsInTheLog() throws {
         let (clock, leader, connection) = (try LoneShard(), NodeID(rawValue: 2), ConnectionID(rawValue: 5))
         var sent: [SessionCommand] = []

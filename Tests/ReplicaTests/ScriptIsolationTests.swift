@@ -554,6 +554,35 @@ private final class Leader: ProcedurePort {
         #expect(leader.outcomes["behind"] == .integer(isWatchedKeyChanged ? 30_001 : 30_002))
     }
 
+    @Test func aLongTransactionsLargeOutcomeStaysOutOfTheLog() throws {
+        let shard = try LoneShard()
+        shard.run()
+        let elements = Array(repeating: Bytes(repeating: 1, count: 20), count: 100)
+        for _ in 0..<300 { _ = shard.ask(.request("RPUSH list ?", elements)) }
+        let parts: [Command] = [.query(.request("LRANGE list 0 -1")), .mutation(.request("DEL list"))]
+        var reply: ServiceReply?
+        let transaction = Mutation.transaction(Transaction(conditions: [], commands: parts))
+        shard.server.execute(.mutation(transaction), isLocal: false, connection: ConnectionID(rawValue: 1)) { reply = $0 }
+        shard.run()
+        #expect(reply == .outcome(.transaction([.values(Array(repeating: elements[0], count: 30_000)), .integer(1)])))
+        #expect(shard.commands.allSatisfy { $0.count < 10_000 })
+    }
+
+    /// Without the correction that the leader adds to `KEEPTTL`, only a string would keep its TTL.
+    @Test func aLongTransactionGetsTheCorrectionsOfAnyOtherEntry() throws {
+        var limits = ShardLimits()
+        limits.longCommandStepWorkUnitsMax = 50
+        let shard = try LoneShard(limits: limits)
+        shard.run()
+        for _ in 0..<300 { _ = shard.ask(push("list")) }
+        _ = shard.ask(.request("EXPIRE list 1000"))
+        let parts: [Command] = [.query(.request("LRANGE list 0 -1")), .mutation(.request("SET list 1 KEEPTTL"))]
+        let transaction = Mutation.transaction(Transaction(conditions: [], commands: parts))
+        shard.server.execute(.mutation(transaction), isLocal: false, connection: ConnectionID(rawValue: 1)) { _ in }
+        shard.run()
+        #expect(shard.ask(.request("PERSIST list")) == .outcome(.integer(1)))
+    }
+
     /// The sender has no table, so its answers have a low limit. `XREADGROUP` stops at half of that.
     @Test func aLongTransactionConsumesOnlyTheEntriesThatItsClientGets() throws {
         var limits = ShardLimits()

@@ -9,6 +9,15 @@ struct LongTransaction: Sendable {
     let command: SessionCommand
     let transaction: Transaction
 
+    /// The transaction itself, under the rules of an earlier feature level. Replicas don't refuse it then, and each applies it whole.
+    var unrefusableEntry: [UInt8] {
+        SessionCommand(
+            session: command.session, sequence: command.sequence, answeredBelow: command.answeredBelow, previous: command.previous,
+            isOrdered: command.isOrdered, mutation: command.mutation, answerBytesMax: command.answerBytesMax, workMax: command.workMax,
+            rules: .fifth
+        ).bytes
+    }
+
     /// Runs the transaction on the view. Nil if the view has failed.
     func result(on view: ScriptTableView) -> ProcedureResult? {
         defer { view.close() }

@@ -81,8 +81,10 @@ final class ProcedureScheduler {
         !failedAttempts.longTransactions.isEmpty && failedAttempts.longTransactions.contains(id)
     }
 
+    /// Queues a transaction that this leader has to run. It first gets the corrections and limits that any other entry gets.
     func enqueueLongTransaction(from origin: NodeID, previous: UInt64, _ bytes: [UInt8]) {
         var limited: [UInt8] = bytes
+        Corrections.apply(to: &limited, atLevel: replica.status.level.rawValue)
         replica.limits.addAnswerAndWorkLimits(to: &limited, of: origin, in: replica.group.configuration, at: replica.status.level)
         guard let command = try? SessionCommand(bytes: limited), case .transaction(let transaction) = command.mutation else { return }
         enqueue(

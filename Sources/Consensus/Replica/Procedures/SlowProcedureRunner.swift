@@ -235,6 +235,12 @@ final class SlowProcedureRunner {
     private func proposeEffects(of result: ProcedureResult, _ run: Run, _ usage: ScriptTableView.Usage) {
         lastProgressAt = replica.timing.now
         let effects: Transaction = result.writesAndReply
+        if case .longTransaction(let long) = run.call.body, effects.reply?.count ?? 0 > replica.limits.loggedOutcomeBytesMax {
+            var entry: [UInt8] = long.unrefusableEntry
+            replica.expiry.refreshGroupClockTime(of: &entry)
+            propose(entry, of: run.waiter, nil)
+            return releaseScriptThread()
+        }
         if effects.isReadOnly, run.isViewLinearizable, !usage.includesUnappliedWrites, !usage.includesUnloggedExpiry {
             // The run has taken effect when its view was opened, as a read does. So later changes of its keys don't matter.
             let reply = Transaction(conditions: [], commands: [], reply: effects.reply)

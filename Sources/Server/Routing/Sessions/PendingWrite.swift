@@ -21,6 +21,7 @@ final class PendingWrite {
     var isQueuedAtLeader: Bool = false
     /// Whether the shard has refused this write because its session had expired.
     var wasRefusedForExpiredSession: Bool = false
+    var wasRefusedAsLong: Bool = false
     let completion: ShardClient.Completion?
 
     init(mutation: Mutation, connection: ConnectionID = .nodeInternal, deadline: Instant, completion: ShardClient.Completion?) {

@@ -280,6 +280,9 @@ final class ShardClient {
             handleLostSession(at: sequence)
             scheduleRetry()
         case .failed(.outOfOrder), .failed(.sessionFull), .failed(.takesLong):
+            // Each refusal of a long transaction costs the shard's tables some time. The writes behind many of them are in a backlog that
+            // moves, and must not time out.
+            if outcome == .failed(.takesLong), !exchange(&write.wasRefusedAsLong, with: true) { lastWriteProgressAt = timing.now }
             if outcome == .failed(.sessionFull), featureLevel >= .v7, pendingWrites.hasGaps, pendingWrites[lastKeepSession.queued] == nil {
                 queueKeepSession()
             }

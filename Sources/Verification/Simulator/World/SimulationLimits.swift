@@ -57,6 +57,7 @@ struct SimulationLimits {
         }
         // With few steps, the longer scripts or all of them run on their own thread.
         shard.procedureInstructionsMax = random.pick([1_000_000, 1_000_000, 1_000_000, 1_500, 1_500, 1])
+        if seed.isMultiple(of: 2) { shard.loggedOutcomeBytesMax = 200 }
     }
 
     /// Production allows a message twice the bytes of a command.

@@ -407,8 +407,8 @@ struct AppliedTable: ~Copyable {
         var fetchedCount = 0
         for slotted in entries {
             if isNextBatchFull { break }
-            // Yield the thread after an entry with a long read-only transaction. A series of them would otherwise delay the outcomes of
-            // earlier entries, and other clients' reads.
+            // Yield the thread after an entry whose read has turned out too long for it. A series of them would otherwise delay the
+            // outcomes of earlier entries, and other clients' reads.
             if exchange(&eventRecorder.didApplyLongRead, with: false), count > 0 {
                 backlog.threadYield = TableBacklog.ThreadYield()
                 break
@@ -617,6 +617,7 @@ struct AppliedTable: ~Copyable {
             if wasBusy { expiryReporter.mustRecheckLockedKeys = true }
             try eventRecorder.keyChangeTracer?.didApply(command.mutation, outcome, nonRowState.machine, &rows)
             if case .step = command.mutation { return .longCommandStep }
+            if case .failed(.takesLong) = outcome { eventRecorder.didApplyLongRead = eventRecorder.areClientsWaiting }
             if command.mutation.bringsFlush {
                 eventRecorder.queueNoticeOfFlushCommand(in: nonRowState.tableState.owner.shardName, at: slot, outcome)
             }
