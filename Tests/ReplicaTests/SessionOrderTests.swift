@@ -19,4 +19,17 @@ struct SessionOrderTests {
         #expect(!knowsIdleSession)
         #expect(knowsBusySession)
     }
+
+    @Test func theRetryOfALongTransactionBringsNoCopiesOfLaterCommands() {
+        var order = SessionOrder(ballot: .zero)
+        let session = SessionID(node: 1, random: 1)
+        func inFlight() -> [UInt64] { (1...4).filter { order.isInFlight($0, of: session) } }
+        for sequence: UInt64 in 1...3 { order.recordProposed(sequence, of: session) }
+        order.recordApplied(AppliedCommand(session: session, sequence: 1, outcome: .failed(.takesLong)))
+        #expect(inFlight() == [2, 3])
+        order.recordProposed(1, of: session)
+        #expect(inFlight() == [1, 2, 3])
+        for sequence: UInt64 in [2, 3, 1] { order.recordApplied(AppliedCommand(session: session, sequence: sequence, outcome: .done)) }
+        #expect(inFlight() == [])
+    }
 }

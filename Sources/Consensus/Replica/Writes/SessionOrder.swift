@@ -1,3 +1,4 @@
+import DecreeCommands
 import DecreeInvariants
 package import DecreePaxos
 package import DecreeShardState
@@ -11,8 +12,14 @@ package struct SessionOrder {
         /// The sequence numbers of commands that were held in the wait queue, and are not applied yet. Later commands overtake them, so
         /// `lastProposedSequence` and `lastAppliedSequence` do not tell whether they are in flight.
         var sequencesDelayedInWaitQueue: Set<UInt64> = []
+        /// Nil until a transaction of the session has been refused as too long. From then on, a retry does not make the leader forget the
+        /// later commands in flight, and is tracked like a delayed command. Otherwise each refusal would bring second copies of all those
+        /// commands into the log, and each copy of a long transaction costs the tables as much as the first.
+        var highestProposedSequence: UInt64?
 
-        var hasCommandsInFlight: Bool { lastProposedSequence > lastAppliedSequence || !sequencesDelayedInWaitQueue.isEmpty }
+        var hasCommandsInFlight: Bool {
+            highestProposedSequence ?? lastProposedSequence > lastAppliedSequence || !sequencesDelayedInWaitQueue.isEmpty
+        }
     }
 
     private var ballot: Ballot?
@@ -39,7 +46,8 @@ package struct SessionOrder {
     /// Whether the command has been proposed and not applied yet.
     package mutating func isInFlight(_ sequence: UInt64, of session: SessionID) -> Bool {
         guard let index = progressIndex(of: session) else { return false }
-        return sequence <= sessions[index].lastProposedSequence && sequence > sessions[index].lastAppliedSequence
+        return sequence <= sessions[index].highestProposedSequence ?? sessions[index].lastProposedSequence
+            && sequence > sessions[index].lastAppliedSequence
             || sessions[index].sequencesDelayedInWaitQueue.contains(sequence)
     }
 
@@ -58,7 +66,15 @@ package struct SessionOrder {
             sessions.append(SessionProgress())
             invariant(progressIndexBySession.count == sessions.count, "each session has one position")
         }
-        updateProgress(session) { $0.lastProposedSequence = sequence }
+        updateProgress(session) { progress in
+            progress.lastProposedSequence = sequence
+            guard let highest = progress.highestProposedSequence else { return }
+            if sequence > highest {
+                progress.highestProposedSequence = sequence
+            } else {
+                progress.sequencesDelayedInWaitQueue.insert(sequence)
+            }
+        }
     }
 
     /// Forgets the sessions without a command in flight, since nothing tells a leader that a session has ended. If one of them is still
@@ -84,7 +100,11 @@ package struct SessionOrder {
         updateProgress(command.session) { progress in
             let wasOvertaken: Bool =
                 !progress.sequencesDelayedInWaitQueue.isEmpty && progress.sequencesDelayedInWaitQueue.remove(sequence) != nil
-            progress.lastAppliedSequence = wasOvertaken ? max(sequence, progress.lastAppliedSequence) : sequence
+            if case .failed(.takesLong) = command.outcome, progress.highestProposedSequence == nil {
+                progress.highestProposedSequence = progress.lastProposedSequence
+            }
+            progress.lastAppliedSequence =
+                wasOvertaken || progress.highestProposedSequence != nil ? max(sequence, progress.lastAppliedSequence) : sequence
         }
     }
 }
