@@ -19,7 +19,7 @@ import Testing
     private let replica: OpenReplica
     private var table: TableStore { replica.table }
 
-    /// The file has `key2` to `key2000`, `hash` and `long`. Only `key2` has been read.
+    /// The file has `key2` to `key2000`, `hash`, `large` and `long`. Only `key2` has been read.
     init() throws {
         let (machine, thread, other) = (try Machine(seed: 1), thread, InlineExecutor())
         let owner = ReplicaOwner(
@@ -30,8 +30,13 @@ import Testing
                 environment: machine.environment, random: { 1 })
         }
         let first = try open(Recorder())
+        let fields = (0..<2000).flatMap { [bytes("field\($0)"), [UInt8](repeating: 1, count: 100)] }
+        let hashes: [Command] = [.mutation(.request("HSET hash a 1 b 2")), .mutation(.request("HSET large ?", fields))]
         let entries =
-            log(through: 2000) + [entry(2001, .request("HSET hash a 1 b 2")), set(2002, "long", String(repeating: "x", count: 500_000))]
+            log(through: 2000) + [
+                entry(2001, .transaction(Transaction(conditions: [], commands: hashes))),
+                set(2002, "long", String(repeating: "x", count: 500_000)),
+            ]
         first.ledger.commit(LedgerWrite(number: 1, entries: entries, chosenUpTo: Slot(2002)))
         first.table.apply(entries)
         first.close()
@@ -73,6 +78,22 @@ import Testing
         machine.vfs.refusal = { _ in nil }
         thread.runDelayed()
         #expect(recorder.seen.answers.dropFirst() == [cached, .value(bytes("new")), cached])
+    }
+
+    @Test func readsPassWritesThatWaitForElements() throws {
+        let cached = try #require(inline("GET key3"))
+        #expect(inline("HGET large field1000") != nil)
+        var offsets: Set<Int64> = []
+        machine.vfs.refusal = {
+            offsets.insert($0)
+            return .pending(offset: $0)
+        }
+        table.apply((1...10).map { entry(2002 + $0, .request("HSET large field\(190 * $0) new")) })
+        #expect(recorder.seen.outcomes.isEmpty && offsets.count >= 5)
+        #expect(inline("GET key3") == cached)
+        machine.vfs.refusal = { _ in nil }
+        thread.runDelayed()
+        #expect(recorder.seen.outcomes.map(\.outcome) == Array(repeating: .integer(0), count: 10))
     }
 
     @Test func anEntryWhosePageNeverComesWaitsForItOnTheThread() {

@@ -42,7 +42,8 @@ struct ElementPrefetch {
             slotted.entry.forFirstKeyOfEachCommand {
                 hasLargeCollection = hasLargeCollection || rows.hasLargeCollectionInMemory(of: Key($0))
             }
-            guard hasLargeCollection else { continue }
+            // An idle table has closed its file, and a rehearsal can't open it.
+            guard hasLargeCollection, (try? rows.fileReader.open()) != nil else { continue }
             for write in Self.writes(in: slotted.entry) where write.code.isCollection {
                 if Self.pendingOffset(of: write, in: rows, machine) != nil {
                     batchesToRehearseWhole = Self.batchesAfterMiss
