@@ -90,7 +90,9 @@ import Testing
         }
         table.apply((1...10).map { entry(2002 + $0, .request("HSET large field\(190 * $0) new")) })
         #expect(recorder.seen.outcomes.isEmpty && offsets.count >= 5)
-        #expect(inline("GET key3") == cached)
+        // A read may pass only writes whose time is not later than its own.
+        let later = InlineReadRequirements(readTime: ReadTime(groupClockMilliseconds: 30_000))
+        #expect(table.answerInline(.request("GET key3"), at: later) == cached)
         machine.vfs.refusal = { _ in nil }
         thread.runDelayed()
         #expect(recorder.seen.outcomes.map(\.outcome) == Array(repeating: .integer(0), count: 10))
