@@ -56,6 +56,25 @@ import Testing
         #expect(replies.count == 4, "a repeated refusal is no progress")
     }
 
+    @Test func aRefusedSessionFailsItsBacklogAndTheNextWriteOpensAnother() throws {
+        let (clock, leader) = (try LoneShard(), NodeID(rawValue: 2))
+        var sessions: [SessionID] = []
+        var failedCount = 0
+        let clients = ShardClients(clock.server.settings, clock) { message, _ in
+            if case .propose(let sent, _, _, _) = message { sessions.append(sent) }
+        }
+        func write() {
+            clients.execute(.mutation(set("k", "1")), of: ConnectionID(rawValue: 5)) { if case .failed = $0 { failedCount += 1 } }
+            clients.flushBatchedWrites()
+        }
+        clients.raiseFeatureLevel(to: .newest)
+        clients.updateLeader(leader, isNotMember: false)
+        for _ in 0..<5000 { write() }
+        clients.received(.outcome(session: try #require(sessions.first), sequence: 1, .failed(.sessionFull)), from: leader)
+        write()
+        #expect(failedCount == 5000 && Set(sessions).count == 2)
+    }
+
     @Test func aWriteNamesTheOneBeforeItThatWaitsInTheLog() throws {
         let (clock, leader, connection) = (try LoneShard(), NodeID(rawValue: 2), ConnectionID(rawValue: 5))
         var sent: [SessionCommand] = []

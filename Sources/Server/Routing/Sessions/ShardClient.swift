@@ -145,6 +145,13 @@ final class ShardClient {
         pendingQueries.add(query, of: connection, completion: completion)
     }
 
+    /// The next session numbers its writes from 1 again, so no sequence number of this one may stay.
+    private func dropSession() {
+        session = .none
+        pendingWrites = PendingRequestRing()
+        lastKeepSession = (0, 0)
+    }
+
     private func queueKeepSession() {
         lastKeepSession.queued = pendingWrites.append(PendingWrite(mutation: .keepSession(), deadline: .distantFuture, completion: nil))
     }
@@ -402,8 +409,7 @@ final class ShardClient {
     /// Fails the writes that have waited for a session which the shard has refused to open. None of them has been sent.
     private func failWritesForLackOfSession() {
         let completions = pendingWrites.unansweredNumbers.compactMap { pendingWrites.remove($0)?.completion }
-        session = .none
-        pendingWrites = PendingRequestRing()
+        dropSession()
         sendPass = WriteSendPass(from: pendingWrites.lowestUnansweredNumber)
         for completion in completions { completion(.failed(clientErrors.tooManySessions)) }
     }
@@ -425,9 +431,7 @@ final class ShardClient {
             write.wasRefusedForExpiredSession = false
             if write.possiblyAppliedSendCount > 0 { failed.append(completion) } else { retries.append(write) }
         }
-        session = .none
-        pendingWrites = PendingRequestRing()
-        lastKeepSession = (0, 0)
+        dropSession()
         if !retries.isEmpty {
             openSessionIfNeeded()
             for write in retries { _ = pendingWrites.append(write) }
