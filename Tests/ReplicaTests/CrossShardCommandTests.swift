@@ -14,9 +14,12 @@ import Testing
         var isAskedForRows = false
         var now = Instant.zero
         var refusesUntil = Instant.zero
+        var heldReads: [(ServiceReply) -> Void]?
+        var scriptRows: [any ProcedureRows] = []
         var pending: [(delay: TimeSpan, body: () -> Void)] = []
 
         func execute(_ command: Command, isLocal: Bool, connection: ConnectionID, completion: @escaping (ServiceReply) -> Void) {
+            if case .query(.part) = command, heldReads?.append(completion) != nil { return }
             var reply = ServiceReply.outcome(.done)
             if case .mutation(.twoPhase(.prepare)) = command {
                 now = max(now, .zero + .milliseconds(20_000))
@@ -30,9 +33,17 @@ import Testing
             pending.append((.zero, { completion(reply) }))
         }
 
+        func runNext() {
+            let (delay, body) = pending.removeFirst()
+            now = now + delay
+            body()
+        }
+
         func setKeyChangeReporting(_ isWanted: Bool) {}
         func administer(_ task: ShardOperatorTask, completion: @escaping (AdministrationReply) -> Void) {}
-        func run(_ command: Command, rows: any ProcedureRows, completion: @escaping (CrossShardResult?) -> Void) {}
+        func run(_ command: Command, rows: any ProcedureRows, completion: @escaping (CrossShardResult?) -> Void) {
+            scriptRows.append(rows)
+        }
         func statusJSON(completion: @escaping (String) -> Void) {}
         func info(completion: @escaping ([(section: String, fields: [(String, String)])]) -> Void) {}
     }
@@ -57,7 +68,25 @@ import Testing
         #expect(shards.refusedCount > 0 && shards.isAskedForRows)
     }
 
-    private func reply(to command: Command, from shards: Shards) throws -> ServiceReply? {
+    /// A script without keys prefetches the lowest key. Its shard is silent, so the script begins without it.
+    @Test func theLateAnswerToAnAbandonedReadIsNotTakenForAnother() throws {
+        let shards = Shards()
+        shards.heldReads = []
+        let router = try makeRouter(of: shards)
+        router.execute(.crossShardProcedure(Procedure(requests: [], keys: []))) { _ in }
+        for _ in 0..<100 where shards.scriptRows.isEmpty { shards.runNext() }
+        try #require(shards.scriptRows.count == 1)
+        var hasEnded = false
+        shards.scriptRows[0].fetchRows([Array("x".utf8)]) { _ in hasEnded = true }
+        let reads = try #require(shards.heldReads)
+        try #require(reads.count == 2)
+        reads[0](.outcome(.failed(.conflict)))
+        #expect(shards.scriptRows.count == 1 && !hasEnded)
+        reads[1](.outcome(.failed(.conflict)))
+        #expect(hasEnded)
+    }
+
+    private func makeRouter(of shards: Shards) throws -> Router {
         let described = try [("low", "..m"), ("high", "m..")].map {
             ShardDescription(id: ShardID(name: $0), name: $0, keys: try KeyRange(text: $1), preferredLeader: nil)
         }
@@ -66,13 +95,14 @@ import Testing
             nodeDescriber: shards, random: { 3 },
             clock: RouterClock(wallMilliseconds: { 0 }, now: { shards.now }, runAfter: { shards.pending.append(($0, $1)) }))
         router.enableCoordinator(with: shards)
+        return router
+    }
+
+    private func reply(to command: Command, from shards: Shards) throws -> ServiceReply? {
+        let router = try makeRouter(of: shards)
         var reply: ServiceReply?
         router.execute(.command(command)) { reply = $0 }
-        for _ in 0..<10_000 where reply == nil && !shards.pending.isEmpty {
-            let (delay, body) = shards.pending.removeFirst()
-            shards.now = shards.now + delay
-            body()
-        }
+        for _ in 0..<10_000 where reply == nil && !shards.pending.isEmpty { shards.runNext() }
         return reply
     }
 }

@@ -14,11 +14,5 @@ import Testing
 
     @Test func aGreedyClientHoldsUpNoOther() { expectProgress(.fairness, seed: 7) }
 
-    @Test func aScriptAcrossShardsIsAnsweredDuringASplit() {
-        var options = SimulationOptions(seed: 575_770_503_341, profile: .disk)
-        options.isWholeNode = true
-        withKnownIssue("A script across shards may get no reply") { _ = expectKept(options) }
-    }
-
     @Test func aLostShardHoldsUpOnlyItsOwnClients() { expectProgress(.lostShard, seed: 5) }
 }

@@ -32,6 +32,19 @@ final class CrossShardRowView: ProcedureRows {
         var fetchedKeys: [FetchedKey] = []
     }
 
+    private final class ReadInFlight {
+        let shards: [String]
+        let since: Instant
+        /// Called if the read fails or is abandoned.
+        let orElse: () -> Void
+
+        init(shards: [String], since: Instant, orElse: @escaping () -> Void) {
+            self.shards = shards
+            self.since = since
+            self.orElse = orElse
+        }
+    }
+
     /// The most bytes that one command may fetch from all shards together.
     private static let fetchedBytesMax: Int = 128 << 20
     /// How often a script may wait for a round trip to fetch a missing key. After that, missing keys are assumed absent and collected, and
@@ -60,8 +73,7 @@ final class CrossShardRowView: ProcedureRows {
     private var dryRunsLeft: Int
     /// The answers to earlier queries, so that a script which is run again on this view need not ask the shards again.
     private var cachedAnswers: [Query: Outcome] = [:]
-    /// The read that is in flight: the shards that it asks, when it was sent, and the closure to call if it fails or is abandoned.
-    private var readInFlight: (shards: [String], since: Instant, orElse: () -> Void)?
+    private var readInFlight: ReadInFlight?
     private(set) var hasQueriedWholeKeyspace: Bool = false
     private let transactionAttempt: TransactionAttempt
     private let shardLinks: CoordinatorShardLinks
@@ -371,11 +383,11 @@ final class CrossShardRowView: ProcedureRows {
         guard silent.isEmpty else { return recordReadFailure(.silentShards(silent), orElse) }
         shardReadCount += reads.count
         let askedAt: Instant = shardLinks.clock.now()
-        readInFlight = (reads.keys.sorted(), askedAt, orElse)
-        ConsistentRead(shardLinks: shardLinks) { [self] in if readInFlight.take() != nil { recordReadFailure($0, orElse) } }.sendReads(
-            reads
-        ) { [self] answers in
-            guard readInFlight.take() != nil else { return }
+        let read = ReadInFlight(shards: reads.keys.sorted(), since: askedAt, orElse: orElse)
+        readInFlight = read
+        ConsistentRead(shardLinks: shardLinks) { [self] in if tryEnd(read) { recordReadFailure($0, orElse) } }.sendReads(reads) {
+            [self] answers in
+            guard tryEnd(read) else { return }
             for (shard, answer) in answers {
                 if readRecordByShard[shard] == nil {
                     readRecordByShard[shard] = ShardReadRecord(
@@ -388,6 +400,14 @@ final class CrossShardRowView: ProcedureRows {
                 "a command across shards may read \(Self.fetchedBytesMax >> 20) MiB, and this one needs more: nothing happened"
             fetchedByteCount <= Self.fetchedBytesMax ? then(answers) : recordReadFailure(.finalReply(.failed(.tooLarge(text))), orElse)
         }
+    }
+
+    /// Returns false if the read has been abandoned. The view goes on after an abandoned prefetch, so another read may be in flight when
+    /// the late answer comes.
+    private func tryEnd(_ read: ReadInFlight) -> Bool {
+        guard readInFlight === read else { return false }
+        readInFlight = nil
+        return true
     }
 
     private func recordReadFailure(_ setback: AttemptSetback, _ then: () -> Void) {
