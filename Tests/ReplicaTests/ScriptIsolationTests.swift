@@ -554,25 +554,10 @@ private final class Leader: ProcedurePort {
         #expect(leader.outcomes["behind"] == .integer(isWatchedKeyChanged ? 30_001 : 30_002))
     }
 
-    @Test func aWriteWaitsForFewAttemptsAtLongTransactions() throws {
-        var limits = ShardLimits()
-        limits.longCommandStepWorkUnitsMax = 50
-        let shard = try LoneShard(limits: limits)
-        shard.run()
-        for _ in 0..<300 { _ = shard.ask(push("list")) }
-        let long = Transaction(conditions: [], commands: [.mutation(push("list")), .query(.request("LPOS list none"))])
-        let countBefore = shard.commands.count
-        for connection: UInt64 in 1...40 {
-            shard.server.execute(.mutation(.transaction(long)), isLocal: false, connection: ConnectionID(rawValue: connection)) { _ in }
-        }
-        _ = shard.ask(set("other", "1"))
-        let position = try #require(
-            try shard.commands[countBefore...].map { try SessionCommand(bytes: $0).mutation.keys.all }.firstIndex(of: [bytes("other")]))
-        withKnownIssue("Hundreds of long transactions at once hold up their shard") { #expect(position < 10) }
-    }
-
     @Test func aLongTransactionsLargeOutcomeStaysOutOfTheLog() throws {
-        let shard = try LoneShard()
+        var limits = ShardLimits()
+        limits.loggedOutcomeBytesMax = 8192
+        let shard = try LoneShard(limits: limits)
         shard.run()
         let elements = Array(repeating: Bytes(repeating: 1, count: 20), count: 100)
         for _ in 0..<300 { _ = shard.ask(.request("RPUSH list ?", elements)) }

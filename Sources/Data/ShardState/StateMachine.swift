@@ -47,6 +47,7 @@ package struct StateMachine: Hashable, Sendable {
     ) throws -> Outcome {
         rows.advance(to: clockOffset.shardTime(of: command.time))
         if !deferred.outcomes.isEmpty { deferred.outcomes.forgetOld(at: stamp) }
+        if deferred.longArrivals?.hasEnded(at: stamp) == true { deferred.longArrivals = nil }
         // These come without a session, from the leader or from a backup.
         switch command.mutation {
         case .step(let workMax, let unlocksFlushes):
@@ -80,7 +81,7 @@ package struct StateMachine: Hashable, Sendable {
                 if case .shared(let shared) = command.mutation {
                     try begin(shared, of: command, slot: slot, on: &rows, report: report)
                 } else {
-                    try holdBack(command, slot: slot, at: rows.time) ?? begin(command, slot: slot, on: &rows, report: report)
+                    try holdBack(command, slot: slot, at: rows.time) ?? begin(command, slot: slot, stamp: stamp, on: &rows, report: report)
                 }
             sessions.keep(outcome, of: command, at: index)
             if let refusal = RefusedCommands(of: command.mutation, outcome) { try report(.refused(refusal, slot: slot), &rows) }
@@ -155,13 +156,18 @@ package struct StateMachine: Hashable, Sendable {
     }
 
     private mutating func begin<Base: Rows>(
-        _ command: SessionCommand, slot: UInt64, on rows: inout Base, report: (ApplyEvent, inout Base) throws -> Void
+        _ command: SessionCommand, slot: UInt64, stamp: UInt64, on rows: inout Base, report: (ApplyEvent, inout Base) throws -> Void
     ) throws -> Outcome {
         guard let workMax = command.workMax, !deferred.isFull else { return try interpreter.perform(command, slot: slot, on: &rows) }
-        var run = CommandRun(command, slot: slot, CommandProgress(time: rows.time), workLeft: Int(workMax))
-        if let outcome = try run.proceed(at: slot, &interpreter, on: &rows, report: report) { return outcome }
-        deferred.add(DeferredCommand(command, slot: slot, run.progress))
-        return .failed(.deferred)
+        let workLeft: Int = deferred.longArrivals?.workLimit(of: command, usual: Int(workMax)) ?? Int(workMax)
+        var run = CommandRun(command, slot: slot, CommandProgress(time: rows.time), workLeft: workLeft)
+        let outcome: Outcome? = try run.proceed(at: slot, &interpreter, on: &rows, report: report)
+        switch outcome {
+        case nil, .failed(.deferred)?, .failed(.takesLong)?: if command.rules >= .seventh { deferred.countLongArrival(at: stamp) }
+        default: break
+        }
+        if outcome == nil { deferred.add(DeferredCommand(command, slot: slot, run.progress)) }
+        return outcome ?? .failed(.deferred)
     }
 
     private mutating func begin<Base: Rows>(

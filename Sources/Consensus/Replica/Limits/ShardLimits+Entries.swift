@@ -24,6 +24,11 @@ extension ShardLimits {
     /// Whether a command of this size can be sent and replicated. An entry that no message can carry would stop its shard.
     package func allowsCommand(encodedByteCount: Int) -> Bool { encodedByteCount <= encodedCommandBytesMax }
 
+    /// Whether a long transaction's outcome may go through the log. Within a datacenter, that costs less than computing it again.
+    func allowsLoggedOutcome(byteCount: Int, isQuorumNearby: Bool) -> Bool {
+        byteCount <= loggedOutcomeBytesMax * (isQuorumNearby ? 32 : 1)
+    }
+
     /// Whether every replica can receive and decode this entry. The sending node checks most commands, but the leader has to check again:
     /// entries with a script's writes, and proposals from older releases, have not been checked.
     func allowsProposal(_ proposal: [UInt8], at level: FeatureLevel) -> Bool {

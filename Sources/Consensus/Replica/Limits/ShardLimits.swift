@@ -28,8 +28,8 @@ package struct ShardLimits: Hashable, Sendable {
     package var queuedProceduresMax = 4096
     /// The limit on a script's Lua instructions, roughly counted, while it runs on the table's thread. This many take about 10 ms.
     package var procedureInstructionsMax: Int = 1_000_000
-    /// The largest outcome of a long transaction that goes through the log. A larger one would hold up all writes on a narrow link, so the
-    /// replicas compute it themselves.
+    /// The largest outcome of a long transaction that goes through the log if the quorum is far. Links between datacenters may be narrow,
+    /// and a larger outcome would hold up all writes there. So the replicas compute it themselves.
     package var loggedOutcomeBytesMax: Int = 256 << 10
     /// A long command is applied in steps, so that other commands can run in between. This is the work limit of one step, in units of about
     /// a microsecond. The command's first entry gets twice as much, so that fewer commands need steps.

@@ -235,7 +235,9 @@ final class SlowProcedureRunner {
     private func proposeEffects(of result: ProcedureResult, _ run: Run, _ usage: ScriptTableView.Usage) {
         lastProgressAt = replica.timing.now
         let effects: Transaction = result.writesAndReply
-        if case .longTransaction(let long) = run.call.body, effects.reply?.count ?? 0 > replica.limits.loggedOutcomeBytesMax {
+        if case .longTransaction(let long) = run.call.body,
+            !replica.limits.allowsLoggedOutcome(byteCount: effects.reply?.count ?? 0, isQuorumNearby: replica.isQuorumLatencyLow)
+        {
             var entry: [UInt8] = long.unrefusableEntry
             replica.expiry.refreshGroupClockTime(of: &entry)
             propose(entry, of: run.waiter, nil)

@@ -15,8 +15,11 @@ package struct DeferredCommands: Sendable {
         package let bytes: Bytes?
     }
 
-    /// The clock offset has the slot 0.
-    private enum Part: UInt64 { case command, progress, outcome, clockOffset }
+    private enum Part: UInt64 { case command, progress, outcome, ofShard }
+
+    /// The records that belong to no command have the part `ofShard`.
+    private static let clockOffsetID: UInt64 = 3
+    private static let longArrivalsID: UInt64 = 7
 
     /// More than the gateways of eight nodes admit.
     private static let countMax: Int = 49_152
@@ -33,6 +36,8 @@ package struct DeferredCommands: Sendable {
     /// False while it is known that all waiting commands have to go on waiting.
     private var mayRelease: Bool = false
     var outcomes = DeferredOutcomes()
+    /// Nil unless a long command has arrived lately.
+    var longArrivals: LongArrivals?
     /// Commands wait for their locks as they do for running commands.
     package internal(set) var parts = TransactionParts()
     /// The sum of all finished clock resets.
@@ -180,6 +185,11 @@ package struct DeferredCommands: Sendable {
     }
 
     // MARK: Turns
+
+    mutating func countLongArrival(at stamp: UInt64) {
+        if longArrivals == nil { longArrivals = LongArrivals(windowStart: stamp) }
+        longArrivals?.add()
+    }
 
     mutating func add(_ command: DeferredCommand) {
         byteCount += command.command.byteCount
@@ -343,7 +353,8 @@ package struct DeferredCommands: Sendable {
             body(4 * deferred.slot + Part.progress.rawValue, Checksum.of(progress)) { progress }
         }
         for kept in outcomes.all { body(4 * kept.slot + Part.outcome.rawValue, kept.checksum) { kept.bytes } }
-        if clockOffset != .zero { body(Part.clockOffset.rawValue, Checksum.of(clockOffset.bytes)) { clockOffset.bytes } }
+        if clockOffset != .zero { body(Self.clockOffsetID, Checksum.of(clockOffset.bytes)) { clockOffset.bytes } }
+        if let bytes = longArrivals?.bytes { body(Self.longArrivalsID, Checksum.of(bytes)) { bytes } }
     }
 
     /// The checksum of each record's bytes, by its id.
@@ -376,8 +387,9 @@ package struct DeferredCommands: Sendable {
                 add(DeferredCommand(command, slot: id / 4, try CommandProgress(bytes: progress), checksum: checksum))
             case .progress: break
             case .outcome: kept.append(try DeferredOutcomes.Kept(slot: id / 4, bytes: bytes))
-            case .clockOffset where id / 4 == 0: clockOffset = try ClockOffset(bytes: bytes)
-            case .clockOffset, nil: throw .malformed("a part of a deferred command")
+            case .ofShard where id == Self.clockOffsetID: clockOffset = try ClockOffset(bytes: bytes)
+            case .ofShard where id == Self.longArrivalsID: longArrivals = try LongArrivals(bytes: bytes)
+            case .ofShard, nil: throw .malformed("a part of a deferred command")
             }
         }
         outcomes.add(kept)

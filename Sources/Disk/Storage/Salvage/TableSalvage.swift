@@ -164,8 +164,8 @@ package struct TableSalvage: ~Copyable {
             if wholeCount == drafts.count { return drafts }
         }
         damagedAuxiliaryTables.insert(.deferred)
-        // `id % 4` is the row's type. Delete the commands (0) and their progress (1), but keep stored results (2) and the expiry clock's
-        // offset (3).
+        // `id % 4` is the row's type. Delete the commands (0) and their progress (1), but keep stored results (2) and the shard's own
+        // records (3).
         try connection.execute("DELETE FROM deferred WHERE id % 4 < 2")
         return []
     }
