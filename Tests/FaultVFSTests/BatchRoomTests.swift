@@ -98,7 +98,7 @@ import Testing
         let fill = (0..<1100).map { "HSET hash \($0) " + String(repeating: "x", count: 700) }
         try run(fill: fill, deletes: ["DEL hash"])
         machine.disk.setCapacity(bytes: machine.disk.usedBytes + 3 << 20)
-        #expect(machine.environment.fileSystem.preallocateFile("/node/RESERVE", byteCount: 2 << 20))
+        try machine.environment.fileSystem.preallocateFile("/node/RESERVE", byteCount: 2 << 20)
         let replica = try open()
         machine.disk.setCapacity(bytes: machine.disk.usedBytes)
         for _ in 0..<100 { executor.runDelayed() }
@@ -124,7 +124,7 @@ import Testing
 
     /// While a reader stays, steps only lengthen the write-ahead log. They would take the room that other shards need for their deletes.
     @Test(arguments: [true, false]) func besideAReaderShrinkingLeavesTheReserveAlone(isOfElements: Bool) throws {
-        #expect(machine.environment.fileSystem.preallocateFile("/node/RESERVE", byteCount: 2 << 20))
+        try machine.environment.fileSystem.preallocateFile("/node/RESERVE", byteCount: 2 << 20)
         let replica = try openBeforeShrinking(isOfElements: isOfElements)
         defer { replica.close() }
         let reader = try Connection(path: tablePath, access: .readOnly, busyTimeout: 0, vfs: machine.vfs.name)

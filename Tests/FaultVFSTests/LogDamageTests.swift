@@ -1,4 +1,5 @@
 import DecreeFaultVFS
+import DecreePaxos
 import DecreeRandomness
 import DecreeSQLite
 import DecreeStorage
@@ -31,31 +32,47 @@ import Testing
         let script = ReplicaScript(writes: 12, payload: 3000, restartEvery: nil)
         let length = try #require(killedRun(script).machine.disk.contents(of: Self.ledgerLog)?.count)
         #expect(length > 100_000)
-        var refused = 0
+        var found = 0
         let offsets = Array(stride(from: 0, to: 56, by: 3)) + Array(stride(from: 56, to: length, by: length / 60))
         for offset in offsets {
             var run = try killedRun(script)
             #expect(run.machine.disk.flip(bit: offset % 8, ofByte: offset, in: Self.ledgerLog))
             do throws(StorageError) {
-                _ = try run.open(Recorder())
+                let reports = Recorder()
+                let state = try run.open(reports).ledgerState
                 run.machine.disk.kill()
+                // A repaired ledger may lack a chosen entry, as one with a bad bit in its file does.
+                guard !reports.seen.notices.contains(where: { $0.contains("made again from its live rows") }) else {
+                    let last = script.ledgers[run.acknowledged]
+                    #expect(state.promise == last.promise && state.chosenUpTo == last.chosenUpTo, "byte \(offset)")
+                    #expect(state.entries == last.entries.filter { $0.slot > last.chosenUpTo }, "byte \(offset)")
+                    found += 1
+                    continue
+                }
                 let violation = run.violation(lost: 1)
                 #expect(violation == nil, "byte \(offset) of \(length)")
             } catch {
                 // A table that is ahead of its ledger is refused too, but a table may lag.
-                if error.description.contains("-wal is damaged at frame") { refused += 1 }
+                if error.description.contains("-wal is damaged at frame") { found += 1 }
                 #expect(error.kind == .damaged && error.description.contains("must not vote"), "byte \(offset): \(error)")
             }
         }
-        #expect(refused > offsets.count / 2)
+        #expect(found > offsets.count / 2)
     }
 
     /// SQLite would take the log for empty. A table that lags behind would not show the loss.
-    @Test(arguments: [32, 512, 4096]) func zerosAtTheStartOfALedgersLogAreFound(byteCount: Int) throws {
+    @Test(arguments: [512, 4096]) func zerosAtTheStartOfALedgersLogAreFound(byteCount: Int) throws {
         let run = try killedRun(ReplicaScript(writes: 12, payload: 3000, restartEvery: nil))
         try run.machine.environment.fileSystem.write([UInt8](repeating: 0, count: byteCount), to: Self.ledgerLog, at: 0)
         let error = #expect(throws: StorageError.self) { _ = try run.open(Recorder()) }
         #expect(error?.description.contains("-wal is damaged at frame 0") == true)
+    }
+
+    /// Each frame repeats the header's salts, and is checked against the one before it.
+    @Test func aLedgersLogWithoutItsHeaderLosesNothing() throws {
+        var run = try killedRun(ReplicaScript(writes: 12, payload: 3000, restartEvery: nil))
+        try run.machine.environment.fileSystem.write([UInt8](repeating: 0, count: 32), to: Self.ledgerLog, at: 0)
+        #expect(run.violation() == nil)
     }
 
     /// Everything that the table loses is still in the ledger. But the table's file already contains pages that only the later commits of

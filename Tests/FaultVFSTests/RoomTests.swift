@@ -18,7 +18,7 @@ import Testing
 
     init() throws { machine = try Machine(seed: 1) }
 
-    private func open(_ change: (inout StorageLimits) -> Void = { _ in }) throws(StorageError) -> OpenReplica {
+    private func open(on files: SimulatedFiles? = nil, _ change: (inout StorageLimits) -> Void = { _ in }) throws(StorageError) -> OpenReplica {
         var limits = StorageLimits()
         limits.diskReserveBytes = UInt64(Self.reserveBytes)
         limits.slotsPerCompactionStep = 1...1000
@@ -29,7 +29,7 @@ import Testing
             ledgerExecutor: executor, tableExecutor: executor, writerExecutor: executor, snapshotExecutor: executor,
             handlers: reports.handlers,
             environment: StorageEnvironment(
-                vfs: machine.vfs.name, fileSystem: SimulatedFiles(process: machine.vfs.process), limits: limits),
+                vfs: machine.vfs.name, fileSystem: files ?? SimulatedFiles(process: machine.vfs.process), limits: limits),
             random: { 0xABC })
     }
 
@@ -184,10 +184,10 @@ import Testing
 
     /// After a checkpoint has failed for lack of space, only that lack triggers another one.
     @Test func withoutRoomTheTableIsMadeDurableAsSoonAsThatIsPossible() throws {
-        let replica = try open()
+        let replica = try open { $0.diskReserveBytes = 200_000 }
         apply(through: 5, bytes: 10_000, replica)
         // Too little for a reserve, whose space would serve the checkpoint.
-        setFree(205_000)
+        setFree(410_000)
         executor.runDelayed()
         setFree(0)
         for _ in 1...20 { executor.runDelayed() }
@@ -214,6 +214,34 @@ import Testing
         for _ in 1...20 { executor.runDelayed() }
         #expect(ledgerBytes < before - 150_000)
         replica.close()
+    }
+
+    @Test func writesResumeWithoutSpaceForANewReserve() throws {
+        let replica = try open()
+        setFree(300_000)
+        executor.runDelayed()
+        setFree(1000)
+        replica.ledger.commit(LedgerWrite(number: 1, entries: (1...5).map { entry($0) }, chosenUpTo: Slot(5)))
+        setFree(180_000)
+        executor.runDelayed()
+        #expect(reserve == 0 && reports.seen.room == [false, true])
+        replica.close()
+    }
+
+    /// The file system reports ample space.
+    @Test func aUsedUpQuotaStillCountsAsFullAfterARestart() throws {
+        let first = try open()
+        setFree(300_000)
+        executor.runDelayed()
+        setFree(0)
+        first.ledger.commit(LedgerWrite(number: 1, entries: [entry(1)], chosenUpTo: Slot(1)))
+        try machine.kill()
+        var files = SimulatedFiles(process: machine.vfs.process)
+        files.hidesCapacity = true
+        let second = try open(on: files)
+        executor.runDelayed()
+        #expect(reserve == 0 && reports.seen.room == [false, false])
+        second.close()
     }
 
     @Test func aNodeOpensOnAFullDisk() throws {

@@ -310,6 +310,7 @@ final class LoneShard: ProcedurePort, LedgerPort, TablePort, SnapshotPort, Netwo
     func read(_ request: SnapshotChunkRequest) {
         snapshotCalls.append("read \(request.snapshotSlot) at \(request.offset) for \(request.requestID)")
     }
+    func noPeerHasSnapshot() {}
     func store(_ chunk: SnapshotChunk) { snapshotCalls.append("store \(chunk.slot) at \(chunk.offset)") }
     func install(slot: Slot, replayThrough: Slot) { snapshotCalls.append("install \(slot) through \(replayThrough)") }
     func recordVerificationResult(_ slot: Slot, _ judgement: SnapshotVerificationResult) { snapshotCalls.append("\(slot) \(judgement)") }

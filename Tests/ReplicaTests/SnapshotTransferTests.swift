@@ -125,6 +125,7 @@ private struct TransferRun {
     private mutating func perform(_ actions: [SnapshotFetch.Action]) {
         for action in actions {
             switch action {
+            case .reportNoPeerHasSnapshot: break
             case .sendRequest(let node, let request):
                 if request.slot == kept.slot, request.slot != 0 {
                     let end = request.offset + Self.size

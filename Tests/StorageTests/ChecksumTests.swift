@@ -1,4 +1,5 @@
 import DecreeCommands
+import DecreeMigrations
 import DecreePaxos
 import DecreeReplica
 import DecreeSQLite
@@ -94,18 +95,21 @@ import Testing
             "SELECT sum(checksum & 0xFFFFFFFF), sum(checksum >> 32) FROM key_values; SELECT checksum FROM sessions; "
             + "SELECT rows_hash FROM state"
         let before = try shell(replicas.tablePath(), checksums)
-        try dropGuards(of: replicas.tablePath())
-        _ = try shell(
-            replicas.tablePath(),
-            """
-            DROP VIEW moved_keys; DROP TABLE key_transfers; DROP VIEW streams; DROP VIEW lists; DROP VIEW sorted_sets; DROP VIEW sets; DROP VIEW hashes; DROP VIEW key_elements; DROP TABLE digits;
-            DROP TABLE elements; DROP TABLE removed_collections; DROP VIEW libraries; DROP TABLE function_libraries; DROP INDEX key_values_by_expiry; DROP VIEW keys; CREATE VIEW keys AS SELECT 1; ALTER TABLE state DROP COLUMN time;
-            ALTER TABLE key_values DROP COLUMN checksum; ALTER TABLE sessions DROP COLUMN checksum;
-            ALTER TABLE state DROP COLUMN rows_hash; ALTER TABLE state DROP COLUMN stamp; ALTER TABLE state DROP COLUMN is_copy; DROP TABLE configurations;
-            DROP TABLE absent_keys; DROP TABLE replicated_settings; ALTER TABLE migrations DROP COLUMN release;
-            DELETE FROM migrations WHERE number > 1; PRAGMA user_version = 1;
-            """)
+        let (current, migration) = (replicas.path + "/current.sqlite", Migration.table[0])
+        try run("/bin/mv", [replicas.tablePath(), current])
+        let copies = [
+            "migrations": "number, name, checksum, applied_at FROM current.migrations WHERE number = 1",
+            "state": "id, cluster, node, node_id, shard, shard_id, incarnation, generation, applied_up_to, key_count, largest_id FROM current.state",
+            "key_values": "id, key, value, kind, created_slot, modified_slot, expires_at FROM current.key_values",
+            "sessions": "session, time_to_live, last_stamp, answered_below, results FROM current.sessions",
+        ]
+        let script =
+            "PRAGMA auto_vacuum = INCREMENTAL; \(String(decoding: migration.sql, as: UTF8.self)) ATTACH '\(current)' AS current;"
+            + copies.map { "INSERT INTO \($0) SELECT \($1);" }.joined() + "PRAGMA user_version = 1; PRAGMA application_id = 1147368020"
+        #expect(try shell(replicas.tablePath(), script) == "")
+        unlink(replicas.tablePath() + "-sums")
         try replicas.open(recorder).close()
+        #expect(recorder.seen.notices == [])
         #expect(try shell(replicas.tablePath(), checksums) == before)
         #expect(try shell(replicas.tablePath(), "SELECT max(number) FROM migrations; PRAGMA user_version") == "24\n24")
     }

@@ -129,10 +129,11 @@ import Testing
         #expect(isMadeAgain(try expectAll("new", in: replicas)))
     }
 
-    @Test func aBitInAViewIsDamage() throws {
+    @Test func aBitInAViewIsMendedInPlace() throws {
         try write(sets("new"))
         try editFile(table) { bytes in for range in bytes.ranges(of: Data("kind = 0".utf8)) { bytes[range.upperBound - 1] ^= 1 } }
-        #expect(isMadeAgain(try expectAll("new", in: replicas)))
+        #expect(try expectAll("new", in: replicas).first?.contains("dropped or changed, and made anew") == true)
+        #expect(try shell(table, "SELECT count(*) > 0 FROM strings") == "1")
     }
 
     @Test(arguments: [[""], ["", "-sums"]]) func olderFilesUnderANewerLogAreFound(suffixes: [String]) throws {
@@ -341,7 +342,7 @@ import Testing
         #expect(try expectAll("new", in: replicas) == [])
     }
 
-    @Test(arguments: IntegrityCheckProgress.Step.allCases) func anInterruptedCheckKeepsTheTableAndBeginsAgain(
+    @Test(arguments: [IntegrityCheckProgress.Step.structure, .keys, .elements, .sums]) func anInterruptedCheckKeepsTheTableAndBeginsAgain(
         step: IntegrityCheckProgress.Step
     ) throws {
         try writeAsFormerRelease()

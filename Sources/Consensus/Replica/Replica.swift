@@ -616,7 +616,7 @@ final class Replica {
         case .periodicTableHashReady, .requestedTableHashReady, .tableDurable, .snapshotSlotDetermined, .noDiskSpaceForSnapshot,
             .snapshotReadyToSend, .snapshotChunkRead,
             .snapshotBytesStored,
-            .snapshotRefused, .tableJobDone, .tableWriteBlockedByReader, .tableDamaged:
+            .snapshotRefused, .tableJobDone, .tableWriteBlockedByReader, .fileDamaged:
             break
         }
     }

@@ -58,7 +58,7 @@ package final class ShardServer: CommandExecutor {
 
     /// Called with the reason if the table is damaged. The node then has to close the replica and open it again, which checks or rebuilds
     /// the table.
-    package var onTableDamaged: (String) -> Void = { _ in }
+    package var onFileDamaged: (String) -> Void = { _ in }
 
     /// Called for problems with tables and snapshots that an operator should know of.
     package var onProblem: (ShardProblem) -> Void = { _ in }
@@ -255,7 +255,7 @@ package final class ShardServer: CommandExecutor {
             clientQueries.openTransactionsChanged()
             clientProposals.procedureScheduler?.locksWereReleased()
         case .tableWriteBlockedByReader: clientProposals.procedureScheduler?.interruptRunThatBlocksTable()
-        case .tableDamaged(let reason): onTableDamaged(reason)
+        case .fileDamaged(let reason): onFileDamaged(reason)
         case .entriesApplied(let slot, _): keyChangeReporting.recordApplied(upTo: slot)
         case .periodicTableHashReady(let hash): tableHashExchange.tableWasHashed(hash)
         case .requestedTableHashReady(let hash): tableHashExchange.answerOldestHashRequest(hash)

@@ -1,7 +1,9 @@
 // For malloc_trim, which Swift's Glibc lacks.
 #include <malloc.h>
 #include <sqlite3.h>
+#include <sys/ioctl.h>
 #include <sys/uio.h>
+#include <sys/vfs.h>
 
 // Swift does not import C functions with variable arguments: those that are needed, with their arguments fixed.
 static inline int decree_sqlite3_db_config(sqlite3 *database, int option, int value) {
@@ -29,4 +31,18 @@ static inline long decree_read_without_waiting(int descriptor, void *bytes, size
 
 static inline void decree_prefetch(const void *address) {
     __builtin_prefetch(address);
+}
+
+// Swift's Glibc has neither statfs nor these requests of <linux/fs.h>.
+static inline int decree_is_on_btrfs(const char *path) {
+    struct statfs status;
+    return statfs(path, &status) == 0 && (unsigned)status.f_type == 0x9123683EU;
+}
+
+// Sets FS_NOCOW_FL, which works only on an empty file. It excludes FS_COMPR_FL and FS_NOCOMP_FL.
+static inline int decree_disable_copy_on_write(int descriptor) {
+    int flags = 0;
+    if (ioctl(descriptor, _IOR('f', 1, long), &flags) != 0) return -1;
+    flags = (flags | 0x00800000) & ~0x00000404;
+    return ioctl(descriptor, _IOW('f', 2, long), &flags);
 }

@@ -27,7 +27,7 @@ package struct Connection: ~Copyable {
             sqlite3_close_v2(pointer)
             throw StorageError(error, path: path)
         }
-        let database = DatabaseHandle(pointer: pointer, path: path)
+        let database = DatabaseHandle(pointer: pointer, path: path, mayIgnoreUnparsableSchema: checksums == nil)
         // A damaged or hostile schema must not make this process run or overwrite anything. It may call SQLite's own functions, and there are no
         // others: before 3.42, an untrusted schema counts as malformed once a person has indexed a field of JSON.
         for (option, value) in [
@@ -52,7 +52,24 @@ package struct Connection: ~Copyable {
 
     /// Runs one or several statements, and ignores the rows that they return.
     package borrowing func execute(_ sql: String) throws(StorageError) {
-        try database.check(sqlite3_exec(database.pointer, sql, nil, nil, nil))
+        try database.check(database.retryingPastUnparsableSchema { sqlite3_exec(database.pointer, sql, nil, nil, nil) })
+    }
+
+    /// Whether the file has a view or the like that this SQLite can't parse. The connection then works as if it were not there.
+    package var hasUnparsableSchema: Bool { database.hasUnparsableSchema }
+
+    /// Lets `body` write the rows of `sqlite_schema`, and makes all connections read it again.
+    package borrowing func editingSchema(_ body: () throws(StorageError) -> Void) throws(StorageError) {
+        let version: Int64 = try integer("PRAGMA schema_version") ?? 0
+        try database.check(decree_sqlite3_db_config(database.pointer, SQLITE_DBCONFIG_DEFENSIVE, 0))
+        defer {
+            sqlite3_exec(database.pointer, "PRAGMA writable_schema = RESET", nil, nil, nil)
+            _ = decree_sqlite3_db_config(database.pointer, SQLITE_DBCONFIG_DEFENSIVE, 1)
+            database.hasUnparsableSchema = false
+        }
+        try execute("PRAGMA writable_schema = ON")
+        try body()
+        try execute("PRAGMA schema_version = \(version + 1)")
     }
 
     /// Parses a statement that the caller keeps and runs many times.

@@ -8,11 +8,15 @@ final class DatabaseHandle {
     private(set) var framesInLog = 0
     /// Commits that wrote something.
     private(set) var commitCount = 0
+    var hasUnparsableSchema = false
+    /// False for a table in use. SQLite then ignores any error while it reads the schema, also that of a read which must not wait.
+    private let mayIgnoreUnparsableSchema: Bool
     // Both are prepared only once, since a ledger begins and commits at every turn.
     private var beginStatement: OpaquePointer?
     private var commitStatement: OpaquePointer?
 
-    init(pointer: OpaquePointer, path: String) {
+    init(pointer: OpaquePointer, path: String, mayIgnoreUnparsableSchema: Bool) {
+        self.mayIgnoreUnparsableSchema = mayIgnoreUnparsableSchema
         self.pointer = pointer
         self.path = path
     }
@@ -55,9 +59,21 @@ final class DatabaseHandle {
 
     func prepare(_ sql: String) throws(StorageError) -> OpaquePointer {
         var statement: OpaquePointer?
-        let code = sqlite3_prepare_v3(pointer, sql, -1, UInt32(SQLITE_PREPARE_PERSISTENT), &statement, nil)
+        let code = retryingPastUnparsableSchema { sqlite3_prepare_v3(pointer, sql, -1, UInt32(SQLITE_PREPARE_PERSISTENT), &statement, nil) }
         guard code == SQLITE_OK, let statement else { throw failure(code) }
         return statement
+    }
+
+    /// One view in a newer SQLite's syntax makes each statement on its file fail. In defensive mode, the option below has no other effect
+    /// than that SQLite skips such an object.
+    func retryingPastUnparsableSchema(_ call: () -> Int32) -> Int32 {
+        let code: Int32 = call()
+        guard code & 0xFF == SQLITE_CORRUPT, mayIgnoreUnparsableSchema, !hasUnparsableSchema,
+            String(cString: sqlite3_errmsg(pointer)).hasPrefix("malformed database schema")
+        else { return code }
+        hasUnparsableSchema = true
+        _ = decree_sqlite3_db_config(pointer, SQLITE_DBCONFIG_WRITABLE_SCHEMA, 1)
+        return call()
     }
 
     func check(_ code: Int32) throws(StorageError) {

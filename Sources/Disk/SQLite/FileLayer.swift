@@ -92,6 +92,8 @@ package final class FileLayer {
         file.pointee.pMethods = UnsafeRawPointer(table).assumingMemoryBound(to: sqlite3_io_methods.self)
     }
 
+    static func isWritable(_ database: UnsafeMutablePointer<sqlite3_file>?) -> Bool { of(database).isWritable }
+
     private var isLog: Bool { frames != nil }
 
     /// Reads the file as it is, while it is open. It does not refer to this layer, which keeps the checker that gets it.

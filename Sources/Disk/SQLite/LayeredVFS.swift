@@ -31,7 +31,23 @@ package enum LayeredVFS {
     ) -> Int32 {
         guard let base, let file else { return SQLITE_CANTOPEN }
         let code: Int32 = base.pointee.xOpen(base, path, file, flags, outFlags)
-        if code == SQLITE_OK { FileLayer.add(to: file, path: path, flags: flags, pacing: pacing) }
+        guard code == SQLITE_OK else { return code }
+        if flags & SQLITE_OPEN_WAL != 0, let path, FileLayer.isWritable(sqlite3_database_file_object(path)), !syncDirectory(of: path) {
+            _ = file.pointee.pMethods.pointee.xClose(file)
+            file.pointee.pMethods = nil
+            return SQLiteError.directorySync
+        }
+        FileLayer.add(to: file, path: path, flags: flags, pacing: pacing)
         return code
+    }
+
+    /// Makes the names of a database and its `-wal` durable before their first commit. SQLite does that too, unless it was built with
+    /// `SQLITE_DISABLE_DIRSYNC`, as in Fedora. Like SQLite, this skips a directory that it can't open.
+    private static func syncDirectory(of path: UnsafePointer<CChar>) -> Bool {
+        let name = String(cString: path)
+        let descriptor = Glibc.open(name.lastIndex(of: "/").map { String(name[...$0]) } ?? ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC)
+        guard descriptor >= 0 else { return true }
+        defer { close(descriptor) }
+        return fsync(descriptor) == 0 || errno == EINVAL
     }
 }

@@ -8,6 +8,8 @@ struct SQLiteError: CustomStringConvertible {
     /// `SQLITE_IOERR_SHMSIZE`: the index of the write-ahead log could not grow.
     private static let sharedMemorySize = SQLITE_IOERR | 19 << 8
 
+    /// `SQLITE_IOERR_DIR_FSYNC`.
+    static let directorySync = SQLITE_IOERR | 5 << 8
     /// `SQLITE_IOERR_SHORT_READ`: the file ends early, and the rest of the buffer has zeros.
     static let shortRead = SQLITE_IOERR | 2 << 8
     /// `SQLITE_IOERR_DATA`, which SQLite leaves to layers that check pages.

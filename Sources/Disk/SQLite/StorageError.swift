@@ -25,6 +25,8 @@ package struct StorageError: Error, Hashable, Sendable, CustomStringConvertible 
 
     package let kind: Kind
     package let description: String
+    /// Whether a ledger's pages or rows are damaged. Unlike a lost or an outdated ledger, such a one may be repairable.
+    package private(set) var isOfLedgerPages = false
 
     /// The description without the advice, which follows a semicolon.
     package var cause: Substring { description.prefix { $0 != ";" } }
@@ -46,8 +48,12 @@ package struct StorageError: Error, Hashable, Sendable, CustomStringConvertible 
     package static func damaged(_ path: String, _ problem: String) -> StorageError { StorageError(.damaged, "\(path): \(problem)") }
 
     package static func ledgerDamaged(_ path: String, _ problem: String) -> StorageError {
-        .damaged(path, "\(problem); \(mustNotVote(path))")
+        var error: StorageError = .ledgerLost(path, problem)
+        error.isOfLedgerPages = true
+        return error
     }
+
+    package static func ledgerLost(_ path: String, _ problem: String) -> StorageError { .damaged(path, "\(problem); \(mustNotVote(path))") }
 
     package static func locked(_ path: String) -> StorageError {
         StorageError(.busy, "\(path) is locked by another program (is a sqlite3 shell in a transaction?)")
@@ -73,6 +79,7 @@ package struct StorageError: Error, Hashable, Sendable, CustomStringConvertible 
             let advice = path.hasSuffix("ledger.sqlite") ? "; " + Self.mustNotVote(path) : ""
             let hint = error.mayBeOfAddition ? " (if somebody has added a view or an index, first drop it with the same sqlite3)" : ""
             self.init(.damaged, "\(path) is damaged: \(error)\(hint)\(advice)")
+            isOfLedgerPages = !advice.isEmpty
         // The failed connection has deleted the companion files that it could make, so a few inodes may be free again.
         case .inputOutput where error.mayBeFailedCreation && Self.lacksInodes(beside: path):
             self.init(.full, "\(path): the disk has no room for more files (inodes); delete other files there and try again")

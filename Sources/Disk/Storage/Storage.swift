@@ -15,6 +15,6 @@
 //     Ledger        committing, reading and compacting the log
 //     Table         applying entries, answering reads, writing batches, and checking the file
 //     Snapshots     making, receiving and installing snapshots
-//     Recovery      opening a replica at a start, and rebuilding its table if necessary
-//     Salvage       reading the intact rows out of a damaged table
+//     Salvage       reading the intact rows out of a damaged table or ledger
+//     Recovery      opening a replica, and repairing or rebuilding its files if necessary
 //     Offline       reading, verifying, backing up and restoring files, for the tools

@@ -20,6 +20,7 @@ package struct ClusterDiagnosis {
         case stuckTable(node: Int, stopsShard: Bool)
         case fetching(node: Int, isLed: Bool)
         case checkingTable(node: Int, progress: String?, stopsShard: Bool)
+        case stoppedByDamage(node: Int, reason: String)
         case noTable
         case unknownRange
         /// `stage` is what the source's leader says of the move.
@@ -100,7 +101,9 @@ package struct ClusterDiagnosis {
         }
         let hung: [String] = voters.filter { !absent.contains($0) && row.replica(of: name, on: $0)?.isDiskHung == true }
         let isStalled: Bool = all.contains { $0.replica.stall != nil }
-        let isLost: Bool = !isLed && !absent.isEmpty && absent.count * 2 >= voters.count
+        // The node has said what to do about the damage. A recovery of the majority would have nothing to recover from.
+        let hasOnlyStoppedVoters: Bool = !voters.isEmpty && voters.allSatisfy { row.replica(of: name, on: $0)?.stoppedByDamage != nil }
+        let isLost: Bool = !isLed && !hasOnlyStoppedVoters && !absent.isEmpty && absent.count * 2 >= voters.count
         if leader == nil, let waiting = all.first(where: { $0.replica.role == "unborn" }), !isLost || absent.count == voters.count {
             let differs: Bool = all.contains { $0.replica.role == "unborn" && $0.replica.chosenUpTo != waiting.replica.chosenUpTo }
             let strangers: [String] = voters.filter { row.replica(of: name, on: $0)?.role == "stranger" }
@@ -115,11 +118,13 @@ package struct ClusterDiagnosis {
             note(.hungDisks(nodes: hung))
         } else if !isLed, absent.isEmpty, checking.isEmpty, Self.awaitEachOther(all.map(\.replica)) {
             return note(.noTable)
-        } else if !isLed, !isStalled, checking.isEmpty {
+        } else if !isLed, !isStalled, checking.isEmpty, !hasOnlyStoppedVoters {
             note(.noLeader)
         }
         for (index, node) in row.nodes.enumerated() where node.status?.shards.first?.hasReplica == false {
-            if node.status?.shards.first?.isCheckingTable == true {
+            if let reason = node.status?.shards.first?.stoppedByDamage {
+                note(.stoppedByDamage(node: index, reason: reason))
+            } else if node.status?.shards.first?.isCheckingTable == true {
                 note(.checkingTable(node: index, progress: node.status?.shards.first?.checkProgress, stopsShard: !isLed))
             } else if leader?.voters.contains(node.name) == true {
                 note(.lost(node: index))
@@ -281,6 +286,8 @@ package struct ClusterDiagnosis {
                     .warning, "\(name(node)), \(names): \(cause).",
                     "End that query, or leave its pager. The file grows with each write until then, and shrinks afterwards."
                 )
+            case .stoppedByDamage(let node, let reason):
+                (.failure, "\(name(node)) has stopped its damaged \(replica) of \(names).", "Stop that node before you mend it. \(reason)")
             case .checkingTable(let node, let progress, let stopsShard):
                 (
                     stopsShard ? .failure : .warning, "\(name(node)) checks its \(replica) of \(names)\(progress.map { ": \($0)" } ?? "").",

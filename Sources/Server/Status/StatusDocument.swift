@@ -153,6 +153,8 @@ package struct StatusDocument: Codable, Hashable, Sendable {
         package var isCheckingTable: Bool?
         /// How far that check has come. Nil while it waits for its turn, and before release 0.7.0.
         package var checkProgress: String?
+        /// Why the replica stays closed, and what to do. Nil before release 0.7.0.
+        package var stoppedByDamage: String?
         /// Whether a restart would find the newest configuration in force. Nil before release 0.4.0.
         package var isConfigurationStored: Bool?
         /// Set while the disk is slow: how long a sync of the ledger takes.

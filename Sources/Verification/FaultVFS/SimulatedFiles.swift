@@ -8,6 +8,9 @@ package struct SimulatedFiles: StorageFileSystem {
     /// The number that `freeInodes` reports. The disk does not enforce it.
     package var freeInodeCount: UInt64?
 
+    /// Whether `freeBytes` ignores the disk's capacity, as a file system does with some quotas.
+    package var hidesCapacity = false
+
     package init(process: DiskProcess) { self.process = process }
 
     package func makeDirectory(_ path: String) throws(StorageError) {
@@ -40,6 +43,12 @@ package struct SimulatedFiles: StorageFileSystem {
         try storing("read", path) { () throws(DiskError) in try process.read(path, at: Int(offset), count: count) }
     }
 
+    /// A simulated disk has no bad sectors: its errors end the process.
+    package func readPastBadSectors(_ path: String, at offset: Int, count: Int) throws(StorageError) -> [UInt8] {
+        let bytes: [UInt8] = try read(path, at: UInt64(offset), count: count)
+        return bytes + repeatElement(0, count: count - bytes.count)
+    }
+
     package func write(_ bytes: [UInt8], to path: String, at offset: UInt64) throws(StorageError) {
         try storing("write", path) { () throws(DiskError) in try process.write(bytes, to: path, at: Int(offset)) }
     }
@@ -68,15 +77,21 @@ package struct SimulatedFiles: StorageFileSystem {
     package func fileIdentity(of path: String) -> FileIdentity? { process.fileNumber(of: path).map { FileIdentity(device: 1, inode: $0) } }
 
     /// A disk without a capacity reports more free space than any replica needs.
-    package func freeBytes(in directory: String) -> UInt64? { UInt64(process.freeBytes ?? 1 << 40) }
+    package func freeBytes(in directory: String) -> UInt64? { UInt64((hidesCapacity ? nil : process.freeBytes) ?? 1 << 40) }
 
     package func freeInodes(in directory: String) -> UInt64? { freeInodeCount }
 
-    package func preallocateFile(_ path: String, byteCount: UInt64) -> Bool {
-        let isTaken = (try? process.fill(path, byteCount: Int(byteCount))) != nil
-        if !isTaken { _ = tryDeleteFile(path) }
-        return isTaken
+    package func preallocateFile(_ path: String, byteCount: UInt64) throws(StorageError) {
+        do throws(StorageError) {
+            try storing("make", path) { () throws(DiskError) in try process.fill(path, byteCount: Int(byteCount)) }
+        } catch {
+            _ = tryDeleteFile(path)
+            throw error
+        }
     }
+
+    /// A simulated `-shm` is in memory.
+    package func prepareWALIndex(of database: String) {}
 
     package func tryDeleteFile(_ path: String) -> Bool { (try? process.delete(path)) != nil }
     package func lockHolders(of path: String) -> [LockHolder] { [] }

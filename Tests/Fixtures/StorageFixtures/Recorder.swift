@@ -76,7 +76,7 @@ package final class Recorder: Sendable {
                     case .snapshotRefused(_, let line): seen.refusals.append(line)
                     case .longReadAnswered(let outcome): seen.longAnswers.append(outcome)
                     case .noDiskSpaceForSnapshot(let shortage): seen.shortages.append(shortage)
-                    case .tableDamaged(let line):
+                    case .fileDamaged(let line):
                         seen.damages.append(line)
                         seen.failures.append(StorageError(.damaged, line))
                     case .readThroughLogAnswered(let command): seen.longAnswers.append(command.outcome)

@@ -81,6 +81,7 @@ final class SimulatedLedger: LedgerPort {
 final class NoSnapshots: SnapshotPort {
     func findOrMakeSnapshot(atLeast: Slot, mustBeNew isFresh: Bool) {}
     func read(_ request: SnapshotChunkRequest) {}
+    func noPeerHasSnapshot() {}
     func store(_ chunk: SnapshotChunk) {}
     func install(slot: Slot, replayThrough: Slot) {}
     func recordVerificationResult(_ slot: Slot, _ judgement: SnapshotVerificationResult) {}

@@ -15,6 +15,9 @@ package protocol SnapshotPort: AnyObject {
     /// Verifies a completely received snapshot, replaces the table with it, and applies the later log entries up to `replayThrough`. The
     /// event `snapshotInstalled` follows, or `snapshotRefused` if the snapshot was invalid and has been deleted.
     func install(slot: Slot, replayThrough: Slot)
+    /// Tells storage that all peers have been asked for a snapshot several times, in vain. The event `fileDamaged` follows if the replica
+    /// has a former table that its next opening may repair.
+    func noPeerHasSnapshot()
     /// Tells storage whether the rows of the local snapshot at `slot` match the other replicas' tables. No event follows.
     func recordVerificationResult(_ slot: Slot, _ judgement: SnapshotVerificationResult)
 }

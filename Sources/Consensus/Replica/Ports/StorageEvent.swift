@@ -35,7 +35,7 @@ package enum StorageEvent: Sendable {
     case tableWriteBlockedByReader
     /// The table is damaged, as the text describes, and answers nothing more. The replica has to be closed and opened again, which checks
     /// or rebuilds the table.
-    case tableDamaged(String)
+    case fileDamaged(String)
     /// A checkpoint has made the table durable up to this slot. A restart no longer needs the log up to there.
     case tableDurable(upTo: Slot)
     /// The free disk space has fallen below the minimum that the node keeps in reserve, or has risen above it again.

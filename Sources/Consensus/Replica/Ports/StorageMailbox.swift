@@ -115,7 +115,7 @@ package struct AwaitedCompletions: Hashable, Sendable {
             .transactionRecordsChanged,
             .keyExpiryReported, .tableDurable, .tableWriteBlockedByReader, .freeSpaceChanged,
             .snapshotSlotDetermined, .noDiskSpaceForSnapshot, .snapshotReadyToSend,
-            .snapshotChunkRead, .snapshotBytesStored, .snapshotInstalled, .snapshotRefused, .tableJobDone, .rowsViewOpened, .tableDamaged:
+            .snapshotChunkRead, .snapshotBytesStored, .snapshotInstalled, .snapshotRefused, .tableJobDone, .rowsViewOpened, .fileDamaged:
             true
         }
     }

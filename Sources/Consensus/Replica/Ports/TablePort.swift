@@ -37,7 +37,7 @@ package protocol TablePort: InlineTable {
     /// Asks for the hash that the table's rows had at this slot. The event `requestedTableHashReady` follows, in the order of the calls.
     func requestTableHash(at slot: Slot)
     /// Checks whether rows that should exist, but that a read did not find, were lost through damage to the file. If so, the table reports
-    /// `tableDamaged`, and answers no later read.
+    /// `fileDamaged`, and answers no later read.
     func checkForDamage(_ missing: MissingRows)
 }
 

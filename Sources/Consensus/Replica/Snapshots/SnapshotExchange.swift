@@ -229,6 +229,7 @@ final class SnapshotExchange {
         for action in actions {
             switch action {
             case .sendRequest(let node, let request): messageTransport.send(.snapshotWanted(request), to: node)
+            case .reportNoPeerHasSnapshot: snapshotStorage.noPeerHasSnapshot()
             case .store(let chunk): snapshotStorage.store(chunk)
             case .install(let slot, let replayThrough): snapshotStorage.install(slot: slot, replayThrough: replayThrough)
             }

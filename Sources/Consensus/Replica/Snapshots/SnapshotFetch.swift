@@ -17,7 +17,11 @@ package struct SnapshotFetch: Hashable {
     package static let backoffMin = TimeSpan.milliseconds(200)
     package static let backoffMax = TimeSpan.milliseconds(5000)
 
+    /// After this many rounds without a snapshot, the replica tries to repair its table. That is 3 s if all peers answer.
+    private static let roundsBeforeRepair = 5
+
     package enum Action: Hashable {
+        case reportNoPeerHasSnapshot
         case sendRequest(NodeID, SnapshotRequest)
         case store(SnapshotChunk)
         case install(Slot, replayThrough: Slot)
@@ -265,7 +269,7 @@ package struct SnapshotFetch: Hashable {
         let rounds = failedRequestCount / max(1, peers.count)
         let pause = min(Self.backoffMax, .milliseconds(Self.backoffMin.nanoseconds / 1_000_000 << min(Int64(rounds - 1), 8)))
         phase = .backingOff(until: now + pause)
-        return []
+        return rounds == Self.roundsBeforeRepair ? [.reportNoPeerHasSnapshot] : []
     }
 
     private func peerSortKey(_ node: NodeID, _ need: SnapshotNeed, _ leader: NodeID?) -> (Int, UInt16) {

@@ -14,8 +14,10 @@ struct TableFiles: Sendable {
     static let pageChecksumsFileSuffix = "-sums"
     static let unfinishedChecksumsFileSuffix = "-sums.part"
     static let damageMarkerFileSuffix = "-suspect"
+    private static let repairableMarkerFileSuffix = "-repairable"
     private static let sidecarFileSuffixes = [
         "-wal", "-shm", "-journal", pageChecksumsFileSuffix, unfinishedChecksumsFileSuffix, damageMarkerFileSuffix,
+        repairableMarkerFileSuffix,
     ]
 
     /// Returns the generation numbers of the table files in the directory, unsorted. Empty files don't count, since the `sqlite3` shell
@@ -44,6 +46,20 @@ struct TableFiles: Sendable {
         do { try fileSystem.symlinkDatabase(directory + "/table.sqlite", to: name) } catch {
             noticed("\(error); give sqlite3 the file \(name)")
         }
+    }
+
+    /// Marks a table that is given up for a peer's snapshot as worth a repair. A table that differs from the peers' gets no such mark,
+    /// since its own hashes would prove it.
+    func markRepairable(_ generation: UInt64) { try? fileSystem.write([], to: repairableMarkerPath(generation), at: 0) }
+
+    func unmarkRepairable(_ generation: UInt64) throws(StorageError) { try fileSystem.delete(repairableMarkerPath(generation)) }
+
+    func repairableGeneration() throws(StorageError) -> UInt64? {
+        try generationsOnDisk().filter { fileSystem.fileIdentity(of: repairableMarkerPath($0)) != nil }.max()
+    }
+
+    private func repairableMarkerPath(_ generation: UInt64) -> String {
+        ReplicaDirectory.tablePath(directory, generation: generation) + Self.repairableMarkerFileSuffix
     }
 
     private func generationsIncludingEmptyFiles() throws(StorageError) -> [UInt64] {

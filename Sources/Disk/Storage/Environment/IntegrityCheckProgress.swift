@@ -2,19 +2,22 @@ import DecreeSQLite
 
 /// The progress of a table's integrity check, which runs while the table is opened and before it answers requests.
 package struct IntegrityCheckProgress: Sendable, CustomStringConvertible {
-    package enum Step: Int, Sendable, CaseIterable {
+    package enum Step: Int, Sendable {
         case structure = 1, keys, elements, sums
+        /// The check has failed, and the table's intact rows are being copied (`TableRepair`).
+        case repair
     }
 
     package let tablePath: String
     package let tableBytes: Int
-    package fileprivate(set) var step = Step.structure
+    package fileprivate(set) var step: Step
     /// The bytes that the check has read so far. They can exceed `tableBytes`: each step of the check reads up to the whole table, and the
     /// first step reads some pages several times.
     package fileprivate(set) var bytesReadSoFar = 0
 
     package var description: String {
-        "step \(step.rawValue) of \(Step.allCases.count) (\(step)) in a table of \(tableBytes >> 20) MiB, \(bytesReadSoFar >> 20) MiB read so far"
+        let work: String = step == .repair ? "copying the intact rows" : "step \(step.rawValue) of \(Step.sums.rawValue) (\(step))"
+        return "\(work) in a table of \(tableBytes >> 20) MiB, \(bytesReadSoFar >> 20) MiB read so far"
     }
 }
 
@@ -29,24 +32,38 @@ final class IntegrityCheckReporter {
     private var bytesReadAtLastReport = 0
     private var isInterrupted = false
 
-    init(ofTable path: String, byteCount: Int, progressHandler: StorageEnvironment.IntegrityCheckHandler?) {
+    init(
+        ofTable path: String, byteCount: Int, step: IntegrityCheckProgress.Step = .structure,
+        progressHandler: StorageEnvironment.IntegrityCheckHandler?
+    ) {
         self.progressHandler = progressHandler
-        progress = IntegrityCheckProgress(tablePath: path, tableBytes: byteCount)
+        progress = IntegrityCheckProgress(tablePath: path, tableBytes: byteCount, step: step)
     }
 
     /// Runs the integrity check `check`, which reads through `connection`. Throws `interrupted` if the progress handler returns false,
     /// before or during the check.
     func runCheck<Value>(_ connection: borrowing Connection, _ check: () throws(StorageError) -> Value) throws(StorageError) -> Value {
         guard progressHandler != nil else { return try check() }
-        let interruption = StorageError(.interrupted, "\(progress.tablePath) has yet to be checked")
-        report()
-        if isInterrupted { throw interruption }
+        try announce()
         connection.admitReads(by: recordReadAndShouldContinue)
         let result = Result(catching: check)
         // If the check was aborted, discard its result: we abort it by failing a read, which SQLite misreports as damage to the table.
         if isInterrupted { throw interruption }
         return try result.get()
     }
+
+    /// Reports the progress so far, and throws `interrupted` if the handler returns false.
+    func announce() throws(StorageError) {
+        report()
+        if isInterrupted { throw interruption }
+    }
+
+    /// Counts a read that does not go through SQLite, and throws `interrupted` if the handler returns false.
+    func recordRead(ofBytes byteCount: Int) throws(StorageError) {
+        guard recordReadAndShouldContinue(ofBytes: byteCount) else { throw interruption }
+    }
+
+    private var interruption: StorageError { StorageError(.interrupted, "\(progress.tablePath) has yet to be checked") }
 
     func begin(_ step: IntegrityCheckProgress.Step) {
         progress.step = step

@@ -7,7 +7,7 @@ package struct StorageHandlers: Sendable {
     /// Receives the results of storage requests. Each store delivers its results in the order in which it got the requests.
     package let onCompletion: @Sendable (StorageEvent) -> Void
     /// Receives a fatal storage error, and ends the process with its message and exit code 74. The store that failed handles no further
-    /// requests. Damage to a table is not fatal: it is reported as the event `tableDamaged` instead.
+    /// requests. Damage to a table or a ledger is not fatal: it is reported as the event `fileDamaged` instead.
     package let onFailure: @Sendable (StorageError) -> Void
     /// Receives a report that a write is blocked. The write continues by itself once the cause is gone.
     package let onStall: @Sendable (StorageStall) -> Void

@@ -27,6 +27,30 @@ extension FileSystem {
         }
     }
 
+    static let sectorBytes: Int = 512
+
+    func readPastBadSectors(_ path: String, at offset: Int, count: Int) throws(StorageError) -> [UInt8] {
+        try Self.withOpenFile(path, O_RDONLY) { (descriptor) throws(StorageError) in
+            var bytes = [UInt8](repeating: 0, count: count)
+            var done = 0
+            var hasFailed = false
+            while done < count {
+                let wanted = hasFailed ? min(count - done, Self.sectorBytes - (offset + done) % Self.sectorBytes) : count - done
+                let got = bytes.withUnsafeMutableBytes { pread(descriptor, $0.baseAddress?.advanced(by: done), wanted, offset + done) }
+                if got == 0 { break }
+                if got > 0 {
+                    done += got
+                } else if errno != EINTR {
+                    // These errors mean a bad sector. File systems with checksums of their own differ in which of them they report.
+                    guard [EIO, EBADMSG, EUCLEAN, EILSEQ, ENODATA].contains(errno) else { throw Self.errnoError("read", path) }
+                    if hasFailed { done += wanted }
+                    hasFailed = true
+                }
+            }
+            return bytes
+        }
+    }
+
     func write(_ bytes: [UInt8], to path: String, at offset: UInt64) throws(StorageError) {
         try Self.withOpenFile(path, O_WRONLY | O_CREAT) { (descriptor) throws(StorageError) in
             var written = 0

@@ -8,12 +8,12 @@ extension StorageError {
         return StorageError(.damaged, "\(problem); the log can't rebuild this table, and the shard has no other replica: \(advice)")
     }
 
-    static func lostLedger(_ path: String) -> StorageError { .ledgerDamaged(path, "it is missing or empty") }
+    static func lostLedger(_ path: String) -> StorageError { .ledgerLost(path, "it is missing or empty") }
 
     /// The error for a log that ends before the slot that the table has applied. Entries are synced in the log before they are applied, so
     /// that ledger has lost synced data, and perhaps a promise with it.
     static func ledgerBehindTable(_ path: String, lastSlot: Slot, than table: String, at slot: Slot) -> StorageError {
-        .ledgerDamaged(path, "it has lost what it had synced: its log ends at slot \(lastSlot), and \(table) stands at slot \(slot)")
+        .ledgerLost(path, "it has lost what it had synced: its log ends at slot \(lastSlot), and \(table) stands at slot \(slot)")
     }
 
     static func damagedRow(id: UInt64, of table: String, in path: String) -> StorageError {

@@ -17,8 +17,10 @@ package protocol StorageFileSystem: Sendable {
     func freeBytes(in directory: String) -> UInt64?
     /// How many more files may be created in the file system that holds a directory. Nil if that is unknown, or has no limit.
     func freeInodes(in directory: String) -> UInt64?
-    /// Makes a file that only reserves disk space. If there is not enough space, returns false and leaves no file.
-    func preallocateFile(_ path: String, byteCount: UInt64) -> Bool
+    /// Makes a file that only reserves disk space. If that fails, it leaves no file.
+    func preallocateFile(_ path: String, byteCount: UInt64) throws(StorageError)
+    /// Prepares the `-shm` of a database that this process does not have open, so that writes to it need no free space.
+    func prepareWALIndex(of database: String)
     /// Deletes a file to free its disk space. Returns false if there is no such file.
     func tryDeleteFile(_ path: String) -> Bool
     /// Other processes that hold locks of the database at `path`, as far as the system reports them.
@@ -31,6 +33,8 @@ package protocol StorageFileSystem: Sendable {
     func byteCount(of path: String) throws(StorageError) -> UInt64?
     /// Reads up to `count` bytes from `offset` on; fewer at the end of the file.
     func read(_ path: String, at offset: UInt64, count: Int) throws(StorageError) -> [UInt8]
+    /// Reads exactly `count` bytes. An unreadable sector reads as zeros, and so does anything beyond the end of the file.
+    func readPastBadSectors(_ path: String, at offset: Int, count: Int) throws(StorageError) -> [UInt8]
     /// Writes `bytes` at `offset`, and creates the file if there is none. They are durable after `sync` of the file and `syncDirectory` of
     /// its directory.
     func write(_ bytes: [UInt8], to path: String, at offset: UInt64) throws(StorageError)

@@ -19,7 +19,13 @@ struct WriteAheadLog {
 
     /// All frames of the file, whether SQLite accepts them or not.
     private(set) var frames: [PageVersion] = []
-    private var committedFrameCount = 0
+    private(set) var committedFrameCount = 0
+    /// The number of frames up to the last one that was written since the log last started over.
+    private(set) var ownFrameCount = 0
+    /// The number of frames up to the last intact commit, even behind bad frames. Nil if a bad frame before it may be of another page than
+    /// it says, since the page that it was meant for would then look intact and be outdated.
+    private(set) var frameCountPastDamage: Int? = 0
+    private var hasFrameOfUnknownPage = false
     private var hasZeroHeader = false
 
     /// Like `hasCommitAfterBadFrame`, but false if the header is all zeros. That is no loss in a table's write-ahead log: Decree's VFS
@@ -38,8 +44,11 @@ struct WriteAheadLog {
     private var wasPreviousFrameCommit = true
 
     static let headerBytes = 32
-    private static let frameHeaderBytes = 24
+    static let frameHeaderBytes = 24
     static let frameBytes = frameHeaderBytes + DatabaseKind.pageBytes
+
+    /// The offset of a frame in the file. Frames count from 0 here.
+    static func offset(ofFrame index: Int) -> Int { headerBytes + index * frameBytes }
 
     /// Parses the next chunk of the file. An incomplete frame is kept for the next call.
     mutating func parse(_ chunk: [UInt8]) {
@@ -83,17 +92,21 @@ struct WriteAheadLog {
         // If the header was bad, take the salts from the first frame in which they are not zero. A zeroed sector that has destroyed the
         // header also covers the first frame's salts.
         if salts == nil, found.contains(where: { $0 != 0 }) { salts = found }
-        let isOfThisLog = salts.map { $0.elementsEqual(found) } ?? false
+        // One of the salts is random, so those of a former log never differ in only one bit.
+        let wrongBitCount: Int? = salts.map { zip($0, found).reduce(0) { $0 + ($1.0 ^ $1.1).nonzeroBitCount } }
+        let isOfThisLog: Bool = wrongBitCount ?? .max <= 1
         let computed = checksumSeedCandidates.map { link in
             var checksum = link
             checksum.add(frame.prefix(8), isBigEndian: hasBigEndianChecksums)
             checksum.add(frame.dropFirst(Self.frameHeaderBytes), isBigEndian: hasBigEndianChecksums)
             return checksum
         }
-        let isLinked = isOfThisLog && computed.contains(stored)
+        let isLinked = wrongBitCount == 0 && computed.contains(stored)
         if firstBadFrame == nil, !isLinked { firstBadFrame = frames.count }
         let isCommit = isOfThisLog && frame.bigEndianUInt32(at: 4) != 0
-        if isOfThisLog { hasTornTail = firstBadFrame != nil || !isCommit }
+        if isOfThisLog { (hasTornTail, ownFrameCount) = (firstBadFrame != nil || !isCommit, frames.count) }
+        if !isLinked, !hasFrameOfUnknownPage { hasFrameOfUnknownPage = !isOfThisLog || mayHaveWrongPageNumber(frame, stored) }
+        if isLinked, isCommit { frameCountPastDamage = hasFrameOfUnknownPage ? nil : frames.count }
         if firstBadFrame == nil {
             if isCommit { committedFrameCount = frames.count }
         } else {
@@ -102,6 +115,22 @@ struct WriteAheadLog {
         }
         checksumSeedCandidates = isLinked ? [stored] : [stored, computed[0]]
         wasPreviousFrameCommit = isCommit
+    }
+
+    /// For a bad frame with intact salts. These lie between the page number and the page, so one stretch of damage can't have changed both.
+    /// The number is wrong if it is absurd, or if the checksum matches with one of its bits flipped.
+    private func mayHaveWrongPageNumber(_ frame: ArraySlice<UInt8>, _ stored: FrameChecksum) -> Bool {
+        guard (1..<1 << 24).contains(frame.bigEndianUInt32(at: 0)) else { return true }
+        return (0..<32).contains { bit in
+            var start = Array(frame.prefix(8))
+            start[bit / 8] ^= 1 << (bit % 8)
+            return checksumSeedCandidates.contains { link in
+                var checksum = link
+                checksum.add(start[...], isBigEndian: hasBigEndianChecksums)
+                checksum.add(frame.dropFirst(Self.frameHeaderBytes), isBigEndian: hasBigEndianChecksums)
+                return checksum == stored
+            }
+        }
     }
 }
 

@@ -19,6 +19,7 @@ struct LedgerFile: ~Copyable {
     private let writeAcceptorStatement: Statement
     private var checkpointSchedule: CheckpointSchedule
     private var walLimit: WALLimit
+    private var scrub = LedgerScrub()
     /// The connection's commit count when the write-ahead log was last truncated.
     private var commitCountAtWALTruncation = 0
 
@@ -38,16 +39,15 @@ struct LedgerFile: ~Copyable {
     /// throws before it changes any row.
     init(
         path: String, environment: StorageEnvironment, owner: ReplicaOwner, fresh: InitialState?, startNumber: UInt32,
-        nodeNames: [NodeID: String] = [:],
-        hasTornTail: Bool = false
+        nodeNames: [NodeID: String] = [:]
     ) throws(StorageError) {
         try DatabaseTemplate.createIfMissing(.ledger, at: path, environment.fileSystem, vfs: environment.vfs)
+        if fresh != nil { environment.fileSystem.prepareWALIndex(of: path) }
         let connection = try Database.open(path, .ledger, vfs: environment.vfs)
         let share = environment.writeMemoryBudget.bytesPerReplicaAllowingForSplits
         if share < DatabaseKind.ledger.pageCacheBytes { try connection.limitCache(byteCount: share) }
         let found = try LedgerHeader(connection)
         try found?.identity.owner.checkMatches(owner, path: path)
-        if hasTornTail { try Self.discardTornWALTail(connection) }
         let transaction = try connection.begin()
         let (identity, acceptor): (LedgerIdentity, AcceptorRow)
         if let found {
@@ -103,13 +103,6 @@ struct LedgerFile: ~Copyable {
         let segmentMap = LogSegmentMap(slots: limits.slotsPerLogSegment)
         try segmentMap.write(over: segmentMap, connection)
         return (identity, acceptor)
-    }
-
-    /// Checkpoints and truncates the write-ahead log. This removes the partly written frames that a crash has left at its end, so that they
-    /// never mix with new frames.
-    private static func discardTornWALTail(_ connection: borrowing Connection) throws(StorageError) {
-        let checkpoint = try connection.checkpoint(.truncate)
-        guard checkpoint.isComplete else { throw .locked(connection.path) }
     }
 
     /// Commits all of `write` in one transaction, and so with one sync. The same transaction compacts log entries that are no longer
@@ -208,6 +201,9 @@ struct LedgerFile: ~Copyable {
         }
         commitCountAtWALTruncation = connection.commitCount
     }
+
+    /// Throws if the next few rows of the log are damaged.
+    mutating func scrubStep() throws(StorageError) { try scrub.step(connection, segmentMap) }
 
     /// Whether the write-ahead log is more than twice as long as checkpoints should keep it. That happens if a reader keeps SQLite from
     /// restarting it.

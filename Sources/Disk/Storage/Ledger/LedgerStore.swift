@@ -74,8 +74,15 @@ package final class LedgerStore: LedgerPort, Sendable {
         truncatesWALWhenIdle = environment.limits.scrubPassesBeforeIdleTableCloses != nil
         fileReplacementDetector = Mutex(FileReplacementDetector(path: file.path, environment.fileSystem))
         state = Mutex(State(freeSpaceMonitor: FreeSpaceMonitor(nodeDirectory: nodeDirectory, environment)))
-        self.file = GuardedFile(file, onFailure: handlers.onFailure)
-        scheduleMaintenance(Self.maintenanceInterval)
+        let directory: String = FileSystem.parentDirectory(of: path)
+        self.file = GuardedFile(file) { [fileSystem] error in
+            guard error.kind == .damaged else { return handlers.onFailure(error) }
+            // An opening reads little, and may not meet this damage by itself.
+            try? SuspectMarker(ofLedgerIn: directory, fileSystem).create(String(error.cause))
+            handlers.onCompletion(.fileDamaged(String(error.cause)))
+        }
+        // A disk that was full before a restart must not take writes meanwhile.
+        scheduleMaintenance(.zero)
     }
 
     func attachTable(_ table: some TableMaintenanceHooks) { state.withLock { $0.table = table } }
@@ -281,6 +288,7 @@ package final class LedgerStore: LedgerPort, Sendable {
             // Drop any index that a person has added to the ledger. It has to happen here because the ledger stays open, unlike a table,
             // which drops such indexes when it reopens after another program's commit.
             if checksFiles, !isIdle { try ManualSchemaAdditions.dropIfAny(file.connection) }
+            if stallCause == nil { try file.scrubStep() }
             if isIdle, !hasMore { file.connection.releaseCache() }
             return hasMore && stallCause == nil
         }

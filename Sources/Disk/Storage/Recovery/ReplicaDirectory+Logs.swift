@@ -5,18 +5,23 @@ import DecreeSQLite
 /// A table's `-wal` is synced later, in the background, when SQLite has it open. Closing a file drops all of the process's POSIX locks on
 /// it, but that is harmless here because SQLite takes no locks on a `-wal` file.
 extension ReplicaDirectory {
-    /// Rewrites and syncs the ledger's write-ahead log. Throws if SQLite would lose synced commits from it. Returns whether the log has a
-    /// torn tail.
+    /// Rewrites and syncs the ledger's write-ahead log, and erases its torn tail. Throws if SQLite would lose synced commits from it.
     ///
     /// The rewrite is needed if an earlier process exited after a failed `fsync`. The kernel's page cache then holds the whole log with its
     /// pages marked clean, so another `fsync` would not write what the disk lacks. Rewriting the log makes the pages dirty again.
-    static func rewriteWALAndDetectTornTail(ofLedger ledgerPath: String, _ fileSystem: any StorageFileSystem) throws(StorageError) -> Bool {
+    static func prepareWAL(ofLedger ledgerPath: String, _ fileSystem: any StorageFileSystem) throws(StorageError) {
         let logPath = ledgerPath + "-wal"
         var log = WriteAheadLog()
-        if try fileSystem.rewriteInPlaceIfExists(logPath, { log.parse($0) }) { try fileSystem.sync(logPath) }
+        let exists: Bool = try fileSystem.rewriteInPlaceIfExists(logPath) { log.parse($0) }
         try checkNoSyncedCommitIsLost(log, ofLedger: ledgerPath, fileSystem)
+        // Torn frames must never mix with new ones. They are erased in place, since a reader could keep a checkpoint from dropping them.
+        for frame in (log.committedFrameCount..<log.ownFrameCount).reversed() {
+            let zeros = [UInt8](repeating: 0, count: WriteAheadLog.frameHeaderBytes)
+            try fileSystem.write(zeros, to: logPath, at: UInt64(WriteAheadLog.offset(ofFrame: frame)))
+        }
+        if exists { try fileSystem.sync(logPath) }
         try invalidateWALIndex(of: ledgerPath, fileSystem)
-        return log.hasTornTail
+        fileSystem.prepareWALIndex(of: ledgerPath)
     }
 
     /// Zeroes the checksum of the WAL index (`-shm`), so that SQLite rebuilds the index from the log. By itself SQLite does so only if no
@@ -32,12 +37,11 @@ extension ReplicaDirectory {
     static func checkNoSyncedCommitIsLost(_ log: WriteAheadLog, ofLedger path: String, _ fileSystem: any StorageFileSystem)
         throws(StorageError)
     {
-        let advice = StorageError.mustNotVote(path)
         if let frame = log.firstBadFrame, log.hasDamagedSyncedCommit {
-            throw StorageError(
-                .damaged, "\(path)-wal is damaged at frame \(frame): synced commits stand behind it that SQLite would drop; \(advice)")
+            throw .ledgerDamaged(path, "its -wal is damaged at frame \(frame): synced commits stand behind it that SQLite would drop")
         }
         guard try hasLostWAL(path, fileSystem) else { return }
+        let advice = StorageError.mustNotVote(path)
         throw StorageError(.damaged, "\(path)-wal is missing, and had synced commits; put it back if you can. Without it, \(advice)")
     }
 

@@ -10,8 +10,9 @@ extension ReplicaDirectory {
     /// Opens the replica, or creates it if there is none, and increments its boot counter. It blocks the calling thread.
     ///
     /// - A table without its ledger is refused. It may be the only copy, and the promises are unknown.
+    /// - A damaged ledger is made again from its live rows, if those are provably complete.
     /// - With a ledger but without a table that fits it, the table is made again: from one of the replica's own snapshots, from the
-    ///   log, or else, later, from a peer's snapshot.
+    ///   log, from its own intact rows, or else, later, from a peer's snapshot.
     ///
     /// `nodeNames` are the nodes' names in the cluster file. Without a `readerExecutor`, long reads run on `snapshotExecutor`.
     package func open(
@@ -20,25 +21,65 @@ extension ReplicaDirectory {
         nodeNames: [NodeID: String] = [:],
         environment: StorageEnvironment = .onRealFileSystem(), hashEvery: UInt64 = Self.slotsBetweenTableHashes, random: () -> UInt64
     ) throws(StorageError) -> OpenReplica {
-        FreeSpaceMonitor(nodeDirectory: nodeDirectory, environment).releaseReserveIfTooFullToOpen()
-        try environment.fileSystem.makeDirectory(path)
+        let executors = Executors(
+            ledger: ledgerExecutor, table: tableExecutor, writer: writerExecutor, snapshots: snapshotExecutor,
+            reader: readerExecutor ?? snapshotExecutor)
+        func openFiles() throws(StorageError) -> OpenReplica {
+            try self.openFiles(executors, handlers, nodeNames: nodeNames, environment, hashEvery: hashEvery, random: random)
+        }
+        func openRepairingLedger() throws(StorageError) -> OpenReplica {
+            try environment.fileSystem.makeDirectory(path)
+            let (repair, marker) = (LedgerRepair(of: self, environment), SuspectMarker(ofLedgerIn: path, environment.fileSystem))
+            try repair.finishExchangeIfBegun()
+            let damage: StorageError
+            if let reason = try marker.readReason(), try !Self.hasLostLedger(path, environment.fileSystem) {
+                damage = .ledgerDamaged(Self.ledgerPath(path), "its replica has found damage while it ran (\(reason))")
+            } else {
+                do throws(StorageError) { return try openFiles() } catch { damage = error }
+            }
+            guard damage.isOfLedgerPages, try repair.tryRepair() else { throw damage }
+            try marker.remove()
+            handlers.onOperatorNotice("\(damage.cause); it is made again from its live rows, with its promise and all open entries")
+            return try openFiles()
+        }
+        let space = FreeSpaceMonitor(nodeDirectory: nodeDirectory, environment)
+        space.releaseReserveIfTooFullToOpen()
+        do throws(StorageError) { return try openRepairingLedger() } catch {
+            // A quota does not show in the free space.
+            guard error.kind == .full, space.releaseReserve() else { throw error }
+        }
+        return try openRepairingLedger()
+    }
+
+    private struct Executors {
+        let ledger: any StorageExecutor
+        let table: any StorageExecutor
+        let writer: any StorageExecutor
+        let snapshots: any StorageExecutor
+        let reader: any StorageExecutor
+    }
+
+    private func openFiles(
+        _ executors: Executors, _ handlers: StorageHandlers, nodeNames: [NodeID: String], _ environment: StorageEnvironment,
+        hashEvery: UInt64, random: () -> UInt64
+    ) throws(StorageError) -> OpenReplica {
         let files = TableFiles(path, environment.fileSystem)
         // Check this before SQLite opens the ledger: it would create the missing file, and delete the write-ahead log that is left.
         guard try !Self.hasLostLedger(path, environment.fileSystem) else { throw .lostLedger(Self.ledgerPath(path)) }
-        let hasTornTail = try Self.rewriteWALAndDetectTornTail(ofLedger: Self.ledgerPath(path), environment.fileSystem)
+        try Self.prepareWAL(ofLedger: Self.ledgerPath(path), environment.fileSystem)
         let fresh = LedgerFile.InitialState(
             incarnation: Incarnation(random: random(), isWitness: createsReplicaAsWitness),
             bootstrapStage: replacesLostReplica ? .notMember : .bootstrapping,
             tableGeneration: try files.nextGeneration(above: 0))
         var ledger = try LedgerFile(
             path: Self.ledgerPath(path), environment: environment, owner: owner, fresh: try files.generationsOnDisk().isEmpty ? fresh : nil,
-            startNumber: Self.nonzeroBootNumber(random()), nodeNames: nodeNames, hasTornTail: hasTornTail)
+            startNumber: Self.nonzeroBootNumber(random()), nodeNames: nodeNames)
+        for line in try DerivedSchema.restore(in: ledger.connection, .ledger) { handlers.onOperatorNotice(line) }
         let folder = try SnapshotFolder(path: Self.snapshotsPath(path), environment.fileSystem)
         let receiver = try SnapshotReceiver(folderPath: folder.path, environment.fileSystem)
         var recovery = TableRecovery(
             replicaDirectory: path, owner: owner, environment: environment, slotsBetweenTableHashes: hashEvery, snapshotFolder: folder,
-            writerExecutor: writerExecutor,
-            handlers: handlers)
+            writerExecutor: executors.writer, handlers: handlers)
         let recovered = try recovery.recover(&ledger)
         files.pointTableSymlink(to: ledger.acceptor.tableGeneration, onFailure: handlers.onOperatorNotice)
         // Delete the tables of other generations only if this replica is a member and its own table is complete. Otherwise an old table may
@@ -64,15 +105,15 @@ extension ReplicaDirectory {
         file.connection.releaseCache()
         if environment.limits.closesTableFileAfterStartup { ledger.connection.releaseCache() }
         let ledgerStore = LedgerStore(
-            ledger, nodeDirectory: nodeDirectory, environment: environment, executor: ledgerExecutor, handlers: handlers)
+            ledger, nodeDirectory: nodeDirectory, environment: environment, executor: executors.ledger, handlers: handlers)
         let tableStore = TableStore(
-            applied, file: file, ledger: ledgerStore, nodeDirectory: nodeDirectory, environment: environment, executor: tableExecutor,
-            writerExecutor: writerExecutor, readerExecutor: readerExecutor ?? snapshotExecutor, handlers: handlers)
+            applied, file: file, ledger: ledgerStore, nodeDirectory: nodeDirectory, environment: environment, executor: executors.table,
+            writerExecutor: executors.writer, readerExecutor: executors.reader, handlers: handlers)
         ledgerStore.attachTable(tableStore)
         let snapshots = SnapshotStore(
             SnapshotStoreState(folder: recovery.snapshotFolder, receiver: receiver), replicaDirectory: path, tableStateAtOpen: tableState,
             table: tableStore,
-            ledger: ledgerStore, environment: environment, executor: snapshotExecutor, handlers: handlers)
+            ledger: ledgerStore, environment: environment, executor: executors.snapshots, handlers: handlers)
         return OpenReplica(
             ledgerState: state, backgroundReplayLastSlot: appliedUpTo, appliedUpToAtOpen: memory.tableState.appliedUpTo,
             keyTransfers: memory.machine.transfers,

@@ -3,8 +3,8 @@ import DecreeReplica
 import DecreeSQLite
 
 /// Brings a replica's table up to date at a start. It opens the table that the ledger names and *rolls it forward*: it applies the chosen
-/// log entries that the file lacks. A missing or damaged table is *rebuilt* under a new generation, from a snapshot or from the log
-/// (docs/internals/start.md).
+/// log entries that the file lacks. A missing or damaged table is *rebuilt* under a new generation, from a snapshot, from the log
+/// or from its own intact rows (docs/internals/start.md).
 ///
 /// Unless there is damage, it reads only the end of the log and what SQLite reads to open a file, and never all rows.
 struct TableRecovery: Sendable {
@@ -38,7 +38,7 @@ struct TableRecovery: Sendable {
             return try rollForward(&ledger)
         } catch {
             guard let (path, checksums) = lastOpenedTable.take(), let mismatch = checksums.mismatch else { throw error }
-            try SuspectTableMarker(ofTable: path, environment.fileSystem).create(mismatch)
+            try SuspectMarker(ofTable: path, environment.fileSystem).create(mismatch)
         }
         return try rollForward(&ledger)
     }
@@ -151,13 +151,17 @@ struct TableRecovery: Sendable {
             ofTable: path, environment.fileSystem, executor: writerExecutor, failed: handlers.onFailure)
         var table: TableBeingOpened
         do throws(StorageError) {
-            table = try openTable(expectedTableState(generation, ledger), log)
+            table = try openTable(expectedTableState(generation, ledger), log, logBeginsAfter: ledger.acceptor.compactedUpTo)
         } catch {
             guard provesTableDamage(error) else { throw error }
-            return try rebuildTable(&ledger, because: error.description)
+            return try rebuildTable(&ledger, because: error.description, mayBeRepaired: true)
         }
         try checkLedgerIsNotBehindTable(ledger, appliedUpTo: table.appliedTable.appliedUpTo, of: path)
-        if table.appliedTable.appliedUpTo < ledger.acceptor.compactedUpTo, try !awaitsPeerSnapshot(table.appliedTable.appliedUpTo, ledger) {
+        if table.appliedTable.appliedUpTo < ledger.acceptor.compactedUpTo {
+            if try awaitsPeerSnapshot(table.appliedTable.appliedUpTo, ledger) {
+                if let repaired = try repairFormerTable(&ledger) { return repaired }
+                return table
+            }
             let positions =
                 "it stands at slot \(table.appliedTable.appliedUpTo), and the log begins behind slot \(ledger.acceptor.compactedUpTo)"
             return try rebuildTable(&ledger, because: "\(path) is too old: \(positions)")
@@ -168,12 +172,14 @@ struct TableRecovery: Sendable {
         return table
     }
 
-    private mutating func openTable(_ expected: TableState, _ log: WriteAheadLog) throws(StorageError) -> sending TableBeingOpened {
+    private mutating func openTable(_ expected: TableState, _ log: WriteAheadLog, logBeginsAfter compactedUpTo: Slot = .none)
+        throws(StorageError) -> sending TableBeingOpened
+    {
         let path = ReplicaDirectory.tablePath(replicaDirectory, generation: expected.fileGeneration)
         return try openTable(
             path, expected,
             PageChecksumLoader(tablePath: path, environment: environment).loadOrRecompute(
-                as: expected, log, noticed: handlers.onOperatorNotice))
+                as: expected, log, logBeginsAfter: compactedUpTo, noticed: handlers.onOperatorNotice))
     }
 
     private mutating func createTable(_ expected: TableState) throws(StorageError) -> sending TableBeingOpened {
@@ -193,22 +199,77 @@ struct TableRecovery: Sendable {
         TableState(owner: owner, incarnation: ledger.identity.incarnation, fileGeneration: generation)
     }
 
-    /// Creates a replacement for the table, from one of the replica's own snapshots or else empty. It gets a new file name, so that neither
-    /// the old table's write-ahead log nor an `sqlite3` shell that has the old table open can affect it.
-    private mutating func rebuildTable(_ ledger: inout LedgerFile, because reason: String) throws(StorageError) -> sending TableBeingOpened
+    /// Creates a replacement for the table, from one of the replica's own snapshots, from its own rows or else empty. It gets a new
+    /// file name, so that neither the old table's write-ahead log nor an `sqlite3` shell that has the old table open can affect it.
+    /// `mayBeRepaired` says that the old table is closed, and that its file is at fault rather than what was written to it.
+    private mutating func rebuildTable(_ ledger: inout LedgerFile, because reason: String, mayBeRepaired: Bool = false)
+        throws(StorageError) -> sending TableBeingOpened
     {
         if let slot = try rebuildTableFromOwnSnapshot(&ledger) {
             handlers.onOperatorNotice("\(reason); it is made again from this replica's own snapshot at slot \(slot)")
             return try openTable(expectedTableState(ledger.acceptor.tableGeneration, ledger), WriteAheadLog())
         }
         let hasWholeLog = ledger.acceptor.compactedUpTo == .none
-        // Without the whole log or a peer, the table can't be rebuilt. Throw before the ledger switches to a new table file, so that an
-        // operator can still put the old one back.
-        if !hasWholeLog, try isOnlyMember(ledger) { throw .soleReplicaDamaged(reason, inReplica: replicaDirectory) }
+        let damaged: UInt64 = ledger.acceptor.tableGeneration
+        if !hasWholeLog, try isOnlyMember(ledger) {
+            if mayBeRepaired, let repaired = try repairTable(of: damaged, &ledger, because: reason) { return repaired }
+            // Throw before the ledger switches to a new table file, so that an operator can still put the old one back.
+            throw .soleReplicaDamaged(reason, inReplica: replicaDirectory)
+        }
+        // A peer's snapshot comes sooner than a repair, and the replica votes meanwhile.
+        if !hasWholeLog, mayBeRepaired { tableFiles.markRepairable(damaged) }
         let generation = try tableFiles.nextGeneration(above: ledger.acceptor.tableGeneration)
         try ledger.setCurrentTable(generation: generation)
         handlers.onOperatorNotice("\(reason); it is made again, \(hasWholeLog ? "from the log" : "from a peer's snapshot")")
         return try createTable(expectedTableState(generation, ledger))
+    }
+
+    /// Tries once to repair the table that was given up for a peer's snapshot, which has not come.
+    private mutating func repairFormerTable(_ ledger: inout LedgerFile) throws(StorageError) -> sending TableBeingOpened? {
+        guard let former = try tableFiles.repairableGeneration() else { return nil }
+        do throws(StorageError) {
+            if let repaired = try repairTable(of: former, &ledger, because: "no peer has sent a snapshot") { return repaired }
+            handlers.onOperatorNotice("the intact rows of the damaged table are not all of them: only a peer's snapshot can replace it")
+        } catch {
+            guard error.kind == .full else { throw error }
+            handlers.onOperatorNotice("\(error.cause); it waits for a peer's snapshot")
+        }
+        try tableFiles.unmarkRepairable(former)
+        return nil
+    }
+
+    /// Returns nil, and leaves the ledger as it is, unless the intact rows of that table are provably all of them.
+    private mutating func repairTable(of generation: UInt64, _ ledger: inout LedgerFile, because reason: String) throws(StorageError)
+        -> sending TableBeingOpened?
+    {
+        let (path, copyPath) = (
+            ReplicaDirectory.tablePath(replicaDirectory, generation: generation), snapshotFolder.snapshotBeingInstalledPath
+        )
+        try deleteUnadoptedTables(ledger)
+        defer { try? snapshotFolder.deleteUnfinishedInstallation() }
+        let repair = TableRepair(expected: expectedTableState(generation, ledger), tablePath: path, environment: environment)
+        guard let proven = try repair.copyIfProven(to: copyPath, reaching: ledger.acceptor.compactedUpTo) else { return nil }
+        try checkLedgerIsNotBehindTable(ledger, appliedUpTo: proven.appliedUpTo, of: path)
+        try ledger.setCurrentTable(generation: try adoptCopy(isUnverified: proven.isUnverifiedCopyFromPeer, ledger))
+        handlers.onOperatorNotice(
+            "\(reason); it is made again from its intact rows: the stored hashes prove all \(proven.keyCount) keys at slot \(proven.appliedUpTo)"
+        )
+        return try openTable(expectedTableState(ledger.acceptor.tableGeneration, ledger), WriteAheadLog())
+    }
+
+    /// A crash may have left the result of an earlier repair under a name that the ledger has not recorded. It takes the space of the next.
+    private func deleteUnadoptedTables(_ ledger: borrowing LedgerFile) throws(StorageError) {
+        try checkLedgerIsNotBehindNewestTable(ledger)
+        try tableFiles.deleteGenerations { [current = ledger.acceptor.tableGeneration] in $0 > current }
+    }
+
+    /// Turns the verified file at `snapshotBeingInstalledPath` into a durable table, and returns its generation. The ledger has yet to name it.
+    private func adoptCopy(isUnverified: Bool, _ ledger: borrowing LedgerFile) throws(StorageError) -> UInt64 {
+        var own = expectedTableState(ledger.acceptor.tableGeneration, ledger)
+        own.isUnverifiedCopyFromPeer = isUnverified
+        let path: String = snapshotFolder.snapshotBeingInstalledPath
+        let checksums = try PageChecksumLoader(tablePath: path, environment: environment).computeFromFile()
+        return try tableFiles.convertSnapshotToNextTable(path, checksums: checksums, as: own, environment).fileGeneration
     }
 
     /// Rebuilds the table from the newest snapshot that the log continues from, and whose rows a quorum has confirmed. Returns its slot, or
@@ -221,16 +282,10 @@ struct TableRecovery: Sendable {
                 try snapshotFolder.delete(offer.slot)
                 continue
             }
-            var own = expectedTableState(ledger.acceptor.tableGeneration, ledger)
-            own.isUnverifiedCopyFromPeer = contents.tableState.isUnverifiedCopyFromPeer
-            let checksums = try PageChecksumLoader(tablePath: snapshotFolder.snapshotBeingInstalledPath, environment: environment)
-                .computeFromFile()
-            let state = try tableFiles.convertSnapshotToNextTable(
-                snapshotFolder.snapshotBeingInstalledPath, checksums: checksums, as: own, environment)
+            let generation: UInt64 = try adoptCopy(isUnverified: contents.tableState.isUnverifiedCopyFromPeer, ledger)
             let adoption = SnapshotInstallRecord(
                 slot: offer.slot, lastEntryStamp: contents.tableState.lastAppliedStamp, configurationHistory: contents.configurationHistory,
-                tableGeneration: state.fileGeneration,
-                isFromPeer: false)
+                tableGeneration: generation, isFromPeer: false)
             try ledger.recordSnapshotInstall(adoption)
             return offer.slot
         }
@@ -283,7 +338,7 @@ struct TableRecovery: Sendable {
     }
 
     private func checkLedgerIsNotBehindTable(_ ledger: borrowing LedgerFile, appliedUpTo: Slot, of path: String) throws(StorageError) {
-        let lastSlot = max(try ledger.segmentMap.newestSlot(ledger.connection), ledger.acceptor.compactedUpTo)
+        let lastSlot = max(try ledger.segmentMap.newestSlot(ledger.connection), ledger.acceptor.compactedUpTo, ledger.acceptor.chosenUpTo)
         if appliedUpTo > lastSlot { throw .ledgerBehindTable(ledger.path, lastSlot: lastSlot, than: path, at: appliedUpTo) }
     }
 }

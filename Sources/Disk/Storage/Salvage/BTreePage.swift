@@ -67,7 +67,7 @@ struct BTreePage {
             let page = try pages.read(next)
             payload += page[4...].prefix(cell.payloadByteCount - payload.count)
             next = page.bigEndianInteger(at: 0, width: 4)
-            if payload.count < cell.payloadByteCount, page.prefix(RawFile.sectorBytes).allSatisfy({ $0 == 0 }) { return nil }
+            if payload.count < cell.payloadByteCount, page.prefix(FileSystem.sectorBytes).allSatisfy({ $0 == 0 }) { return nil }
         }
         payload += repeatElement(0, count: cell.payloadByteCount - payload.count)
         return RawRecord(rowID: cell.rowID, columns: cell.columns, payload: payload)

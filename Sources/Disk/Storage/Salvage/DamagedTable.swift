@@ -27,8 +27,11 @@ package struct DamagedTable {
         "rows_hash", "stamp", "is_copy", "time", "other_databases", "ttl_counts", "state_checksum",
     ]
 
-    package init(path: String) throws(StorageError) {
-        let file = try RawPages(path: path)
+    package init(path: String) throws(StorageError) { try self.init(path: path, FileSystem()) }
+
+    init(path: String, _ fileSystem: any StorageFileSystem, progress: IntegrityCheckReporter? = nil) throws(StorageError) {
+        var file = try RawPages(path: path, fileSystem)
+        file.progress = progress
         var pages = file
         try pages.overlayWAL(of: path)
         var found = try Self.findStateRow(in: pages)

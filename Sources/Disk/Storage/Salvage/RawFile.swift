@@ -1,45 +1,21 @@
 import DecreeSQLite
-import Glibc
 
-/// Reads a file whose disk may have bad sectors. An unreadable sector reads as zeros, and so does anything beyond the end of the file.
-final class RawFile {
-    static let sectorBytes = 512
-
+/// Reads a file whose disk may have bad sectors. No SQLite connection of this process may have it open.
+struct RawFile {
     let byteCount: Int
     private let path: String
-    private let descriptor: Int32
+    private let fileSystem: any StorageFileSystem
 
-    /// Opens the file for reading. Returns nil if it does not exist.
-    init?(_ path: String) throws(StorageError) {
-        let descriptor = open(path, O_RDONLY | O_CLOEXEC)
-        if descriptor < 0, errno == ENOENT { return nil }
-        guard descriptor >= 0 else { throw FileSystem.errnoError("open", path) }
+    /// Nil if the file does not exist.
+    init?(_ path: String, _ fileSystem: any StorageFileSystem) throws(StorageError) {
+        guard let byteCount = try fileSystem.byteCount(of: path) else { return nil }
+        self.byteCount = Int(byteCount)
         self.path = path
-        self.descriptor = descriptor
-        byteCount = lseek(descriptor, 0, SEEK_END)
-        guard byteCount >= 0 else { throw FileSystem.errnoError("read", path) }
+        self.fileSystem = fileSystem
     }
 
-    deinit { close(descriptor) }
-
     func read(at offset: Int, count: Int) throws(StorageError) -> [UInt8] {
-        var bytes = [UInt8](repeating: 0, count: count)
-        var done = 0
-        var hasFailed = false
-        while done < count {
-            let wanted = hasFailed ? min(count - done, Self.sectorBytes - (offset + done) % Self.sectorBytes) : count - done
-            let got = bytes.withUnsafeMutableBytes { pread(descriptor, $0.baseAddress?.advanced(by: done), wanted, offset + done) }
-            if got == 0 { break }
-            if got > 0 {
-                done += got
-            } else if errno != EINTR {
-                // These errors mean a bad sector. File systems with checksums of their own differ in which of them they report.
-                guard [EIO, EBADMSG, EUCLEAN, EILSEQ, ENODATA].contains(errno) else { throw FileSystem.errnoError("read", path) }
-                if hasFailed { done += wanted }
-                hasFailed = true
-            }
-        }
-        return bytes
+        try fileSystem.readPastBadSectors(path, at: offset, count: count)
     }
 }
 

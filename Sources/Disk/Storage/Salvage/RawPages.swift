@@ -5,7 +5,11 @@ import Glibc
 /// <https://www.sqlite.org/fileformat2.html>.
 struct RawPages {
     static let pageBytes = DatabaseKind.pageBytes
+    private static let walChunkBytes: Int = 1 << 20
 
+    /// Is told of each page that is read, and may end the work.
+    var progress: IntegrityCheckReporter?
+    private let fileSystem: any StorageFileSystem
     private let file: RawFile?
     private var walFile: RawFile?
     /// For each page number, the offset of that page's newest committed version in the write-ahead log.
@@ -14,8 +18,9 @@ struct RawPages {
     private var filePageCount: Int
 
     /// Opens the database file without its write-ahead log. A missing file has no pages.
-    init(path: String) throws(StorageError) {
-        file = try RawFile(path)
+    init(path: String, _ fileSystem: any StorageFileSystem) throws(StorageError) {
+        self.fileSystem = fileSystem
+        file = try RawFile(path, fileSystem)
         filePageCount = file.map { ($0.byteCount - 1) / Self.pageBytes + 1 } ?? 0
     }
 
@@ -28,34 +33,39 @@ struct RawPages {
     }
 
     /// Lays the write-ahead log of `path` over the file's pages. Like SQLite, it takes only whole commits before the first bad frame.
-    mutating func overlayWAL(of path: String) throws(StorageError) {
+    /// With `passesBadFrames` it goes on to the last commit, if it knows the page of each bad frame. Such a page may then be damaged.
+    /// Returns false if it can't.
+    @discardableResult mutating func overlayWAL(of path: String, passesBadFrames: Bool = false) throws(StorageError) -> Bool {
         // Resolve symbolic links first, since SQLite puts the `-wal` beside the real file.
         let resolved = realpath(path, nil)
         defer { free(resolved) }
-        guard let log = try RawFile((resolved.map { String(cString: $0) } ?? path) + "-wal") else { return }
+        guard let log = try RawFile((resolved.map { String(cString: $0) } ?? path) + "-wal", fileSystem) else { return true }
         self.walFile = log
         var check = WriteAheadLog()
-        check.parse(try log.read(at: 0, count: WriteAheadLog.headerBytes))
+        for offset in stride(from: 0, to: log.byteCount, by: Self.walChunkBytes) {
+            check.parse(try log.read(at: offset, count: min(Self.walChunkBytes, log.byteCount - offset)))
+        }
         var uncommitted: [Int: Int] = [:]
         var pageCount = filePageCount
-        let frameBytes = WriteAheadLog.frameBytes
-        for offset in stride(from: WriteAheadLog.headerBytes, through: log.byteCount - frameBytes, by: frameBytes) {
-            let frame = try log.read(at: offset, count: frameBytes)
-            check.parse(frame)
-            guard check.firstBadFrame == nil, case let page = frame.bigEndianInteger(at: 0, width: 4), page > 0 else { break }
-            uncommitted[page] = offset + frameBytes - Self.pageBytes
-            guard case let committedCount = frame.bigEndianInteger(at: 4, width: 4), committedCount > 0 else { continue }
+        guard let frameCount = passesBadFrames ? check.frameCountPastDamage : check.committedFrameCount else { return false }
+        for offset in (0..<frameCount).map(WriteAheadLog.offset) {
+            let header = try log.read(at: offset, count: 8)
+            guard case let page = header.bigEndianInteger(at: 0, width: 4), page > 0 else { break }
+            uncommitted[page] = offset + WriteAheadLog.frameBytes - Self.pageBytes
+            guard case let committedCount = header.bigEndianInteger(at: 4, width: 4), committedCount > 0 else { continue }
             walOffsetsByPageNumber.merge(exchange(&uncommitted, with: [:])) { $1 }
             pageCount = committedCount
         }
         walOffsetsByPageNumber = walOffsetsByPageNumber.filter { $0.key <= pageCount }
         filePageCount = min(filePageCount, pageCount)
+        return true
     }
 
     func contains(_ number: Int) -> Bool { number >= 1 && number <= filePageCount || walOffsetsByPageNumber[number] != nil }
 
     /// Returns the newest content of a page, or zeros if there is no such page.
     func read(_ number: Int) throws(StorageError) -> [UInt8] {
+        try progress?.recordRead(ofBytes: Self.pageBytes)
         if let log = walFile, let offset = walOffsetsByPageNumber[number] { return try log.read(at: offset, count: Self.pageBytes) }
         guard let file, contains(number) else { return [UInt8](repeating: 0, count: Self.pageBytes) }
         return try file.read(at: (number - 1) * Self.pageBytes, count: Self.pageBytes)

@@ -23,15 +23,65 @@ struct SalvagedElements: ~Copyable {
         self.selectElements = select
     }
 
-    func add(_ row: RawRecord, isPossiblyDeleted isDoubtful: Bool, _ connection: borrowing Connection) throws(StorageError) {
+    /// Returns false if the collection has an element at that place already.
+    @discardableResult
+    func add(_ row: RawRecord, isPossiblyDeleted isDoubtful: Bool, _ connection: borrowing Connection) throws(StorageError) -> Bool {
         try row.bind(to: insertElement)
-        guard try insertElement.runCounting() > 0, isDoubtful else { return }
-        try connection.prepare("INSERT INTO doubtful_elements VALUES (?1, ?2)").run(with: row.integer(0), row.bytes(1))
+        guard try insertElement.runCounting() > 0 else { return false }
+        guard isDoubtful else { return true }
+        try connection.prepare("INSERT OR IGNORE INTO doubtful_elements VALUES (?1, ?2)").run(with: row.integer(0), row.bytes(1))
+        return true
     }
 
     func add(longValue row: RawRecord) throws(StorageError) {
         try row.bind(to: insertLongValue)
         try insertLongValue.run()
+    }
+
+    /// Fills the collections that are incomplete with a peer's elements. They count as doubtful, since the peer may be at another slot.
+    /// Each replica numbers its long values by itself, so those of the peer with this `number` get ids of their own.
+    func copyLostElements(from peer: DamagedTable, number: Int, _ connection: borrowing Connection) throws(StorageError) {
+        var incomplete: Set<UInt64> = []
+        let rows = try connection.prepare("SELECT value FROM key_values WHERE kind > 0")
+        while try rows.step() {
+            guard let own = Collection(kind: .set, bytes: rows.bytes(0)), try !tryRepairByRemovingStrays(own, connection) else { continue }
+            incomplete.insert(own.id)
+        }
+        guard !incomplete.isEmpty else { return }
+        try deleteDamagedElements(of: incomplete, connection)
+        let offset = Int64(number) << 48
+        let renumber = try connection.prepare("UPDATE element_rows SET long_value = ?3 WHERE collection = ?1 AND place = ?2")
+        var wantedValues: Set<Int64> = []
+        var scan = try RecordScan(peer.pages)
+        try scan.visitUsedPages { (row, _) throws(StorageError) in
+            guard RecordKind(row) == .collectionElement, incomplete.contains(row.unsignedInteger(0)),
+                try add(row, isPossiblyDeleted: true, connection), !row.isNull(4)
+            else { return }
+            try renumber.run(with: row.integer(0), row.bytes(1), row.integer(4) &+ offset)
+            wantedValues.insert(row.integer(4))
+        }
+        guard !wantedValues.isEmpty else { return }
+        scan = try RecordScan(peer.pages)
+        try scan.visitUsedPages { (row, _) throws(StorageError) in
+            guard RecordKind(row) == .longValue, let id = row.rowID.map(Int64.init), wantedValues.contains(id) else { return }
+            try insertLongValue.run(with: id &+ offset, row.bytes(1))
+        }
+    }
+
+    /// Only elements with long values can be damaged here, since all others were verified before they were copied.
+    private func deleteDamagedElements(of collections: Set<UInt64>, _ connection: borrowing Connection) throws(StorageError) {
+        let delete = try connection.prepare("DELETE FROM element_rows WHERE collection = ?1 AND place = ?2")
+        for collection in collections.sorted() {
+            var damaged: [[UInt8]] = []
+            try selectElements.bind(collection, at: 1)
+            while try selectElements.step() { if !isSelectedElementIntact { damaged.append(selectElements.bytes(0)) } }
+            selectElements.reset()
+            for place in damaged { try delete.run(with: collection, place) }
+        }
+    }
+
+    private var isSelectedElementIntact: Bool {
+        Element.checksum(selectElements.bytes(0), selectElements.bytes(1)) == selectElements.unsigned(2)
     }
 
     /// If the collection's elements do not match its hash, deletes those that may not belong to it. Returns whether the rest matches.
@@ -86,7 +136,7 @@ struct SalvagedElements: ~Copyable {
         try selectElements.bind(collection.id, at: 1)
         var sum: UInt64 = 0
         while try selectElements.step() {
-            guard Element.checksum(selectElements.bytes(0), selectElements.bytes(1)) == selectElements.unsigned(2) else { return nil }
+            guard isSelectedElementIntact else { return nil }
             sum &+= selectElements.unsigned(2)
         }
         return sum &- collection.hash

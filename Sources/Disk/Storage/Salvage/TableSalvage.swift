@@ -23,36 +23,44 @@ package struct TableSalvage: ~Copyable {
     }
 
     private let source: DamagedTable
+    private let peers: [DamagedTable]
     private var keys: SalvagedKeys
     private let elements: SalvagedElements
     private var damagedAuxiliaryTables: Set<AuxiliaryTable> = []
     private var aclUsersJSON: String?
 
-    package static func run(from source: DamagedTable, to path: String, as owner: ReplicaOwner, slot: AppliedSlotHint) throws(StorageError)
-        -> Outcome
-    {
+    /// `peers` are other replicas' tables of the same shard, at any slot. They are read only for the rows that `source` has lost.
+    package static func run(
+        from source: DamagedTable, peers: [DamagedTable] = [], to path: String, as owner: ReplicaOwner, slot: AppliedSlotHint,
+        in environment: StorageEnvironment = .onRealFileSystem()
+    ) throws(StorageError) -> Outcome {
         // Temporary lists of keys go into a scratch database, since they may be larger than memory.
         let notes = (path.hasPrefix("/") ? "" : "./") + path + "-notes"
-        try FileSystem().delete(notes)
-        defer { try? FileSystem().delete(notes) }
-        try SnapshotFile.replaceWithEmptyTable(path, for: owner, .onRealFileSystem())
-        let connection = try Database.connect(path, .readWrite, vfs: nil)
+        try environment.fileSystem.delete(notes)
+        defer { try? environment.fileSystem.delete(notes) }
+        try SnapshotFile.replaceWithEmptyTable(path, for: owner, environment)
+        let connection = try Database.connect(path, .readWrite, vfs: environment.vfs)
         try connection.prepare("ATTACH ?1 AS notes").run(with: notes)
         try connection.execute("PRAGMA synchronous = OFF; PRAGMA notes.synchronous = OFF")
-        try connection.limitCache(byteCount: DatabaseKind.table.pageCacheBytes)
-        let transaction = try connection.begin()
-        var repair = try TableSalvage(source, connection)
-        let outcome = try repair.copyAllRows(slot: slot, connection)
-        try transaction.commit()
-        try connection.execute("DETACH notes")
-        if let problem = try TableCheck.problems(of: connection).first { throw .damaged(source.path, problem) }
-        return outcome
+        try connection.limitCache(byteCount: min(DatabaseKind.table.pageCacheBytes, environment.batchPageCacheBytesMax))
+        func copyAndCheck() throws(StorageError) -> Outcome {
+            let transaction = try connection.begin()
+            var salvage = try TableSalvage(source, peers: peers, connection)
+            let outcome = try salvage.copyAllRows(slot: slot, connection)
+            try transaction.commit()
+            try connection.execute("DETACH notes")
+            if let problem = try TableCheck.problems(of: connection).first { throw .damaged(source.path, problem) }
+            return outcome
+        }
+        guard let progress = source.pages.progress else { return try copyAndCheck() }
+        return try progress.runCheck(connection, copyAndCheck)
     }
 
-    private init(_ source: DamagedTable, _ connection: borrowing Connection) throws(StorageError) {
+    private init(_ source: DamagedTable, peers: [DamagedTable], _ connection: borrowing Connection) throws(StorageError) {
         let keys = try SalvagedKeys(connection)
         let elements = try SalvagedElements(connection)
         self.source = source
+        self.peers = peers
         self.keys = keys
         self.elements = elements
     }
@@ -68,6 +76,7 @@ package struct TableSalvage: ~Copyable {
         try scan.visitUsedPages { (record, tree) throws(StorageError) in try copyRecord(record, in: tree, connection) }
         damagedAuxiliaryTables.formUnion(AuxiliaryTable.allCases.filter { scan.isTreeDamaged($0.rawValue) })
         try scan.visitPossiblyDeletedRecords { (record) throws(StorageError) in try copyRecord(possiblyDeleted: record, connection) }
+        for peer in peers { try copyLostKeysAndRecords(from: peer, connection) }
         // If the file has a write-ahead log, a damaged b-tree does not prove that rows were destroyed. The file may just be too old for
         // that log, which also breaks b-trees, but leaves outdated rows.
         let hasDestroyedRows = scan.isTreeDamaged("key_values") && !source.pages.hasWALPages
@@ -75,7 +84,9 @@ package struct TableSalvage: ~Copyable {
         var losses = try keys.reconcileWithStateRowAndIndex(
             statedHash: source.recordedKeyRowsHash, statedCount: statedCount, hasDestroyedRows: hasDestroyedRows, connection)
         try verifyAuxiliaryTablesHash(mayHaveStaleKeys: losses.mayHaveOutdatedValues, connection)
+        for (number, peer) in zip(1..., peers) { try elements.copyLostElements(from: peer, number: number, connection) }
         let drafts = try salvageUnfinishedCommands(connection)
+        try rewriteCrossShardTransactions(connection)
         let lastCollection = try elements.dropIncompleteCollections(keepingUnfinished: drafts, lostKeys: &losses.lostKeys, connection)
         // If the record of moved key ranges is damaged, drop all of it. With a partial record the shard could refuse keys that it holds.
         // With an empty one it serves them all.
@@ -120,6 +131,30 @@ package struct TableSalvage: ~Copyable {
         case .aclUsersRow: if aclUsersJSON == nil, record.text(0).hasPrefix("{") { aclUsersJSON = record.text(0) }
         case .damagedKeyRow, .keyIndexEntry, .migrationRow, .stateRow, nil: break
         }
+    }
+
+    /// Takes the rows of keys that a peer had written by this table's slot. They count as doubtful, since a peer that is behind has rows
+    /// which were changed or deleted later. Sessions and the like have no slots, so only a peer at the same slot can give those.
+    private mutating func copyLostKeysAndRecords(from peer: DamagedTable, _ connection: borrowing Connection) throws(StorageError) {
+        let slot: Slot = source.estimatedAppliedSlot
+        let lost: Set<AuxiliaryTable> = peer.state?.appliedUpTo == slot ? damagedAuxiliaryTables : []
+        guard keys.copiedRowsHash != source.recordedKeyRowsHash || !lost.isEmpty else { return }
+        var scan = try RecordScan(peer.pages)
+        try scan.visitUsedPages { (record, _) throws(StorageError) in
+            switch RecordKind(record) {
+            case .keyRow where record.keyModifiedSlot <= slot.rawValue: try copyRecord(possiblyDeleted: record, connection)
+            case .auxiliaryTableRow(let row) where lost.contains(row): try Self.insert(record, as: row, connection)
+            default: break
+            }
+        }
+    }
+
+    /// Derives the rows of transactions across shards from their records again, since no checksum covers their other columns.
+    private func rewriteCrossShardTransactions(_ connection: borrowing Connection) throws(StorageError) {
+        guard let parts = try CrossShardTransactionTable.readIfIntact(connection) else { return }
+        var written = TransactionParts.Written(TransactionParts())
+        try connection.execute("DELETE FROM transaction_parts")
+        try CrossShardTransactionTable.write(parts.takeChanges(since: &written), connection)
     }
 
     private static func insert(_ record: RawRecord, as row: AuxiliaryTable, _ connection: borrowing Connection) throws(StorageError) {

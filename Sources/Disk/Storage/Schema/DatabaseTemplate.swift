@@ -7,6 +7,7 @@ struct DatabaseTemplate: Sendable {
     /// Where the `migrations.applied_at` values lie in `bytes`. Each new file gets the current time written at these offsets.
     private let migrationTimeByteOffsets: [Int]
     private let schemaSQLByName: [String: [UInt8]]
+    private let viewsAndTriggers: [DerivedSchema.Definition]
 
     /// The template's value for `migrations.applied_at`. It is as long as a timestamp and occurs nowhere else, so it can be found and
     /// overwritten with the real time.
@@ -19,8 +20,8 @@ struct DatabaseTemplate: Sendable {
     private static let tableTemplate = Result<DatabaseTemplate, StorageError> { () throws(StorageError) in try DatabaseTemplate(.table) }
 
     /// Creates the database at `path` from the template, unless it exists. Returns the bytes written, or an empty array if it created
-    /// nothing. A crash leaves the whole file or no file. The directory is not synced here, since SQLite does that at the file's first
-    /// commit.
+    /// nothing. A crash leaves the whole file or no file. The directory is synced when the file's `-wal` is opened
+    /// (`LayeredVFS`).
     @discardableResult
     static func createIfMissing(_ kind: DatabaseKind, at path: String, _ files: any StorageFileSystem, vfs: String?) throws(StorageError)
         -> [UInt8]
@@ -52,6 +53,10 @@ struct DatabaseTemplate: Sendable {
     /// The SQL of each table, index and view of a new file, by its name.
     static func schemaSQLByName(_ kind: DatabaseKind) throws(StorageError) -> [String: [UInt8]] { try template(kind).schemaSQLByName }
 
+    static func viewsAndTriggers(_ kind: DatabaseKind) throws(StorageError) -> [DerivedSchema.Definition] {
+        try template(kind).viewsAndTriggers
+    }
+
     static func schemaSQLByName(in connection: borrowing Connection) throws(StorageError) -> [String: [UInt8]] {
         Dictionary(try connection.rows("SELECT name, sql FROM sqlite_schema") { ($0.text(0), $0.bytes(1)) }) { $1 }
     }
@@ -73,6 +78,7 @@ struct DatabaseTemplate: Sendable {
         migrationTimeByteOffsets = bytes.indices.filter { bytes[$0] == placeholder[0] && bytes[$0...].starts(with: placeholder) }
         self.bytes = bytes
         schemaSQLByName = try Self.schemaSQLByName(in: connection)
+        viewsAndTriggers = try DerivedSchema.Definition.all(in: connection)
     }
 
     /// Returns one SQL script with the same result as all migrations. Running the migrations themselves would leave free pages in the

@@ -78,7 +78,9 @@ enum SnapshotFile {
     }
 
     static func upgradeSchema(_ path: String, _ vfs: String?) throws(StorageError) {
-        try Schema.upgrade(Database.connect(path, .readWrite, vfs: vfs), .table)
+        let connection = try Database.connect(path, .readWrite, vfs: vfs)
+        try Schema.upgrade(connection, .table)
+        _ = try DerivedSchema.restore(in: connection, .table)
     }
 
     private static func withWriteConnection<Result>(

@@ -21,6 +21,15 @@ extension SnapshotStore {
         }
     }
 
+    package func noPeerHasSnapshot() {
+        executor.enqueue { [self] in
+            let former = state.perform { (_) throws(StorageError) in
+                try TableFiles(replicaDirectory, environment.fileSystem).repairableGeneration()
+            }
+            if case _?? = former { handlers.onCompletion(.fileDamaged("no peer has a snapshot that replaces the damaged table")) }
+        }
+    }
+
     /// Schedules the next periodic check of an unfinished download, unless one is scheduled. The check retries the chunks that did not fit
     /// on the disk, and renews the reservation of disk space even if no chunks arrive.
     func scheduleTransferTimeoutCheck() {

@@ -2,7 +2,7 @@ import DecreeReplica
 import DecreeSQLite
 import Synchronization
 
-/// Handles all damage to an open table, whichever thread finds it. It creates a `SuspectTableMarker` file, so that the next opening checks
+/// Handles all damage to an open table, whichever thread finds it. It creates a `SuspectMarker` file, so that the next opening checks
 /// or rebuilds the table. Then it asks the node to reopen the replica.
 final class TableDamageReporter: Sendable {
     private let ledger: LedgerStore
@@ -23,10 +23,10 @@ final class TableDamageReporter: Sendable {
 
     var path: String { currentTableFile.withLock { $0.path } }
 
-    /// Reports suspected damage if `decree verify` has left a `SuspectTableMarker` file. An error in reading that file is ignored, since
+    /// Reports suspected damage if `decree verify` has left a `SuspectMarker` file. An error in reading that file is ignored, since
     /// the next call tries again.
     func reportIfMarkedSuspect() {
-        if let reason = try? SuspectTableMarker(ofTable: path, fileSystem).readReason() { reportSuspectedDamage(reason) }
+        if let reason = try? SuspectMarker(ofTable: path, fileSystem).readReason() { reportSuspectedDamage(reason) }
     }
 
     /// Reports that the table may be damaged, so that the next opening checks all of its rows. The table is kept if it passes that check.
@@ -44,13 +44,13 @@ final class TableDamageReporter: Sendable {
         guard !hasReportedDamage.exchange(true, ordering: .relaxed) else { return }
         ledger.perform(
             { [fileSystem] (file) throws(StorageError) in
-                try SuspectTableMarker(ofTable: path, fileSystem).create(mismatch ?? "a read has failed")
+                try SuspectMarker(ofTable: path, fileSystem).create(mismatch ?? "a read has failed")
                 // If the page checksums have missed this damage, discard the table, so that it is rebuilt without a check. Keep it if it is
                 // the group's only copy.
                 if mismatch == nil, try !ConfigurationHistory.read(file.connection).hasSingleMember {
                     try file.abandonDamagedTable(fileSystem)
                 }
             },
-            then: { [handlers] _ in handlers.onCompletion(.tableDamaged(mismatch.map { "\(path): \($0)" } ?? error.description)) })
+            then: { [handlers] _ in handlers.onCompletion(.fileDamaged(mismatch.map { "\(path): \($0)" } ?? error.description)) })
     }
 }

@@ -35,6 +35,7 @@ package enum Readiness {
         if let problem = shard.olderCopy { return problem }
         if let time = shard.unsyncedMilliseconds { return "its disk has not completed a sync for \(time) ms" }
         if let time = shard.tableStallMilliseconds { return "its table has made no progress for \(time) ms" }
+        if shard.stoppedByDamage != nil { return "is damaged: see decree status" }
         if shard.isCheckingTable == true { return "checks its table" + (shard.checkProgress.map { ": \($0)" } ?? "") }
         if shard.rangeWaitMilliseconds != nil, shard.leader != nil, shard.fetching == nil {
             return "has begun empty, and does not know its keys yet: see decree status"

@@ -137,8 +137,11 @@ final class StatusSource: NodeDescriber {
             document.shards[index].tableBytes = sizes[shard.name].map { $0.tableBytes + $0.tableWALBytes }
         }
         for (index, shard) in cluster.shards.enumerated() where states[shard.id]?.isReopening == true {
+            let ordinal: Int = shards.groups.ordinal(shard.id)
+            document.shards[index].stoppedByDamage = parts.storage.checks.stopReason(of: ordinal)
+            guard document.shards[index].stoppedByDamage == nil else { continue }
             document.shards[index].isCheckingTable = true
-            document.shards[index].checkProgress = parts.storage.checks.progress(of: shards.groups.ordinal(shard.id))?.description
+            document.shards[index].checkProgress = parts.storage.checks.progress(of: ordinal)?.description
         }
         document.tableFailures = parts.storage.tableFailureCount
         document.backupAgeSeconds = parts.facts.backupAge.map { Int64($0.milliseconds / 1000) }

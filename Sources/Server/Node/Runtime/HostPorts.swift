@@ -24,8 +24,8 @@ package protocol HostPort: AnyObject {
     func addReplica(_ ordinal: Int, of groups: NodeGroups, isWitness: Bool, completion: @escaping (Result<Void, StorageError>) -> Void)
     /// Stops the timers of a closed server, and closes its files.
     func closeReplica(_ ordinal: Int, of groups: NodeGroups, because reason: String, completion: @escaping () -> Void)
-    /// Opens them again. A lock or a full disk may prevent that for now. Any other failure ends the process, as it would end a start.
-    func reopenReplica(_ ordinal: Int, of groups: NodeGroups, completion: @escaping (_ isOpen: Bool) -> Void)
+    /// Opens them again. A failure that `ReopeningResult` does not cover ends the process, as it would end a start.
+    func reopenReplica(_ ordinal: Int, of groups: NodeGroups, completion: @escaping (ReopeningResult) -> Void)
     func canSetAside(_ shard: ShardDescription) -> Bool
     /// Stops the timers of a closed server, and deletes its files or sets them aside.
     func removeReplica(_ ordinal: Int, of groups: NodeGroups, keepsFiles: Bool, completion: @escaping (Result<Void, StorageError>) -> Void)
@@ -34,6 +34,14 @@ package protocol HostPort: AnyObject {
 
     func perform(_ request: NodeRequest, completion: @escaping (AdministrationReply) -> Void)
     func log(_ text: String, about shard: ShardDescription)
+}
+
+package enum ReopeningResult: Sendable {
+    case opened
+    /// A lock or a full disk prevents it for now.
+    case postponed
+    /// The replica is damaged beyond what the node can repair. It stays closed, and the node's other shards go on.
+    case stopped
 }
 
 /// How a `ShardHost` reaches the groups that other event loops own.

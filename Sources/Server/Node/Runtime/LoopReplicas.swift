@@ -140,12 +140,12 @@ extension LoopReplicas: HostPort {
     }
 
     func closeReplica(_ ordinal: Int, of groups: NodeGroups, because reason: String, completion: @escaping () -> Void) {
-        NodeLog.of(groups.all[ordinal].name, parts.log).error("\(reason); the replica stops, to check its table or to make it again")
+        NodeLog.of(groups.all[ordinal].name, parts.log).error("\(reason); the replica stops, to check its files or to make them again")
         let closed = endServer(ordinal) { (_: Void) in completion() }
         parts.storage.closeReplica(ofShard: ordinal) { closed(()) }
     }
 
-    func reopenReplica(_ ordinal: Int, of groups: NodeGroups, completion: @escaping (Bool) -> Void) {
+    func reopenReplica(_ ordinal: Int, of groups: NodeGroups, completion: @escaping (ReopeningResult) -> Void) {
         parts.storage.reopenReplica(ofShard: ordinal, of: groups, completion: onLoop(completion))
     }
 

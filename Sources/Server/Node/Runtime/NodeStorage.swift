@@ -49,27 +49,35 @@ final class NodeStorage: Sendable {
         /// The number of shards of which the map gives this node a replica.
         func assignedCount(in cluster: ClusterDescription) -> Int { cluster.shards.count { $0.nodes?.contains(node.id) ?? true } }
 
-        /// Opens a replica at a start. Nil if its table needs a long check, or if it is damaged and has been set aside.
+        /// Opens a replica at a start. Nil if it has been set aside, or if its table needs a long check or a repair.
         func openAtStart(_ ordinal: Int, of groups: NodeGroups, _ queues: StorageThreads.Queues) throws(StorageError) -> Replica? {
             let shard = groups.all[ordinal]
             do throws(StorageError) {
-                if folders.isMarkedDamaged(shard), folders.setsAside(damaged: shard, of: groups.cluster) {
-                    throw StorageError(.damaged, "an earlier process has found damage in \(folders.path(of: shard))")
-                }
-                folders.unmarkDamaged(shard)
                 // The node can't serve without its map.
                 return try open(ordinal, of: groups, queues, supervisor: shard.isMap ? nil : checks.supervisorAtStart(of: ordinal))
             } catch {
-                if error.kind == .interrupted { return nil }
-                guard error.kind == .damaged, folders.setsAside(damaged: shard, of: groups.cluster) else { throw error }
-                let path: String
-                do throws(StorageError) { path = try folders.setAside(shard) } catch let failure {
-                    NodeLog.of(shard.name, log).error("the damaged replica can't be set aside: \(failure)")
-                    throw error
-                }
-                NodeLog.of(shard.name, log).error("\(error.cause); the replica is set aside in \(path), and an empty one takes its place")
-                return nil
+                if error.kind == .interrupted || trySetAside(shard, of: groups.cluster, after: error) { return nil }
+                throw error
             }
+        }
+
+        /// Returns true if an empty replica may now take the place of the damaged one.
+        func trySetAside(_ shard: ShardDescription, of cluster: ClusterDescription, after error: StorageError) -> Bool {
+            guard error.kind == .damaged, folders.setsAside(damaged: shard, of: cluster) else { return false }
+            do throws(StorageError) {
+                let path: String = try folders.setAside(shard)
+                NodeLog.of(shard.name, log).error("\(error.cause); the replica is set aside in \(path), and an empty one takes its place")
+                return true
+            } catch {
+                NodeLog.of(shard.name, log).error("the damaged replica can't be set aside: \(error)")
+                return false
+            }
+        }
+
+        /// Keeps a damaged replica closed until the next start.
+        func stop(_ ordinal: Int, _ shard: ShardDescription, after error: StorageError) {
+            checks.recordStop(of: ordinal, because: error.description)
+            NodeLog.of(shard.name, log).error("only this shard stops here. Stop the node before you mend it. \(error)")
         }
 
         func open(
@@ -114,14 +122,13 @@ final class NodeStorage: Sendable {
             let shardLog = NodeLog.of(shard.name, log)
             return StorageHandlers(
                 onCompletion: { mailbox.post($0, fromShard: ordinal) },
-                onFailure: { exit(after: $0, of: shard) },
+                onFailure: { exit(after: $0) },
                 onStall: { shardLog.warning("\($0)") },
                 onOperatorNotice: { shardLog.warning("\($0)") })
         }
 
         /// The process exits without a retry, a reply or cleanup. The next start recovers from the files.
-        func exit(after error: StorageError, of shard: ShardDescription) -> Never {
-            if error.kind == .damaged { folders.markDamaged(shard) }
+        func exit(after error: StorageError) -> Never {
             log.critical("\(error)")
             LineOutput.standardError.flush()
             _exit(ExitFailure(error).code)
@@ -172,6 +179,7 @@ final class NodeStorage: Sendable {
         let node = opener.node
         let log = opener.log
         var replicas: [Int: Replica] = [:]
+        var damages: [(ordinal: Int, error: StorageError)] = []
         func openEach(_ ordinals: [Int]) throws(StorageError) {
             let queues = ordinals.map { _ in threads.makeQueues() }
             let opened = threads.forEachLedger(queues) { (index) throws(StorageError) in
@@ -180,12 +188,17 @@ final class NodeStorage: Sendable {
             for (index, result) in opened.enumerated() {
                 if case .success(let replica?) = result { replicas[ordinals[index]] = replica } else { queues[index].stop() }
             }
-            for case .failure(let error) in opened { throw error }
+            for case (let ordinal, .failure(let error)) in zip(ordinals, opened) {
+                guard error.kind == .damaged, !groups.all[ordinal].isMap else { throw error }
+                damages.append((ordinal, error))
+            }
         }
         let ordinals = groups.all.indices.filter { hasReplica(of: groups.all[$0], directory, groups.cluster, node) }
         do throws(StorageError) {
             try recordLosses(of: groups.cluster, opener)
             try openEach(ordinals.filter { ReplicaPaths.isReplica("\(directory)/\(groups.all[$0].folder)") })
+            if let first = damages.first, damages.count == ordinals.count(where: { !groups.all[$0].isMap }) { throw first.error }
+            for (ordinal, error) in damages { opener.stop(ordinal, groups.all[ordinal], after: error) }
             let postponed = opener.checks.ordinals
             do throws(StorageError) {
                 var stored: [ShardID: StoredKeyLookup?] = [:]
@@ -202,6 +215,7 @@ final class NodeStorage: Sendable {
                 log.warning("the shards' ranges can't be checked: \(error)")
             }
             try openEach(ordinals.filter { replicas[$0] == nil && !postponed.contains($0) })
+            if let failed = damages.first(where: { !postponed.contains($0.ordinal) }) { throw failed.error }
             hold(replicas.values.filter(\.hasBeenMember).map(\.shard), opener)
             return replicas
         } catch {
@@ -266,7 +280,7 @@ final class NodeStorage: Sendable {
         }
     }
 
-    private func open(_ ordinal: Int, of groups: NodeGroups, isWitness: Bool, supervisor: StorageEnvironment.IntegrityCheckHandler?)
+    private func open(_ ordinal: Int, of groups: NodeGroups, isWitness: Bool?, supervisor: StorageEnvironment.IntegrityCheckHandler?)
         throws(StorageError) -> Replica
     {
         let queues = threads.makeQueues()
@@ -283,39 +297,58 @@ final class NodeStorage: Sendable {
     /// How often a table was made again since the process began. A check that it passes, as after a `VACUUM`, does not count.
     var tableFailureCount: Int { tableFailures.load(ordering: .relaxed) }
 
-    /// Closes a replica whose table has failed. Calls `completion` on another thread.
+    /// Closes a replica whose table or ledger has failed. Calls `completion` on another thread.
     func closeReplica(ofShard ordinal: Int, completion: @escaping @Sendable () -> Void) {
         changes.async { [self] in
-            let replica = replicas.withLock { $0.removeValue(forKey: ordinal) }
-            checks.add(ordinal, table: replica?.files.table.path)
-            replica?.close()
+            checks.add(ordinal, table: replica(ofShard: ordinal)?.table.path)
+            replicas.withLock { $0.removeValue(forKey: ordinal) }?.close()
             completion()
         }
     }
 
     /// `HostPort.reopenReplica`. Calls `completion` on another thread, unless the node stops meanwhile.
-    func reopenReplica(ofShard ordinal: Int, of groups: NodeGroups, completion: @escaping @Sendable (Bool) -> Void) {
+    func reopenReplica(ofShard ordinal: Int, of groups: NodeGroups, completion: @escaping @Sendable (ReopeningResult) -> Void) {
         let shard = groups.all[ordinal]
+        if checks.stopReason(of: ordinal) != nil { return completion(.stopped) }
         // An empty replica would take the place of one whose directory has gone.
         let ledgerPath = opener.folders.path(of: shard) + "/ledger.sqlite"
         if access(ledgerPath, F_OK) != 0 {
-            opener.exit(after: StorageError(.inputOutput, "\(ledgerPath) has gone while in use: put it back, and start again"), of: shard)
+            opener.exit(after: StorageError(.inputOutput, "\(ledgerPath) has gone while in use: put it back, and start again"))
         }
-        let log = NodeLog.of(shard.name, opener.log)
         checks.enqueue { [self] in
-            do throws(StorageError) {
-                let replica = try open(ordinal, of: groups, isWitness: false, supervisor: checks.supervisor(of: ordinal, log: log))
-                if checks.remove(ordinal) != replica.files.table.path { tableFailures.add(1, ordering: .relaxed) }
-                if replica.hasBeenMember { hold(shard: ordinal) }
-                Self.describe(replica.files, of: groups.cluster, to: log)
-                if !checks.isStopping { completion(true) }
-            } catch {
-                if error.kind == .interrupted { return }
-                guard error.kind == .busy || error.kind == .full else { opener.exit(after: error, of: shard) }
+            let result: ReopeningResult = reopen(ordinal, of: groups)
+            if !checks.isStopping { completion(result) }
+        }
+    }
+
+    private func reopen(_ ordinal: Int, of groups: NodeGroups) -> ReopeningResult {
+        let shard = groups.all[ordinal]
+        let log = NodeLog.of(shard.name, opener.log)
+        do throws(StorageError) {
+            let replica = try open(ordinal, of: groups, isWitness: nil, supervisor: checks.supervisor(of: ordinal, log: log))
+            if checks.remove(ordinal) != replica.files.table.path { tableFailures.add(1, ordering: .relaxed) }
+            if replica.hasBeenMember { hold(shard: ordinal) }
+            Self.describe(replica.files, of: groups.cluster, to: log)
+            return .opened
+        } catch {
+            switch error.kind {
+            case .interrupted: return .postponed
+            case .busy, .full:
                 log.warning("\(error.cause); the replica tries again")
-                if !checks.isStopping { completion(false) }
+                return .postponed
+            case .damaged where opener.trySetAside(shard, of: groups.cluster, after: error): return reopen(ordinal, of: groups)
+            case .damaged where !shard.isMap && hasWorkingShard(besides: ordinal, of: groups):
+                opener.stop(ordinal, shard, after: error)
+                return .stopped
+            default: opener.exit(after: error)
             }
         }
+    }
+
+    private func hasWorkingShard(besides ordinal: Int, of groups: NodeGroups) -> Bool {
+        // A replica is among the checks from its closing until it is open again.
+        let closed: [Int] = checks.ordinals.filter { checks.stopReason(of: $0) == nil }
+        return (closed + replicas.withLock { Array($0.keys) }).contains { $0 != ordinal && $0 != groups.ordinal(ClusterDescription.mapID) }
     }
 
     /// Records that a replica has become a member of its group.

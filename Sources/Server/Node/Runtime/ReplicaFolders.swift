@@ -71,13 +71,4 @@ struct ReplicaFolders: Sendable {
         for folder in parents { try files.syncDirectory(folder) }
         return moved
     }
-
-    /// A start reads little, and may not meet the damage that has ended the process.
-    func markDamaged(_ shard: ShardDescription) { try? files.write([], to: damageMark(shard), at: 0) }
-
-    func isMarkedDamaged(_ shard: ShardDescription) -> Bool { FileManager.default.fileExists(atPath: damageMark(shard)) }
-
-    func unmarkDamaged(_ shard: ShardDescription) { try? files.delete(damageMark(shard)) }
-
-    private func damageMark(_ shard: ShardDescription) -> String { path(of: shard) + "/DAMAGED" }
 }

@@ -131,7 +131,7 @@ package final class ShardHost {
                 if let server, self?.table.servers[ordinal] === server { self?.setAside(ordinal) }
             }
         }
-        server.onTableDamaged = { [weak self, weak server] reason in
+        server.onFileDamaged = { [weak self, weak server] reason in
             self?.port.after(.zero) { [weak self, weak server] in
                 if let server, self?.table.servers[ordinal] === server { self?.reopen(ordinal, because: reason) }
             }
@@ -144,7 +144,7 @@ package final class ShardHost {
         table.set(nil, at: ordinal)
     }
 
-    /// To its group this is a crash and a start of one replica. The opening checks or rebuilds the table.
+    /// To its group this is a crash and a start of one replica. The opening checks or repairs its files.
     private func reopen(_ ordinal: Int, because reason: String) {
         guard begin(ordinal, { _ in }) else { return }
         table.reopening.insert(ordinal)
@@ -155,13 +155,18 @@ package final class ShardHost {
     private func openAgain(_ ordinal: Int) {
         port.after(reopenings[ordinal, default: ReopeningPace()].nextDelay(at: port.now)) { [weak self] in
             guard let self else { return }
-            port.reopenReplica(ordinal, of: groups) { [weak self] isOpen in
-                guard let self else { return }
-                guard isOpen else { return openAgain(ordinal) }
-                table.reopening.remove(ordinal)
-                startServer(ordinal)
-                end(ordinal, .done)
-            }
+            port.reopenReplica(ordinal, of: groups) { [weak self] in self?.reopened(ordinal, $0) }
+        }
+    }
+
+    private func reopened(_ ordinal: Int, _ result: ReopeningResult) {
+        switch result {
+        case .opened:
+            table.reopening.remove(ordinal)
+            startServer(ordinal)
+            end(ordinal, .done)
+        case .postponed: openAgain(ordinal)
+        case .stopped: table.accesses[ordinal]?.hasLostOnlyReplica = cluster.nodes(of: groups.all[ordinal]) == [node]
         }
     }
 

@@ -3,7 +3,7 @@ import Foundation
 import Logging
 import Synchronization
 
-/// The replicas of a node that are closed until their tables have been checked or made again. Their openings run beside the node's other
+/// The replicas of a node that are closed until their files have been checked or made again, or for good. Their openings run beside the node's other
 /// work, show their progress, and end when the node stops. A replica's key is its ordinal in `NodeGroups`.
 final class TableChecks: Sendable {
     private struct Check {
@@ -11,6 +11,8 @@ final class TableChecks: Sendable {
         let path: String?
         var progress: IntegrityCheckProgress?
         var loggedAt: ContinuousClock.Instant?
+        /// Set if the replica can't be repaired, and stays closed.
+        var stopReason: String?
     }
 
     /// A start itself checks tables up to this size, which takes half a second.
@@ -33,13 +35,17 @@ final class TableChecks: Sendable {
 
     func add(_ ordinal: Int, table path: String?) { checks.withLock { $0[ordinal] = Check(path: path) } }
 
+    func recordStop(of ordinal: Int, because reason: String) { checks.withLock { $0[ordinal] = Check(path: nil, stopReason: reason) } }
+
+    func stopReason(of ordinal: Int) -> String? { checks.withLock { $0[ordinal]?.stopReason } }
+
     /// Records that the replica is open again. Returns the path of its former table.
     func remove(_ ordinal: Int) -> String? { checks.withLock { $0.removeValue(forKey: ordinal)?.path } }
 
-    /// Refuses a long check, and keeps its replica for a later opening.
+    /// Refuses a long check and any repair of a table, and keeps its replica for a later opening.
     func supervisorAtStart(of ordinal: Int) -> StorageEnvironment.IntegrityCheckHandler {
         { [self] progress in
-            if progress.tableBytes <= Self.bytesAtStartMax { return true }
+            if progress.tableBytes <= Self.bytesAtStartMax, progress.step != .repair { return true }
             add(ordinal, table: progress.tablePath)
             return false
         }

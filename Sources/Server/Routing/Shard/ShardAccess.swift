@@ -27,6 +27,8 @@ package final class ShardAccess {
     private var timer = WakeTimer()
     /// The node that was last known to lead. Nil until this node learns of a leader.
     package private(set) var leader: NodeID?
+    /// Whether the shard's only replica is this node's, and stays closed since it is damaged. Commands then fail at once.
+    package var hasLostOnlyReplica = false
     /// Called with the keys that have changed, while change reports are turned on. The argument is nil if any key may have changed.
     package var onKeysChanged: (KeyChanges?) -> Void = { _ in }
 
@@ -150,6 +152,9 @@ extension ShardAccess: CommandExecutor {
     /// answer is never older than a local one would be.
     package func execute(_ command: Command, isLocal: Bool, connection: ConnectionID, completion: @escaping (ServiceReply) -> Void) {
         guard let localReplicaServer else {
+            if hasLostOnlyReplica {
+                return completion(.failed(.unavailable("shard \(settings.shard.name) is damaged, see decree status: nothing happened")))
+            }
             shardClients.execute(command, of: connection, completion: completion)
             return timing.scheduleEndOfIteration()
         }

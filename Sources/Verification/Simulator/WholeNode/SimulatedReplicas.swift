@@ -79,10 +79,10 @@ extension SimulatedReplicas: HostPort {
         afterDiskDelay(completion)
     }
 
-    func reopenReplica(_ ordinal: Int, of groups: NodeGroups, completion: @escaping (Bool) -> Void) {
+    func reopenReplica(_ ordinal: Int, of groups: NodeGroups, completion: @escaping (ReopeningResult) -> Void) {
         let shard: ShardProcess = shardProcess(of: groups.all[ordinal])
         simulation.count("replica reopened")
-        if node.createReplica({ () throws(StorageError) in try process.open(shard.ordinal) }) { completion(true) }
+        if node.createReplica({ () throws(StorageError) in try process.open(shard.ordinal) }) { completion(.opened) }
     }
 
     func canSetAside(_ shard: ShardDescription) -> Bool { true }

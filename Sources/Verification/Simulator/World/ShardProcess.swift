@@ -125,7 +125,7 @@ final class ShardProcess {
         server?.clusterMapBecameKnown()
         server?.executorOfOtherShard = { [weak process] in process?.anyRouter?.directShardExecutor($0) }
         // Only a host opens a replica again, so the process starts again instead.
-        server?.onTableDamaged = { [unowned self] reason in
+        server?.onFileDamaged = { [unowned self] reason in
             node.tableFailed(reason)
             simulation.after(.zero) { [weak process] in if let process, !process.isOver { process.node.restart() } }
         }
@@ -336,6 +336,7 @@ extension ShardProcess: SnapshotPort {
         stores?.snapshots.findOrMakeSnapshot(atLeast: atLeast, mustBeNew: isFresh)
     }
     func read(_ request: SnapshotChunkRequest) { stores?.snapshots.read(request) }
+    func noPeerHasSnapshot() { stores?.snapshots.noPeerHasSnapshot() }
     func store(_ chunk: SnapshotChunk) { stores?.snapshots.store(chunk) }
     func install(slot: Slot, replayThrough: Slot) {
         isInstalling = true

@@ -1,10 +1,16 @@
+import DecreeSQLite
+import Synchronization
+
 /// Watches the free space on the disk that holds a replica's files, and holds some space back in the placeholder file `DIR/RESERVE`. That
 /// file is deleted when SQLite finds the disk full, since deleting keys and compacting the log need a little space before they free any
 /// (ADR 10).
 ///
-/// All replicas of a node share the file. After a full disk, writes are accepted again only once the file has been recreated. `DiskReserve`
-/// has the thresholds.
+/// All replicas of a node share the file. Whether writes are accepted follows from the disk alone, so a restart does not change it.
+/// `DiskReserve` has the thresholds.
 struct FreeSpaceMonitor {
+    /// Keeps other replicas from seeing a reserve file whose creation is about to fail.
+    private static let reserveCreation = Mutex(())
+
     private let nodeDirectory: String
     private let reserveFilePath: String
     private let reserve: DiskReserve
@@ -26,7 +32,7 @@ struct FreeSpaceMonitor {
     /// Deletes the reserve file if the disk is nearly full, since even opening the databases needs a little space.
     func releaseReserveIfTooFullToOpen() {
         guard let free = fileSystem.freeBytes(in: nodeDirectory), free < reserve.freeBytesToOpenDatabases else { return }
-        _ = fileSystem.tryDeleteFile(reserveFilePath)
+        releaseReserve()
     }
 
     /// Returns the free disk space in bytes, or nil if it is unknown. If there is too little to accept writes, it first deletes snapshots,
@@ -40,21 +46,30 @@ struct FreeSpaceMonitor {
     /// of `hasFreeSpace`, or nil if it is unchanged.
     mutating func updateHasFreeSpace(free: UInt64?) -> Bool? {
         guard let free else { return nil }
-        var isKept = fileSystem.fileIdentity(of: reserveFilePath) != nil
-        var left = free
-        if !isKept, free >= reserve.freeBytesToRecreateReserve, fileSystem.preallocateFile(reserveFilePath, byteCount: reserve.byteCount) {
-            isKept = true
-            left -= reserve.byteCount
-        }
+        let left: UInt64 = Self.reserveCreation.withLock { _ in freeBytesAfterRecreatingReserve(free) }
         if hasFreeSpace, left < reserve.freeBytesToAcceptWrites { return setAndReturnHasFreeSpace(false) }
-        if !hasFreeSpace, isKept, left >= reserve.freeBytesToResumeWrites { return setAndReturnHasFreeSpace(true) }
+        if !hasFreeSpace, left >= reserve.freeBytesToResumeWrites { return setAndReturnHasFreeSpace(true) }
         return nil
     }
+
+    /// If the disk refuses the file although it shows enough free space, a quota is used up, and nothing is free.
+    private func freeBytesAfterRecreatingReserve(_ free: UInt64) -> UInt64 {
+        guard free >= reserve.freeBytesToRecreateReserve, fileSystem.fileIdentity(of: reserveFilePath) == nil else { return free }
+        do throws(StorageError) {
+            try fileSystem.preallocateFile(reserveFilePath, byteCount: reserve.byteCount)
+            return free - reserve.byteCount
+        } catch {
+            return error.kind == .full ? 0 : free
+        }
+    }
+
+    /// Deletes the reserve file, and returns whether there was one.
+    @discardableResult func releaseReserve() -> Bool { fileSystem.tryDeleteFile(reserveFilePath) }
 
     /// Records that SQLite has found the disk full, and frees space by deleting the reserve file. Returns false if `hasFreeSpace` has just
     /// changed to false, and nil if it was false already.
     mutating func releaseReserveAndMarkFull() -> Bool? {
-        _ = fileSystem.tryDeleteFile(reserveFilePath)
+        releaseReserve()
         return hasFreeSpace ? setAndReturnHasFreeSpace(false) : nil
     }
 

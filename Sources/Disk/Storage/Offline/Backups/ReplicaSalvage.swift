@@ -59,8 +59,8 @@ package struct ReplicaSalvage {
         try body(merged)
     }
 
-    /// Picks the replica that would lose the fewest keys, and salvages it into `table` and a log at `logPath`. In that comparison, each
-    /// slot by which a replica lags behind the newest one counts as one lost key.
+    /// Picks the replica that would lose the fewest keys once the others have filled its gaps, and salvages it into `table` and a log at
+    /// `logPath`. In that comparison, each slot by which a replica lags behind the newest one counts as one lost key.
     package static func salvageTableAndLog(
         bestOf replicas: [ReplicaSalvage], to table: BackupTable, logPath: String, as owner: ReplicaOwner
     )
@@ -71,13 +71,13 @@ package struct ReplicaSalvage {
         let newest = newestFirst[0]
         var best = (replica: newest, cost: (Int.max, Int.max))
         for replica in newestFirst where replicas.count > 1 && best.cost != (0, 0) {
-            let losses = try replica.copyTable(to: table, as: owner)
+            let losses = try replica.copyTable(to: table, filledFrom: newestFirst, as: owner)
             let lag = replica.lastRecoverableSlot.distance(to: newest.lastRecoverableSlot)
             let isEmptied = try table.appliedPosition().keyCount == 0 && !losses.isLostKeyCountExact
             let cost = (isEmptied ? .max : losses.lostKeys.count + lag, losses.mayHaveOutdatedValues || !losses.isLostKeyCountExact ? 1 : 0)
             if cost < best.cost { best = (replica, cost) }
         }
-        var (log, losses) = try best.replica.writeTableAndLog(to: table, logPath: logPath, as: owner)
+        var (log, losses) = try best.replica.writeTableAndLog(to: table, filledFrom: newestFirst, logPath: logPath, as: owner)
         if replicas.count > 1, best.cost != (0, 0) {
             let others = newestFirst.filter { $0.replicaDirectory != best.replica.replicaDirectory }.map {
                 "\($0.replicaDirectory) (slot \($0.lastRecoverableSlot))"
@@ -89,10 +89,12 @@ package struct ReplicaSalvage {
         return (log, losses)
     }
 
-    private func writeTableAndLog(to table: BackupTable, logPath: String, as owner: ReplicaOwner) throws(StorageError) -> (
-        BackupLog, TableLosses
-    ) {
-        let losses = try copyTable(to: table, as: owner)
+    private func writeTableAndLog(to table: BackupTable, filledFrom replicas: [ReplicaSalvage], logPath: String, as owner: ReplicaOwner)
+        throws(StorageError) -> (
+            BackupLog, TableLosses
+        )
+    {
+        let losses = try copyTable(to: table, filledFrom: replicas, as: owner)
         let log = BackupLog(path: logPath, after: try table.appliedPosition().slot, environment: .onRealFileSystem())
         try Self.forEachMergedEntryBatch(of: groupMemberLogs, after: log.slotBeforeFirstEntry) { (rows) throws(StorageError) in
             try log.append(rows)
@@ -100,11 +102,17 @@ package struct ReplicaSalvage {
         return (log, losses)
     }
 
-    private func copyTable(to table: BackupTable, as owner: ReplicaOwner) throws(StorageError) -> TableLosses {
+    private func copyTable(to table: BackupTable, filledFrom replicas: [ReplicaSalvage], as owner: ReplicaOwner) throws(StorageError)
+        -> TableLosses
+    {
+        var peers: [DamagedTable] = []
+        for replica in replicas where replica.replicaDirectory != replicaDirectory {
+            if let path = replica.tableAndSnapshotFiles.first?.path { peers.append(try DamagedTable(path: path)) }
+        }
         var skipped: [String] = []
         for (index, (slot, path)) in tableAndSnapshotFiles.enumerated() {
             let source = try DamagedTable(path: path)
-            var losses = try TableSalvage.run(from: source, to: table.path, as: owner, slot: .atLeast(slot)).losses
+            var losses = try TableSalvage.run(from: source, peers: peers, to: table.path, as: owner, slot: .atLeast(slot)).losses
             let older = tableAndSnapshotFiles.dropFirst(index + 1).first?.path
             let lacksKeys = losses.lostKeys.count > 0 || !losses.isLostKeyCountExact
             if lacksKeys, older != nil || source.estimatedAppliedSlot == .none, try table.appliedPosition().keyCount == 0 {

@@ -8,10 +8,12 @@ package enum LedgerVerification {
     package static func findings(inReplica directory: String, isRunning: Bool = false) -> [VerificationFinding] {
         let path = ReplicaDirectory.ledgerPath(directory)
         var findings: [VerificationFinding] = []
+        var isOfPagesOnly = true
         func check(_ body: () throws(StorageError) -> [VerificationFinding]) {
             do throws(StorageError) {
                 findings += try body()
             } catch {
+                isOfPagesOnly = isOfPagesOnly && error.isOfLedgerPages
                 let finding = VerificationFinding(.damaged, path, error.description, cause: error)
                 if !findings.contains(finding) { findings.append(finding) }
             }
@@ -26,6 +28,10 @@ package enum LedgerVerification {
             return []
         }
         check { () throws(StorageError) in try logRowFindings(path) }
+        if let first = findings.first(where: { $0.severity == .damaged }), !isRunning, isOfPagesOnly, TrialRepair.succeeds(onLedger: path) {
+            let cause: Substring = first.message.prefix { $0 != ";" }
+            return [VerificationFinding(.repairable, path, "\(cause); the node makes the ledger again from its live rows once it meets that")]
+        }
         return findings.isEmpty ? [VerificationFinding(.intact, path, "sound")] : findings
     }
 

@@ -8,7 +8,7 @@ package enum TableVerification {
     private static let repairFromPeerAdvice =
         "ONLY A PEER CAN REPAIR THAT: verify the other nodes. If none is sound, see decree restore --salvage"
 
-    /// Checks the table of a running node in one read transaction. If it is damaged, creates a marker file (`SuspectTableMarker`) that tells the
+    /// Checks the table of a running node in one read transaction. If it is damaged, creates a marker file (`SuspectMarker`) that tells the
     /// node to verify the table itself.
     package static func findings(inRunningReplica directory: String) -> [VerificationFinding] {
         for _ in 0..<verifyAttemptsMax {
@@ -40,7 +40,7 @@ package enum TableVerification {
         guard FileLookup.mayExist(path + TableFiles.pageChecksumsFileSuffix) else {
             return VerificationFinding(.damaged, path, "\(error); a node before 0.6.0 can't be told: stop it, and run this again")
         }
-        do throws(StorageError) { try SuspectTableMarker(ofTable: path, FileSystem()).create("decree verify has found damage") } catch let
+        do throws(StorageError) { try SuspectMarker(ofTable: path, FileSystem()).create("decree verify has found damage") } catch let
             failure
         {
             return VerificationFinding(.damaged, path, "\(error); the node can't be told (\(failure)): run this as its user")
@@ -50,7 +50,7 @@ package enum TableVerification {
             return VerificationFinding(.repairable, path, "\(told), and begins to make the table again within 5 s")
         }
         if replica.isOnlyMember {
-            return VerificationFinding(.damaged, path, "\(told), and stops since it can't make the table again: see its log")
+            return VerificationFinding(.damaged, path, "\(told). It stops this shard unless the intact rows are all: see its log")
         }
         return VerificationFinding(.needsPeer, path, "\(told), and asks for a snapshot within 5 s. \(repairFromPeerAdvice)")
     }
@@ -68,6 +68,10 @@ package enum TableVerification {
         let snapshots = StoredReplica.snapshots(in: replica.directory).map(\.slot).filter { $0 >= replica.compactedUpTo }
         let start = snapshots.last { SnapshotVerification.canRebuildTableFromSnapshot(at: $0, inReplica: replica.directory) } ?? .none
         return start >= replica.compactedUpTo && hasIntactLogAfter(start, in: replica)
+    }
+
+    private static func canRepairTable(of replica: StoredReplica) -> Bool {
+        TrialRepair.slot(ofTableIn: replica).map { hasIntactLogAfter($0, in: replica) } ?? false
     }
 
     private static func hasIntactLogAfter(_ slot: Slot, in replica: StoredReplica) -> Bool {
@@ -99,7 +103,7 @@ package enum TableVerification {
             guard error.kind == .damaged else { return [VerificationFinding(.damaged, path, error.description, cause: error)] }
             lines.append(error.description)
         }
-        guard appliedUpTo.map({ hasIntactLogAfter($0, in: replica) }) ?? canRebuildTable(of: replica) else {
+        guard appliedUpTo.map({ hasIntactLogAfter($0, in: replica) }) ?? (canRebuildTable(of: replica) || canRepairTable(of: replica)) else {
             if let appliedUpTo { lines.append("it stands at slot \(appliedUpTo), and the log lacks rows of later slots") }
             guard replica.isOnlyMember else { return lines.map { VerificationFinding(.needsPeer, path, "\($0); \(repairFromPeerAdvice)") } }
             return [

@@ -36,12 +36,17 @@ enum LogRow {
 
     /// Decodes the current row of a query for `columns`. Returns nil if the row is damaged.
     static func decodeEntry(_ row: borrowing Statement) -> SlottedEntry? {
-        let slot = Slot(row.unsigned(0))
-        guard let node = UInt16(exactly: row.integer(2)), let kind = UInt8(exactly: row.integer(4)),
-            let content = Entry.Content(kind: kind, payload: row.bytes(5))
+        decodeEntry(payload: row.bytes(5)) { row.unsigned($0) }
+    }
+
+    /// `number` returns the integer in one of `columns`, by its index.
+    static func decodeEntry(payload: [UInt8], number: (Int32) -> UInt64) -> SlottedEntry? {
+        let slot = Slot(number(0))
+        guard let node = UInt16(exactly: number(2)), let kind = UInt8(exactly: number(4)),
+            let content = Entry.Content(kind: kind, payload: payload)
         else { return nil }
         let entry = Entry(
-            ballot: Ballot(round: row.unsigned(1), node: NodeID(rawValue: node)), stamp: Stamp(rawValue: row.unsigned(3)), content: content)
-        return entry.checksum(at: slot) == row.unsigned(6) ? SlottedEntry(slot: slot, entry: entry) : nil
+            ballot: Ballot(round: number(1), node: NodeID(rawValue: node)), stamp: Stamp(rawValue: number(3)), content: content)
+        return entry.checksum(at: slot) == number(6) ? SlottedEntry(slot: slot, entry: entry) : nil
     }
 }

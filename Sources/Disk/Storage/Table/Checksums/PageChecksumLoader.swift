@@ -1,4 +1,5 @@
 import DecreeHashing
+import DecreePaxos
 import DecreeSQLite
 
 /// Loads or computes a table's page checksums before the table is opened. They reveal what a row's own checksum can't: a missing or
@@ -26,6 +27,7 @@ struct PageChecksumLoader {
     /// Creates the table's file, which has to be missing or empty, and its `-sums` file. Returns its page checksums.
     func createTableAndChecksums() throws(StorageError) -> PageChecksums {
         let bytes = try DatabaseTemplate.createIfMissing(.table, at: tablePath, environment.fileSystem, vfs: environment.vfs)
+        fileSystem.prepareWALIndex(of: tablePath)
         let checksums = PageChecksums(PageMap(unknownBytes: UInt64(bytes.count)))
         _ = checksums.check(bytes, at: 0)
         let store = try ChecksumFile(ofTable: tablePath, checksums.stored, fileSystem)
@@ -33,12 +35,16 @@ struct PageChecksumLoader {
     }
 
     /// Returns the page checksums of an existing table. If they are missing or in doubt, it checks all rows and computes them again. Throws
-    /// `damaged` if that check fails, and `interrupted` if `environment.checkSupervisor` cancels it.
-    func loadOrRecompute(as expected: TableState, _ log: WriteAheadLog, noticed: (String) -> Void) throws(StorageError) -> PageChecksums {
+    /// `damaged` if that check fails, and `interrupted` if `environment.checkSupervisor` cancels it. The ledger has no entries up to `compactedUpTo`.
+    func loadOrRecompute(
+        as expected: TableState, _ log: WriteAheadLog, logBeginsAfter compactedUpTo: Slot = .none, noticed: (String) -> Void
+    ) throws(StorageError) -> PageChecksums {
+        fileSystem.prepareWALIndex(of: tablePath)
+        if log.hasUnrecoverableTableCommits { try requireDamagedWALReaches(compactedUpTo) }
         func renew(_ cause: RecomputeReason) throws(StorageError) -> PageChecksums {
             try self.checkRowsAndRecompute(as: expected, log, cause, noticed)
         }
-        if let reason = try SuspectTableMarker(ofTable: tablePath, fileSystem).readReason() { return try renew(.suspectedDamage(reason)) }
+        if let reason = try SuspectMarker(ofTable: tablePath, fileSystem).readReason() { return try renew(.suspectedDamage(reason)) }
         var bytes: [UInt8] = []
         // Write the file back while reading it. If an earlier process ended at a failed sync, the contents may be only in the kernel's
         // cache, and not on the disk.
@@ -52,6 +58,20 @@ struct PageChecksumLoader {
         let store = ChecksumFile(
             ofTable: tablePath, appendPosition: state.lastRecordEnd, walFramesSinceCheckpoint: state.walFramesSinceCheckpoint, fileSystem)
         return PageChecksums(PageMap(checksums: state.pageChecksums, frames: log.committedFrames), store: store)
+    }
+
+    /// SQLite takes a damaged write-ahead log only up to the damage. If the file has the later commits, the table then looks like a sound
+    /// but older one, and its next checkpoint would destroy what the ledger no longer has.
+    private func requireDamagedWALReaches(_ slot: Slot) throws(StorageError) {
+        let connection = try Database.connect(
+            tablePath, .readOnly, busyTimeout: Int32(Database.openBusyTimeoutMilliseconds), vfs: environment.vfs)
+        do throws(StorageError) {
+            guard let state = try TableState.read(connection), state.appliedUpTo > .none, state.appliedUpTo < slot else { return }
+        } catch {
+            guard error.isOfContents else { throw error }
+            return
+        }
+        throw .damaged(tablePath, "its -wal is damaged, and has lost commits that the log no longer has")
     }
 
     /// Computes the page checksums by reading the whole file. The caller has to know that the file is intact.
@@ -96,7 +116,7 @@ struct PageChecksumLoader {
         let meter = IntegrityCheckReporter(ofTable: tablePath, byteCount: tableBytes, progressHandler: environment.onIntegrityCheckProgress)
         let checksums = try meter.runCheck(connection) { () throws(StorageError) in
             var frames = log.frames
-            if try normalizeSchemaIfNeeded(connection, version: version) {
+            if try normalizeSchemaIfNeeded(connection, version: version, noticed) {
                 var longer = WriteAheadLog()
                 _ = try fileSystem.rewriteInPlaceIfExists(tablePath + "-wal") { longer.parse($0) }
                 frames = longer.frames
@@ -127,13 +147,17 @@ struct PageChecksumLoader {
 
     /// Upgrades a pre-release schema, and drops indexes and other objects that users have added, so that the check of all rows can run.
     /// Returns whether it has changed the table.
-    private func normalizeSchemaIfNeeded(_ connection: borrowing Connection, version: Int) throws(StorageError) -> Bool {
+    private func normalizeSchemaIfNeeded(_ connection: borrowing Connection, version: Int, _ noticed: (String) -> Void) throws(StorageError)
+        -> Bool
+    {
         // Upgrade a table from before the first release, since it lacks columns that the check reads.
         let isUnreleased = (1..<Schema.firstReleasedVersion).contains(version)
         if isUnreleased { try Schema.upgrade(connection, .table) }
         // Drop what users have added to the schema. A user's index may need a collation or a function that only their SQLite shell has, and
         // the check would mistake that for damage.
-        return try ManualSchemaAdditions.dropIfAny(connection) || isUnreleased
+        let restored: [String] = try DerivedSchema.restore(in: connection, .table)
+        restored.forEach(noticed)
+        return try ManualSchemaAdditions.dropIfAny(connection) || isUnreleased || !restored.isEmpty
     }
 
     /// Returns the table's schema version. One bad bit in the header can make a table look like a file of another program or of a newer
@@ -159,7 +183,7 @@ struct PageChecksumLoader {
     private func saveChecksums(_ checksums: [UInt32], _ frames: [PageVersion]) throws(StorageError) -> PageChecksums {
         let store = try ChecksumFile(ofTable: tablePath, checksums, fileSystem)
         try fileSystem.sync(store.path)
-        try SuspectTableMarker(ofTable: tablePath, fileSystem).remove()
+        try SuspectMarker(ofTable: tablePath, fileSystem).remove()
         try fileSystem.syncDirectory(FileSystem.parentDirectory(of: tablePath))
         return PageChecksums(PageMap(checksums: checksums, frames: frames), store: store)
     }

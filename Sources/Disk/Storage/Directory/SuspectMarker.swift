@@ -1,19 +1,27 @@
 import DecreeSQLite
 
-/// The marker file `table-N.sqlite-suspect`, which says that the table may be damaged. While it exists, the table must not be used before
-/// all of its rows are checked. Its text gives the reason. It is not synced: if a crash loses it, the damage is found again.
-struct SuspectTableMarker {
+/// A marker file which says that a table or a ledger may be damaged. While it exists, a table must not be used before all of its rows are
+/// checked, and a ledger not before it is repaired. Its text gives the reason. It is not synced: if a crash loses it, the damage is found
+/// again.
+struct SuspectMarker {
     private static let reasonBytesMax = 400
 
-    private let tablePath: String
+    private let path: String
+    /// Nil for a ledger.
+    private let pageChecksumsPath: String?
     private let fileSystem: any StorageFileSystem
 
     init(ofTable path: String, _ fileSystem: any StorageFileSystem) {
-        tablePath = path
+        self.path = path + TableFiles.damageMarkerFileSuffix
+        pageChecksumsPath = path + TableFiles.pageChecksumsFileSuffix
         self.fileSystem = fileSystem
     }
 
-    private var path: String { tablePath + TableFiles.damageMarkerFileSuffix }
+    init(ofLedgerIn directory: String, _ fileSystem: any StorageFileSystem) {
+        path = directory + "/DAMAGED"
+        pageChecksumsPath = nil
+        self.fileSystem = fileSystem
+    }
 
     /// Returns the reason that the marker file gives for suspecting damage, or nil if there is no such file.
     func readReason() throws(StorageError) -> String? {
@@ -31,7 +39,7 @@ struct SuspectTableMarker {
             guard error.kind == .full else { throw error }
             // The disk is too full for the marker file, so delete the file of page checksums instead. That also makes the next opening
             // check the table.
-            try fileSystem.delete(tablePath + TableFiles.pageChecksumsFileSuffix)
+            if let pageChecksumsPath { try fileSystem.delete(pageChecksumsPath) }
         }
     }
 

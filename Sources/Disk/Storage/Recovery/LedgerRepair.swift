@@ -1,0 +1,46 @@
+import DecreeSQLite
+
+/// Puts a proven copy (`LedgerSalvage`) in the place of a damaged ledger, while the replica is closed.
+///
+/// The damaged ledger's `-wal` must neither be laid over the copy, nor be deleted while that ledger still counts. So the copy first becomes
+/// durable under a name of its own. From then on it counts, and any opening finishes the exchange.
+struct LedgerRepair {
+    private let replica: ReplicaDirectory
+    private let environment: StorageEnvironment
+    private let ledgerPath: String
+
+    init(of replica: ReplicaDirectory, _ environment: StorageEnvironment) {
+        self.replica = replica
+        self.environment = environment
+        ledgerPath = ReplicaDirectory.ledgerPath(replica.path)
+    }
+
+    private var fileSystem: any StorageFileSystem { environment.fileSystem }
+    private var unfinishedPath: String { ledgerPath + ".copying" }
+    private var finishedPath: String { ledgerPath + ".repaired" }
+
+    /// Returns false, and changes nothing, if no copy can be proven.
+    func tryRepair() throws(StorageError) -> Bool {
+        defer { try? deleteUnfinishedCopy() }
+        guard try LedgerSalvage.copyIfProven(from: ledgerPath, to: unfinishedPath, environment)?.identity.owner == replica.owner
+        else { return false }
+        try fileSystem.sync(unfinishedPath)
+        try fileSystem.rename(unfinishedPath, to: finishedPath)
+        try finishExchangeIfBegun()
+        return true
+    }
+
+    func finishExchangeIfBegun() throws(StorageError) {
+        guard try fileSystem.byteCount(of: finishedPath) != nil else { return try deleteUnfinishedCopy() }
+        try fileSystem.syncDirectory(replica.path)
+        for suffix in ["-shm", "-wal"] { try fileSystem.delete(ledgerPath + suffix) }
+        try fileSystem.syncDirectory(replica.path)
+        try fileSystem.rename(finishedPath, to: ledgerPath)
+        try fileSystem.syncDirectory(replica.path)
+    }
+
+    private func deleteUnfinishedCopy() throws(StorageError) {
+        guard try fileSystem.byteCount(of: unfinishedPath) != nil else { return }
+        for path in [unfinishedPath + "-journal", unfinishedPath] { try fileSystem.delete(path) }
+    }
+}

@@ -1,0 +1,141 @@
+import DecreePaxos
+import DecreeSQLite
+
+/// Copies the live rows of a damaged ledger into a new one, without SQLite (docs/internals/salvage.md). Nothing is guessed: the copy counts
+/// only if it provably has the promise, the members and every entry that is not known to be chosen. It may lack chosen entries.
+struct LedgerSalvage {
+    /// The SQL tables beside the log that no start writes anew.
+    private static let headerTables: [String] = [
+        "identity", "acceptor", "genesis", "configurations", "replicated_settings", "log_places", "log_segments", "starts", "peer_starts",
+        "older_copy",
+    ]
+
+    private var scan: OrderedTreeScan
+    private var rootPagesByTable: [String: Int] = [:]
+
+    /// Writes the copy to `copyPath`, without a sync. Returns its header if it is proven, and otherwise nil.
+    static func copyIfProven(from path: String, to copyPath: String, _ environment: StorageEnvironment) throws(StorageError)
+        -> LedgerHeader?
+    {
+        var pages = try RawPages(path: path, environment.fileSystem)
+        guard try pages.overlayWAL(of: path, passesBadFrames: true) else { return nil }
+        // The header may be lost. Then this is 0, and the rows have to prove that they are of this release.
+        guard try pages.read(1).bigEndianInteger(at: 60, width: 4) <= DatabaseKind.ledger.migrations.count else { return nil }
+        var salvage = LedgerSalvage(scan: try OrderedTreeScan(pages))
+        for leftover in [copyPath, copyPath + "-journal"] { try environment.fileSystem.delete(leftover) }
+        try environment.fileSystem.write(try DatabaseTemplate.bytes(.ledger, vfs: environment.vfs), to: copyPath, at: 0)
+        let connection = try Database.connect(copyPath, .readWrite, vfs: environment.vfs)
+        try connection.execute("PRAGMA synchronous = OFF")
+        let transaction = try connection.begin()
+        let header: LedgerHeader?
+        do throws(StorageError) { header = try salvage.copyAllRows(connection) } catch {
+            // Damaged rows can make any statement fail.
+            guard error.kind == .damaged || error.kind == .other else { throw error }
+            return nil
+        }
+        try transaction.commit()
+        return header
+    }
+
+    private mutating func copyAllRows(_ connection: borrowing Connection) throws(StorageError) -> LedgerHeader? {
+        try findRootPages(connection)
+        for table in Self.headerTables where try !copyWhole(table, connection) { return nil }
+        guard let header = try LedgerHeader(connection),
+            try BootHistoryTable.read(connection).last?.count == header.identity.replica.boot.count
+        else { return nil }
+        return try copyLog(header, connection) ? header : nil
+    }
+
+    /// A ledger that was not upgraded has the root pages of a new one. That helps if its schema is lost, or has one wrong number.
+    private mutating func findRootPages(_ connection: borrowing Connection) throws(StorageError) {
+        var found: [String: Int] = [:]
+        try scan.walk(from: 1) { if let row = $0, row.text(0) == "table" { found[row.text(1)] = Int(row.integer(3)) } }
+        let usual = try connection.rows("SELECT name, rootpage FROM sqlite_schema WHERE type = 'table'") {
+            ($0.text(0), Int($0.integer(1)))
+        }
+        rootPagesByTable = usual.count { found[$0] ?? $1 != $1 } <= 1 ? Dictionary(uniqueKeysWithValues: usual) : found
+    }
+
+    /// Returns false if any row of the table may be missing.
+    private mutating func copyWhole(_ table: String, _ connection: borrowing Connection) throws(StorageError) -> Bool {
+        guard let root = rootPagesByTable[table] else { return false }
+        let parameters: [String] = try connection.rows("PRAGMA table_info(\(table))") { _ in "?" }
+        let insert = try connection.prepare("INSERT INTO \(table) VALUES (\(parameters.joined(separator: ", ")))")
+        try connection.execute("DELETE FROM \(table)")
+        var isWhole = true
+        try scan.walk(from: root) { (row) throws(StorageError) in
+            guard let row, row.columns.count == parameters.count else { return isWhole = false }
+            try row.bind(to: insert, keepsTextType: true)
+            try insert.run()
+        }
+        return isWhole
+    }
+
+    /// Returns false if an entry may be missing that is not known to be chosen.
+    private mutating func copyLog(_ header: LedgerHeader, _ connection: borrowing Connection) throws(StorageError) -> Bool {
+        guard let root = rootPagesByTable["log_rows"] else { return false }
+        let insert = try connection.prepare(LogRow.upsertSQL)
+        var coverage = LogCoverage(header)
+        try scan.walk(from: root) { (row) throws(StorageError) in
+            guard let row, let place = row.rowID.map(Int64.init) else { return coverage.addUnreadableRows() }
+            let entry = LogRow.decodeEntry(payload: row.bytes(6)) { row.unsignedInteger(Int($0) + 1) }
+            if let entry, coverage.isLive(entry.slot, at: place) { try LogRow.upsert(entry, at: place, with: insert) }
+            coverage.addRow(of: entry?.slot, at: place)
+        }
+        return coverage.hasAllOpenSlots
+    }
+}
+
+/// Follows the rows of a damaged log in the order of their ids, and finds out which slots the unreadable ones may have had.
+private struct LogCoverage {
+    private let header: LedgerHeader
+    private var nextPlace: Int64 = 0
+    private var followsUnreadableRows = false
+    private var isInOrder = true
+    private var unknownPlaces: [Range<Int64>] = []
+    private var lastSlot: Slot
+
+    init(_ header: LedgerHeader) {
+        self.header = header
+        lastSlot = header.acceptor.chosenUpTo
+    }
+
+    func isLive(_ slot: Slot, at place: Int64) -> Bool {
+        slot > header.acceptor.compactedUpTo && header.segmentMap.rowID(of: slot) == place
+    }
+
+    mutating func addUnreadableRows() { followsUnreadableRows = true }
+
+    /// `slot` is nil if the row does not match its checksum.
+    mutating func addRow(of slot: Slot?, at place: Int64) {
+        let size: Int64 = header.segmentMap.slotsPerSegment
+        // No checksum covers a row's id, so it counts only if it fits the row's slot, or the row before.
+        guard let slot,
+            isLive(slot, at: place) || slot <= header.acceptor.compactedUpTo && Int64(clamping: slot.rawValue) % size == place % size
+        else {
+            guard place == nextPlace, slot == nil else { return addUnreadableRows() }
+            unknownPlaces.append(place..<place + 1)
+            return nextPlace += 1
+        }
+        guard place >= nextPlace, place < .max else { return isInOrder = false }
+        if exchange(&followsUnreadableRows, with: false) { unknownPlaces.append(nextPlace..<place) }
+        nextPlace = place + 1
+        lastSlot = max(lastSlot, slot)
+    }
+
+    /// A replica may have accepted any slot above the chosen ones, with gaps between them. Only the log of a group's single member has no
+    /// gaps, so it ends at the first slot that surely has no row.
+    var hasAllOpenSlots: Bool {
+        guard isInOrder else { return false }
+        let (map, first) = (header.segmentMap, header.acceptor.chosenUpTo.next)
+        let unknown: [Range<Int64>] = unknownPlaces + (followsUnreadableRows ? [nextPlace..<Int64.max] : [])
+        for segment in map.segments(from: first) {
+            let start: Slot = max(first, map.firstSlot(of: segment))
+            let places: Range<Int64> = map.rowID(of: start, in: segment)..<map.rowIDs(of: segment).upperBound
+            guard let lost = unknown.first(where: places.overlaps) else { continue }
+            let slot: Slot = start.advanced(by: Int(max(lost.lowerBound, places.lowerBound) - places.lowerBound))
+            return header.configurationHistory.hasSingleMember && slot > lastSlot.next
+        }
+        return true
+    }
+}
