@@ -114,6 +114,39 @@ extension ClusterTests {
             }
         }
 
+        @Test(.timeLimit(.minutes(5))) func aLostRowStopsOnlyItsShardAndTheAdviceWorks() async throws {
+            let shards = #"  shard1: { keys: "a*" }\#n  shard2: { keys: "*" }"#
+            try await withCluster(try Cluster(nodeCount: 1, shards: shards)) { cluster in
+                let node = cluster.nodes[0]
+                try cluster.startServing()
+                for key in ["a:lost", "a:kept", "b:kept"] { cluster.insist("SET", key, "value of \(key)") }
+                // A restored table has no log behind it.
+                try cluster.succeed("backup", "--endpoint", "\(node.client)", "--out", cluster.directory + "/backup")
+                cluster.kill([node])
+                try cluster.script("rm -r dc1; decree restore --from backup --node dc1 --data dc1", says: "")
+                try cluster.startServing()
+                _ = cluster.terminate(node)
+                try cluster.script("sed -i 's/of a:lost/of a:lust/' dc1/shard1/table-*.sqlite", says: "")
+                try cluster.start(node)
+                var reason: String?
+                let isStopped = Deadline(60).wait {
+                    reason = cluster.status(node)?.shard("shard1")?.stoppedByDamage
+                    return reason != nil
+                }
+                cluster.expect(isStopped, cluster.lastLines(node))
+                let refusal = try RESPClient.ask(node.client, ["GET", "a:kept"])
+                cluster.expect(refusal.shown.contains("is damaged"), refusal.shown)
+                cluster.insist("SET", "b:later", "1")
+                try cluster.script("decree status --check --endpoint \(node.client)", endsWith: 69, says: "has stopped its damaged")
+                cluster.expect(cluster.terminate(node) == .exited(0), "it does not stop")
+                let command = try #require(reason?.firstMatch(of: /decree restore --salvage .*/))
+                try cluster.script(String(command.0), says: "the key 'a:lost' IS LOST")
+                try cluster.start(node, with: cluster.command(node, data: cluster.data(of: node) + ".salvaged"))
+                cluster.expect(cluster.insist("GET", "a:kept").text == "value of a:kept", "a sound key is lost")
+                cluster.expect(cluster.insist("GET", "b:later").text == "1", "a later write of the other shard is lost")
+            }
+        }
+
         /// The damage matches its sums, as after bad memory.
         @Test(.timeLimit(.minutes(5)), arguments: ["backup", "verify"]) func aToolThatFindsDamageTellsTheNode(tool: String) async throws {
             try await withCluster(try Cluster(shards: CheckedCluster.shard)) { cluster in

@@ -42,6 +42,37 @@ extension ClusterTests {
             }
         }
 
+        @Test(.timeLimit(.minutes(5)), arguments: mountableFileSystems) func aFullDiskOnlyRefusesWrites(kind: String) async throws {
+            try await withCluster(try Cluster(nodeCount: 1, shards: Self.shard, settings: "limits: { disk-reserve: 16MiB }")) { cluster in
+                let node = cluster.nodes[0]
+                defer { _ = try? runShell("umount --lazy dc1", in: cluster.directory) }
+                try runShell("mkdir dc1; truncate -s 300M image; mkfs.\(kind) -q image; mount -o loop image dc1", in: cluster.directory)
+                try cluster.startServing()
+                for key in ["kept", "1", "2"] { cluster.insist("SET", key, "1") }
+                cluster.expect(Deadline(30).wait { access(cluster.directory + "/dc1/RESERVE", F_OK) == 0 }, "there is no reserve")
+                try runShell("head -c 300M /dev/zero >dc1/other || sync -f dc1", in: cluster.directory)
+                for round in 1...2 {
+                    let isRefused = Deadline(60).wait { (try? RESPClient.ask(node.client, ["SET", "a", "1"]))?.errorCode == "DISKFULL" }
+                    cluster.expect(isRefused, cluster.lastLines(node))
+                    cluster.expect(cluster.insist("GET", "kept").text == "1", "the key is not served")
+                    cluster.expect(cluster.insist("DEL", "\(round)") == .integer(1), "the key is not deleted")
+                    cluster.kill([node])
+                    try cluster.start(node)
+                }
+                try runShell("rm dc1/other; sync -f dc1", in: cluster.directory)
+                cluster.expect(Deadline(60).wait { (try? RESPClient.ask(node.client, ["SET", "a", "1"])) == .ok }, cluster.lastLines(node))
+            }
+        }
+
+        @Test(.timeLimit(.minutes(3))) func aNodeNeedNotListTheFolderAboveItsOwn() async throws {
+            try await withCluster(try Cluster(nodeCount: 1, shards: Self.shard)) { cluster in
+                try runShell("mkdir dc1; chown 1 .; chmod 711 .", in: cluster.directory)
+                let withoutPrivileges = ["setpriv", "--bounding-set", "-dac_override,-dac_read_search"]
+                try cluster.start(cluster.nodes[0], with: withoutPrivileges + cluster.command(cluster.nodes[0]))
+                cluster.insist("SET", "a", "1")
+            }
+        }
+
         /// A copy of a mounted image has what a power cut would leave.
         @Test(.timeLimit(.minutes(3))) func newAndRenewedCertificatesSurviveAPowerCut() async throws {
             try await withCluster(try Cluster(nodeCount: 1, shards: Self.shard)) { cluster in
@@ -56,10 +87,15 @@ extension ClusterTests {
     }
 }
 
-private let canMountImages: Bool = {
-    let script = #"image=$(mktemp); trap 'rm "$image"' EXIT; mkfs.ext4 -q "$image" 8M; unshare -m mount -o loop "$image" ."#
+private let mountableFileSystems: [String] = ["ext4", "xfs", "btrfs"].filter { kind in
+    let script = """
+        image=$(mktemp); trap 'rm "$image"' EXIT
+        truncate -s 300M "$image"; mkfs.\(kind) -q "$image"; unshare -m mount -o loop "$image" .
+        """
     return (try? runShell(script, in: NSTemporaryDirectory())) != nil
-}()
+}
+
+private let canMountImages: Bool = mountableFileSystems.contains("ext4")
 
 private func runShell(_ script: String, in directory: String) throws {
     let result = try Program.run(["sh", "-ec", #"cd "$0"; "# + script, directory])

@@ -23,6 +23,26 @@ extension ClusterTests {
         }
     }
 
+    @Test(.timeLimit(.minutes(3))) func aNodeWithATornLedgerStartsBesideAPager() async throws {
+        let sqlite = try #require(Program.path(of: "sqlite3"))
+        try await withCluster(try Cluster(nodeCount: 1, shards: CheckedCluster.shard)) { cluster in
+            let node = cluster.nodes[0]
+            let ledger = cluster.data(of: node) + "/shard1/ledger.sqlite"
+            try cluster.startServing()
+            let shell = try Shell(sqlite, ledger)
+            _ = try shell.row("BEGIN; SELECT count(*) FROM log;")
+            for round in 1...2 {
+                cluster.insist("SET", "a:\(round)", "kept")
+                cluster.kill([node])
+                // A second copy of the last frame has the right salts, and a wrong checksum.
+                try cluster.script("tail -c 4120 \(ledger)-wal > frame; cat frame >> \(ledger)-wal", says: "")
+                try cluster.start(node)
+                cluster.expect(cluster.insist("GET", "a:\(round)").text == "kept", "the write is lost")
+            }
+            try shell.leave()
+        }
+    }
+
     /// When a sqlite3 shell ends, it checkpoints and deletes the write-ahead log if it believes that it is the last user of the database.
     /// It must never believe so while the node runs. If the node lost its locks, writes acknowledged after that would be lost at the next
     /// crash.

@@ -123,8 +123,8 @@ import Testing
             repaired.close()
             repairedCount += 1
         }
-        // Ten tables of the header, the log's root, and its last page.
-        #expect(repairedCount == pageCount - 12)
+        // Ten tables of the header, the log's root, and its two last pages.
+        #expect(repairedCount == pageCount - 13)
     }
 
     @Test func aBadBitInTheWALLosesNoSyncedCommit() throws {

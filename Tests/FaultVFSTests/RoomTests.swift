@@ -240,7 +240,8 @@ import Testing
         files.hidesCapacity = true
         let second = try open(on: files)
         executor.runDelayed()
-        #expect(reserve == 0 && reports.seen.room == [false, false])
+        #expect(reserve == 0)
+        #expect(reports.seen.room == [false, false])
         second.close()
     }
 

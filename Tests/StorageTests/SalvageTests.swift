@@ -97,6 +97,33 @@ import Testing
         #expect(try SalvageSpecimen.rows(of: saved) == specimen.rows)
     }
 
+    /// Each replica has lost what the other has: a row, a long value, and an element.
+    @Test(arguments: ["key:380new", "middle of long", "middle of field", "item 200"])
+    func replicasFillEachOthersGaps(text: String) throws {
+        let folders = [TemporaryDirectory(), TemporaryDirectory()]
+        for (folder, lost) in zip(folders, [text, "key:100new"]) {
+            try zeroed(try specimen.page(with: lost)).write(to: URL(fileURLWithPath: folder.path + "/table-000001.sqlite"))
+        }
+        let (sources, table) = (try folders.map { try DamagedTable(path: $0.path + "/table-000001.sqlite") }, saved)
+        let outcome = try TableSalvage.run(from: sources[0], peers: [sources[1]], to: table, as: Replicas.owner(), slot: .atLeast(.none))
+        withExtendedLifetime(folders) {}
+        #expect(try SalvageSpecimen.rows(of: saved) == specimen.rows)
+        #expect(outcome.losses == TableLosses())
+    }
+
+    @Test func aReplicaThatIsBehindGivesNoOutdatedValueUntold() throws {
+        let paths = [directory.path + "/damaged.sqlite", directory.path + "/behind.sqlite"]
+        for (path, file) in zip(paths, [zeroed(try specimen.page(with: "key:100new")), specimen.older]) {
+            try file.write(to: URL(fileURLWithPath: path))
+        }
+        let losses = try TableSalvage.run(
+            from: DamagedTable(path: paths[0]), peers: [DamagedTable(path: paths[1])], to: saved, as: Replicas.owner(), slot: .atLeast(.none)
+        ).losses
+        let changed = Set(try SalvageSpecimen.rows(of: saved).filter { specimen.rows[$0.key] != $0.value }.keys)
+        #expect(changed.contains("key:100") && changed == names(losses.possiblyStaleKeys))
+        #expect(changed.isDisjoint(with: ["key:101", "gone:1"]))
+    }
+
     @Test func withoutItsStateATableStandsAtItsLastWrite() throws {
         let (losses, rows) = try salvage(zeroed(SalvageSpecimen.page(4)))
         #expect(rows == specimen.rows)

@@ -22,10 +22,16 @@ import Testing
 
     @Test(arguments: [false, true], [false, true]) func onlyAnAgreedSnapshotMakesUpForTheLog(isAgreed: Bool, isRunning: Bool) throws {
         try fill(agreesOnSnapshot: isAgreed)
-        try flipInIndex("key15", of: replicas.tablePath())
+        try editFile(replicas.tablePath()) { $0.replace(Data("value15".utf8), with: Data("valuf15".utf8)) }
         let found =
             isRunning ? TableVerification.findings(inRunningReplica: replicas.path) : TableVerification.findings(inReplica: replicas.path)
         #expect(Set(found.map(\.severity)) == [isAgreed ? .repairable : .needsPeer], "\(found)")
+    }
+
+    @Test func aStoppedReplicaNeedsNoPeerForABadIndex() throws {
+        try fill()
+        try flipInIndex("key15", of: replicas.tablePath())
+        #expect(Set(TableVerification.findings(inReplica: replicas.path).map(\.severity)) == [.repairable])
     }
 
     @Test func anIntactTableNeedsOnlyTheLogBehindIt() throws {

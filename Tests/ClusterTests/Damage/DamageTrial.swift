@@ -131,7 +131,12 @@ struct DamageTrial {
 
     // MARK: Starts
 
-    private var hasEnded: Bool { cluster.process(victim)?.poll() != nil }
+    /// Whether the victim has ended, or has stopped the damaged shard.
+    private var hasEnded: Bool { cluster.process(victim)?.poll() != nil || stopReason != nil }
+
+    private var stopReason: String? { cluster.status(victim)?.shards.lazy.compactMap(\.stoppedByDamage).first }
+
+    private var refusal: String { stopReason ?? cluster.lastLines(victim, 1) }
 
     /// Nil if the victim ends instead.
     private func awaitRows() -> String? {
@@ -147,11 +152,13 @@ struct DamageTrial {
     private func startTwice(isVerified: Bool) throws {
         let files = cluster.databases(of: victim)
         for node in cluster.nodes.dropLast() { try cluster.start(node) }
-        if try !start(), cluster.lastLines(victim, 1).contains("beneath a newer -wal") {
+        if try !start(), refusal.contains("beneath a newer -wal") {
             cluster.expect(FileManager.default.fileExists(atPath: "\(target)/\(damage.path)-wal"), "a refused table is checkpointed")
         }
         if try !start() {
-            let reason = cluster.lastLines(victim, 1)
+            let reason = refusal
+            if stopReason != nil { cluster.insist("GET", damage.path.hasPrefix("a") ? "b:last" : "a:last", at: cluster.nodes.count - 1) }
+            cluster.process(victim)?.killAndWait()
             expectCause(in: reason)
             cluster.expect(!isVerified, "verify passes what a start refuses: \(reason)")
             cluster.expect(Set(files).isSubset(of: cluster.databases(of: victim)), "a start that refuses has deleted some of \(files)")

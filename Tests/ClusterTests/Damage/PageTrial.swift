@@ -11,7 +11,7 @@ struct PageTrial {
         case unnoticed = "the node has not met the damage"
         case intact = "the table was found sound"
         case madeAgain = "the table was made again"
-        case salvagedWhole = "the node stopped, and a salvage saved all"
+        case salvagedWhole = "the node stopped, and a salvage saved all without a proof"
         case salvagedPart = "the node stopped, and a salvage named its losses"
         case backupRestored = "a backup was restored"
         case backupRefused = "a backup was refused"
@@ -19,6 +19,7 @@ struct PageTrial {
         case badBackup = "BAD BACKUP"
         case spread = "SPREAD TO PEERS"
         case notHealed = "NOT HEALED"
+        case needlessStop = "STOPPED ALTHOUGH A SALVAGE PROVES ALL"
         case badSalvage = "BAD ADVICE OR SALVAGE"
         case stuck = "STUCK OR CRASHED"
     }
@@ -139,6 +140,7 @@ struct PageTrial {
         guard ending == nil, Self.explains(report, wrong), damage == .olderFile || wrong.count < ModelKey.all.count / 3 else {
             return fail(.badSalvage, "\(Self.summary(wrong)), after:\n\(report)")
         }
+        if wrong.isEmpty, !report.contains(/MAY BE|LOST|may /) { return fail(.needlessStop, advice + report) }
         note(wrong.isEmpty ? .salvagedWhole : .salvagedPart)
     }
 

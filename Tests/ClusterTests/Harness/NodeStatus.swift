@@ -14,6 +14,7 @@ struct NodeStatus: Decodable {
         var tableHash: TableHash?
         var keyMoves: [KeyMove]?
         var olderCopy: String?
+        var stoppedByDamage: String?
         var hasRoom: Bool?
         var holdsReadLease: Bool?
         var readLeaseHolders: [String]?
