@@ -18,7 +18,7 @@ groups:
         labels: { severity: page }
         annotations:
           summary: "{{ $labels.shard }} has no leader: its commands wait"
-          action: "More than half of its nodes have to run and to reach each other."
+          action: "More than half of its nodes have to run and to reach each other. decree status names any other cause."
 
       - alert: DecreeKeysUnserved
         expr: max by (shard) (decree_shard_keys_unserved) == 1
@@ -194,8 +194,8 @@ groups:
         expr: decree_table_failures_total > 0 unless decree_table_failures_total == decree_table_failures_total offset 1h
         labels: { severity: ticket }
         annotations:
-          summary: "A table of {{ $labels.instance }} was damaged"
-          action: "Its log names the file. Check the disk: the node has made the table again."
+          summary: "A table or a ledger of {{ $labels.instance }} was damaged"
+          action: "Its log names the file. Check the disk: the node has made the file again."
 
       - alert: DecreeBackupOld
         # The median, since a node whose clock is behind takes the backup for younger.

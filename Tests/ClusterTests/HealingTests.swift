@@ -137,13 +137,38 @@ extension ClusterTests {
                 let refusal = try RESPClient.ask(node.client, ["GET", "a:kept"])
                 cluster.expect(refusal.shown.contains("is damaged"), refusal.shown)
                 cluster.insist("SET", "b:later", "1")
-                try cluster.script("decree status --check --endpoint \(node.client)", endsWith: 69, says: "has stopped its damaged")
+                let metrics = HTTPClient.get("/metrics", from: node.http)?.body ?? ""
+                for name in ["leader", "votes"] { cluster.expect(metrics.contains("decree_shard_\(name){shard=\"shard1\"} 0"), name) }
+                try cluster.script("decree status --check --endpoint \(node.client)", endsWith: 2, says: "has stopped its damaged")
                 cluster.expect(cluster.terminate(node) == .exited(0), "it does not stop")
                 let command = try #require(reason?.firstMatch(of: /decree restore --salvage .*/))
                 try cluster.script(String(command.0), says: "the key 'a:lost' IS LOST")
                 try cluster.start(node, with: cluster.command(node, data: cluster.data(of: node) + ".salvaged"))
                 cluster.expect(cluster.insist("GET", "a:kept").text == "value of a:kept", "a sound key is lost")
                 cluster.expect(cluster.insist("GET", "b:later").text == "1", "a later write of the other shard is lost")
+            }
+        }
+
+        @Test(.timeLimit(.minutes(5)), arguments: [false, true]) func aStoppedReplicaIsReplacedOrMovedAway(isMoved: Bool) async throws {
+            try await withCluster { cluster in
+                let node = cluster.nodes[2]
+                try cluster.startServing()
+                cluster.insist("SET", "b:key", "1")
+                _ = cluster.terminate(node)
+                let ledger = "dc3/shard2/ledger.sqlite"
+                let page = "$(sqlite3 \(ledger) \"SELECT rootpage - 1 FROM sqlite_schema WHERE name = 'acceptor'\")"
+                try cluster.script("dd if=/dev/zero of=\(ledger) bs=4096 seek=\(page) count=1 conv=notrunc", says: "")
+                try cluster.start(node)
+                cluster.expect(Deadline(60).wait { cluster.status(node)?.shard("shard2")?.stoppedByDamage != nil }, cluster.lastLines(node))
+                cluster.expect(cluster.insist("GET", "b:key", at: 2).text == "1", "the peers do not answer for it")
+                if isMoved {
+                    try cluster.apply(shards: Cluster.usualShards.replacing("leader: dc2", with: "leader: dc2, nodes: [dc1, dc2]"))
+                } else {
+                    try cluster.succeed("replace", "--endpoint", "\(cluster.nodes[0].client)", "--node", "dc3")
+                }
+                let check = [DecreeExecutable.path, "status", "--check", "--endpoint", "\(node.client)"]
+                cluster.expect(try Deadline(60).wait { try Program.run(check).ending == .exited(0) }, cluster.lastLines(node))
+                try cluster.script("ls dc3/set-aside.*/shard2", says: "ledger.sqlite")
             }
         }
 

@@ -35,12 +35,14 @@ import Testing
         #expect(throws: StorageError.self) { _ = try replica.open() }
     }
 
-    @Test func aRepairWaitsForSpace() throws {
+    @Test(arguments: [false, true]) func aRepairWaitsForSpace(ofLedger: Bool) throws {
         let replica = try RepairableReplica()
-        try replica.spoilIndex()
-        replica.machine.disk.setCapacity(bytes: replica.machine.disk.usedBytes + 150_000)
+        if ofLedger { try replica.spoilDroppedRows() } else { try replica.spoilIndex() }
+        try replica.machine.environment.fileSystem.preallocateFile("/node/RESERVE", byteCount: 100_000)
+        replica.machine.disk.setCapacity(bytes: replica.machine.disk.usedBytes + 100_000)
         let error = #expect(throws: StorageError.self) { _ = try replica.open() }
         #expect(error?.kind == .full && error?.description.contains("needs 1 MiB more") == true)
+        #expect(replica.machine.disk.byteCount(of: "/node/RESERVE") == 100_000)
         replica.machine.disk.setCapacity(bytes: 10 << 20)
         try replica.expectNothingLost()
     }
@@ -138,11 +140,24 @@ import Testing
             #expect(replica.machine.disk.flip(bit: 0, ofByte: offset, in: log))
             guard let repaired = try? replica.open() else { continue }
             replica.expectPromiseAndOpenEntries(in: repaired, "byte \(offset)")
-            #expect((offset - 32) % 4120 != 3)
             repaired.close()
             repairedCount += 1
         }
         #expect(repairedCount > length / 4120)
+    }
+
+    /// The page that the frame was meant for has an older version, whose rows all have their checksums.
+    @Test(arguments: [[0, 0, 3], [0, 0, 0, 0x65], [9, 9, 9, 9, 9, 9, 9, 9], [0, 0, 0, 0]] as [[UInt8]])
+    func aFrameWithAnotherPageNumberLosesNoSyncedCommit(start: [UInt8]) throws {
+        let log = ledger + "-wal"
+        let length = try RepairableReplica(isKilled: true).machine.disk.byteCount(of: log)
+        for offset in stride(from: 32, to: length - 4120, by: 4120) {
+            let replica = try RepairableReplica(memberCount: 3, isKilled: true)
+            try replica.overwrite(log, at: offset, with: start)
+            guard let repaired = try? replica.open() else { continue }
+            replica.expectPromiseAndOpenEntries(in: repaired, "byte \(offset)")
+            repaired.close()
+        }
     }
 }
 

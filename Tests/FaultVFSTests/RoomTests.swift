@@ -18,7 +18,9 @@ import Testing
 
     init() throws { machine = try Machine(seed: 1) }
 
-    private func open(on files: SimulatedFiles? = nil, _ change: (inout StorageLimits) -> Void = { _ in }) throws(StorageError) -> OpenReplica {
+    private func open(on files: SimulatedFiles? = nil, _ change: (inout StorageLimits) -> Void = { _ in }) throws(StorageError)
+        -> OpenReplica
+    {
         var limits = StorageLimits()
         limits.diskReserveBytes = UInt64(Self.reserveBytes)
         limits.slotsPerCompactionStep = 1...1000
@@ -236,12 +238,16 @@ import Testing
         setFree(0)
         first.ledger.commit(LedgerWrite(number: 1, entries: [entry(1)], chosenUpTo: Slot(1)))
         try machine.kill()
+        first.close()
+        // The former process's timer must not report for the new one.
+        executor.runDelayed()
+        let formerCount = reports.seen.room.count
         var files = SimulatedFiles(process: machine.vfs.process)
         files.hidesCapacity = true
         let second = try open(on: files)
         executor.runDelayed()
         #expect(reserve == 0)
-        #expect(reports.seen.room == [false, false])
+        #expect(reports.seen.room[formerCount...] == [false])
         second.close()
     }
 

@@ -99,7 +99,8 @@ import Testing
         try run("/bin/mv", [replicas.tablePath(), current])
         let copies = [
             "migrations": "number, name, checksum, applied_at FROM current.migrations WHERE number = 1",
-            "state": "id, cluster, node, node_id, shard, shard_id, incarnation, generation, applied_up_to, key_count, largest_id FROM current.state",
+            "state":
+                "id, cluster, node, node_id, shard, shard_id, incarnation, generation, applied_up_to, key_count, largest_id FROM current.state",
             "key_values": "id, key, value, kind, created_slot, modified_slot, expires_at FROM current.key_values",
             "sessions": "session, time_to_live, last_stamp, answered_below, results FROM current.sessions",
         ]

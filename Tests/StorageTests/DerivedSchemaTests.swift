@@ -44,6 +44,14 @@ import Testing
         #expect(try shell(path, schema) == before)
     }
 
+    @Test(arguments: [false, true], ["VIEW GUIDE AS SELECT 1", "TABLE guide (a)"])
+    func aTakenNameLeavesTheSchemaReadable(isOfLedger: Bool, object: String) throws {
+        let path = isOfLedger ? replicas.ledgerPath : replicas.tablePath()
+        _ = try shell(path, "DROP VIEW guide; CREATE \(object)")
+        #expect(try !noticesOfOpening().contains("made again"))
+        #expect(try shell(path, "SELECT count(*) FROM sqlite_schema WHERE lower(name) = 'guide'") == "1")
+    }
+
     @Test func aReaderIgnoresAViewThatItCannotParse() throws {
         _ = try shell(replicas.tablePath(), Self.addNewerView)
         try StoredTable(path: replicas.tablePath()).checkRows()

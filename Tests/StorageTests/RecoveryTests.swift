@@ -180,12 +180,14 @@ import Testing
     }
 
     /// A single flipped bit in SQLite's text of the schema makes the program's statements fail.
-    @Test func aLedgerWithAnotherSchemaDoesNotVote() throws {
+    @Test func aLedgerWithAnotherSchemaIsMadeAgain() throws {
         try fill(through: 30, applied: 5)
         _ = try shell(replicas.ledgerPath, "ALTER TABLE acceptor RENAME COLUMN chosen_up_to TO chosen_up_tn")
-        let error = #expect(throws: StorageError.self) { _ = try replicas.open() }
-        #expect(error?.kind == .damaged)
-        #expect(error?.description.contains("no such column: chosen_up_to") == true)
+        let recorder = Recorder()
+        let replica = try replicas.open(recorder)
+        #expect(recorder.seen.notices.first?.contains("no such column: chosen_up_to") == true)
+        #expect(replica.ledgerState.chosenUpTo == Slot(30))
+        replica.close()
     }
 
     @Test(arguments: [

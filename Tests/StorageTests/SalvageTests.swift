@@ -117,7 +117,8 @@ import Testing
             try file.write(to: URL(fileURLWithPath: path))
         }
         let losses = try TableSalvage.run(
-            from: DamagedTable(path: paths[0]), peers: [DamagedTable(path: paths[1])], to: saved, as: Replicas.owner(), slot: .atLeast(.none)
+            from: DamagedTable(path: paths[0]), peers: [DamagedTable(path: paths[1])], to: saved, as: Replicas.owner(),
+            slot: .atLeast(.none)
         ).losses
         let changed = Set(try SalvageSpecimen.rows(of: saved).filter { specimen.rows[$0.key] != $0.value }.keys)
         #expect(changed.contains("key:100") && changed == names(losses.possiblyStaleKeys))

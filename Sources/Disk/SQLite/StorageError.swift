@@ -27,6 +27,8 @@ package struct StorageError: Error, Hashable, Sendable, CustomStringConvertible 
     package let description: String
     /// Whether a ledger's pages or rows are damaged. Unlike a lost or an outdated ledger, such a one may be repairable.
     package private(set) var isOfLedgerPages = false
+    /// Whether the lack of space was foreseen, so that no write has failed.
+    package private(set) var isForeseen = false
 
     /// The description without the advice, which follows a semicolon.
     package var cause: Substring { description.prefix { $0 != ";" } }
@@ -54,6 +56,12 @@ package struct StorageError: Error, Hashable, Sendable, CustomStringConvertible 
     }
 
     package static func ledgerLost(_ path: String, _ problem: String) -> StorageError { .damaged(path, "\(problem); \(mustNotVote(path))") }
+
+    package static func lacksSpace(toRepair path: String, byteCount: UInt64) -> StorageError {
+        var error = StorageError(.full, "\(path) is damaged, and its repair needs \((byteCount >> 20) + 1) MiB more free space")
+        error.isForeseen = true
+        return error
+    }
 
     package static func locked(_ path: String) -> StorageError {
         StorageError(.busy, "\(path) is locked by another program (is a sqlite3 shell in a transaction?)")

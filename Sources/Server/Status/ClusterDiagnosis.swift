@@ -287,11 +287,16 @@ package struct ClusterDiagnosis {
                     "End that query, or leave its pager. The file grows with each write until then, and shrinks afterwards."
                 )
             case .stoppedByDamage(let node, let reason):
-                (.failure, "\(name(node)) has stopped its damaged \(replica) of \(names).", "Stop that node before you mend it. \(reason)")
+                (
+                    .failure, "\(name(node)) has stopped its damaged \(replica) of \(names).",
+                    "If other nodes serve it, run decree replace --endpoint HOST:PORT --node \(name(node)). Otherwise stop that node first. \(reason)"
+                )
             case .checkingTable(let node, let progress, let stopsShard):
                 (
                     stopsShard ? .failure : .warning, "\(name(node)) checks its \(replica) of \(names)\(progress.map { ": \($0)" } ?? "").",
-                    "Wait for that. It does so once after an upgrade, and if a table was not as written: its log then names the damage."
+                    progress?.hasPrefix("it waits") == true
+                        ? "Remove that cause. The node goes on by itself."
+                        : "Wait for that. It does so once after an upgrade, and if a file was not as written: its log then names the damage."
                 )
             case .stuckTable(let node, let stopsShard):
                 (

@@ -140,7 +140,7 @@ struct PageTrial {
         guard ending == nil, Self.explains(report, wrong), damage == .olderFile || wrong.count < ModelKey.all.count / 3 else {
             return fail(.badSalvage, "\(Self.summary(wrong)), after:\n\(report)")
         }
-        if wrong.isEmpty, !report.contains(/MAY BE|LOST|may /) { return fail(.needlessStop, advice + report) }
+        if wrong.isEmpty, !["MAY BE", "LOST", "may "].contains(where: report.contains) { return fail(.needlessStop, advice + report) }
         note(wrong.isEmpty ? .salvagedWhole : .salvagedPart)
     }
 

@@ -4,7 +4,7 @@ import DecreeSQLite
 package struct IntegrityCheckProgress: Sendable, CustomStringConvertible {
     package enum Step: Int, Sendable {
         case structure = 1, keys, elements, sums
-        /// The check has failed, and the table's intact rows are being copied (`TableRepair`).
+        /// The intact rows of a damaged table or ledger are being copied (`TableRepair`, `LedgerRepair`).
         case repair
     }
 
@@ -17,7 +17,7 @@ package struct IntegrityCheckProgress: Sendable, CustomStringConvertible {
 
     package var description: String {
         let work: String = step == .repair ? "copying the intact rows" : "step \(step.rawValue) of \(Step.sums.rawValue) (\(step))"
-        return "\(work) in a table of \(tableBytes >> 20) MiB, \(bytesReadSoFar >> 20) MiB read so far"
+        return "\(work) in a \(step == .repair ? "file" : "table") of \(tableBytes >> 20) MiB, \(bytesReadSoFar >> 20) MiB read so far"
     }
 }
 
@@ -40,6 +40,14 @@ final class IntegrityCheckReporter {
         progress = IntegrityCheckProgress(tablePath: path, tableBytes: byteCount, step: step)
     }
 
+    /// Begins the repair of a file, whose copy takes `spaceBytes`. Throws if the handler puts it off, or if the disk lacks the space.
+    func beginRepair(needing spaceBytes: UInt64, beside copyPath: String, _ environment: StorageEnvironment) throws(StorageError) {
+        try announce()
+        let needed: UInt64 = spaceBytes + environment.limits.diskReserve.freeBytesToOpenDatabases
+        guard let free = environment.fileSystem.freeBytes(in: FileSystem.parentDirectory(of: copyPath)), free < needed else { return }
+        throw .lacksSpace(toRepair: progress.tablePath, byteCount: needed - free)
+    }
+
     /// Runs the integrity check `check`, which reads through `connection`. Throws `interrupted` if the progress handler returns false,
     /// before or during the check.
     func runCheck<Value>(_ connection: borrowing Connection, _ check: () throws(StorageError) -> Value) throws(StorageError) -> Value {
@@ -53,7 +61,7 @@ final class IntegrityCheckReporter {
     }
 
     /// Reports the progress so far, and throws `interrupted` if the handler returns false.
-    func announce() throws(StorageError) {
+    private func announce() throws(StorageError) {
         report()
         if isInterrupted { throw interruption }
     }

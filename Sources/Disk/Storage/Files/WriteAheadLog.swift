@@ -22,9 +22,13 @@ struct WriteAheadLog {
     private(set) var committedFrameCount = 0
     /// The number of frames up to the last one that was written since the log last started over.
     private(set) var ownFrameCount = 0
-    /// The number of frames up to the last intact commit, even behind bad frames. Nil if a bad frame before it may be of another page than
-    /// it says, since the page that it was meant for would then look intact and be outdated.
+    /// The number of frames up to the last intact commit, even behind bad frames. Nil if a bad frame before it may be of any page, since
+    /// that page would then look intact and be outdated.
     private(set) var frameCountPastDamage: Int? = 0
+    /// By the index of a bad frame, the page that it is of if the damage is in its first bytes. Otherwise it is of the page that it names.
+    private(set) var otherPagesOfBadFrames: [Int: Int] = [:]
+    /// The largest size of the database that an intact commit states.
+    private(set) var pageCountMax: Int = 0
     private var hasFrameOfUnknownPage = false
     private var hasZeroHeader = false
 
@@ -76,6 +80,7 @@ struct WriteAheadLog {
         hasZeroHeader = header.allSatisfy { $0 == 0 }
         if stored == computed, !hasZeroHeader {
             salts = header.dropFirst(16).prefix(8)
+            checksumSeedCandidates = [stored]
         } else {
             // Count a bad header as damage. It can't be a torn write if frames follow it, since SQLite syncs the header first. `readFrame`
             // then takes the salts from the frames, which repeat them.
@@ -105,8 +110,11 @@ struct WriteAheadLog {
         if firstBadFrame == nil, !isLinked { firstBadFrame = frames.count }
         let isCommit = isOfThisLog && frame.bigEndianUInt32(at: 4) != 0
         if isOfThisLog { (hasTornTail, ownFrameCount) = (firstBadFrame != nil || !isCommit, frames.count) }
-        if !isLinked, !hasFrameOfUnknownPage { hasFrameOfUnknownPage = !isOfThisLog || mayHaveWrongPageNumber(frame, stored) }
-        if isLinked, isCommit { frameCountPastDamage = hasFrameOfUnknownPage ? nil : frames.count }
+        if !isLinked, !hasFrameOfUnknownPage { recordBadFrame(frame, stored, hasOwnSalts: isOfThisLog) }
+        if isLinked, isCommit {
+            frameCountPastDamage = hasFrameOfUnknownPage ? nil : frames.count
+            pageCountMax = max(pageCountMax, Int(frame.bigEndianUInt32(at: 4)))
+        }
         if firstBadFrame == nil {
             if isCommit { committedFrameCount = frames.count }
         } else {
@@ -117,20 +125,25 @@ struct WriteAheadLog {
         wasPreviousFrameCommit = isCommit
     }
 
-    /// For a bad frame with intact salts. These lie between the page number and the page, so one stretch of damage can't have changed both.
-    /// The number is wrong if it is absurd, or if the checksum matches with one of its bits flipped.
-    private func mayHaveWrongPageNumber(_ frame: ArraySlice<UInt8>, _ stored: FrameChecksum) -> Bool {
-        guard (1..<1 << 24).contains(frame.bigEndianUInt32(at: 0)) else { return true }
-        return (0..<32).contains { bit in
-            var start = Array(frame.prefix(8))
-            start[bit / 8] ^= 1 << (bit % 8)
-            return checksumSeedCandidates.contains { link in
-                var checksum = link
-                checksum.add(start[...], isBigEndian: hasBigEndianChecksums)
-                checksum.add(frame.dropFirst(Self.frameHeaderBytes), isBigEndian: hasBigEndianChecksums)
-                return checksum == stored
-            }
+    /// The salts lie between the page's number and the page, so one stretch of damage that spares them has changed only one of the two. If
+    /// the page is intact, the checksum can be solved for the number. That needs the intact checksum of the frame before.
+    private mutating func recordBadFrame(_ frame: ArraySlice<UInt8>, _ stored: FrameChecksum, hasOwnSalts: Bool) {
+        if hasOwnSalts, frames.count == 1, firstBadFrame == 0 { return hasFrameOfUnknownPage = !isIntactBehindBadHeader(frame, stored) }
+        guard hasOwnSalts, let seed = checksumSeedCandidates.first, checksumSeedCandidates.count == 1 else {
+            return hasFrameOfUnknownPage = true
         }
+        let page: UInt32 = stored.firstNumber(
+            before: frame.dropFirst(Self.frameHeaderBytes), seed: seed, isBigEndian: hasBigEndianChecksums)
+        if page != frame.bigEndianUInt32(at: 0) { otherPagesOfBadFrames[frames.count - 1] = Int(page) }
+    }
+
+    /// The first frame continues the checksum of the header, which has a magic number, a version, the page size, a count and the salts.
+    /// Only the count is unknown, so half of the checksum remains to check the frame.
+    private func isIntactBehindBadHeader(_ frame: ArraySlice<UInt8>, _ stored: FrameChecksum) -> Bool {
+        var seed = FrameChecksum()
+        seed.add([0x37, 0x7F, 0x06, hasBigEndianChecksums ? 0x83 : 0x82, 0, 0x2D, 0xE2, 0x18], isBigEndian: hasBigEndianChecksums)
+        let rest: ArraySlice<UInt8> = frame.dropFirst(8).prefix(8) + frame.prefix(8) + frame.dropFirst(Self.frameHeaderBytes)
+        return stored.firstNumber(before: rest, seed: seed, isBigEndian: hasBigEndianChecksums) == DatabaseKind.pageBytes
     }
 }
 
@@ -155,6 +168,17 @@ private struct FrameChecksum: Equatable {
                 secondWord &+= (isBigEndian ? right.bigEndian : right.littleEndian) &+ firstWord
             }
         }
+    }
+
+    /// The number that eight bytes have to begin with, so that adding them and `bytes` to `seed` gives this checksum.
+    func firstNumber(before bytes: ArraySlice<UInt8>, seed: FrameChecksum, isBigEndian: Bool) -> UInt32 {
+        func word(_ number: UInt32) -> UInt32 { isBigEndian ? number : number.byteSwapped }
+        var (first, second) = (firstWord, secondWord)
+        for offset in stride(from: bytes.count - 8, through: 0, by: -8) {
+            second &-= word(bytes.bigEndianUInt32(at: offset + 4)) &+ first
+            first &-= word(bytes.bigEndianUInt32(at: offset)) &+ second
+        }
+        return word(first &- seed.firstWord &- seed.secondWord)
     }
 }
 

@@ -46,7 +46,7 @@ extension ReplicaDirectory {
         space.releaseReserveIfTooFullToOpen()
         do throws(StorageError) { return try openRepairingLedger() } catch {
             // A quota does not show in the free space.
-            guard error.kind == .full, space.releaseReserve() else { throw error }
+            guard error.kind == .full, !error.isForeseen, space.releaseReserve() else { throw error }
         }
         return try openRepairingLedger()
     }

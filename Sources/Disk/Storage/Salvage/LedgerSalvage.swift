@@ -19,6 +19,10 @@ struct LedgerSalvage {
     {
         var pages = try RawPages(path: path, environment.fileSystem)
         guard try pages.overlayWAL(of: path, passesBadFrames: true) else { return nil }
+        let byteCount: Int = pages.pageNumbers.count { _ in true } * RawPages.pageBytes
+        pages.progress = IntegrityCheckReporter(
+            ofTable: path, byteCount: byteCount, step: .repair, progressHandler: environment.onIntegrityCheckProgress)
+        try pages.progress?.beginRepair(needing: UInt64(byteCount), beside: copyPath, environment)
         // The header may be lost. Then this is 0, and the rows have to prove that they are of this release.
         guard try pages.read(1).bigEndianInteger(at: 60, width: 4) <= DatabaseKind.ledger.migrations.count else { return nil }
         var salvage = LedgerSalvage(scan: try OrderedTreeScan(pages))

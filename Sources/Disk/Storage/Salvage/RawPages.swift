@@ -33,8 +33,8 @@ struct RawPages {
     }
 
     /// Lays the write-ahead log of `path` over the file's pages. Like SQLite, it takes only whole commits before the first bad frame.
-    /// With `passesBadFrames` it goes on to the last commit, if it knows the page of each bad frame. Such a page may then be damaged.
-    /// Returns false if it can't.
+    /// With `passesBadFrames` it goes on to the last commit, and returns false if a bad frame may be of any page. If it may be of one
+    /// of two, both read as zeros unless a later frame replaces them.
     @discardableResult mutating func overlayWAL(of path: String, passesBadFrames: Bool = false) throws(StorageError) -> Bool {
         // Resolve symbolic links first, since SQLite puts the `-wal` beside the real file.
         let resolved = realpath(path, nil)
@@ -48,15 +48,19 @@ struct RawPages {
         var uncommitted: [Int: Int] = [:]
         var pageCount = filePageCount
         guard let frameCount = passesBadFrames ? check.frameCountPastDamage : check.committedFrameCount else { return false }
-        for offset in (0..<frameCount).map(WriteAheadLog.offset) {
+        for index in 0..<frameCount {
+            let offset: Int = WriteAheadLog.offset(ofFrame: index)
             let header = try log.read(at: offset, count: 8)
-            guard case let page = header.bigEndianInteger(at: 0, width: 4), page > 0 else { break }
-            uncommitted[page] = offset + WriteAheadLog.frameBytes - Self.pageBytes
+            let page: Int = header.bigEndianInteger(at: 0, width: 4)
+            uncommitted[page] = offset + WriteAheadLog.frameHeaderBytes
+            if let other = check.otherPagesOfBadFrames[index], other > 0, other <= max(filePageCount, check.pageCountMax) {
+                for lost in [page, other] { uncommitted[lost] = log.byteCount }
+            }
             guard case let committedCount = header.bigEndianInteger(at: 4, width: 4), committedCount > 0 else { continue }
             walOffsetsByPageNumber.merge(exchange(&uncommitted, with: [:])) { $1 }
             pageCount = committedCount
         }
-        walOffsetsByPageNumber = walOffsetsByPageNumber.filter { $0.key <= pageCount }
+        walOffsetsByPageNumber = walOffsetsByPageNumber.filter { $0.key > 0 && $0.key <= pageCount }
         filePageCount = min(filePageCount, pageCount)
         return true
     }

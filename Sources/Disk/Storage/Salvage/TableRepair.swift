@@ -21,8 +21,8 @@ struct TableRepair {
         guard let state = source.state, state.incarnation == expected.incarnation, state.fileGeneration == expected.fileGeneration,
             state.appliedUpTo >= slot, source.recordedAuxiliaryTablesHash != nil
         else { return nil }
-        try progress.announce()
-        try requireSpace(forCopyOf: byteCount, at: copyPath)
+        // Beside the copy, a salvage keeps a list of all keys.
+        try progress.beginRepair(needing: byteCount + byteCount / 2, beside: copyPath, environment)
         do throws(StorageError) {
             _ = try TableSalvage.run(
                 from: source, to: copyPath, as: expected.owner, slot: .exactly(state.appliedUpTo), in: environment)
@@ -39,13 +39,6 @@ struct TableRepair {
         let connection = try Database.connect(copyPath, .immutable, vfs: environment.vfs)
         let (state, machineHash) = (try TableState.read(connection), try connection.integer("SELECT machine_hash FROM state"))
         return state?.contents == source.state?.contents && machineHash == source.recordedAuxiliaryTablesHash
-    }
-
-    /// Beside the copy, a salvage keeps a list of all keys.
-    private func requireSpace(forCopyOf byteCount: UInt64, at copyPath: String) throws(StorageError) {
-        let needed: UInt64 = byteCount + byteCount / 2 + environment.limits.diskReserve.freeBytesToOpenDatabases
-        guard let free = environment.fileSystem.freeBytes(in: FileSystem.parentDirectory(of: copyPath)), free < needed else { return }
-        throw StorageError(.full, "\(tablePath) is damaged, and its repair needs \((needed - free) >> 20 + 1) MiB more free space")
     }
 }
 

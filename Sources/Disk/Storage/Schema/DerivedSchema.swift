@@ -24,12 +24,16 @@ enum DerivedSchema {
         let present = Set(found)
         // A trigger without its table would keep the `sqlite3` shell from reading what is left of the file.
         let tables = Set(try connection.rows("SELECT name FROM sqlite_schema WHERE type = 'table'") { $0.text(0) })
-        let lost: [Definition] = own.filter { !present.contains($0) && ($0.type == "view" || tables.contains($0.table)) }
+        // A person's table or index may have taken the name of a dropped view. SQLite ignores the case of names.
+        let taken = Set(try connection.rows("SELECT lower(name) FROM sqlite_schema WHERE type IN ('table', 'index')") { $0.text(0) })
+        let lost: [Definition] = own.filter {
+            !present.contains($0) && ($0.type == "view" ? !taken.contains($0.name) : tables.contains($0.table))
+        }
         let unparsable: [Definition] =
             connection.hasUnparsableSchema ? found.filter { !own.contains($0) && !isParsable($0) && (isCurrent || $0.type == "view") } : []
         guard !lost.isEmpty || !unparsable.isEmpty else { return [] }
         do throws(StorageError) {
-            try replace(found.filter { old in lost.contains { $0.name == old.name } } + unparsable, by: lost, connection)
+            try replace(found.filter { old in lost.contains { $0.name == old.name.lowercased() } } + unparsable, by: lost, connection)
         } catch {
             guard StallCause(error) != nil else { throw error }
             return []

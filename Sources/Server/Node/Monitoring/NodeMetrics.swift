@@ -43,7 +43,7 @@ struct NodeMetrics {
                     ("version", status.version))
             ])
         metrics.counter(
-            "decree_table_failures_total", "Times that a damaged table was made again while the node ran.",
+            "decree_table_failures_total", "Times that a damaged table or ledger was made again while the node ran.",
             Double(status.tableFailures ?? 0))
         if let age = status.backupAgeSeconds {
             metrics.gauge(
@@ -134,11 +134,14 @@ struct NodeMetrics {
         func each(_ value: (StatusDocument.Shard) -> Double?) -> [MetricsText.Sample<Double>] {
             status.shards.compactMap { shard in shard.hasReplica ? value(shard).map { .init($0, ("shard", shard.name)) } : nil }
         }
-        metrics.gauge("decree_shard_leader", "1 where this node leads the shard.", each { $0.role == "leader" ? 1 : 0 })
+        // A replica that is closed has no other samples. Without these, no alert would notice it.
+        let closed: [MetricsText.Sample<Double>] = status.shards.filter { $0.stoppedByDamage != nil || $0.isCheckingTable == true }
+            .map { .init(0, ("shard", $0.name)) }
+        metrics.gauge("decree_shard_leader", "1 where this node leads the shard.", each { $0.role == "leader" ? 1 : 0 } + closed)
         metrics.gauge("decree_shard_leader_known", "1 where this node knows a leader of the shard.", each { $0.leader == nil ? 0 : 1 })
         metrics.gauge(
             "decree_shard_votes", "1 where this replica is a working member of its group.",
-            each { ["leader", "follower"].contains($0.role) ? 1 : 0 })
+            each { ["leader", "follower"].contains($0.role) ? 1 : 0 } + closed)
         metrics.gauge(
             "decree_shard_read_lease", "1 while this follower answers linearizable reads itself.",
             each { $0.holdsReadLease == true ? 1 : 0 })

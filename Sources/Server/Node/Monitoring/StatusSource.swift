@@ -141,7 +141,7 @@ final class StatusSource: NodeDescriber {
             document.shards[index].stoppedByDamage = parts.storage.checks.stopReason(of: ordinal)
             guard document.shards[index].stoppedByDamage == nil else { continue }
             document.shards[index].isCheckingTable = true
-            document.shards[index].checkProgress = parts.storage.checks.progress(of: ordinal)?.description
+            document.shards[index].checkProgress = parts.storage.checks.progress(of: ordinal)
         }
         document.tableFailures = parts.storage.tableFailureCount
         document.backupAgeSeconds = parts.facts.backupAge.map { Int64($0.milliseconds / 1000) }

@@ -49,7 +49,7 @@ final class NodeStorage: Sendable {
         /// The number of shards of which the map gives this node a replica.
         func assignedCount(in cluster: ClusterDescription) -> Int { cluster.shards.count { $0.nodes?.contains(node.id) ?? true } }
 
-        /// Opens a replica at a start. Nil if it has been set aside, or if its table needs a long check or a repair.
+        /// Opens a replica at a start. Nil if it has been set aside, or if it needs a long check or a repair.
         func openAtStart(_ ordinal: Int, of groups: NodeGroups, _ queues: StorageThreads.Queues) throws(StorageError) -> Replica? {
             let shard = groups.all[ordinal]
             do throws(StorageError) {
@@ -294,7 +294,7 @@ final class NodeStorage: Sendable {
         }
     }
 
-    /// How often a table was made again since the process began. A check that it passes, as after a `VACUUM`, does not count.
+    /// How often a table or a ledger was made again since the process began. A check that it passes, as after a `VACUUM`, does not count.
     var tableFailureCount: Int { tableFailures.load(ordering: .relaxed) }
 
     /// Closes a replica whose table or ledger has failed. Calls `completion` on another thread.
@@ -326,7 +326,8 @@ final class NodeStorage: Sendable {
         let log = NodeLog.of(shard.name, opener.log)
         do throws(StorageError) {
             let replica = try open(ordinal, of: groups, isWitness: nil, supervisor: checks.supervisor(of: ordinal, log: log))
-            if checks.remove(ordinal) != replica.files.table.path { tableFailures.add(1, ordering: .relaxed) }
+            if checks.hasRebuilt(ordinal, nowUsing: replica.files.table.path) { tableFailures.add(1, ordering: .relaxed) }
+            checks.remove(ordinal)
             if replica.hasBeenMember { hold(shard: ordinal) }
             Self.describe(replica.files, of: groups.cluster, to: log)
             return .opened
@@ -334,6 +335,7 @@ final class NodeStorage: Sendable {
             switch error.kind {
             case .interrupted: return .postponed
             case .busy, .full:
+                checks.recordObstacle(of: ordinal, String(error.cause))
                 log.warning("\(error.cause); the replica tries again")
                 return .postponed
             case .damaged where opener.trySetAside(shard, of: groups.cluster, after: error): return reopen(ordinal, of: groups)
@@ -365,16 +367,19 @@ final class NodeStorage: Sendable {
         ofShard ordinal: Int, of groups: NodeGroups, keepsFiles: Bool, completion: @escaping @Sendable (Result<Void, StorageError>) -> Void
     ) {
         changes.async { [self] in
-            guard let replica = replicas.withLock({ $0.removeValue(forKey: ordinal) }) else { return completion(.success(())) }
-            replica.close()
+            let (shard, replica) = (groups.all[ordinal], replicas.withLock { $0.removeValue(forKey: ordinal) })
+            guard replica != nil || checks.stopReason(of: ordinal) != nil else { return completion(.success(())) }
+            replica?.close()
             // Replicas that the map has moved away need their shares until they are removed too.
             let remaining: [Replica] = replicas.withLock { Array($0.values) }
             let openCount: Int = remaining.count { !$0.shard.isMap }
             writeBudget.divide(amongReplicas: max(openCount, opener.assignedCount(in: groups.cluster)))
             let result = Result { () throws(StorageError) in
-                guard keepsFiles else { return try opener.folders.delete(replica.shard) }
-                let path = try opener.folders.setAside(replica.shard)
-                NodeLog.of(replica.shard.name, opener.log).warning("the group has replaced this replica, which is set aside in \(path)")
+                guard keepsFiles else { return try opener.folders.delete(shard) }
+                let path = try opener.folders.setAside(shard)
+                checks.remove(ordinal)
+                let what: String = replica == nil ? "the damaged replica" : "the group has replaced this replica, which"
+                NodeLog.of(shard.name, opener.log).warning("\(what) is set aside in \(path)")
             }
             completion(result)
         }

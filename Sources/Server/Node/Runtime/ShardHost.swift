@@ -21,6 +21,8 @@ package final class ShardHost {
     /// The replicas that could not be set aside. Each further introduction would close and open them again.
     private var unmovable: Set<Int> = []
     private var reopenings: [Int: ReopeningPace] = [:]
+    /// The replicas that stay closed, since they are damaged beyond repair.
+    private var stopped: Set<Int> = []
 
     private static let busy = AdministrationReply.refused("BUSY a replica of this shard is being added or removed; try again")
 
@@ -166,7 +168,25 @@ package final class ShardHost {
             startServer(ordinal)
             end(ordinal, .done)
         case .postponed: openAgain(ordinal)
-        case .stopped: table.accesses[ordinal]?.hasLostOnlyReplica = cluster.nodes(of: groups.all[ordinal]) == [node]
+        case .stopped:
+            stopped.insert(ordinal)
+            table.accesses[ordinal]?.hasLostOnlyReplica = cluster.nodes(of: groups.all[ordinal]) == [node]
+            end(ordinal, .done)
+        }
+    }
+
+    /// Its files are kept, since a closed replica can't know whether its group does without them.
+    private func setAside(stopped ordinal: Int, completion: @escaping (AdministrationReply) -> Void) {
+        guard cluster.nodes(of: groups.all[ordinal]) != [node] || groups.isRemoved(ordinal), port.canSetAside(groups.all[ordinal]) else {
+            return completion(.refused("ERR its replica is damaged, and can't be set aside: decree status says what to do"))
+        }
+        remove(ordinal, keepsFiles: true) { [unowned self] reply in
+            if case .done = reply {
+                stopped.remove(ordinal)
+                table.reopening.remove(ordinal)
+                table.accesses[ordinal]?.hasLostOnlyReplica = false
+            }
+            completion(reply)
         }
     }
 
@@ -210,13 +230,15 @@ extension ShardHost: NodeAdministrator {
             return otherLoops.askOwner(
                 of: ordinal, { $0.addReplica(ordinal, isWitness: isWitness, completion: $1) }, completion: completion)
         }
+        let addOnceRemoved: (AdministrationReply) -> Void = { [unowned self] reply in
+            if case .done = reply { addReplica(ordinal, isWitness: isWitness, completion: completion) } else { completion(reply) }
+        }
+        if stopped.contains(ordinal) { return setAside(stopped: ordinal, completion: addOnceRemoved) }
         if let report = table.servers[ordinal]?.report {
             guard isWitness == !report.incarnation.isWitness, report.role == .notMember, report.lastSlotInLog == .none else {
                 return completion(.done)
             }
-            return remove(ordinal) { [unowned self] reply in
-                if case .done = reply { addReplica(ordinal, isWitness: isWitness, completion: completion) } else { completion(reply) }
-            }
+            return remove(ordinal, completion: addOnceRemoved)
         }
         guard begin(ordinal, completion) else { return }
         let makesWitness: Bool = isWitness ?? groups.all[ordinal].witnesses.contains(node)
@@ -237,6 +259,7 @@ extension ShardHost: NodeAdministrator {
         if let otherLoops, !table.owns(ordinal) {
             return otherLoops.askOwner(of: ordinal, { $0.removeReplica(ordinal, completion: $1) }, completion: completion)
         }
+        if stopped.contains(ordinal) { return setAside(stopped: ordinal, completion: completion) }
         guard let server = table.servers[ordinal] else { return completion(table.reopening.contains(ordinal) ? Self.busy : .done) }
         guard server.report.isRemovedFromGroup || groups.isRemoved(ordinal) else {
             return completion(.refused("ERR the group needs this replica, or has not said yet that it does not: see decree apply"))

@@ -3,13 +3,15 @@ import Foundation
 import Logging
 import Synchronization
 
-/// The replicas of a node that are closed until their files have been checked or made again, or for good. Their openings run beside the node's other
-/// work, show their progress, and end when the node stops. A replica's key is its ordinal in `NodeGroups`.
+/// The replicas of a node that are closed until their files have been checked or made again, or for good. Their openings run beside the
+/// node's other work, show their progress, and end when the node stops. A replica's key is its ordinal in `NodeGroups`.
 final class TableChecks: Sendable {
     private struct Check {
         /// The table that the replica had when it was closed.
         let path: String?
-        var progress: IntegrityCheckProgress?
+        /// How far the opening has come, or what has kept it from going on.
+        var progress: String?
+        var hasRepaired = false
         var loggedAt: ContinuousClock.Instant?
         /// Set if the replica can't be repaired, and stays closed.
         var stopReason: String?
@@ -31,7 +33,7 @@ final class TableChecks: Sendable {
     var isStopping: Bool { stopping.load(ordering: .relaxed) }
 
     /// Nil unless the check has begun.
-    func progress(of ordinal: Int) -> IntegrityCheckProgress? { checks.withLock { $0[ordinal]?.progress } }
+    func progress(of ordinal: Int) -> String? { checks.withLock { $0[ordinal]?.progress } }
 
     func add(_ ordinal: Int, table path: String?) { checks.withLock { $0[ordinal] = Check(path: path) } }
 
@@ -39,10 +41,17 @@ final class TableChecks: Sendable {
 
     func stopReason(of ordinal: Int) -> String? { checks.withLock { $0[ordinal]?.stopReason } }
 
-    /// Records that the replica is open again. Returns the path of its former table.
-    func remove(_ ordinal: Int) -> String? { checks.withLock { $0.removeValue(forKey: ordinal)?.path } }
+    func recordObstacle(of ordinal: Int, _ cause: String) { checks.withLock { $0[ordinal]?.progress = "it waits, since \(cause)" } }
 
-    /// Refuses a long check and any repair of a table, and keeps its replica for a later opening.
+    /// Whether the opening has made the replica's table or ledger again.
+    func hasRebuilt(_ ordinal: Int, nowUsing table: String) -> Bool {
+        checks.withLock { $0[ordinal]?.path != table || $0[ordinal]?.hasRepaired == true }
+    }
+
+    /// Records that the replica is open again, or gone.
+    func remove(_ ordinal: Int) { checks.withLock { $0[ordinal] = nil } }
+
+    /// Refuses a long check and any repair, and keeps its replica for a later opening.
     func supervisorAtStart(of ordinal: Int) -> StorageEnvironment.IntegrityCheckHandler {
         { [self] progress in
             if progress.tableBytes <= Self.bytesAtStartMax, progress.step != .repair { return true }
@@ -55,7 +64,8 @@ final class TableChecks: Sendable {
         { [self] progress in
             let now = ContinuousClock.now
             let isLogged = checks.withLock { checks in
-                checks[ordinal]?.progress = progress
+                checks[ordinal]?.progress = progress.description
+                if progress.step == .repair { checks[ordinal]?.hasRepaired = true }
                 if let last = checks[ordinal]?.loggedAt, now - last < Self.logInterval { return false }
                 checks[ordinal]?.loggedAt = now
                 return true

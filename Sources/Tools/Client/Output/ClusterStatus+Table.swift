@@ -77,7 +77,7 @@ extension ClusterStatus {
             let names = old.map { "\($0.node) (\($0.version))" }.joined(separator: ", ")
             return "half upgraded: \(names) still to come; what is new in \(newest.version) is used once every node has it"
         }
-        guard shardNames.contains(where: { level(of: $0) < newest.supportedLevel }) else { return nil }
+        guard shardNames.contains(where: { leader(of: $0) != nil && level(of: $0) < newest.supportedLevel }) else { return nil }
         return "upgraded to \(newest.version); shards use what is new in it once every node has answered their leaders"
     }
 }

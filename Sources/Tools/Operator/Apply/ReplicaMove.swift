@@ -92,6 +92,7 @@ package struct ReplicaMove: Hashable, Sendable {
     /// The step that removes a leftover replica from a node that is neither a current nor a future member.
     private static func cleanup(_ node: String, _ shard: String, _ status: ClusterStatus, isStored: Bool) -> Step? {
         if status.replica(of: shard, on: node)?.isCheckingTable == true { return .wait("\(node) checks its table") }
+        if status.replica(of: shard, on: node)?.stoppedByDamage != nil { return removal(from: node, isStored: isStored) }
         guard let replica = status.replica(of: shard, on: node), replica.hasReplica else { return nil }
         guard replica.isDispensable == true else { return .wait("\(node) has not heard yet that it is no longer a member") }
         return removal(from: node, isStored: isStored)

@@ -30,7 +30,9 @@ package enum LedgerVerification {
         check { () throws(StorageError) in try logRowFindings(path) }
         if let first = findings.first(where: { $0.severity == .damaged }), !isRunning, isOfPagesOnly, TrialRepair.succeeds(onLedger: path) {
             let cause: Substring = first.message.prefix { $0 != ";" }
-            return [VerificationFinding(.repairable, path, "\(cause); the node makes the ledger again from its live rows once it meets that")]
+            return [
+                VerificationFinding(.repairable, path, "\(cause); the node makes the ledger again from its live rows once it meets that")
+            ]
         }
         return findings.isEmpty ? [VerificationFinding(.intact, path, "sound")] : findings
     }

@@ -38,7 +38,7 @@ package enum TableVerification {
         let path = replica.tablePath
         guard error.kind == .damaged else { return VerificationFinding(.damaged, path, error.description, cause: error) }
         guard FileLookup.mayExist(path + TableFiles.pageChecksumsFileSuffix) else {
-            return VerificationFinding(.damaged, path, "\(error); a node before 0.6.0 can't be told: stop it, and run this again")
+            return VerificationFinding(.damaged, path, "\(error); its node checks it already, or is from before 0.6.0: see decree status")
         }
         do throws(StorageError) { try SuspectMarker(ofTable: path, FileSystem()).create("decree verify has found damage") } catch let
             failure
@@ -103,7 +103,8 @@ package enum TableVerification {
             guard error.kind == .damaged else { return [VerificationFinding(.damaged, path, error.description, cause: error)] }
             lines.append(error.description)
         }
-        guard appliedUpTo.map({ hasIntactLogAfter($0, in: replica) }) ?? (canRebuildTable(of: replica) || canRepairTable(of: replica)) else {
+        guard appliedUpTo.map({ hasIntactLogAfter($0, in: replica) }) ?? (canRebuildTable(of: replica) || canRepairTable(of: replica))
+        else {
             if let appliedUpTo { lines.append("it stands at slot \(appliedUpTo), and the log lacks rows of later slots") }
             guard replica.isOnlyMember else { return lines.map { VerificationFinding(.needsPeer, path, "\($0); \(repairFromPeerAdvice)") } }
             return [
