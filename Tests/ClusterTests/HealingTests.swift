@@ -26,6 +26,11 @@ extension ClusterTests {
             cluster.expect(Deadline(60).wait { cluster.leader(of: "shard1") == cluster.nodes[0] }, "dc1 does not lead again")
         }
 
+        private static func spoilAcceptor(of replica: String) -> String {
+            let page = "$(sqlite3 \(replica)/ledger.sqlite \"SELECT rootpage - 1 FROM sqlite_schema WHERE name = 'acceptor'\")"
+            return "dd if=/dev/zero of=\(replica)/ledger.sqlite bs=4096 seek=\(page) count=1 conv=notrunc"
+        }
+
         private static func expectHealing(_ cluster: Cluster) {
             let node = cluster.nodes[0]
             cluster.expect(Deadline(90).wait { cluster.logText(of: node).contains("it is made again") }, cluster.lastLines(node))
@@ -155,9 +160,7 @@ extension ClusterTests {
                 try cluster.startServing()
                 cluster.insist("SET", "b:key", "1")
                 _ = cluster.terminate(node)
-                let ledger = "dc3/shard2/ledger.sqlite"
-                let page = "$(sqlite3 \(ledger) \"SELECT rootpage - 1 FROM sqlite_schema WHERE name = 'acceptor'\")"
-                try cluster.script("dd if=/dev/zero of=\(ledger) bs=4096 seek=\(page) count=1 conv=notrunc", says: "")
+                try cluster.script(Self.spoilAcceptor(of: "dc3/shard2"), says: "")
                 try cluster.start(node)
                 cluster.expect(Deadline(60).wait { cluster.status(node)?.shard("shard2")?.stoppedByDamage != nil }, cluster.lastLines(node))
                 cluster.expect(cluster.insist("GET", "b:key", at: 2).text == "1", "the peers do not answer for it")
@@ -169,6 +172,18 @@ extension ClusterTests {
                 let check = [DecreeExecutable.path, "status", "--check", "--endpoint", "\(node.client)"]
                 cluster.expect(try Deadline(60).wait { try Program.run(check).ending == .exited(0) }, cluster.lastLines(node))
                 try cluster.script("ls dc3/set-aside.*/shard2", says: "ledger.sqlite")
+            }
+        }
+
+        @Test(.timeLimit(.minutes(5))) func aStoppedShardDoesNotEndTheCheckOfTheOthersRanges() async throws {
+            func shards(_ keys: String) -> String { zip("abc", keys).map { "  \($0): { keys: \"\($1)*\" }" }.joined(separator: "\n") }
+            try await withCluster(try Cluster(nodeCount: 1, shards: shards("abc"))) { cluster in
+                try cluster.startServing()
+                cluster.insist("MSET", "b1", "1", "c1", "1")
+                _ = cluster.terminate(cluster.nodes[0])
+                try cluster.script(Self.spoilAcceptor(of: "dc1/a"), says: "")
+                try cluster.writeConfiguration(shards: shards("acb"))
+                try cluster.script("timeout 60 decree serve --config cluster.yaml --node dc1 --data dc1", endsWith: 78, says: "")
             }
         }
 

@@ -58,6 +58,25 @@ import Testing
         try replica.expectNothingLost()
     }
 
+    @Test func aReplicaWithPeersRepairsOnceItHasSpace() throws {
+        let replica = try RepairableReplica(memberCount: 3)
+        try replica.spoilIndex()
+        try replica.open().close()
+        replica.machine.disk.setCapacity(bytes: replica.machine.disk.usedBytes + 150_000)
+        try replica.open().close()
+        #expect(replica.reports.seen.notices.contains { $0.contains("more free space") })
+        replica.machine.disk.setCapacity(bytes: 10 << 20)
+        try replica.expectNothingLost()
+    }
+
+    @Test(arguments: [1, 3] as [UInt16]) func aLogFromSlotOneWithAGapDoesNotReplaceTheTable(memberCount: UInt16) throws {
+        let replica = try RepairableReplica(memberCount: memberCount, isCompacted: false)
+        try replica.spoilDroppedRows()
+        try replica.spoilIndex()
+        try replica.open().close()
+        try replica.expectNothingLost()
+    }
+
     @Test func aReplicaWithPeersTriesOnlyOnce() throws {
         let replica = try RepairableReplica(memberCount: 3)
         try replica.spoilTable(at: try replica.page(of: table, kind: 13, with: "value49."), with: zeros(4096))
@@ -101,16 +120,73 @@ import Testing
     }
 
     /// The newest segment has the row ids of the first, whose rows stay behind the end of the log.
-    @Test(arguments: [1, 3] as [UInt16]) func onlyASingleMemberKnowsWhereItsLogEnds(memberCount: UInt16) throws {
+    @Test(arguments: [1, 3] as [UInt16], [false, true]) func afterAKillOnlyASingleMemberKnowsWhereItsLogEnds(
+        memberCount: UInt16, isKilled: Bool
+    ) throws {
         let replica = try RepairableReplica(memberCount: memberCount)
         let running = try replica.open()
         let entries = (303...390).map { set($0, "later", RepairableReplica.value($0)) }
         running.ledger.commit(LedgerWrite(number: 1, entries: entries))
+        let note = try #require(replica.machine.disk.contents(of: ledger + "-end"))
         running.close()
+        if isKilled { try replica.overwrite(ledger + "-end", at: 0, with: note) }
         try replica.overwrite(ledger, at: try replica.page(of: ledger, kind: 13, with: "value90."))
         let reopened = try? replica.open()
-        #expect(reopened?.ledgerState.entries.count == (memberCount == 1 ? 90 : nil))
+        #expect(reopened?.ledgerState.entries.count == (memberCount == 1 || !isKilled ? 90 : nil))
         reopened?.close()
+    }
+
+    @Test func aReplicaThatFindsDamageAheadOfItsWritesKnowsWhereItsLogEnds() throws {
+        let replica = try RepairableReplica(memberCount: 3)
+        let running = try replica.open()
+        running.ledger.commit(LedgerWrite(number: 1, entries: (303...390).map { set($0, "later", RepairableReplica.value($0)) }))
+        try replica.overwrite(ledger, at: try replica.page(of: ledger, kind: 13, with: "value90."))
+        for _ in 1...3000 where replica.reports.seen.damages.isEmpty { replica.executor.runDelayed() }
+        try #require(replica.reports.seen.damages.count == 1)
+        try replica.machine.kill()
+        let reopened = try replica.open()
+        #expect(reopened.ledgerState.entries.count == 90)
+        reopened.close()
+    }
+
+    @Test func aFrameWithTheRowsOfAFormerOneBringsNoFormerPromiseBack() throws {
+        let (replica, log) = (try RepairableReplica(memberCount: 3, isKilled: true), ledger + "-wal")
+        // These write no acceptor, so the frame with the newest promise is no longer the last.
+        let running = try replica.open()
+        for number: UInt64 in 1...3 { running.ledger.commit(LedgerWrite(number: number, promise: ballot(number + 7))) }
+        running.ledger.commit(LedgerWrite(number: 4, entries: [set(303, "later", "1")]))
+        try replica.machine.kill()
+        let file = try #require(replica.machine.disk.contents(of: log))
+        let frames = Array(stride(from: 32, to: file.count, by: 4120))
+        let acceptorPage = try #require(Dictionary(grouping: frames) { file[$0 + 3] }.values.max { $0.count < $1.count })
+        let (former, newest) = (acceptorPage[acceptorPage.count - 2], acceptorPage[acceptorPage.count - 1])
+        try replica.overwrite(log, at: newest + 3608, with: Array(file[former + 3608..<former + 4120]))
+        #expect(throws: StorageError.self) { _ = try replica.open() }
+    }
+
+    @Test func swappedPagesAndLostMigrationsAreRepaired() throws {
+        let replica = try RepairableReplica()
+        let file = try #require(replica.machine.disk.contents(of: ledger))
+        let offsets = try ["value90.", "value180."].map { try replica.page(of: ledger, kind: 13, with: $0) }
+        for (from, to) in zip(offsets, offsets.reversed()) { try replica.overwrite(ledger, at: to, with: Array(file[from..<from + 4096])) }
+        try replica.overwrite(ledger, at: try replica.page(of: ledger, kind: 13, with: "V0001_") + 3584)
+        try replica.expectNothingLost()
+    }
+
+    @Test func aMarkedLedgerWithoutItsWALIsNotRepaired() throws {
+        let replica = try RepairableReplica(isKilled: true)
+        try replica.machine.environment.fileSystem.delete(ledger + "-wal")
+        try replica.overwrite(ledger + "-shm", at: 0, with: zeros(16) + [9] + zeros(83))
+        try replica.mark("/node/shard1/DAMAGED")
+        #expect(#expect(throws: StorageError.self) { _ = try replica.open() }?.description.contains("-wal is missing") == true)
+    }
+
+    @Test func aRepairKeepsTheFileThatAShellHasOpen() throws {
+        let replica = try RepairableReplica()
+        let before = replica.machine.environment.fileSystem.fileIdentity(of: ledger)
+        try replica.spoilDroppedRows()
+        try replica.expectNothingLost()
+        #expect(replica.machine.environment.fileSystem.fileIdentity(of: ledger) == before)
     }
 
     @Test func noLostPageMakesItForgetAnything() throws {
@@ -125,7 +201,7 @@ import Testing
             repaired.close()
             repairedCount += 1
         }
-        // Ten tables of the header, the log's root, and its two last pages.
+        // Ten tables of the header, the log's root, and the pages of the two open entries.
         #expect(repairedCount == pageCount - 13)
     }
 

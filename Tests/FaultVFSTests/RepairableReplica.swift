@@ -23,7 +23,7 @@ final class RepairableReplica {
     private var entries: [SlottedEntry] = []
 
     /// Entry 250 overwrites the key of entry 50.
-    init(memberCount: UInt16 = 1, isKilled: Bool = false) throws {
+    init(memberCount: UInt16 = 1, isKilled: Bool = false, isCompacted: Bool = true) throws {
         machine = try Machine(seed: 1)
         entries = [opening] + (2...Self.chosenUpTo + 2).map { set($0, "key\($0 == 250 ? 50 : $0).", Self.value($0)) }
         let members = (1...memberCount).map {
@@ -43,7 +43,7 @@ final class RepairableReplica {
         replica.table.apply(Array(entries[200..<300]))
         replica.close()
         replica = try open()
-        replica.ledger.compact(upTo: Slot(280), durableUpTo: Slot(Self.chosenUpTo))
+        if isCompacted { replica.ledger.compact(upTo: Slot(280), durableUpTo: Slot(Self.chosenUpTo)) }
         for (number, entry) in zip(UInt64(1)..., entries[300...]) { replica.ledger.commit(LedgerWrite(number: number, entries: [entry])) }
         for number: UInt64 in 3...4 { replica.ledger.commit(LedgerWrite(number: number, promise: ballot(number + 3))) }
         if isKilled { try machine.kill() } else { replica.close() }

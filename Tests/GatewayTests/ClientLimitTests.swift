@@ -56,6 +56,13 @@ struct ClientLimitTests {
         #expect(try TestClient(beside: surplus).ask("DECREE", "CONFIG") == "$0\r\n\r\n")
     }
 
+    @Test func aSilentClientMakesWayForATool() throws {
+        let surplus = try TestClient(beside: try onlyClient())
+        let tool = try TestClient(beside: surplus)
+        #expect(try surplus.received() == Self.refusal)
+        #expect(try tool.ask("CLIENT", "LIST").contains("id=1 "))
+    }
+
     @Test func aReservedConnectionTakesNoClientsPlace() throws {
         let first = try onlyClient()
         let tool = try TestClient(beside: first)

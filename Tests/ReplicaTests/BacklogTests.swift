@@ -56,6 +56,38 @@ import Testing
         #expect(replies.count == 4, "a repeated refusal is no progress")
     }
 
+    @Test func aRefusedTransactionSendsNoWriteOfAnotherConnectionAgain() throws {
+        let (clock, leader) = (try LoneShard(), NodeID(rawValue: 2))
+        var sent: [(session: SessionID, sequence: UInt64)] = []
+        let clients = ShardClients(clock.server.settings, clock) { message, _ in
+            if case .propose(let session, let sequence, _, _) = message { sent.append((session, sequence)) }
+        }
+        clients.updateLeader(leader, isNotMember: false)
+        for number: UInt64 in 2...3 { clients.execute(.mutation(set("k", "1")), of: ConnectionID(rawValue: number)) { _ in } }
+        let session = try #require(sent.first).session
+        clients.received(.outcome(session: session, sequence: 1, .done), from: leader)
+        clients.received(.outcome(session: session, sequence: 2, .failed(.takesLong)), from: leader)
+        clock.now = clock.now + .milliseconds(100)
+        clients.tick()
+        #expect(sent.count { $0.sequence == 2 } == 2)
+        withKnownIssue("A long transaction makes its node send other writes again") { #expect(sent.count { $0.sequence == 3 } == 1) }
+    }
+
+    @Test(arguments: [1, 100_000]) func aSilentLeaderHoldsBackOnlyWritesThatMayFillTheLink(byteCount: Int) throws {
+        let (clock, leader) = (try LoneShard(), NodeID(rawValue: 2))
+        var sent: [(session: SessionID, sequence: UInt64)] = []
+        let clients = ShardClients(clock.server.settings, clock) { message, _ in
+            if case .propose(let session, let sequence, _, _) = message { sent.append((session, sequence)) }
+        }
+        clients.updateLeader(leader, isNotMember: false)
+        for _ in 2...21 { clients.execute(.mutation(set("k", String(repeating: "v", count: byteCount))), of: .nodeInternal) { _ in } }
+        clients.received(.outcome(session: try #require(sent.first).session, sequence: 1, .done), from: leader)
+        clock.now = clock.now + .milliseconds(4000)
+        clients.tick()
+        clients.updateLeader(leader, isNotMember: false)
+        #expect(sent.count { $0.sequence == 2 } > 1 && (sent.count { $0.sequence == 21 } > 1) == (byteCount == 1))
+    }
+
     @Test func aRefusedSessionFailsItsBacklogAndTheNextWriteOpensAnother() throws {
         let (clock, leader) = (try LoneShard(), NodeID(rawValue: 2))
         var sessions: [SessionID] = []

@@ -38,6 +38,10 @@ private final class Leader: ProcedurePort {
         shard.run()
     }
 
+    struct EngineForSlowScripts: BudgetedProcedurePort {
+        func run(_ procedure: Procedure, rows: BudgetedRows) -> ProcedureResult? { nil }
+    }
+
     let tableThreadEngine: (any BudgetedProcedurePort)? = nil
 
     func scriptText(of source: Procedure.Source) -> Bytes? { source.text }
@@ -552,6 +556,34 @@ private final class Leader: ProcedurePort {
         let all = Outcome.values((0..<30_000).map { bytes("\($0)") } + [[1]])
         #expect(leader.outcomes["long"] == .transaction(isWatchedKeyChanged ? nil : [.integer(30_001), all, .failed(.wrongKind)]))
         #expect(leader.outcomes["behind"] == .integer(isWatchedKeyChanged ? 30_001 : 30_002))
+    }
+
+    @Test func aShortTransactionInABurstOfLongCommandsWaitsForNoSlowScript() throws {
+        let leader = try Leader()
+        leader.shard.tableThreadEngine = Leader.EngineForSlowScripts()
+        for (key, hundreds) in [("long0", 100), ("long1", 100), ("long2", 100), ("medium", 10)] {
+            for _ in 0..<hundreds { _ = leader.ask(.mutation(.request("RPUSH \(key) ?", Array(repeating: [1], count: 100)))) }
+        }
+        leader.shard.heldCommits = []
+        for number in 0..<3 { leader.send("long \(number)", .request("LREM long\(number) 0 none")) }
+        let parts: [Command] = [.mutation(push("medium")), .query(.request("LRANGE medium 0 -1"))]
+        leader.send("short", .transaction(Transaction(conditions: [], commands: parts)), connection: 1)
+        leader.shard.releaseCommits()
+        leader.shard.run(for: .milliseconds(100))
+        #expect(leader.outcomes["short"] == .transaction([.integer(1001), .values(Array(repeating: [1], count: 1001))]))
+        #expect(try leader.shard.commands.contains { try Command.mutation(SessionCommand(bytes: $0).mutation).asTransaction?.reply != nil })
+    }
+
+    @Test func othersAreServedAmongLongTransactionsThatUseAWholeDatabase() throws {
+        let leader = try Leader()
+        for _ in 0..<300 { _ = leader.ask(.mutation(.request("RPUSH list ?", Array(repeating: [1], count: 100)))) }
+        let parts: [Command] = [.mutation(push("list")), .query(.request("LPOS list none")), .query(.count)]
+        leader.shard.heldCommits = []
+        for number in 0..<5 { leader.send("long \(number)", .transaction(Transaction(conditions: [], commands: parts)), connection: 1) }
+        leader.send("other", set("other", "1"))
+        leader.shard.releaseCommits()
+        leader.shard.run(for: .milliseconds(1000))
+        #expect(leader.answered == ["other"] + (0..<5).map { "long \($0)" })
     }
 
     @Test func aLongTransactionsLargeOutcomeStaysOutOfTheLog() throws {

@@ -280,6 +280,13 @@ final class Replica {
             && proposalPacing.hasNearbyPeers(holders, atLeast: holders.count)
     }
 
+    /// Whether each follower that answers has a short round trip. Every entry travels to all of them.
+    var areAllFollowersNearby: Bool {
+        let now: Instant = timing.now
+        let heard: [NodeID] = group.accessWithoutCopying { $0.followers(heardSince: now - $0.settings.electionTimeout * 2) }
+        return proposalPacing.hasNearbyPeers(heard, atLeast: heard.count)
+    }
+
     /// The round trip to the nearest peer, or nil if the quorum is nearby (`isQuorumLatencyLow`).
     private var roundTripIfQuorumIsDistant: TimeSpan? { isQuorumLatencyLow ? nil : proposalPacing.shortestRoundTrip }
 

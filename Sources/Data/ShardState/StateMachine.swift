@@ -308,10 +308,12 @@ package struct StateMachine: Hashable, Sendable {
     }
 
     /// Returns what a transaction whose conditions hold would answer, under the rules and limits of `command`. It changes nothing.
-    package func outcome(of transaction: Transaction, under command: SessionCommand, over rows: any ReadableRows) throws -> Outcome {
+    package func outcome(of transaction: Transaction, under command: SessionCommand, over rows: any ReadableRows, limit: WorkLimit?) throws
+        -> Outcome
+    {
         var interpreter = interpreter
         interpreter.followRules(of: command)
-        return try interpreter.stage(transaction, slot: 0, over: StagedRows(over: rows), limit: nil).0
+        return try interpreter.stage(transaction, slot: 0, over: StagedRows(over: rows), limit: limit).0
     }
 
     /// Runs the first part of a write without changing anything, so that `rows` learn which elements it needs. It skips a write whose keys

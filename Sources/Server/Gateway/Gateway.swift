@@ -150,7 +150,7 @@ package final class Gateway: LoopMember {
     /// no reserved connection left.
     func admitClient(_ handler: ClientHandler, _ channel: any Channel) -> ClientState? {
         counters.connectionsReceived += 1
-        let added = shared.clients.withLock {
+        let added = withClientDirectory {
             $0.addClient(on: loop.index, clientsMax: options.clientsMax, reservedMax: limits.reservedConnectionsMax)
         }
         guard let (id, isReserved) = added else {

@@ -22,6 +22,11 @@ extension DiskProcess {
         }
     }
 
+    package func empty(_ path: String) throws(DiskError) {
+        let file = try file(path)
+        try perform(.truncate, .other, path) { (state) in state.truncate(file, to: 0) }
+    }
+
     package func sync(_ path: String) throws(DiskError) {
         try sync(try file(path), .other, path)
     }

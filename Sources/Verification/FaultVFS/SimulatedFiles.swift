@@ -43,6 +43,12 @@ package struct SimulatedFiles: StorageFileSystem {
         try storing("read", path) { () throws(DiskError) in try process.read(path, at: Int(offset), count: count) }
     }
 
+    package func empty(_ path: String) throws(StorageError) {
+        guard try byteCount(of: path) != nil else { return }
+        try storing("truncate", path) { () throws(DiskError) in try process.empty(path) }
+        try sync(path)
+    }
+
     /// A simulated disk has no bad sectors: its errors end the process.
     package func readPastBadSectors(_ path: String, at offset: Int, count: Int) throws(StorageError) -> [UInt8] {
         let bytes: [UInt8] = try read(path, at: UInt64(offset), count: count)

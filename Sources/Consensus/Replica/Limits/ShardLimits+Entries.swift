@@ -25,8 +25,8 @@ extension ShardLimits {
     package func allowsCommand(encodedByteCount: Int) -> Bool { encodedByteCount <= encodedCommandBytesMax }
 
     /// Whether a long transaction's outcome may go through the log. Within a datacenter, that costs less than computing it again.
-    func allowsLoggedOutcome(byteCount: Int, isQuorumNearby: Bool) -> Bool {
-        byteCount <= loggedOutcomeBytesMax * (isQuorumNearby ? 32 : 1)
+    func allowsLoggedOutcome(byteCount: Int, areReplicasNearby: Bool) -> Bool {
+        byteCount <= loggedOutcomeBytesMax * (areReplicasNearby ? 32 : 1)
     }
 
     /// Whether every replica can receive and decode this entry. The sending node checks most commands, but the leader has to check again:

@@ -52,8 +52,12 @@ package final class BudgetedRows {
 
     /// Runs the procedure and returns its result. Nil if it needs its own thread, has met locked keys, or was stopped. Throws the errors of
     /// the table.
-    func run(_ procedure: Procedure, with port: any BudgetedProcedurePort) throws -> ProcedureResult? {
-        let result = port.run(procedure, rows: self)
+    func run(_ body: ProcedureCall.Body, with port: any BudgetedProcedurePort) throws -> ProcedureResult? {
+        let result: ProcedureResult? =
+            switch body {
+            case .procedure(let procedure): port.run(procedure, rows: self)
+            case .longTransaction(let long): long.quickResult(on: self, logTail.stateMachine)
+            }
         if let firstError, !(firstError is NeedsOwnThreadError || firstError is KeysLockedError) { throw firstError }
         // Drop the result of a procedure that was interrupted, as by a limit. A wrong forecast of the unapplied writes may have caused
         // that, and nothing would notice: its reply is logged without a check of the rows that it has read.

@@ -44,12 +44,15 @@ final class FailedAttempts {
     /// The commands whose last attempt failed when it was applied: the rows that they had read had changed, they were too long, or their
     /// predecessor in the session had failed.
     private(set) var failedCommands: Set<CommandID> = []
-    private(set) var longTransactions: Set<CommandID> = []
+    /// The last failure of each command that has been refused as too long.
+    private(set) var longTransactions: [CommandID: CommandFailure] = [:]
     private var claimsByCommand: [CommandID: Claims] = [:]
     /// A claim can have many keys, and its node may never send the command again. So it is dropped after this time.
     private let claimLifetime: TimeSpan
 
     init(requestTimeout: TimeSpan) { claimLifetime = requestTimeout * 16 }
+
+    func wasLastRefusedAsLong(_ id: CommandID) -> Bool { longTransactions[id] == .takesLong }
 
     func claim(of id: CommandID) -> ScriptClaim { claimsByCommand[id]?.current ?? ScriptClaim() }
 
@@ -70,16 +73,16 @@ final class FailedAttempts {
     /// Records the outcome of an applied entry. Returns whether it has failed in such a way that its node sends the command again.
     func recordOutcome(_ outcome: Outcome, of id: CommandID) -> Bool {
         guard case .failed(let failure) = outcome, failure == .outOfOrder || failure == .takesLong else {
-            if !failedCommands.isEmpty, failedCommands.remove(id) != nil { longTransactions.remove(id) }
+            if !failedCommands.isEmpty, failedCommands.remove(id) != nil { longTransactions[id] = nil }
             if !claimsByCommand.isEmpty { claimsByCommand[id] = nil }
             return false
         }
         if failedCommands.count >= Self.commandsMax {
-            failedCommands = longTransactions.count < Self.commandsMax / 2 ? longTransactions : []
+            failedCommands = longTransactions.count < Self.commandsMax / 2 ? Set(longTransactions.keys) : []
         }
-        if failedCommands.isEmpty { longTransactions = [] }
+        if failedCommands.isEmpty { longTransactions = [:] }
         failedCommands.insert(id)
-        if failure == .takesLong { longTransactions.insert(id) }
+        if failure == .takesLong || longTransactions[id] != nil { longTransactions[id] = failure }
         // A failure that only follows from the predecessor's says nothing about the script's keys.
         if let (claim, predecessor) = claimsByCommand[id]?.afterConflict.take(), !failedCommands.contains(predecessor) {
             claimsByCommand[id]?.current = claim
@@ -89,7 +92,7 @@ final class FailedAttempts {
 
     func removeAll() {
         failedCommands = []
-        longTransactions = []
+        longTransactions = [:]
         claimsByCommand = [:]
     }
 }

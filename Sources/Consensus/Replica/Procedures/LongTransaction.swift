@@ -8,6 +8,11 @@ struct LongTransaction: Sendable {
     /// The command with its limit on the answer's size.
     let command: SessionCommand
     let transaction: Transaction
+    /// Whether it first gets a whole attempt on the table's thread. The replicas give less to a command that arrives in a burst of long ones.
+    let getsQuickAttempt: Bool
+
+    /// `NamedRows` can't serve such a transaction, so each replica has to apply it.
+    var usesWholeDatabase: Bool { ReadWriteSet(.mutation(command.mutation)).usesWholeDatabase }
 
     /// The transaction itself, under the rules of an earlier feature level. Replicas don't refuse it then, and each applies it whole.
     var unrefusableEntry: [UInt8] {
@@ -21,9 +26,20 @@ struct LongTransaction: Sendable {
     /// Runs the transaction on the view. Nil if the view has failed.
     func result(on view: ScriptTableView) -> ProcedureResult? {
         defer { view.close() }
-        guard let rows = try? NamedRows(command.mutation.keys.all, in: view), let outcome = try? outcome(over: rows, view) else {
-            return nil
-        }
+        return try? result(on: view, view.stateMachine, limit: nil)
+    }
+
+    /// Runs the transaction on the table's thread. Nil if it has to take the slow way, and `firstError` of `rows` may then say why.
+    func quickResult(on rows: BudgetedRows, _ machine: StateMachine) -> ProcedureResult? {
+        guard getsQuickAttempt, !usesWholeDatabase, let workMax = command.workMax else { return nil }
+        return try? result(on: rows, machine, limit: WorkLimit(Int(workMax)))
+    }
+
+    private func result(on source: some KeyedRows, _ machine: StateMachine, limit: WorkLimit?) throws -> ProcedureResult {
+        let rows = try NamedRows(command.mutation.keys.all, in: source)
+        let outcome: Outcome =
+            try areWatchedKeysUnchanged(in: source)
+            ? machine.outcome(of: transaction, under: command, over: rows, limit: limit) : .transaction(nil)
         var writes: [Command] = []
         if case .transaction(let outcomes?) = outcome {
             writes = zip(transaction.commands, outcomes).filter { $0.write != nil && !$1.isRefusal }.map(\.0)
@@ -31,27 +47,43 @@ struct LongTransaction: Sendable {
         let conditions: [WatchedKey] = outcome == .transaction(nil) ? [] : transaction.conditions
         return ProcedureResult(
             transaction: Transaction(conditions: conditions, commands: writes, reply: Procedure.reply(outcome: outcome)),
-            readSet: (rows.all, view.featureLevel))
+            readSet: (rows.all, source.featureLevel))
     }
 
-    private func outcome(over rows: NamedRows, _ view: ScriptTableView) throws -> Outcome {
-        guard case .integers(let versions) = try view.answer(.modifiedSlots(keys: transaction.conditions.map(\.key))),
-            zip(transaction.conditions, versions).allSatisfy({ $0.isUnchanged(UInt64(clamping: $1 ?? 0)) })
-        else { return .transaction(nil) }
-        return try view.stateMachine.outcome(of: transaction, under: command, over: rows)
+    private func areWatchedKeysUnchanged(in source: some KeyedRows) throws -> Bool {
+        guard case .integers(let versions) = try source.answer(.modifiedSlots(keys: transaction.conditions.map(\.key))) else {
+            return false
+        }
+        return zip(transaction.conditions, versions).allSatisfy { $0.isUnchanged(UInt64(clamping: $1 ?? 0)) }
     }
 }
 
-/// The rows of the keys that a transaction names. It uses no others, since replicas never refuse a transaction that uses a whole database.
+/// What the quick and the slow way of running a procedure both offer.
+private protocol KeyedRows {
+    var time: UInt64 { get }
+    var featureLevel: UInt16 { get }
+    func row(of key: Key) throws -> FoundRow?
+    func element(at subkey: Bytes, of collection: UInt64) throws -> Bytes?
+    func elements(in range: ElementRange, of collection: UInt64, limit: Int) throws -> [Element]
+    func answer(_ query: Query) throws -> Outcome
+}
+
+extension ScriptTableView: KeyedRows {}
+
+extension BudgetedRows: KeyedRows {
+    fileprivate var time: UInt64 { expiryClockMilliseconds }
+}
+
+/// The rows of the keys that a transaction names.
 private struct NamedRows: ReadableRows {
     private(set) var all: [ProcedureResult.KeyAndRow] = []
     private var rowsByKey: [Key: FoundRow?] = [:]
-    private let view: ScriptTableView
+    private let view: any KeyedRows
 
-    init(_ keys: [Key], in view: ScriptTableView) throws {
+    init(_ keys: [Key], in view: some KeyedRows) throws {
         self.view = view
         for key in keys where rowsByKey[key] == nil {
-            let row: FoundRow? = try view.row(of: key)
+            let row: FoundRow? = try view.row(of: key).flatMap { isDue($0.expiresAt, at: view.time) ? nil : $0 }
             rowsByKey[key] = .some(row)
             all.append((key, row))
         }

@@ -26,6 +26,7 @@ final class ProcedureJob: TableJob {
         let firstUnappliedProposalNumber: UInt64
         /// Whether the group refuses writes because its disks are full.
         let refusesWritesForFullDisk: Bool
+        let loggedOutcomeBytesMax: Int
         /// The commands whose last attempt failed when it was applied, because the rows that it had read had changed, or because the
         /// command before it in its session had failed.
         let commandsFailedByConflict: Set<CommandID>
@@ -139,25 +140,31 @@ private struct JobExecution {
         // If the previous command of the session waits for locks, the script has to wait too. It does so here, before it runs, since a
         // script's log entry can't be deferred as other commands can.
         if let predecessor = call.predecessorToWaitFor, logTail.isAwaitingLocks(predecessor) { return .awaitsLockedKeys(ReadWriteSet()) }
-        guard case .procedure(let procedure) = call.body else { return .needsOwnThread }
+        let procedure: Procedure? = if case .procedure(let procedure) = call.body { procedure } else { nil }
         // Run the procedure on its own thread if its last attempt failed because the rows that it had read were wrong. The forecast of the
         // unapplied writes might be wrong for it again. A failure that only followed from its predecessor's does not count.
-        if !job.leaderState.commandsFailedByConflict.isEmpty, job.leaderState.commandsFailedByConflict.contains(call.id),
+        if procedure != nil, !job.leaderState.commandsFailedByConflict.isEmpty, job.leaderState.commandsFailedByConflict.contains(call.id),
             !job.leaderState.commandsFailedByConflict.contains(
                 CommandID(session: call.id.session, sequence: call.previousSequenceInSession))
         {
             return .needsOwnThread
         }
         let rows = BudgetedRows(logTail, at: time, level: job.leaderState.featureLevel, stepsMax: job.luaStepBudget)
-        let found = try rows.run(procedure, with: job.scriptEngine)
+        let found = try rows.run(call.body, with: job.scriptEngine)
         usedLuaSteps += job.luaStepBudget - rows.luaStepsLeft
         guard let result = found else {
             return (rows.firstError as? KeysLockedError).map { verdictForLockedKeys(call, for: $0.lockedKeys, number: number) }
                 ?? .needsOwnThread
         }
+        // The slow way knows what to do about a transaction's large outcome, and about a full disk.
+        if procedure == nil,
+            job.leaderState.refusesWritesForFullDisk || result.writesAndReply.reply?.count ?? 0 > job.leaderState.loggedOutcomeBytesMax
+        {
+            return .needsOwnThread
+        }
         // On a full disk, log an entry that only holds the error reply. Refusing the script outside the log would make the session's later
         // commands retry, and among them may be the deletes that free space.
-        if job.leaderState.refusesWritesForFullDisk, !result.writesAndReply.isReadOnly, procedure.position != nil {
+        if job.leaderState.refusesWritesForFullDisk, !result.writesAndReply.isReadOnly, procedure?.position != nil {
             let refusal = Transaction(conditions: [], commands: [], reply: Procedure.diskFullReply)
             return appendToLogTail(call.makeLogCommand(refusal, Preconditions(time: time), offset, at: .v3), number: number)
         }
@@ -178,6 +185,7 @@ private struct JobExecution {
     /// Returns the verdict for a script that needs locked keys. The script waits, unless the locking transaction is overdue to commit or
     /// abort: then it answers with an error.
     private func verdictForLockedKeys(_ call: ProcedureCall, for keys: ReadWriteSet, number: UInt64) -> ProcedureVerdict {
+        guard case .procedure = call.body else { return .needsOwnThread }
         guard logTail.stateMachine.deferred.parts.stall(keys) else { return .awaitsLockedKeys(keys) }
         return appendToLogTail(
             call.makeLogCommand(answering: Procedure.reply(error: CommandFailure.undecided.errorText), at: .v3), number: number)

@@ -78,7 +78,7 @@ final class ProcedureScheduler {
 
     /// Whether the replicas have refused this command as too long, so that the leader has to run it.
     func isLongTransaction(_ id: CommandID) -> Bool {
-        !failedAttempts.longTransactions.isEmpty && failedAttempts.longTransactions.contains(id)
+        !failedAttempts.longTransactions.isEmpty && failedAttempts.longTransactions[id] != nil
     }
 
     /// Queues a transaction that this leader has to run. It first gets the corrections and limits that any other entry gets.
@@ -87,9 +87,9 @@ final class ProcedureScheduler {
         Corrections.apply(to: &limited, atLevel: replica.status.level.rawValue)
         replica.limits.addAnswerAndWorkLimits(to: &limited, of: origin, in: replica.group.configuration, at: replica.status.level)
         guard let command = try? SessionCommand(bytes: limited), case .transaction(let transaction) = command.mutation else { return }
-        enqueue(
-            .longTransaction(LongTransaction(command: command, transaction: transaction)), of: command, bytes, from: origin,
-            previous: previous)
+        let long = LongTransaction(
+            command: command, transaction: transaction, getsQuickAttempt: failedAttempts.wasLastRefusedAsLong(command.id))
+        enqueue(.longTransaction(long), of: command, bytes, from: origin, previous: previous)
     }
 
     private func enqueue(_ body: ProcedureCall.Body, of command: SessionCommand, _ bytes: [UInt8], from origin: NodeID, previous: UInt64) {
@@ -160,7 +160,7 @@ final class ProcedureScheduler {
         guard let first = replica.proposals.oldestLogTailSequence, !proposals.isEmpty else { return }
         let moment = ProcedureJob.LeaderState(
             groupClockMilliseconds: time, featureLevel: replica.status.level, firstUnappliedProposalNumber: first,
-            refusesWritesForFullDisk: replica.status.refusesWrites,
+            refusesWritesForFullDisk: replica.status.refusesWrites, loggedOutcomeBytesMax: replica.limits.loggedOutcomeBytesMax,
             commandsFailedByConflict: failedAttempts.failedCommands)
         let next = ProcedureJob(proposals, over: logTail.lendToJob(), at: moment, scriptEngine: budgeted, luaStepBudget: luaStepBudget)
         jobInFlight = (next, false)
@@ -191,6 +191,7 @@ final class ProcedureScheduler {
     /// client gets an error, or the procedure waits for the running slow script, with whose keys it conflicts.
     private func runResultIfUnproposable(entry: [UInt8], of call: ProcedureCall) -> ProposalQueue.ProcedureRunResult? {
         if let refusal = replica.refusal(of: entry) {
+            guard case .procedure = call.body else { return .mustWait(.awaitsSlowScriptThread) }
             return .producedLogEntry(
                 call.makeLogCommand(answering: Procedure.reply(error: replica.errorText(of: refusal)), at: replica.status.level).bytes)
         }

@@ -18,7 +18,7 @@ extension ScriptRead {
                 if reached < horizon.lastPossiblyChosenSlot { usedKeys.insert(key) }
                 if row?.hasExpiredKeyOrField(at: time) == true { hasExpiredRow = true }
             }
-            let effects = try rows.run(procedure, with: port)?.writesAndReply
+            let effects = try rows.run(.procedure(procedure), with: port)?.writesAndReply
 
             // Two more cases need a log entry. The script may have used an undeclared key with an unapplied write, which another replica
             // may have shown to a client already. Or it may have seen a row as expired before the log has recorded that time, so that a

@@ -178,6 +178,7 @@ final class SlowProcedureRunner {
             waitQueue.setState(.awaitsKeyUnlock, of: run.waiter)
             return releaseScriptThread()
         }
+        if case .longTransaction(let long) = run.call.body, long.usesWholeDatabase { return proposeWhole(long, of: run) }
         let view = ScriptTableView(
             rows, machine, at: time, level: replica.status.level, timeLimit: run.timeLimit, claimedKeys: keys, unappliedRows: unapplied)
         run.phase = .reads(view)
@@ -236,12 +237,9 @@ final class SlowProcedureRunner {
         lastProgressAt = replica.timing.now
         let effects: Transaction = result.writesAndReply
         if case .longTransaction(let long) = run.call.body,
-            !replica.limits.allowsLoggedOutcome(byteCount: effects.reply?.count ?? 0, isQuorumNearby: replica.isQuorumLatencyLow)
+            !replica.limits.allowsLoggedOutcome(byteCount: effects.reply?.count ?? 0, areReplicasNearby: replica.areAllFollowersNearby)
         {
-            var entry: [UInt8] = long.unrefusableEntry
-            replica.expiry.refreshGroupClockTime(of: &entry)
-            propose(entry, of: run.waiter, nil)
-            return releaseScriptThread()
+            return proposeWhole(long, of: run)
         }
         if effects.isReadOnly, run.isViewLinearizable, !usage.includesUnappliedWrites, !usage.includesUnloggedExpiry {
             // The run has taken effect when its view was opened, as a read does. So later changes of its keys don't matter.
@@ -252,6 +250,15 @@ final class SlowProcedureRunner {
         failedAttempts.recordProposedRun(of: run.call, usage, at: lastProgressAt)
         guard !result.isSlowToEncode else { return proposeLargeResult(result, of: run, usage.preconditions) }
         propose(result.transactionWithReadChecks, of: run, usage.preconditions, written: result.writtenStrings)
+        releaseScriptThread()
+    }
+
+    /// Lets each replica apply the transaction. The next run's view opens only after that, so others are served in between.
+    private func proposeWhole(_ long: LongTransaction, of run: Run) {
+        lastProgressAt = replica.timing.now
+        var entry: [UInt8] = long.unrefusableEntry
+        replica.expiry.refreshGroupClockTime(of: &entry)
+        propose(entry, of: run.waiter, nil)
         releaseScriptThread()
     }
 

@@ -64,9 +64,7 @@ struct CommandRun {
             let bytesMax = command.answerBytesMax.map(Int.init) ?? .max
             guard Interpreter.hasShortAnswers(transaction, within: bytesMax) else {
                 // Only a command at its own slot can be refused: later ones of its connection must not have been applied.
-                if isAtOwnSlot, command.isOrdered, command.rules >= .seventh, !ReadWriteSet(.mutation(command.mutation)).usesWholeDatabase {
-                    return .failed(.takesLong)
-                }
+                if isAtOwnSlot, command.isOrdered, command.rules >= .seventh { return .failed(.takesLong) }
                 // Leave no work for other commands in this step. Otherwise several such transactions could follow each other without a break.
                 if command.isOrdered { limit.workLeft = -Int(UInt32.max) }
                 return try interpreter.perform(command, slot: slot, on: &rows)

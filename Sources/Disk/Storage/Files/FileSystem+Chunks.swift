@@ -27,6 +27,11 @@ extension FileSystem {
         }
     }
 
+    func empty(_ path: String) throws(StorageError) {
+        guard truncate(path, 0) != 0 else { return try sync(path) }
+        guard errno == ENOENT else { throw Self.errnoError("truncate", path) }
+    }
+
     static let sectorBytes: Int = 512
 
     func readPastBadSectors(_ path: String, at offset: Int, count: Int) throws(StorageError) -> [UInt8] {

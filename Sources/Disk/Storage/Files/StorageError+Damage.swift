@@ -10,6 +10,10 @@ extension StorageError {
 
     static func lostLedger(_ path: String) -> StorageError { .ledgerLost(path, "it is missing or empty") }
 
+    static func openRowDamaged(_ path: String, at slot: Slot) -> StorageError {
+        .ledgerDamaged(path, "the log's row at slot \(slot) does not match its checksum: it may have been accepted")
+    }
+
     /// The error for a log that ends before the slot that the table has applied. Entries are synced in the log before they are applied, so
     /// that ledger has lost synced data, and perhaps a promise with it.
     static func ledgerBehindTable(_ path: String, lastSlot: Slot, than table: String, at slot: Slot) -> StorageError {

@@ -38,6 +38,8 @@ package protocol StorageFileSystem: Sendable {
     /// Writes `bytes` at `offset`, and creates the file if there is none. They are durable after `sync` of the file and `syncDirectory` of
     /// its directory.
     func write(_ bytes: [UInt8], to path: String, at offset: UInt64) throws(StorageError)
+    /// Cuts a file to no bytes, and keeps its inode. That is durable on return. A missing file is no error.
+    func empty(_ path: String) throws(StorageError)
     func sync(_ path: String) throws(StorageError)
     /// Renames `path` to `other`, and replaces any file there. The new name is durable after `syncDirectory` of the directory of `other`.
     func rename(_ path: String, to other: String) throws(StorageError)

@@ -26,9 +26,7 @@ struct WriteAheadLog {
     /// that page would then look intact and be outdated.
     private(set) var frameCountPastDamage: Int? = 0
     /// By the index of a bad frame, the page that it is of if the damage is in its first bytes. Otherwise it is of the page that it names.
-    private(set) var otherPagesOfBadFrames: [Int: Int] = [:]
-    /// The largest size of the database that an intact commit states.
-    private(set) var pageCountMax: Int = 0
+    private(set) var solvedPagesOfBadFrames: [Int: Int] = [:]
     private var hasFrameOfUnknownPage = false
     private var hasZeroHeader = false
 
@@ -111,10 +109,7 @@ struct WriteAheadLog {
         let isCommit = isOfThisLog && frame.bigEndianUInt32(at: 4) != 0
         if isOfThisLog { (hasTornTail, ownFrameCount) = (firstBadFrame != nil || !isCommit, frames.count) }
         if !isLinked, !hasFrameOfUnknownPage { recordBadFrame(frame, stored, hasOwnSalts: isOfThisLog) }
-        if isLinked, isCommit {
-            frameCountPastDamage = hasFrameOfUnknownPage ? nil : frames.count
-            pageCountMax = max(pageCountMax, Int(frame.bigEndianUInt32(at: 4)))
-        }
+        if isLinked, isCommit { frameCountPastDamage = hasFrameOfUnknownPage ? nil : frames.count }
         if firstBadFrame == nil {
             if isCommit { committedFrameCount = frames.count }
         } else {
@@ -134,7 +129,7 @@ struct WriteAheadLog {
         }
         let page: UInt32 = stored.firstNumber(
             before: frame.dropFirst(Self.frameHeaderBytes), seed: seed, isBigEndian: hasBigEndianChecksums)
-        if page != frame.bigEndianUInt32(at: 0) { otherPagesOfBadFrames[frames.count - 1] = Int(page) }
+        solvedPagesOfBadFrames[frames.count - 1] = Int(page)
     }
 
     /// The first frame continues the checksum of the header, which has a magic number, a version, the page size, a count and the salts.

@@ -48,6 +48,9 @@ struct LedgerFile: ~Copyable {
         if share < DatabaseKind.ledger.pageCacheBytes { try connection.limitCache(byteCount: share) }
         let found = try LedgerHeader(connection)
         try found?.identity.owner.checkMatches(owner, path: path)
+        if let found, try LogEndNote(ofLedger: path, environment.fileSystem).lastSlot(connection) != nil {
+            try Self.checkOpenRows(found, connection)
+        }
         let transaction = try connection.begin()
         let (identity, acceptor): (LedgerIdentity, AcceptorRow)
         if let found {
@@ -80,6 +83,21 @@ struct LedgerFile: ~Copyable {
         self.path = path
         self.identity = identity.replica
         self.restoreOrigin = identity.restoreOrigin
+    }
+
+    /// Finds damage at the end of the log while the last boot's `LogEndNote` still counts.
+    private static func checkOpenRows(_ header: LedgerHeader, _ connection: borrowing Connection) throws(StorageError) {
+        let (map, first) = (header.segmentMap, header.acceptor.chosenUpTo.next)
+        let rows = try connection.prepare(LogRow.selectSQL)
+        let path: String = connection.path
+        for segment in map.segments(from: first) {
+            let start: Slot = max(first, map.firstSlot(of: segment))
+            try map.scanLogRows(segment, from: start, compactedUpTo: header.acceptor.compactedUpTo, with: rows) {
+                (slot, row) throws(StorageError) in
+                guard case .damaged = row else { return true }
+                throw .openRowDamaged(path, at: slot)
+            }
+        }
     }
 
     /// Stores the nodes' names for people who query the log with SQL, since a ballot identifies its node only by number.

@@ -41,6 +41,7 @@ package final class LedgerStore: LedgerPort, Sendable {
     private let executor: any StorageExecutor
     let handlers: StorageHandlers
     let fileSystem: any StorageFileSystem
+    private let logEnd: LogEnd
     private let file: GuardedFile<LedgerFile>
     private let truncatesWALWhenIdle: Bool
     private let fileReplacementDetector: Mutex<FileReplacementDetector>
@@ -64,7 +65,8 @@ package final class LedgerStore: LedgerPort, Sendable {
     private static let blockedWriteRetryInterval = TimeSpan.milliseconds(Int64(Database.busyTimeoutMilliseconds))
 
     init(
-        _ file: consuming sending LedgerFile, nodeDirectory: String, environment: StorageEnvironment, executor: any StorageExecutor,
+        _ file: consuming sending LedgerFile, lastSlot: Slot, nodeDirectory: String, environment: StorageEnvironment,
+        executor: any StorageExecutor,
         handlers: StorageHandlers
     ) {
         path = file.path
@@ -75,8 +77,10 @@ package final class LedgerStore: LedgerPort, Sendable {
         fileReplacementDetector = Mutex(FileReplacementDetector(path: file.path, environment.fileSystem))
         state = Mutex(State(freeSpaceMonitor: FreeSpaceMonitor(nodeDirectory: nodeDirectory, environment)))
         let directory: String = FileSystem.parentDirectory(of: path)
-        self.file = GuardedFile(file) { [fileSystem] error in
+        logEnd = LogEnd(lastSlot, of: file.identity.boot, LogEndNote(ofLedger: path, fileSystem))
+        self.file = GuardedFile(file) { [fileSystem, logEnd] error in
             guard error.kind == .damaged else { return handlers.onFailure(error) }
+            logEnd.writeNote()
             // An opening reads little, and may not meet this damage by itself.
             try? SuspectMarker(ofLedgerIn: directory, fileSystem).create(String(error.cause))
             handlers.onCompletion(.fileDamaged(String(error.cause)))
@@ -124,6 +128,7 @@ package final class LedgerStore: LedgerPort, Sendable {
     package func close() {
         file.beginClosing()
         executor.enqueue { [self] in
+            _ = file.perform { _ in logEnd.writeNote() }
             file.close()
             state.withLock { $0.blockedRequests = [] }
         }
@@ -185,6 +190,7 @@ package final class LedgerStore: LedgerPort, Sendable {
             }
         }
         recordCommit(taking: time)
+        logEnd.advance(over: write.entries)
         handlers.onCompletion(.ledgerCommitted(SyncReceipt(committed: write, within: time)))
         // Checkpoint only after reporting the commit, so that the replica does not wait while SQLite copies pages.
         _ = file.perform { (file) throws(StorageError) in try file.checkpointIfDue() }

@@ -2,8 +2,10 @@ import DecreeSQLite
 
 /// Puts a proven copy (`LedgerSalvage`) in the place of a damaged ledger, while the replica is closed.
 ///
-/// The damaged ledger's `-wal` must neither be laid over the copy, nor be deleted while that ledger still counts. So the copy first becomes
+/// The damaged ledger's `-wal` must neither be laid over the copy, nor be emptied while that ledger still counts. So the copy first becomes
 /// durable under a name of its own. From then on it counts, and any opening finishes the exchange.
+///
+/// The exchange keeps the inodes. A shell that had one former file and one new one open would lose commits with its next checkpoint.
 struct LedgerRepair {
     private let replica: ReplicaDirectory
     private let environment: StorageEnvironment
@@ -33,9 +35,11 @@ struct LedgerRepair {
     func finishExchangeIfBegun() throws(StorageError) {
         guard try fileSystem.byteCount(of: finishedPath) != nil else { return try deleteUnfinishedCopy() }
         try fileSystem.syncDirectory(replica.path)
-        for suffix in ["-shm", "-wal"] { try fileSystem.delete(ledgerPath + suffix) }
-        try fileSystem.syncDirectory(replica.path)
-        try fileSystem.rename(finishedPath, to: ledgerPath)
+        for path in [ledgerPath, ledgerPath + "-wal"] { try fileSystem.empty(path) }
+        try ReplicaDirectory.invalidateWALIndex(of: ledgerPath, fileSystem)
+        try fileSystem.copy(finishedPath, to: ledgerPath)
+        try fileSystem.sync(ledgerPath)
+        try fileSystem.delete(finishedPath)
         try fileSystem.syncDirectory(replica.path)
     }
 

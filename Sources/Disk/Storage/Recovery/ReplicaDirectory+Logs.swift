@@ -27,7 +27,7 @@ extension ReplicaDirectory {
     /// Zeroes the checksum of the WAL index (`-shm`), so that SQLite rebuilds the index from the log. By itself SQLite does so only if no
     /// other program has the file open, and an outdated index would hide commits. Opening the `-shm` here drops no lock, since this process
     /// has no connection yet.
-    private static func invalidateWALIndex(of path: String, _ fileSystem: any StorageFileSystem) throws(StorageError) {
+    static func invalidateWALIndex(of path: String, _ fileSystem: any StorageFileSystem) throws(StorageError) {
         let headerChecksum: Range<UInt64> = 40..<48
         guard try fileSystem.byteCount(of: path + "-shm") ?? 0 >= headerChecksum.upperBound else { return }
         try fileSystem.write([UInt8](repeating: 0, count: headerChecksum.count), to: path + "-shm", at: headerChecksum.lowerBound)
@@ -40,6 +40,10 @@ extension ReplicaDirectory {
         if let frame = log.firstBadFrame, log.hasDamagedSyncedCommit {
             throw .ledgerDamaged(path, "its -wal is damaged at frame \(frame): synced commits stand behind it that SQLite would drop")
         }
+        try checkWALIsNotLost(ofLedger: path, fileSystem)
+    }
+
+    static func checkWALIsNotLost(ofLedger path: String, _ fileSystem: any StorageFileSystem) throws(StorageError) {
         guard try hasLostWAL(path, fileSystem) else { return }
         let advice = StorageError.mustNotVote(path)
         throw StorageError(.damaged, "\(path)-wal is missing, and had synced commits; put it back if you can. Without it, \(advice)")

@@ -33,6 +33,7 @@ extension ReplicaDirectory {
             try repair.finishExchangeIfBegun()
             let damage: StorageError
             if let reason = try marker.readReason(), try !Self.hasLostLedger(path, environment.fileSystem) {
+                try Self.checkWALIsNotLost(ofLedger: Self.ledgerPath(path), environment.fileSystem)
                 damage = .ledgerDamaged(Self.ledgerPath(path), "its replica has found damage while it ran (\(reason))")
             } else {
                 do throws(StorageError) { return try openFiles() } catch { damage = error }
@@ -96,6 +97,7 @@ extension ReplicaDirectory {
         let appliedUpTo = postponed.last?.slot ?? memory.tableState.appliedUpTo
         let state = try initialLedgerState(
             ledger, memory.tableState, appliedUpTo: appliedUpTo, leastSlot: recovered.requiredPeerSnapshotSlotMin)
+        let lastSlot: Slot = state.entries.reduce(state.chosenUpTo) { max($0, $1.slot) }
         let file = recovered.file
         let tableState = file.state
         ledger.connection.setBusyTimeout(milliseconds: Int32(Database.busyTimeoutMilliseconds))
@@ -105,7 +107,8 @@ extension ReplicaDirectory {
         file.connection.releaseCache()
         if environment.limits.closesTableFileAfterStartup { ledger.connection.releaseCache() }
         let ledgerStore = LedgerStore(
-            ledger, nodeDirectory: nodeDirectory, environment: environment, executor: executors.ledger, handlers: handlers)
+            ledger, lastSlot: lastSlot, nodeDirectory: nodeDirectory, environment: environment, executor: executors.ledger,
+            handlers: handlers)
         let tableStore = TableStore(
             applied, file: file, ledger: ledgerStore, nodeDirectory: nodeDirectory, environment: environment, executor: executors.table,
             writerExecutor: executors.writer, readerExecutor: executors.reader, handlers: handlers)

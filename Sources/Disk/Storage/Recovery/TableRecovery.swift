@@ -157,11 +157,9 @@ struct TableRecovery: Sendable {
             return try rebuildTable(&ledger, because: error.description, mayBeRepaired: true)
         }
         try checkLedgerIsNotBehindTable(ledger, appliedUpTo: table.appliedTable.appliedUpTo, of: path)
+        if table.appliedTable.appliedUpTo < ledger.acceptor.chosenUpTo, let repaired = try repairFormerTable(&ledger) { return repaired }
         if table.appliedTable.appliedUpTo < ledger.acceptor.compactedUpTo {
-            if try awaitsPeerSnapshot(table.appliedTable.appliedUpTo, ledger) {
-                if let repaired = try repairFormerTable(&ledger) { return repaired }
-                return table
-            }
+            if try awaitsPeerSnapshot(table.appliedTable.appliedUpTo, ledger) { return table }
             let positions =
                 "it stands at slot \(table.appliedTable.appliedUpTo), and the log begins behind slot \(ledger.acceptor.compactedUpTo)"
             return try rebuildTable(&ledger, because: "\(path) is too old: \(positions)")
@@ -209,7 +207,7 @@ struct TableRecovery: Sendable {
             handlers.onOperatorNotice("\(reason); it is made again from this replica's own snapshot at slot \(slot)")
             return try openTable(expectedTableState(ledger.acceptor.tableGeneration, ledger), WriteAheadLog())
         }
-        let hasWholeLog = ledger.acceptor.compactedUpTo == .none
+        let hasWholeLog: Bool = ledger.acceptor.compactedUpTo == .none ? try ledger.newestDamagedChosenSlot(above: .none) == nil : false
         let damaged: UInt64 = ledger.acceptor.tableGeneration
         if !hasWholeLog, try isOnlyMember(ledger) {
             if mayBeRepaired, let repaired = try repairTable(of: damaged, &ledger, because: reason) { return repaired }
@@ -224,7 +222,7 @@ struct TableRecovery: Sendable {
         return try createTable(expectedTableState(generation, ledger))
     }
 
-    /// Tries once to repair the table that was given up for a peer's snapshot, which has not come.
+    /// Tries to repair the table that was given up for a peer's snapshot, which has not come. Only a lack of space leaves another try.
     private mutating func repairFormerTable(_ ledger: inout LedgerFile) throws(StorageError) -> sending TableBeingOpened? {
         guard let former = try tableFiles.repairableGeneration() else { return nil }
         do throws(StorageError) {
@@ -232,7 +230,8 @@ struct TableRecovery: Sendable {
             handlers.onOperatorNotice("the intact rows of the damaged table are not all of them: only a peer's snapshot can replace it")
         } catch {
             guard error.kind == .full else { throw error }
-            handlers.onOperatorNotice("\(error.cause); it waits for a peer's snapshot")
+            handlers.onOperatorNotice("\(error.cause); it waits for that, or for a peer's snapshot")
+            return nil
         }
         try tableFiles.unmarkRepairable(former)
         return nil

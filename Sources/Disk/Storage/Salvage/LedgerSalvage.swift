@@ -11,6 +11,7 @@ struct LedgerSalvage {
     ]
 
     private var scan: OrderedTreeScan
+    private let logEndNote: LogEndNote
     private var rootPagesByTable: [String: Int] = [:]
 
     /// Writes the copy to `copyPath`, without a sync. Returns its header if it is proven, and otherwise nil.
@@ -25,7 +26,7 @@ struct LedgerSalvage {
         try pages.progress?.beginRepair(needing: UInt64(byteCount), beside: copyPath, environment)
         // The header may be lost. Then this is 0, and the rows have to prove that they are of this release.
         guard try pages.read(1).bigEndianInteger(at: 60, width: 4) <= DatabaseKind.ledger.migrations.count else { return nil }
-        var salvage = LedgerSalvage(scan: try OrderedTreeScan(pages))
+        var salvage = LedgerSalvage(scan: try OrderedTreeScan(pages), logEndNote: LogEndNote(ofLedger: path, environment.fileSystem))
         for leftover in [copyPath, copyPath + "-journal"] { try environment.fileSystem.delete(leftover) }
         try environment.fileSystem.write(try DatabaseTemplate.bytes(.ledger, vfs: environment.vfs), to: copyPath, at: 0)
         let connection = try Database.connect(copyPath, .readWrite, vfs: environment.vfs)
@@ -79,13 +80,19 @@ struct LedgerSalvage {
     private mutating func copyLog(_ header: LedgerHeader, _ connection: borrowing Connection) throws(StorageError) -> Bool {
         guard let root = rootPagesByTable["log_rows"] else { return false }
         let insert = try connection.prepare(LogRow.upsertSQL)
-        var coverage = LogCoverage(header)
+        var rowCount: Int64 = 0
+        var coverage = LogCoverage(header, knownEnd: try logEndNote.lastSlot(connection))
         try scan.walk(from: root) { (row) throws(StorageError) in
             guard let row, let place = row.rowID.map(Int64.init) else { return coverage.addUnreadableRows() }
             let entry = LogRow.decodeEntry(payload: row.bytes(6)) { row.unsignedInteger(Int($0) + 1) }
-            if let entry, coverage.isLive(entry.slot, at: place) { try LogRow.upsert(entry, at: place, with: insert) }
+            if let entry, coverage.isLive(entry.slot, at: place) {
+                try LogRow.upsert(entry, at: place, with: insert)
+                rowCount += 1
+            }
             coverage.addRow(of: entry?.slot, at: place)
         }
+        // Of two rows for one slot, one is outdated.
+        guard try connection.integer("SELECT count(*) FROM log_rows") == rowCount else { return false }
         return coverage.hasAllOpenSlots
     }
 }
@@ -93,13 +100,17 @@ struct LedgerSalvage {
 /// Follows the rows of a damaged log in the order of their ids, and finds out which slots the unreadable ones may have had.
 private struct LogCoverage {
     private let header: LedgerHeader
+    private let knownEnd: Slot?
     private var nextPlace: Int64 = 0
     private var followsUnreadableRows = false
     private var isInOrder = true
     private var unknownPlaces: [Range<Int64>] = []
     private var lastSlot: Slot
+    /// The readable rows above the chosen slots, up to `knownEnd`.
+    private var openRowCount: Int = 0
 
-    init(_ header: LedgerHeader) {
+    init(_ header: LedgerHeader, knownEnd: Slot?) {
+        self.knownEnd = knownEnd
         self.header = header
         lastSlot = header.acceptor.chosenUpTo
     }
@@ -113,6 +124,7 @@ private struct LogCoverage {
     /// `slot` is nil if the row does not match its checksum.
     mutating func addRow(of slot: Slot?, at place: Int64) {
         let size: Int64 = header.segmentMap.slotsPerSegment
+        if let slot, let knownEnd, slot > header.acceptor.chosenUpTo, slot <= knownEnd, isLive(slot, at: place) { openRowCount += 1 }
         // No checksum covers a row's id, so it counts only if it fits the row's slot, or the row before.
         guard let slot,
             isLive(slot, at: place) || slot <= header.acceptor.compactedUpTo && Int64(clamping: slot.rawValue) % size == place % size
@@ -127,9 +139,10 @@ private struct LogCoverage {
         lastSlot = max(lastSlot, slot)
     }
 
-    /// A replica may have accepted any slot above the chosen ones, with gaps between them. Only the log of a group's single member has no
-    /// gaps, so it ends at the first slot that surely has no row.
+    /// A replica may have accepted any slot above the chosen ones, with gaps between them, unless it has noted where its log ends. Only
+    /// the log of a group's single member has no gaps, so it ends at the first slot that surely has no row.
     var hasAllOpenSlots: Bool {
+        if let knownEnd, header.acceptor.chosenUpTo.advanced(by: openRowCount) >= knownEnd { return true }
         guard isInOrder else { return false }
         let (map, first) = (header.segmentMap, header.acceptor.chosenUpTo.next)
         let unknown: [Range<Int64>] = unknownPlaces + (followsUnreadableRows ? [nextPlace..<Int64.max] : [])
@@ -138,7 +151,7 @@ private struct LogCoverage {
             let places: Range<Int64> = map.rowID(of: start, in: segment)..<map.rowIDs(of: segment).upperBound
             guard let lost = unknown.first(where: places.overlaps) else { continue }
             let slot: Slot = start.advanced(by: Int(max(lost.lowerBound, places.lowerBound) - places.lowerBound))
-            return header.configurationHistory.hasSingleMember && slot > lastSlot.next
+            return knownEnd.map { slot > $0 } ?? (header.configurationHistory.hasSingleMember && slot > lastSlot.next)
         }
         return true
     }

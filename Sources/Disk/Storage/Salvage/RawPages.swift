@@ -33,8 +33,8 @@ struct RawPages {
     }
 
     /// Lays the write-ahead log of `path` over the file's pages. Like SQLite, it takes only whole commits before the first bad frame.
-    /// With `passesBadFrames` it goes on to the last commit, and returns false if a bad frame may be of any page. If it may be of one
-    /// of two, both read as zeros unless a later frame replaces them.
+    /// With `passesBadFrames` it goes on to the last commit, and returns false if a bad frame may be of any page. The pages that
+    /// it may be of read as zeros, unless a later frame replaces them.
     @discardableResult mutating func overlayWAL(of path: String, passesBadFrames: Bool = false) throws(StorageError) -> Bool {
         // Resolve symbolic links first, since SQLite puts the `-wal` beside the real file.
         let resolved = realpath(path, nil)
@@ -53,9 +53,8 @@ struct RawPages {
             let header = try log.read(at: offset, count: 8)
             let page: Int = header.bigEndianInteger(at: 0, width: 4)
             uncommitted[page] = offset + WriteAheadLog.frameHeaderBytes
-            if let other = check.otherPagesOfBadFrames[index], other > 0, other <= max(filePageCount, check.pageCountMax) {
-                for lost in [page, other] { uncommitted[lost] = log.byteCount }
-            }
+            // A bad frame may have parts of a former version of its page, whose rows have valid checksums.
+            if let other = check.solvedPagesOfBadFrames[index] { for lost in [page, other] { uncommitted[lost] = log.byteCount } }
             guard case let committedCount = header.bigEndianInteger(at: 4, width: 4), committedCount > 0 else { continue }
             walOffsetsByPageNumber.merge(exchange(&uncommitted, with: [:])) { $1 }
             pageCount = committedCount

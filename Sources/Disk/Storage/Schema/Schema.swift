@@ -108,8 +108,9 @@ enum Schema {
         _ connection: borrowing Connection, _ kind: DatabaseKind, version: Int
     ) throws(StorageError) {
         let recorded = try connection.rows("SELECT checksum FROM migrations ORDER BY number") { $0.text(0) }
-        guard recorded.count == max(version, 1) else {
-            throw StorageError(.damaged, "\(connection.path) has schema version \(version), but not the migrations that lead to it")
+        guard recorded.count == max(version, 1), recorded.allSatisfy({ !$0.isEmpty && $0.allSatisfy(\.isHexDigit) }) else {
+            let problem: String = "it has schema version \(version), but not the migrations that lead to it"
+            throw kind == .ledger ? .ledgerDamaged(connection.path, problem) : .damaged(connection.path, problem)
         }
         for (migration, found) in zip(kind.migrations, recorded) where !migration.isRecorded(in: recorded) {
             throw StorageError(

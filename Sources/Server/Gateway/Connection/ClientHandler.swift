@@ -101,7 +101,7 @@ package final class ClientHandler: ChannelDuplexHandler {
         }
     }
 
-    private func closeIfReservedConnectionIsUnclaimed() {
+    func closeIfReservedConnectionIsUnclaimed() {
         guard client?.hasClaimedReservedConnection == false, !flowControl.hasStoppedTakingRequests else { return }
         gateway.counters.connectionsOverClientLimit += 1
         closeAfterReplies(withError: Gateway.tooManyClientsError)

@@ -19,6 +19,12 @@ final class CommandInterpreter {
 
     var transactionBuilder: TransactionBuilder { TransactionBuilder(gateway: gateway, client: client) }
 
+    /// Whether a connection beyond `maxclients` may send this.
+    private static func isOfOperator(_ arguments: Arguments) -> Bool {
+        if arguments.isWord(0, "DECREE") || arguments.isWord(0, "AUTH") { return true }
+        return arguments.count > 1 && arguments.isWord(0, "CLIENT") && (arguments.isWord(1, "LIST") || arguments.isWord(1, "KILL"))
+    }
+
     /// Returns the action for a request, or nil if the fast path `reads` has already answered it. `parsed` is the result of parsing a long
     /// request on the worker thread, if that was done.
     func interpret(_ arguments: Arguments, parsed: WorkerParseResult? = nil, inlineReads reads: InlineReadPath? = nil) -> Action? {
@@ -27,7 +33,7 @@ final class CommandInterpreter {
         // Reset this first, so that an unknown command is not attributed to the command before it.
         client.lastCommand = nil
         if client.transaction == nil { client.tracking?.expireCachingChoice() }
-        if client.isOnReservedConnection, !arguments.isWord(0, "DECREE"), !arguments.isWord(0, "AUTH") {
+        if client.isOnReservedConnection, !Self.isOfOperator(arguments) {
             gateway.counters.connectionsOverClientLimit += 1
             return .replyAndClose(.error(Gateway.tooManyClientsError))
         }
@@ -43,7 +49,9 @@ final class CommandInterpreter {
                 }
                 try checkACL(command, arguments)
             }
-            if client.isOnReservedConnection, arguments.isWord(0, "DECREE") { client.hasClaimedReservedConnection = true }
+            if client.isOnReservedConnection, arguments.isWord(0, "DECREE"), !exchange(&client.hasClaimedReservedConnection, with: true) {
+                gateway.withClientDirectory { $0.keepReservedConnection(of: client.id) }
+            }
             try checkAllowedToSubscriber(command)
             if client.transaction != nil, !command.traits.contains(.bypassesMultiQueue) {
                 return transactionBuilder.enqueue(command, arguments)

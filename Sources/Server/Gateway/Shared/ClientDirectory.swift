@@ -15,6 +15,8 @@ enum ClientPush {
     case trackingRedirectBroken(UInt64, to: UInt64)
     /// Disconnects a subscriber, because a message for it from another node was lost.
     case disconnectAfterLostMessage(to: UInt64)
+    /// Takes a reserved connection from a client that has sent no command of an operator's tool.
+    case closeUnclaimedConnection(to: UInt64)
 }
 
 /// All clients of a node: each one's event loop, its subscriptions and tracked keys, and the pushes that wait to be sent to it. One lock
@@ -28,6 +30,8 @@ struct ClientDirectory {
     private var eventLoopByClient: [UInt64: Int] = [:]
     /// The clients that have connected beyond `maxclients`.
     private var reservedClientIDs: Set<UInt64> = []
+    /// Those of them that have sent no command of an operator's tool yet, oldest first.
+    private var unclaimedClientIDs: [UInt64] = []
     private var lastClientID: UInt64 = 0
     /// The pushes that wait for each event loop, with the size of those that were added since that loop was last notified.
     private var pushQueuesByLoop: [(pushes: [ClientPush], newBytes: Int)]
@@ -37,20 +41,29 @@ struct ClientDirectory {
     func contains(_ client: UInt64) -> Bool { eventLoopByClient[client] != nil }
 
     /// Registers a client on this event loop, and returns its new id. If the node already has `clientsMax` clients, it gets one of the
-    /// reserved connections. Returns nil if these are taken too.
+    /// reserved connections. If these are taken too, the oldest unclaimed one makes way. Returns nil if there is none.
     mutating func addClient(on loop: Int, clientsMax: Int, reservedMax: Int) -> (id: UInt64, isReserved: Bool)? {
         let isReserved = eventLoopByClient.count - reservedClientIDs.count >= clientsMax
-        guard !isReserved || reservedClientIDs.count < reservedMax else { return nil }
+        if isReserved, reservedClientIDs.count >= reservedMax {
+            guard let oldest = unclaimedClientIDs.first, let owner = eventLoopByClient[oldest] else { return nil }
+            unclaimedClientIDs.removeFirst()
+            enqueue(.closeUnclaimedConnection(to: oldest), byteCount: 0, on: owner)
+        }
         lastClientID += 1
         eventLoopByClient[lastClientID] = loop
-        if isReserved { reservedClientIDs.insert(lastClientID) }
+        if isReserved {
+            reservedClientIDs.insert(lastClientID)
+            unclaimedClientIDs.append(lastClientID)
+        }
         return (lastClientID, isReserved)
     }
 
     mutating func remove(_ client: UInt64) {
         eventLoopByClient[client] = nil
-        reservedClientIDs.remove(client)
+        if reservedClientIDs.remove(client) != nil { keepReservedConnection(of: client) }
     }
+
+    mutating func keepReservedConnection(of client: UInt64) { unclaimedClientIDs.removeAll { $0 == client } }
 
     /// Queues a message for this node's subscribers, and returns the number of its subscribers on all nodes. For a message that arrives
     /// late from another node, `time` is when it was published. Clients that subscribed after that are skipped, since they may already have

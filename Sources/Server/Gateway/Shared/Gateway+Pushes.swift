@@ -31,6 +31,7 @@ extension Gateway {
     private func send(_ push: ClientPush) {
         switch push {
         case .message(let message, let clients): send(message, to: clients)
+        case .closeUnclaimedConnection(let id): handlersByClientID[id]?.closeIfReservedConnectionIsUnclaimed()
         case .disconnectAfterLostMessage(let id):
             guard let handler = handlersByClientID[id], handler.client?.isSubscriber == true else { return }
             counters.disconnectsForLostMessages += 1

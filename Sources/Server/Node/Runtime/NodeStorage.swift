@@ -205,7 +205,13 @@ final class NodeStorage: Sendable {
                 for ordinal in ordinals where replicas[ordinal]?.files.ledgerState.identity.incarnation.isWitness != true {
                     let path = "\(directory)/\(groups.all[ordinal].folder)"
                     var keys = replicas[ordinal].map { StoredKeyLookup(replica: path, keyTransfers: $0.files.keyTransfers) }
-                    if postponed.contains(ordinal) { keys = try StoredKeyLookup(StoredReplica(directory: path)) }
+                    do throws(StorageError) {
+                        if postponed.contains(ordinal) { keys = try StoredKeyLookup(StoredReplica(directory: path)) }
+                    } catch {
+                        // The ranges of the other shards still have to be checked.
+                        guard error.kind == .damaged else { throw error }
+                        continue
+                    }
                     stored.updateValue(keys, forKey: groups.all[ordinal].id)
                 }
                 for warning in try RangeCheck(groups.cluster, shards: stored).run() { log.warning("\(warning)") }
@@ -260,8 +266,10 @@ final class NodeStorage: Sendable {
 
     func replica(ofShard ordinal: Int) -> OpenReplica? { replicas.withLock { $0[ordinal]?.files } }
 
-    /// What each ledger held when it was opened. Nil while a replica is closed.
-    var openedLedgers: [LedgerState]? { checks.ordinals.isEmpty ? replicas.withLock { $0.values.map(\.files.ledgerState) } : nil }
+    /// What each ledger held when it was opened. Nil while a replica has yet to open.
+    var openedLedgers: [LedgerState]? {
+        checks.ordinals.allSatisfy { checks.stopReason(of: $0) != nil } ? replicas.withLock { $0.values.map(\.files.ledgerState) } : nil
+    }
 
     /// How long the commits of each shard's ledger took, by the shard's name.
     var commitTimes: [String: DurationHistogram] {

@@ -11,6 +11,7 @@ import DecreeSharding
 /// When an answer is overdue, or the leader changes, the client resends all unanswered commands in order. Writes that have already been
 /// applied are not applied again: the shard answers them from the outcomes that it stores for the session.
 final class ShardClient {
+    private static let uncongestedBytesMax: Int = 128 << 10
     /// The delay before a retry after a refusal.
     private static let retryDelayAfterRefusal = TimeSpan.milliseconds(10)
     /// While the leader keeps reporting the oldest write as queued, that write's timeout is extended, by at most this many request
@@ -513,12 +514,19 @@ final class ShardClient {
             resendAll(exceptBelowSequence: leader == before ? sendPass.skipResendBelowSequence : 0)
             replaceSessionIfExpired()
         } else if retryAt == nil, now >= resendDueAt {
-            shrinkSendWindow()
+            if mayHaveCongestedLink { shrinkSendWindow() }
             leaderSearch.skipSilentLeader()
             resendAll()
         }
         if now >= nextKeepAliveAt { queueKeepSession() }
         sendPendingWrites()
+    }
+
+    /// With only a few bytes in flight, the leader is silent for another reason. A small window would then only keep other connections'
+    /// writes behind a slow pipeline, since a session sends in order.
+    private var mayHaveCongestedLink: Bool {
+        let sent = pendingWrites.unansweredNumbers.prefix { [end = sendPass.nextSequenceToSend] in $0 < end }
+        return sent.reduce(0) { $0 + (pendingWrites[$1]?.encodedByteCount ?? 0) } > Self.uncongestedBytesMax
     }
 
     /// After the leader has reported a full disk, fails all writes that need disk space and are not in flight. The leader would refuse them

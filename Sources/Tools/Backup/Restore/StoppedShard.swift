@@ -39,7 +39,7 @@ struct StoppedShard {
         self.owner = owner
         self.damaged = damaged
         self.salvages = salvages
-        if let first = damaged.first, try best.map({ try Self.isComplete($0.replica, others) }) != true {
+        if let first = damaged.first, try best.map({ try Self.isComplete($0.replica, others, damaged: damaged) }) != true {
             guard salvages else {
                 throw ExitFailure.inputOutput(
                     "\(first.error.cause); that replica may have acknowledged writes: add the directories of other nodes, "
@@ -93,7 +93,13 @@ struct StoppedShard {
     }
 
     /// A replica with a damaged table still lends its log, which has to reach back to `best`.
-    private static func isComplete(_ best: StoredReplica, _ others: [StoredReplica]) throws(StorageError) -> Bool {
+    private static func isComplete(_ best: StoredReplica, _ others: [StoredReplica], damaged: [Damaged]) throws(StorageError) -> Bool {
+        // A damaged replica is ahead of all logs if one of the sound directories is an older copy.
+        var end: Slot = best.chosenUpTo
+        for replica in [best] + others { _ = try replica.log.scanEntriesAndDamage(after: end) { end = $0.last?.slot ?? end } }
+        guard !damaged.contains(where: { (try? ReplicaSalvage(replicaDirectory: $0.directory))?.lastRecoverableSlot ?? .none > end }) else {
+            return false
+        }
         guard others.allSatisfy({ $0.compactedUpTo <= best.chosenUpTo }) else { return false }
         return try best.intersectsEveryQuorum(with: others)
     }

@@ -54,6 +54,9 @@ package struct MajorityRecovery {
             throw .unavailable(
                 "\(survivor.node) checks its replica of \(NameList.text(checked)): run this again when decree status shows that it is done")
         }
+        if let stopped = survivor.shards.first(where: { $0.stoppedByDamage != nil }) {
+            throw .configuration("\(survivor.node) has stopped its damaged replica of \(stopped.name): \(stopped.stoppedByDamage ?? "")")
+        }
         // Whether these have keys shows only in the tables.
         let cluster: ClusterDescription? = try? MapChange.cluster(of: survivor.node, status, access)
         let moving: [String] = (cluster?.shards ?? []).filter { $0.source != nil || $0.target != nil }.map(\.name)

@@ -115,7 +115,8 @@ package enum TableVerification {
         if let appliedUpTo, lines.isEmpty {
             return [VerificationFinding(.intact, path, "sound: applied up to \(appliedUpTo), chosen up to \(replica.chosenUpTo)")]
         }
-        let remedy = "the node makes the table again once it meets that, or if you move its files away"
+        let remedy =
+            "the node makes the table again once it meets that" + (canRebuildTable(of: replica) ? ", or if you move its files away" : "")
         return lines.map { VerificationFinding(.repairable, path, "\($0); \(remedy)") }
     }
 }
