@@ -176,7 +176,9 @@ extension ClusterTests {
         }
 
         @Test(.timeLimit(.minutes(5))) func aStoppedShardDoesNotEndTheCheckOfTheOthersRanges() async throws {
-            func shards(_ keys: String) -> String { zip("abc", keys).map { "  \($0): { keys: \"\($1)*\" }" }.joined(separator: "\n") }
+            @Sendable func shards(_ keys: String) -> String {
+                zip("abc", keys).map { "  \($0): { keys: \"\($1)*\" }" }.joined(separator: "\n")
+            }
             try await withCluster(try Cluster(nodeCount: 1, shards: shards("abc"))) { cluster in
                 try cluster.startServing()
                 cluster.insist("MSET", "b1", "1", "c1", "1")

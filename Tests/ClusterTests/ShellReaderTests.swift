@@ -43,6 +43,27 @@ extension ClusterTests {
         }
     }
 
+    @Test(.timeLimit(.minutes(3)), arguments: ["SELECT 1;", "SELECT count(*) FROM acceptor;", "BEGIN; SELECT count(*) FROM acceptor;"])
+    func aShellThatOutlastsALedgersRepairLosesNothing(statements: String) async throws {
+        let sqlite = try #require(Program.path(of: "sqlite3"))
+        try await withCluster(try Cluster(nodeCount: 1, shards: CheckedCluster.shard)) { cluster in
+            let node = cluster.nodes[0]
+            try cluster.startServing()
+            _ = cluster.terminate(node)
+            let shell = try Shell(sqlite, cluster.data(of: node) + "/shard1/ledger.sqlite")
+            _ = try shell.row(statements)
+            try cluster.script("echo doubted > dc1/shard1/DAMAGED", says: "")
+            try cluster.start(node)
+            for _ in 1...20 { cluster.insist("INCR", "a:count") }
+            _ = try shell.row("SAVEPOINT any; COMMIT; PRAGMA wal_checkpoint(TRUNCATE);")
+            try shell.leave()
+            cluster.kill([node])
+            try cluster.start(node)
+            cluster.expect(cluster.insist("GET", "a:count").text == "20", "writes are lost")
+            cluster.expect(cluster.logText(of: node).contains("made again from its live rows"), "it was not repaired")
+        }
+    }
+
     /// When a sqlite3 shell ends, it checkpoints and deletes the write-ahead log if it believes that it is the last user of the database.
     /// It must never believe so while the node runs. If the node lost its locks, writes acknowledged after that would be lost at the next
     /// crash.

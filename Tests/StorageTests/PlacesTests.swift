@@ -3,6 +3,7 @@ import DecreeReplica
 import DecreeSQLite
 import DecreeStorage
 import DecreeStorageFixtures
+import Foundation
 import Synchronization
 import Testing
 
@@ -143,8 +144,18 @@ import Testing
     ])
     func anAcceptedRowIsNeverTakenForOneThatIsLeftOver(damage: String, reason: String) throws {
         try reused().close()
+        // A crash leaves no note of where the log ends.
+        try FileManager.default.removeItem(atPath: replicas.ledgerPath + "-end")
         _ = try sql(damage)
         try expectRefusal(reason)
+    }
+
+    @Test func aCleanStopProvesOnlyWhatLiesBeyondTheLogsEnd() throws {
+        try reused().close()
+        _ = try sql("UPDATE log_rows SET stamp = 0 WHERE slot = 3")
+        try replicas.open().close()
+        _ = try sql("UPDATE log_rows SET slot = 1 WHERE slot = 21")
+        try expectRefusal("slot 21")
     }
 
     @Test(arguments: [

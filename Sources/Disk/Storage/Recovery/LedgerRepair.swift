@@ -26,6 +26,8 @@ struct LedgerRepair {
         defer { try? deleteUnfinishedCopy() }
         guard try LedgerSalvage.copyIfProven(from: ledgerPath, to: unfinishedPath, environment)?.identity.owner == replica.owner
         else { return false }
+        // These bytes of the header turn WAL mode on. SQLite would need a lock for that, which any open shell withholds.
+        try fileSystem.write([2, 2], to: unfinishedPath, at: 18)
         try fileSystem.sync(unfinishedPath)
         try fileSystem.rename(unfinishedPath, to: finishedPath)
         try finishExchangeIfBegun()

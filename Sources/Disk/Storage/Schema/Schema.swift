@@ -108,7 +108,8 @@ enum Schema {
         _ connection: borrowing Connection, _ kind: DatabaseKind, version: Int
     ) throws(StorageError) {
         let recorded = try connection.rows("SELECT checksum FROM migrations ORDER BY number") { $0.text(0) }
-        guard recorded.count == max(version, 1), recorded.allSatisfy({ !$0.isEmpty && $0.allSatisfy(\.isHexDigit) }) else {
+        guard recorded.count == max(version, 1), recorded.allSatisfy({ !$0.isEmpty && $0.utf8.allSatisfy { $0 > 0x20 && $0 < 0x7F } })
+        else {
             let problem: String = "it has schema version \(version), but not the migrations that lead to it"
             throw kind == .ledger ? .ledgerDamaged(connection.path, problem) : .damaged(connection.path, problem)
         }

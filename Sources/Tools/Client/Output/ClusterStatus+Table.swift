@@ -68,6 +68,8 @@ extension ClusterStatus {
         nodes.compactMap { $0.status?.shards.first { $0.name == shard }?.featureLevel }.max() ?? 1
     }
 
+    private func hasReplica(of shard: String) -> Bool { nodes.contains { replica(of: shard, on: $0.name)?.hasReplica == true } }
+
     /// What an upgrade still waits for; nil if none is under way.
     private var upgrade: String? {
         let answers = nodes.compactMap(\.status)
@@ -77,7 +79,7 @@ extension ClusterStatus {
             let names = old.map { "\($0.node) (\($0.version))" }.joined(separator: ", ")
             return "half upgraded: \(names) still to come; what is new in \(newest.version) is used once every node has it"
         }
-        guard shardNames.contains(where: { leader(of: $0) != nil && level(of: $0) < newest.supportedLevel }) else { return nil }
+        guard shardNames.contains(where: { hasReplica(of: $0) && level(of: $0) < newest.supportedLevel }) else { return nil }
         return "upgraded to \(newest.version); shards use what is new in it once every node has answered their leaders"
     }
 }
