@@ -185,7 +185,7 @@ extension ClusterTests {
                 _ = cluster.terminate(cluster.nodes[0])
                 try cluster.script(Self.spoilAcceptor(of: "dc1/a"), says: "")
                 try cluster.writeConfiguration(shards: shards("acb"))
-                try cluster.script("timeout 60 decree serve --config cluster.yaml --node dc1 --data dc1", endsWith: 78, says: "")
+                try cluster.script("decree serve --config cluster.yaml --node dc1 --data dc1", endsWith: 78, says: "")
             }
         }
 

@@ -24,6 +24,8 @@ final class Shell {
 
     /// Ends the shell, and with it any open transaction.
     func leave() throws {
+        // A node that was started later has inherited the pipe, so closing it would not end the shell.
+        try input.fileHandleForWriting.write(contentsOf: Data(".quit\n".utf8))
         try input.fileHandleForWriting.close()
         process.waitUntilExit()
     }
