@@ -343,7 +343,7 @@ final class NodeStorage: Sendable {
             switch error.kind {
             case .interrupted: return .postponed
             case .busy, .full:
-                checks.recordObstacle(of: ordinal, String(error.cause))
+                checks.recordBlocker(of: ordinal, String(error.cause))
                 log.warning("\(error.cause); the replica tries again")
                 return .postponed
             case .damaged where opener.trySetAside(shard, of: groups.cluster, after: error): return reopen(ordinal, of: groups)

@@ -41,7 +41,7 @@ final class TableChecks: Sendable {
 
     func stopReason(of ordinal: Int) -> String? { checks.withLock { $0[ordinal]?.stopReason } }
 
-    func recordObstacle(of ordinal: Int, _ cause: String) { checks.withLock { $0[ordinal]?.progress = "it waits, since \(cause)" } }
+    func recordBlocker(of ordinal: Int, _ cause: String) { checks.withLock { $0[ordinal]?.progress = "it waits, since \(cause)" } }
 
     /// Whether the opening has made the replica's table or ledger again.
     func hasRebuilt(_ ordinal: Int, nowUsing table: String) -> Bool {
