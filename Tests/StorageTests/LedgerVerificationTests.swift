@@ -33,6 +33,7 @@ import Testing
             ("UPDATE acceptor SET promise_round = 1", .damaged, "the acceptor row"), ("DELETE FROM acceptor", .damaged, "the acceptor row"),
             ("UPDATE identity SET boot = 7", .damaged, "the identity row"), ("DELETE FROM identity", .damaged, "has no identity"),
             ("INSERT INTO genesis VALUES (1, '01', 1)", .damaged, "the members' rows"),
+            ("INSERT INTO replicated_settings VALUES (1, 999, 64, '1')", .damaged, "the members' rows"),
             ("ALTER TABLE acceptor RENAME COLUMN chosen_up_to TO chosen_up_tn", .repairable, "no such column"),
             ("PRAGMA user_version = 999", .unchecked, "schema version 999"),
         ] as [(String, VerificationFinding.Severity, String)])

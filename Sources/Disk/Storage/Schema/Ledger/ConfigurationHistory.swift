@@ -64,7 +64,8 @@ enum ReplicatedSettingsTable {
         guard let rows = try rows(connection) else { throw MembershipTables.damageError(connection.path) }
         if let newer = rows.last(where: { FeatureLevel(rawValue: $0.featureLevel) > .newest }) {
             let known = (1...FeatureLevel.newest.rawValue).map { FeatureLevel(rawValue: $0).release }
-            guard !known.contains(newer.minimumRequiredRelease) else { throw MembershipTables.damageError(connection.path) }
+            let isRelease: Bool = newer.minimumRequiredRelease.split(separator: ".").count == 3
+            guard isRelease, !known.contains(newer.minimumRequiredRelease) else { throw MembershipTables.damageError(connection.path) }
             throw StorageError(
                 .newerVersion,
                 "\(connection.path): its group uses feature level \(newer.featureLevel), and this decree supports levels up to \(FeatureLevel.newest): "
