@@ -115,12 +115,12 @@ extension ClusterTests {
                 let salvage = "decree restore --salvage $(printf -- '--from %s ' dc?) --out saved"
                 try cluster.script("\(hasOtherLogs ? bit : ruin); \(salvage)", says: "keys, lost \(hasOtherLogs ? 1 : 0)\n")
                 let query = "SELECT count(*) || ' are saved' FROM strings WHERE key GLOB 'a:user*' OR key = 'a:late'"
-                try cluster.script("decree sql saved \"\(query)\"", says: "20 are saved")
+                try cluster.script("decree sql saved \"\(query)\"", says: "\(hasOtherLogs ? 20 : 21) are saved")
             }
         }
 
         @Test(.timeLimit(.minutes(5))) func aLostRowStopsOnlyItsShardAndTheAdviceWorks() async throws {
-            let shards = #"  shard1: { keys: "a*" }\#n  shard2: { keys: "*" }"#
+            let shards = #"  shard1: { keys: "a*" }\#n  shard2: { keys: "b*" }"#
             try await withCluster(try Cluster(nodeCount: 1, shards: shards)) { cluster in
                 let node = cluster.nodes[0]
                 try cluster.startServing()

@@ -13,6 +13,8 @@ final class FileReader {
     let checksums: PageChecksums?
     private var prefetchesSinceLastLookUp = 0
     private var openStatements: ReadStatements?
+    /// An I/O error is kept for the next look-up, since a read-ahead ignores errors.
+    private var openingFailure: StorageError?
     private var pageCacheBytes = 16 << 20
     /// The table's state when this reader last closed the file. On reopening, the file must not be older than that.
     private var stateAtClosing: TableState?
@@ -98,9 +100,15 @@ final class FileReader {
 
     func open() throws(StorageError) -> ReadStatements {
         if let openStatements { return openStatements }
-        let reader = try ReadStatements(path: path, cacheBytes: pageCacheBytes, vfs: vfs, checksums: checksums)
-        if let state = stateAtClosing { try reader.verifyFileState(isAtLeast: state) }
-        self.openStatements = reader
-        return reader
+        if let openingFailure { throw openingFailure }
+        do throws(StorageError) {
+            let reader = try ReadStatements(path: path, cacheBytes: pageCacheBytes, vfs: vfs, checksums: checksums)
+            if let state = stateAtClosing { try reader.verifyFileState(isAtLeast: state) }
+            self.openStatements = reader
+            return reader
+        } catch {
+            if error.kind == .inputOutput { openingFailure = error }
+            throw error
+        }
     }
 }
