@@ -109,6 +109,9 @@ extension ClusterTests {
                 try cluster.startServing()
                 _ = cluster.terminate(cluster.nodes[0])
                 cluster.insist("SET", "a:late", "1", at: 1)
+                let chosen = cluster.nodes.compactMap { cluster.status($0)?.shard("shard1")?.chosenUpTo }.max() ?? 0
+                let isApplied = Deadline(30).wait { cluster.status(cluster.nodes[1])?.shard("shard1")?.appliedUpTo ?? 0 >= chosen }
+                cluster.expect(isApplied, "dc2 does not apply the late write")
                 for node in cluster.nodes.dropFirst() { _ = cluster.terminate(node) }
                 let ruin = "rm -r dc3 dc2/shard1/ledger*; sed -i s/value[45]/valuex/g dc2/shard1/table-*.sqlite"
                 let bit = "rm dc[23]/shard1/table*; sed -i s/value50/valuf50/ dc1/shard1/table-*.sqlite"
@@ -142,8 +145,10 @@ extension ClusterTests {
                 let refusal = try RESPClient.ask(node.client, ["GET", "a:kept"])
                 cluster.expect(refusal.shown.contains("is damaged"), refusal.shown)
                 cluster.insist("SET", "b:later", "1")
-                let metrics = HTTPClient.get("/metrics", from: node.http)?.body ?? ""
-                for name in ["leader", "votes"] { cluster.expect(metrics.contains("decree_shard_\(name){shard=\"shard1\"} 0"), name) }
+                for name in ["leader", "votes"] {
+                    let sample = "decree_shard_\(name){shard=\"shard1\"} 0"
+                    cluster.expect(Deadline(30).wait { HTTPClient.get("/metrics", from: node.http)?.body.contains(sample) == true }, name)
+                }
                 try cluster.script("decree status --check --endpoint \(node.client)", endsWith: 2, says: "has stopped its damaged")
                 cluster.expect(cluster.terminate(node) == .exited(0), "it does not stop")
                 let command = try #require(reason?.firstMatch(of: /decree restore --salvage .*/))
