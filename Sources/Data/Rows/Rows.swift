@@ -83,10 +83,13 @@ package protocol Rows: ReadableRows {
     mutating func reserveCollection() -> UInt64
     /// A write has removed expired fields, or a key that got a time in the past. A table itself notices the removal of an expired row.
     mutating func note(expired: ExpiredCounts)
+    /// Whether a tool replays a log on these rows, and wants to look at them before each write.
+    var isTraced: Bool { get }
 }
 
 extension Rows {
     package mutating func note(expired: ExpiredCounts) {}
+    package var isTraced: Bool { false }
 
     /// Unlike `advance`, this may set the time back.
     package mutating func setTime(to time: UInt64) {

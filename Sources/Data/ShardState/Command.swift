@@ -72,6 +72,19 @@ package enum Command: Hashable, Sendable {
         }
     }
 
+    /// The same command for a group below feature level 7, where a batch is like any other transaction.
+    package var withoutBatchPositions: Command {
+        func plain(_ batch: Transaction) -> Transaction { Transaction(conditions: [], commands: batch.commands) }
+        switch self {
+        case .mutation(.transaction(let batch)) where batch.isBatch: return .mutation(.transaction(plain(batch)))
+        case .mutation(.twoPhase(.prepare(let own))) where own.transaction.isBatch:
+            let request = PrepareRequest(
+                id: own.id, participants: own.participants, mayWait: own.mayWait, ranges: own.ranges, transaction: plain(own.transaction))
+            return .mutation(.twoPhase(.prepare(request)))
+        default: return self
+        }
+    }
+
     /// Its outcome, from those of the commands of `asTransaction`.
     package func outcome(ofParts outcomes: [Outcome]) -> Outcome {
         switch self {

@@ -61,6 +61,8 @@ package enum Corrections {
             if case .mutation(let part) = command, let replaced = replacement(of: part) { .mutation(replaced) } else { command }
         }
         guard commands != transaction.commands else { return nil }
-        return .transaction(Transaction(conditions: transaction.conditions, expected: transaction.expected, commands: commands))
+        return .transaction(
+            Transaction(
+                conditions: transaction.conditions, expected: transaction.expected, commands: commands, positions: transaction.positions))
     }
 }

@@ -158,7 +158,10 @@ package struct StateMachine: Hashable, Sendable {
     private mutating func begin<Base: Rows>(
         _ command: SessionCommand, slot: UInt64, stamp: UInt64, on rows: inout Base, report: (ApplyEvent, inout Base) throws -> Void
     ) throws -> Outcome {
-        guard let workMax = command.workMax, !deferred.isFull else { return try interpreter.perform(command, slot: slot, on: &rows) }
+        guard let workMax = command.workMax, !deferred.isFull else {
+            if rows.isTraced { try report(.willWrite(command.mutation, slot: slot, position: nil), &rows) }
+            return try interpreter.perform(command, slot: slot, on: &rows)
+        }
         let workLeft: Int = deferred.longArrivals?.workLimit(of: command, usual: Int(workMax)) ?? Int(workMax)
         var run = CommandRun(command, slot: slot, CommandProgress(time: rows.time), workLeft: workLeft)
         let outcome: Outcome? = try run.proceed(at: slot, &interpreter, on: &rows, report: report)

@@ -11,8 +11,14 @@ package struct Transaction: Hashable, Sendable {
     package let commands: [Command]
     /// What a script has answered. It is then the outcome, instead of those of the commands.
     package let reply: [UInt8]?
+    /// Empty unless this is a *batch*: independent commands of clients that a coordinator has joined. For each of `commands`, it then has
+    /// the position of the client's command in the batch, which is the same in all shards. It needs feature level 7.
+    package let positions: [UInt32]
 
-    package init(conditions: [WatchedKey], expected: [ExpectedRow] = [], commands: [Command], reply: [UInt8]? = nil) {
+    package init(
+        conditions: [WatchedKey], expected: [ExpectedRow] = [], commands: [Command], reply: [UInt8]? = nil, positions: [UInt32] = []
+    ) {
+        self.positions = positions
         self.conditions = conditions
         self.expected = expected
         self.commands = commands
@@ -35,7 +41,18 @@ package struct Transaction: Hashable, Sendable {
         return Transaction(conditions: conditions, expected: expected, commands: all, reply: reply)
     }
 
-    var neededLevel: UInt16 { commands.reduce(expected.reduce(2) { max($0, $1.neededLevel) }) { max($0, $1.neededLevel) } }
+    package var isBatch: Bool { !positions.isEmpty }
+
+    /// The position of the client's command that `commands[index]` belongs to. Nil unless this is a batch.
+    package func position(ofCommandAt index: Int) -> Int? { isBatch ? Int(positions[index]) : nil }
+
+    /// Only the commands at these indexes, without conditions.
+    package func keeping(_ indexes: [Int], reply: [UInt8]? = nil) -> Transaction {
+        Transaction(
+            conditions: [], commands: indexes.map { commands[$0] }, reply: reply, positions: isBatch ? indexes.map { positions[$0] } : [])
+    }
+
+    var neededLevel: UInt16 { commands.reduce(expected.reduce(isBatch ? 7 : 2) { max($0, $1.neededLevel) }) { max($0, $1.neededLevel) } }
 
     package var writes: [any WriteOperation] { commands.compactMap { $0.write?.operation } }
 
@@ -143,9 +160,15 @@ package struct ExpectedRow: Hashable, Sendable {
 /// The byte form: count of conditions, then for each the key and its slot u64; count of expected rows, then for each the key, its optional
 /// content, and 0 or when it expires u64; the optional reply; count of commands, then for each 0 u8 and a query in its own
 /// form, or the kind u8, the first key and the rest of a mutation.
+///
+/// The `positions` of a batch follow as one more command, which the ledger's views skip as a query: 0 u8, and counted bytes that have
+/// `positionsMark` and then u32 for each.
 extension Transaction {
+    /// No query begins like this.
+    private static let positionsMark: [UInt8] = [0, 0]
+
     var byteCount: Int {
-        let commandBytes = commands.reduce(15 + (reply?.count ?? 0)) { $0 + $1.byteCount }
+        let commandBytes = commands.reduce(15 + (reply?.count ?? 0) + (isBatch ? 8 + 4 * positions.count : 0)) { $0 + $1.byteCount }
         let expectedBytes = expected.reduce(commandBytes) { $0 + $1.key.count + ($1.content?.count ?? 0) + 14 }
         return conditions.reduce(expectedBytes) { $0 + $1.key.count + 11 }
     }
@@ -158,7 +181,8 @@ extension Transaction {
             writer.write(row.expiresAt ?? 0)
         }
         writer.write(optional: reply)
-        writer.write(list: commands) { writer, command in
+        writer.writeVarint(UInt64(commands.count + (isBatch ? 1 : 0)))
+        for command in commands {
             switch command {
             case .query(let query):
                 writer.write(0 as UInt8)
@@ -169,6 +193,11 @@ extension Transaction {
                 mutation.writeRest(to: &writer)
             }
         }
+        guard isBatch else { return }
+        writer.write(0 as UInt8)
+        writer.writeVarint(UInt64(Self.positionsMark.count + 4 * positions.count))
+        writer.write(raw: Self.positionsMark)
+        for position in positions { writer.write(position) }
     }
 
     init(from reader: inout ByteReader) throws(CodingError) {
@@ -180,16 +209,32 @@ extension Transaction {
             return ExpectedRow(key: key, content: content, expiresAt: expiresAt == 0 ? nil : expiresAt)
         }
         let reply = try reader.readOptional()
-        self.init(conditions: conditions, expected: expected, commands: try reader.readList(Self.part), reply: reply)
+        var positions: [UInt32] = []
+        var commands: [Command] = []
+        let count: Int = try reader.readCount()
+        commands.reserveCapacity(min(count, 1024))
+        for index in 0..<count {
+            let kind = try reader.read(UInt8.self)
+            let bytes = try reader.readCounted()
+            if kind != 0 {
+                commands.append(.mutation(.write(try Mutation.write(kind: kind, firstKey: bytes, restFrom: &reader))))
+            } else if index > 0, index == count - 1, bytes.starts(with: Self.positionsMark) {
+                positions = try Self.positions(in: bytes, count: index)
+            } else {
+                // The check precedes decoding, since deeply nested transactions would overflow the stack.
+                guard !Query.hasTransaction(bytes) else { throw .malformed("a transaction in another one") }
+                commands.append(.query(try Query(bytes: bytes)))
+            }
+        }
+        guard positions.isEmpty || conditions.isEmpty && expected.isEmpty else { throw .malformed("a batch with conditions") }
+        self.init(conditions: conditions, expected: expected, commands: commands, reply: reply, positions: positions)
     }
 
-    private static func part(from reader: inout ByteReader) throws(CodingError) -> Command {
-        let kind = try reader.read(UInt8.self)
-        let bytes = try reader.readCounted()
-        guard kind == 0 else { return .mutation(.write(try Mutation.write(kind: kind, firstKey: bytes, restFrom: &reader))) }
-        // The check precedes decoding, since deeply nested transactions would overflow the stack.
-        guard !Query.hasTransaction(bytes) else { throw .malformed("a transaction in another one") }
-        return .query(try Query(bytes: bytes))
+    private static func positions(in bytes: [UInt8], count: Int) throws(CodingError) -> [UInt32] {
+        try ByteReader.reading(bytes) { (reader) throws(CodingError) in
+            _ = try reader.read(raw: positionsMark.count)
+            return try (0..<count).map { (_) throws(CodingError) in try reader.read(UInt32.self) }
+        }
     }
 }
 

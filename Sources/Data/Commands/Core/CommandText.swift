@@ -10,6 +10,7 @@ package struct CommandText: ExpressibleByStringInterpolation, StringInterpolatio
     private var words: [Bytes?] = []
 
     package static let bytesMax: Int = 4_000
+    package static let cutMark: String = "# cut: "
 
     /// For a write that no command expresses.
     static var unavailable: CommandText { "" }
@@ -29,7 +30,7 @@ package struct CommandText: ExpressibleByStringInterpolation, StringInterpolatio
                 Self.quote(word.prefix(Self.bytesMax), into: &text)
                 guard text.count > Self.bytesMax else { continue }
                 let parts: [ArraySlice<UInt8>] = text.prefix(Self.bytesMax).split(separator: UInt8(ascii: "\n"))
-                return "# cut: " + parts.map { String(decoding: $0, as: UTF8.self) }.joined(separator: "; ")
+                return Self.cutMark + parts.map { String(decoding: $0, as: UTF8.self) }.joined(separator: "; ")
             }
         }
         return text.isEmpty ? nil : String(decoding: text, as: UTF8.self)

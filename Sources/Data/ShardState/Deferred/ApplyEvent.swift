@@ -3,6 +3,9 @@ package import DecreeRows
 
 /// What a state machine tells its owner in the middle of an entry, while the rows are as the event has left them.
 package enum ApplyEvent {
+    /// The command at `slot` is about to try this write or transaction, or to go on with it. `position` names one of several clients'
+    /// commands in that entry. Only rows that are `isTraced` get this event.
+    case willWrite(Mutation, slot: UInt64, position: Int?)
     /// A write of the command at `slot` has changed some rows. With `isLast` that write is complete.
     case wrote(Mutation, slot: UInt64, isLast: Bool)
     /// A deferred command has finished.

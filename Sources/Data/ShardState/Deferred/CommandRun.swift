@@ -21,9 +21,10 @@ struct CommandRun {
         at step: UInt64, _ interpreter: inout Interpreter, on rows: inout Base, report: (ApplyEvent, inout Base) throws -> Void
     ) throws -> Outcome? {
         let now = rows.time
-        let isFirst = exchange(&progress.lastStep, with: step) == 0
         defer { rows.advance(to: now) }
         rows.setTime(to: progress.time)
+        let isFirst = try exchange(&progress.lastStep, with: step) == 0 && !goesWriteByWrite(interpreter, over: rows)
+        if isFirst, rows.isTraced { try report(.willWrite(command.mutation, slot: slot, position: nil), &rows) }
         if isFirst, let outcome = try performIfShort(isAtOwnSlot: step == slot, &interpreter, on: &rows, report: report) {
             if step != slot { try report(.wrote(command.mutation, slot: slot, isLast: true), &rows) }
             return outcome
@@ -38,6 +39,20 @@ struct CommandRun {
             return outcome
         case .transaction(let transaction): return try proceed(transaction, &interpreter, on: &rows, report: report)
         default: preconditionFailure("only writes and transactions take steps")
+        }
+    }
+
+    /// Whether the command is a batch that can't fail as a whole. Each client's command in it then has its own events, as in a commit.
+    private func goesWriteByWrite(_ interpreter: borrowing Interpreter, over rows: some Rows) throws -> Bool {
+        guard case .transaction(let batch) = command.mutation, batch.isBatch, command.workMax != nil,
+            interpreter.serves(command.mutation, rules: command.rules)
+        else { return false }
+        if Interpreter.hasShortAnswers(batch, within: command.answerBytesMax.map(Int.init) ?? .max) { return true }
+        // Only a trial shows whether the popped elements fit into the answer.
+        var trial: Interpreter = copy interpreter
+        trial.followRules(of: command)
+        do { return try trial.stage(batch, slot: slot, over: rows, limit: WorkLimit(workLeft)).1 != nil } catch is TooMuchWork {
+            return false
         }
     }
 
@@ -110,6 +125,10 @@ struct CommandRun {
                 outcome = try interpreter.answer(query, from: rows, at: rows.time)
                 workLeft = workLeft - Work.lookUp
             case .mutation(.write(let write)):
+                if rows.isTraced {
+                    try report(
+                        .willWrite(.write(write), slot: slot, position: transaction.position(ofCommandAt: progress.doneCount)), &rows)
+                }
                 outcome = try proceed(inTransaction: write, &interpreter, on: &rows)
                 try report(.wrote(.write(write), slot: slot, isLast: outcome != nil), &rows)
             case .mutation: preconditionFailure("a transaction has no other mutations than writes")

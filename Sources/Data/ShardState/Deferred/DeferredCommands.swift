@@ -109,6 +109,11 @@ package struct DeferredCommands: Sendable {
     /// Whether the command has to wait whatever its keys are, since the one before it on its connection waits for a transaction.
     func holdsPredecessor(of command: SessionCommand) -> Bool { lockWaiters.containsPredecessor(of: command) }
 
+    /// Whether a command that has not begun would take effect before `command`, which uses `keys` and arrives now.
+    package func hasWaitingCommand(ahead command: SessionCommand, using keys: ReadWriteSet) -> Bool {
+        waitingKeys.overlaps(keys) || holdsPredecessor(of: command)
+    }
+
     /// Whether a transaction that has the locks `held` has to wait before it uses the further keys `needed`. It passes the ordered
     /// commands that wait for it anyway. Otherwise a pipeline behind its lock could keep it from ever getting those keys.
     func overlap(_ needed: ReadWriteSet, holding held: ReadWriteSet) -> Bool {

@@ -46,6 +46,7 @@ struct SharedRun {
                 progress.outcomes[index] = .failed(blocker)
                 continue
             }
+            if rows.isTraced { try report(.willWrite(.write(write), slot: slot, position: index), &rows) }
             progress.outcomes[index] = try interpreter.perform(write, slot: slot, on: &rows)
             workLeft -= 2 * Work.lookUp + Work.write
             // A later write may delete the key again.

@@ -79,10 +79,11 @@ struct Participant {
             locks.write(key)
         }
         let participants: [PreparedSlot] = request.participants.map { PreparedSlot(shard: $0, slot: 0) }
-        let commands: [Command] = request.transaction.commands.filter { outcomes == nil || $0.write != nil }
+        let whole: Transaction = request.transaction
+        let kept: [Int] = whole.commands.indices.filter { outcomes == nil || whole.commands[$0].write != nil }
         parts[request.id] = TransactionPart(
             open: OpenTransaction(id: request.id, state: .prepared, slot: slot, participants: participants, locks: locks),
-            effects: Transaction(conditions: [], commands: commands, reply: outcomes == nil ? nil : []), time: rows.time,
+            effects: whole.keeping(kept, reply: outcomes == nil ? nil : []), time: rows.time,
             answerBytesMax: command.answerBytesMax ?? .max, rules: command.rules)
         return vote
     }

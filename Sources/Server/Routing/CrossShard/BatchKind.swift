@@ -31,8 +31,18 @@ extension [Command] {
     var asOneTransaction: Command {
         invariant(!isEmpty, "a batch has at least one command")
         guard count > 1 else { return self[0] }
-        let whole = Transaction(conditions: [], commands: flatMap { $0.asTransaction?.commands ?? [] })
-        return if case .query = self[0] { .query(.transaction(whole)) } else { .mutation(.transaction(whole)) }
+        let parts: [Transaction] = compactMap(\.asTransaction)
+        let commands: [Command] = parts.flatMap(\.commands)
+        if case .query = self[0] { return .query(.transaction(Transaction(conditions: [], commands: commands))) }
+        return .mutation(.transaction(Transaction(conditions: [], commands: commands, positions: Self.positions(of: parts))))
+    }
+
+    /// Numbers the clients' commands, so that `decree history` and `decree undo` can tell them apart. A part may be a batch itself.
+    private static func positions(of parts: [Transaction]) -> [UInt32] {
+        parts.reduce(into: []) { all, part in
+            let first: UInt32 = all.last.map { $0 + 1 } ?? 0
+            all += part.isBatch ? part.positions.map { first + $0 } : part.commands.map { _ in first }
+        }
     }
 
     /// Splits the reply to the combined transaction (`asOneTransaction`) into one reply for each command.

@@ -14,6 +14,10 @@ struct SplitTransaction {
 
     private var watchedKeysByShard: [String: [WatchedKey]] = [:]
     private var commandsByShard: [String: [Command]] = [:]
+    /// Empty unless the transaction is a batch.
+    private var positionsByShard: [String: [UInt32]] = [:]
+    /// The position in the batch of the command that is being distributed.
+    private var currentPosition: UInt32?
     /// Where to find the outcome of each command of the original transaction.
     private var outcomeSources: [OutcomeSource] = []
 
@@ -23,7 +27,8 @@ struct SplitTransaction {
             guard let shard = layout.servingShard(of: watched.key) else { return nil }
             watchedKeysByShard[shard, default: []].append(watched)
         }
-        for command in whole.commands {
+        for (index, command) in whole.commands.enumerated() {
+            if whole.isBatch { currentPosition = whole.positions[index] }
             guard let source = distributeToShards(command, layout) else { return nil }
             outcomeSources.append(source)
         }
@@ -49,13 +54,19 @@ struct SplitTransaction {
 
     private mutating func append(_ command: Command, to shard: String) -> (shard: String, index: Int) {
         commandsByShard[shard, default: []].append(command)
+        if let currentPosition { positionsByShard[shard, default: []].append(currentPosition) }
         return (shard, (commandsByShard[shard]?.count ?? 1) - 1)
     }
 
     var transactionsByShard: [String: Transaction] {
         Dictionary(
             uniqueKeysWithValues: Set(watchedKeysByShard.keys).union(commandsByShard.keys).map {
-                ($0, Transaction(conditions: watchedKeysByShard[$0] ?? [], commands: commandsByShard[$0] ?? []))
+                (
+                    $0,
+                    Transaction(
+                        conditions: watchedKeysByShard[$0] ?? [], commands: commandsByShard[$0] ?? [], positions: positionsByShard[$0] ?? []
+                    )
+                )
             })
     }
 

@@ -55,7 +55,7 @@ package final class ShardClients: ClientPort {
     }
 
     package func execute(_ command: Command, of connection: ConnectionID, completion: @escaping (ServiceReply) -> Void) {
-        featureLevelGate.execute(command, of: connection, completion: completion)
+        featureLevelGate.execute(featureLevel >= .v7 ? command : command.withoutBatchPositions, of: connection, completion: completion)
     }
 
     func dispatchWithoutLevelCheck(_ command: Command, of connection: ConnectionID, completion: @escaping (ServiceReply) -> Void) {

@@ -180,11 +180,12 @@ struct AppliedTable: ~Copyable {
         !isPausedForSnapshotInstall && backlog.mayAnswerBeforeQueuedWork(query, at: point, applied: appliedUpTo)
     }
 
-    /// Makes the table report the changes of one key to `watch`. Only tools that replay the log use this.
-    mutating func attachTracer(_ watch: KeyChangeTracer) throws(StorageError) {
+    /// Only tools that replay the log use this.
+    mutating func attachTracer(_ tracer: ReplayTracer) throws(StorageError) {
         rows.setChangeTracking(true)
-        eventRecorder.keyChangeTracer = watch
-        do { try watch.reportInitialState(nonRowState.machine, rows) } catch { throw StorageError(reading: error, path: path) }
+        rows.isTraced = true
+        eventRecorder.tracer = tracer
+        do { try tracer.attach(to: nonRowState.machine, rows) } catch { throw StorageError(reading: error, path: path) }
     }
 
     mutating func setApplyReporting(answersClients isAnswered: Bool, tracksKeyChanges notesChanges: Bool) {
@@ -607,7 +608,7 @@ struct AppliedTable: ~Copyable {
         }
         do {
             let wasBusy: Bool = !nonRowState.machine.deferred.isIdle
-            eventRecorder.keyChangeTracer?.willApply(command, at: slot, stamp)
+            eventRecorder.tracer?.willApply(command, at: slot, stamp)
             let outcome = try nonRowState.machine.apply(command, slot: slot.rawValue, stamp: stamp.rawValue, to: &rows) { [eventRecorder] in
                 try eventRecorder.record($0, &$1)
             }
@@ -615,7 +616,7 @@ struct AppliedTable: ~Copyable {
                 expiryReporter.recordLockedExpiredKeys(among: keys, rows, nonRowState.machine)
             }
             if wasBusy { expiryReporter.mustRecheckLockedKeys = true }
-            try eventRecorder.keyChangeTracer?.didApply(command.mutation, outcome, nonRowState.machine, &rows)
+            try eventRecorder.tracer?.didApply(command.mutation, outcome, nonRowState.machine, &rows)
             if case .step = command.mutation { return .longCommandStep }
             if case .failed(.takesLong) = outcome { eventRecorder.didApplyLongRead = eventRecorder.areClientsWaiting }
             if command.mutation.bringsFlush {

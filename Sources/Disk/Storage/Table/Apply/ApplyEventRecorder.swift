@@ -28,16 +28,18 @@ final class ApplyEventRecorder {
     /// show them.
     var refusedCommands: [RefusedCommandTable.Row] = []
 
-    /// Only offline tools that replay a log set these two: to trace one key's changes, and to learn of refused commands.
-    var keyChangeTracer: KeyChangeTracer?
+    /// Only offline tools that replay a log set these two: to trace changes, and to learn of refused commands.
+    var tracer: ReplayTracer?
     var onRefusedCommands: ((Slot, RefusedCommands) -> Void)?
 
     init(localNode: NodeID) { self.localNode = localNode }
 
     func record(_ event: ApplyEvent, _ rows: inout OverlaidRows) throws {
         switch event {
+        case .willWrite(let mutation, let slot, let position):
+            try tracer?.willApplyWrite(mutation, at: Slot(slot), position: position, rows)
         case .wrote(let mutation, let slot, let isLast):
-            try keyChangeTracer?.didApplyWrite(mutation, at: Slot(slot), isLast: isLast, &rows)
+            try tracer?.didApplyWrite(mutation, at: Slot(slot), isLast: isLast, &rows)
             let changes = rows.takeTrackedChanges(of: mutation, notified: lastNotifiedKeyBySlot[slot])
             lastNotifiedKeyBySlot[slot] = isLast ? nil : changes?.changes.last?.key ?? lastNotifiedKeyBySlot[slot]
             if let changes { deferredCommandOutcomes.append(AppliedCommand(changes)) }

@@ -58,6 +58,7 @@ struct OverlaidRows: Rows {
     /// elements that it replaces.
     var isRunningQueryOrJob: Bool = false
     var pagesPerInlineReadMax: Int = 0
+    var isTraced: Bool = false
     let costMeter = CPUCostMeter()
     /// How many expired keys and hash fields were removed since `AppliedTable` last collected these counts.
     var expiredKeyAndFieldCounts = ExpiredCounts()
@@ -143,16 +144,15 @@ struct OverlaidRows: Rows {
             changes, isFlushed: trackedChangesIncludeRemoveAll, elements: trackedElementChanges, cause: KeyChanges.Cause(mutation))
     }
 
-    /// Returns all tracked element changes, of any key, if the row of `key` was written or removed, and otherwise nil. It resets the
-    /// tracking either way.
-    mutating func takeTrackedElementChanges(ifChanged key: Key) -> [ElementChange]? {
+    /// Returns what has changed since the last call, for a `ReplayTracer`, and resets the tracking.
+    mutating func takeTracedChanges() -> TracedChanges {
         defer {
             trackedKeyChanges?.removeAll(keepingCapacity: true)
-            trackedElementChanges.removeAll(keepingCapacity: true)
+            trackedElementChanges = []
         }
-        let isChanged =
-            exchange(&trackedChangesIncludeRemoveAll, with: false) || trackedKeyChanges?.contains { $0.key.isSame(as: key) } == true
-        return isChanged ? trackedElementChanges : nil
+        return TracedChanges(
+            keys: trackedKeyChanges?.map(\.key) ?? [], elements: trackedElementChanges,
+            removesAllKeys: exchange(&trackedChangesIncludeRemoveAll, with: false))
     }
 
     /// Computes the checksums that were put off (`pendingChecksumRows`), and adds them to `rowsHash`.

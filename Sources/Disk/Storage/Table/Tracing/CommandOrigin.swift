@@ -1,0 +1,21 @@
+package import DecreePaxos
+package import DecreeShardState
+
+/// Where a command first appeared in a shard's log. It can take effect at a later entry: if it runs in steps, waits for locked keys, or is a
+/// cross-shard transaction.
+package struct CommandOrigin {
+    package let slot: Slot
+    package let stamp: Stamp
+    package let session: SessionID
+    /// Which of several clients' commands in that entry it is. Nil if the entry is one command or one transaction.
+    package var position: Int?
+    /// Set for a part of a cross-shard transaction.
+    package let transaction: TransactionID?
+
+    package init(slot: Slot, stamp: Stamp, of command: SessionCommand?) {
+        self.slot = slot
+        self.stamp = stamp
+        session = command?.session ?? .none
+        transaction = if case .twoPhase(let step)? = command?.mutation { step.id } else { nil }
+    }
+}
