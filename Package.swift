@@ -157,12 +157,13 @@ let package = Package(
         library("Tools/Import", ["Client"]),
         library("Tools/Backup", ["NodeDirectory", "Client"]),
         library("Tools/Inspection", ["Backup"]),
+        library("Tools/Undo", ["Import", "Inspection"]),
         library("Tools/Operator", ["Client"]),
         library("Tools/Launch", ["Node", "Client"], unoptimized),
         .systemLibrary(name: "DecreeCEpoll", path: "Sources/Tools/CEpoll"),
         // A client of any server: it knows the protocol on the wire, and nothing of what is behind it.
         library("Tools/Bench", ["Randomness", "Processes", "RESPWriter", "CEpoll", "ArgumentParser", "DequeModule"]),
-        program("Tools/DecreeCLI", ["Import", "Inspection", "Operator", "Launch", "Bench"], unoptimized),
+        program("Tools/DecreeCLI", ["Undo", "Operator", "Launch", "Bench"], unoptimized),
 
         library("Verification/Linearizability"),
         library("Verification/Fuzzing", ["Randomness"]),
@@ -198,7 +199,7 @@ let package = Package(
         tests("Simulator", ["Fuzzing", "Simulator"]),
         tests("Sockets", ["Sockets", "NIOEmbedded"]),
         tests("Storage", ["Fuzzing", "CommandFixtures", "StorageFixtures"]),
-        tests("Tool", ["Import", "Inspection", "Operator", "CommandFixtures", "StorageFixtures"]),
+        tests("Tool", ["Undo", "Operator", "CommandFixtures", "StorageFixtures"]),
         tests("Transport", ["Transport"]),
         tests("Wire", ["Wire", "Fuzzing"]),
     ],

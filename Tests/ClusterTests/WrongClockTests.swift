@@ -52,17 +52,24 @@ extension ClusterTests {
 extension Cluster {
     /// Starts all nodes with wall clocks that are two days ahead.
     fileprivate func startAhead() throws {
-        let source = """
+        let prefix = try clockAhead(milliseconds: 2 * 24 * 3_600_000)
+        for node in nodes { try start(node, with: prefix + command(node)) }
+    }
+
+    /// The words before a command whose wall clock is ahead.
+    func clockAhead(milliseconds: Int) throws -> [String] {
+        try preloading(
+            """
             #include <sys/syscall.h>
             #include <time.h>
             #include <unistd.h>
             int clock_gettime(clockid_t clock, struct timespec *time) {
                 if (syscall(SYS_clock_gettime, clock, time) != 0) return -1;
-                time->tv_sec += clock == CLOCK_REALTIME ? 2 * 24 * 3600 : 0;
+                long nanoseconds = time->tv_nsec + (clock == CLOCK_REALTIME ? \(milliseconds)L * 1000000 : 0);
+                time->tv_sec += nanoseconds / 1000000000;
+                time->tv_nsec = nanoseconds % 1000000000;
                 return 0;
             }
-            """
-        let prefix = try preloading(source)
-        for node in nodes { try start(node, with: prefix + command(node)) }
+            """)
     }
 }

@@ -1,3 +1,4 @@
+import DecreeClusterFile
 import DecreeBackup
 import DecreeCommandFixtures
 import DecreePaxos
@@ -30,7 +31,7 @@ private struct Copied {
     let logged: LoggedShard
     private let path: String
 
-    init(_ name: String, snapshot: [Mutation] = [], log: [Mutation] = [], workMax: UInt16? = nil) throws {
+    init(_ name: String, snapshot: [Mutation] = [], log: [Mutation] = [], workMax: UInt16? = nil, clockAhead: UInt64 = 0) throws {
         let entries =
             [opening]
             + (snapshot + log).enumerated().map { index, mutation in
@@ -38,7 +39,9 @@ private struct Copied {
                 let command = SessionCommand(
                     session: session, sequence: row.slot.rawValue, answeredBelow: 1, mutation: mutation, answerBytesMax: 1 << 20,
                     workMax: workMax)
-                row.entry.content = .command(command.bytes)
+                row.entry = Entry(
+                    ballot: row.entry.ballot, stamp: Stamp(rawValue: row.entry.stamp.rawValue + clockAhead),
+                    content: .command(command.bytes))
                 return row
             }
         let (start, end) = (Slot(UInt64(snapshot.count + 1)), Slot(UInt64(entries.count)))
@@ -78,18 +81,59 @@ private func keys(_ a: Copied, _ b: Copied) throws -> [String] {
     }
 }
 
+private func shared(_ lines: String...) -> Mutation { .shared(SharedWrites(lines.compactMap { Command.mutation(.request($0)).write })) }
+
+/// Returns the keys of both files.
+private func rewind(before name: String, _ a: Copied, _ b: Copied) throws -> (keys: [String], ends: [Slot?], doubts: [String]) {
+    let text =
+        "cluster: c\nnodes:\n  n: { datacenter: D, peer: 127.0.0.1:1, client: 127.0.0.1:2 }\nshards:\n  a: { keys: ..m }\n  b: { keys: m.. }\n"
+    let rewind = try Rewind(
+        [a.logged, b.logged], of: try ParsedFile(text: text, name: "test").cluster, to: .before(try #require(CommandName(name))))
+    let keys = try [a, b].flatMap {
+        try $0.query("SELECT key || '=' || value FROM keys ORDER BY key").split(separator: "\n").map(String.init)
+    }
+    return (keys, [rewind.ends["a"], rewind.ends["b"]], rewind.doubts.map(\.text))
+}
+
 @Suite struct RollForwardTests {
     @Test func beforeAFlushEachShardEndsAtItsOwnPart() throws {
         let copies = [
             try Copied("a", log: [prepare(2, "FLUSHALL")]), try Copied("b", log: [prepare(1, "FLUSHALL"), prepare(2, "FLUSHALL")]),
         ]
-        #expect(try RestorePoint.before(shard: "a", Slot(2)).ends(of: copies.map(\.logged)) == [Slot(1), Slot(2)])
+        #expect(try rewind(before: "a:2", copies[0], copies[1]).ends == [Slot(1), Slot(2)])
     }
 
     @Test func beforeACommandLeavesOutTheRestOfItsPipelineInOtherShards() throws {
-        let copies = [try Copied("a", log: [.request("DEL a")]), try Copied("b", log: [.request("DEL b")])]
-        let ends = try? RestorePoint.before(shard: "a", Slot(2)).ends(of: copies.map(\.logged))
-        withKnownIssue("--before is exact only in the shard that it names") { #expect(ends == nil || ends == [Slot(1), Slot(1)]) }
+        let lone = try rewind(before: "a:2", try Copied("a", log: [.request("DEL a")]), try Copied("b", log: [.request("DEL x")]))
+        #expect(lone.ends == [Slot(1), Slot(1)])
+        func pipeline(before name: String) throws -> (keys: [String], ends: [Slot?], doubts: [String]) {
+            let first = try Copied("a", log: [.request("MSET a 1 b 1"), shared("DEL a", "DEL b")])
+            return try rewind(
+                before: name, first, try Copied("b", log: [.request("MSET x 1 y 1"), shared("DEL x", "DEL y")], clockAhead: 1))
+        }
+        let earliest = try pipeline(before: "a:3.0")
+        #expect(earliest.keys == ["a=1", "b=1", "x=1", "y=1"] && earliest.doubts.isEmpty)
+        #expect(try pipeline(before: "b:3.0").doubts.first?.contains("the DEL at a:3.0 may be of the same pipeline") == true)
+        #expect(try pipeline(before: "a:3.1").doubts.count == 1)
+    }
+
+    @Test func beforeACommandKeepsTheEarlierOnesOfItsEntry() throws {
+        let found = try rewind(before: "a:2.2", try Copied("a", log: [shared("SET a 1", "SET b 1", "SET a 2", "SET c 1")]), try Copied("b"))
+        #expect(found.keys == ["a=1", "b=1"] && found.doubts.isEmpty)
+    }
+
+    @Test(arguments: [false, true]) func beforeACommandKeepsItsShardsTransactionsWhateverOtherClocksSay(waits: Bool) throws {
+        let rest: [Mutation] = [commit(1, a: 2, b: 2), .request("DEL a")]
+        let a = try Copied("a", log: [prepare(1, "SET a 1")] + (waits ? rest.reversed() : rest))
+        let b = try Copied("b", log: [prepare(1, "SET x 1"), commit(1, a: 2, b: 2), .request("SET y 1")], clockAhead: 400)
+        let found = try rewind(before: waits ? "a:3" : "a:4", a, b)
+        #expect(found.keys == ["a=1", "x=1"] && found.doubts.isEmpty)
+    }
+
+    @Test func beforeACommandThatWaitedBehindAnotherIsInDoubt() throws {
+        let a = try Copied("a", log: [prepare(1, "SET a 1"), .request("INCR a"), .request("DEL a"), commit(1, a: 2, b: 2)])
+        let found = try rewind(before: "a:4", a, try Copied("b", log: [prepare(1, "SET x 1")]))
+        #expect(found.doubts.first?.contains("it has waited") == true)
     }
 
     /// The hand-over at slot 5 is refused, since a transaction has locked a key. The one at slot 7 counts, if the log goes that far.

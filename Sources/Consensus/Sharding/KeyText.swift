@@ -2,6 +2,31 @@
 package enum KeyText {
     private static let bytesShownMax = 64
 
+    /// Reads what stands between the quotes of `quoted`, or of a word for `redis-cli`. Nil if a backslash begins no escape.
+    package static func unescaped(_ text: String) -> [UInt8]? {
+        var rest = Array(text.utf8)[...]
+        var key: [UInt8] = []
+        while let byte = rest.popFirst() {
+            guard byte == UInt8(ascii: "\\") else {
+                key.append(byte)
+                continue
+            }
+            switch rest.popFirst().map(Unicode.Scalar.init) {
+            case "n"?: key.append(10)
+            case "r"?: key.append(13)
+            case "t"?: key.append(9)
+            case let mark? where mark == "\\" || mark == "\"": key.append(UInt8(mark.value))
+            case "x"?:
+                let digits: [Int] = rest.prefix(2).compactMap { Character(Unicode.Scalar($0)).hexDigitValue }
+                guard digits.count == 2 else { return nil }
+                key.append(UInt8(16 * digits[0] + digits[1]))
+                rest = rest.dropFirst(2)
+            default: return nil
+            }
+        }
+        return key
+    }
+
     /// In single quotes. Bytes that are not printable ASCII are shown as `\xNN`, and long keys are cut.
     package static func quoted(_ key: [UInt8]) -> String {
         var text = "'"

@@ -8,7 +8,7 @@ import Synchronization
 /// Collects the status over the nodes' client ports.
 extension ClusterStatus {
     /// Asks one node which nodes there are, and then asks each of them.
-    package static func gather(from access: NodeAccess) throws(ExitFailure) -> ClusterStatus {
+    package static func gather(from access: NodeAccess, onFailure: (QueryError) -> Void = { _ in }) throws(ExitFailure) -> ClusterStatus {
         let address: Address
         do {
             address = try Address(text: access.endpoint)
@@ -19,6 +19,7 @@ extension ClusterStatus {
         do {
             first = try NodeRoutes(access: access).enter(at: address)
         } catch {
+            onFailure(error)
             throw .unavailable("\(error)" + (error.isAnswer ? "" : "; name another node with --endpoint HOST:PORT"))
         }
         let entry: RouteTable.Entry? = access.routes.entry

@@ -150,7 +150,10 @@ package final class NodeClient: Sendable {
         switch failure {
         case .timedOut: QueryError("\(address) does not answer in time", .silence)
         case .closed: QueryError("\(address): it has closed the connection")
-        case .failed(let reason): QueryError("\(address): \(reason)")
+        case .failed(let reason):
+            QueryError(
+                "\(address): \(reason)",
+                channelError.map { "\($0)".contains(/CERTIFICATE|UNKNOWN_CA|DECRYPT_ERROR/) } == true ? .certificateRefused : .disconnected)
         case .malformed(let reply): QueryError("\(address) answers '\(reply.start)': is it a Decree node?")
         case .tooLarge: QueryError("\(address) sends too much")
         }

@@ -3,6 +3,8 @@ package struct QueryError: Error, Hashable, Sendable, CustomStringConvertible {
     package enum Kind: Hashable, Sendable {
         /// There is no connection, or it has ended.
         case disconnected
+        /// One side does not accept the other's certificate.
+        case certificateRefused
         /// The connection is open, and nothing has come in time.
         case silence
         /// The endpoint is willing to relay, and does not reach the node.
@@ -13,7 +15,7 @@ package struct QueryError: Error, Hashable, Sendable, CustomStringConvertible {
 
     /// The first word of an error reply.
     package enum Code: String, Sendable {
-        case err, busy, unavailable, tryagain, indeterminate, diskfull, readonly, stale, noauth, noperm, crossshard
+        case err, busy, unavailable, tryagain, indeterminate, diskfull, readonly, stale, noauth, wrongpass, noperm, crossshard
     }
 
     package let description: String
@@ -28,6 +30,8 @@ package struct QueryError: Error, Hashable, Sendable, CustomStringConvertible {
 
     package var code: Code? { if case .answer(let code) = kind { code } else { nil } }
     package var isAnswer: Bool { kind == .answer(code) }
+    /// Only other credentials can cure it.
+    package var isRefusalOfAccess: Bool { kind == .certificateRefused || code == .noauth || code == .wrongpass || code == .noperm }
     /// A retry would get the same answer.
     package var isFinal: Bool { isAnswer && code != .busy && code != .unavailable }
     package var reason: String { String(description.trimmingPrefix("ERR ")) }

@@ -1,36 +1,58 @@
+package import DecreeClusterFile
 package import DecreeRows
+import DecreeSharding
 
-/// Chooses keys as `KEYS` does, in one database or in all.
+/// Chooses keys by their exact names or by patterns of `KEYS`, in one database or in all.
 package struct KeyFilter {
     package let patterns: [Bytes]
+    private let names: Set<Bytes>
     package let database: Database?
     private let globs: [Glob]
 
     package static var all: KeyFilter { KeyFilter(patterns: [], database: nil) }
 
-    /// Without patterns, all names match.
-    package init(patterns: [Bytes], database: Database?) {
+    /// Without patterns and names, all names match.
+    package init(patterns: [Bytes], names: [Bytes] = [], database: Database?) {
         self.patterns = patterns
+        self.names = Set(names)
         self.database = database
         globs = patterns.map { Glob($0) }
     }
 
-    /// Whether each pattern is the name of one key.
-    package var isLiteral: Bool { !globs.isEmpty && globs.map(\.literalPrefix) == patterns }
+    package var matchesAllNames: Bool { globs.isEmpty && names.isEmpty }
+
+    /// All names that match. Nil if a pattern has wildcards.
+    package var literalNames: [Bytes]? { !matchesAllNames && globs.map(\.literalPrefix) == patterns ? patterns + names : nil }
+
+    /// Nil unless it is the only condition on a name.
+    package var onlyPattern: Bytes? { patterns.count == 1 && names.isEmpty ? patterns[0] : nil }
+
+    /// The keys that are spelled like a pattern and do not match, such as `cart[1]`. If one exists, the user has probably meant it. Nil if
+    /// there can be none.
+    package var keysMistakenForPatterns: KeyFilter? {
+        let unmatched: [Bytes] = patterns.filter { !matches(name: $0) }
+        return unmatched.isEmpty ? nil : KeyFilter(patterns: [], names: unmatched, database: database)
+    }
+
+    package static func failure(ofKeyMistakenForPattern key: Key) -> ExitFailure {
+        .usage(
+            "--keys \(KeyText.quoted(Database.name(of: key))) is a pattern, and matches other keys than the one of that name: write --exact-key for that key"
+        )
+    }
 
     /// False only if no key of this range matches. A key of another database begins with its name too.
     package func mayMatch(from lower: Key, before upper: Key?) -> Bool {
-        globs.isEmpty
-            || globs.map(\.literalPrefix).contains { prefix in
+        matchesAllNames
+            || (globs.map(\.literalPrefix) + names).contains { prefix in
                 lower.starts(with: prefix) || lower.precedes(prefix) && upper.map(prefix.precedes) ?? true
             }
     }
 
     package func matches(_ key: Key) -> Bool {
-        guard database == nil || database == Database(of: key) else { return false }
-        let name = Database.name(of: key)
-        return globs.isEmpty || globs.contains { $0.matches(name) }
+        (database == nil || database == Database(of: key)) && matches(name: Database.name(of: key))
     }
+
+    private func matches(name: Bytes) -> Bool { matchesAllNames || names.contains(name) || globs.contains { $0.matches(name) } }
 }
 
 /// The keys of a backup, as of one instant.

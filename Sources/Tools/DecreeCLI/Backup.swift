@@ -37,7 +37,7 @@ struct Backup: ParsableCommand {
 
     func run() throws {
         try log.use()
-        guard !follow else { return try ContinuousBackup(access: connection.access, out: out, keptSeconds: keep ?? 86_400).run() }
+        guard !follow else { return try ContinuousBackup(out: out, keptSeconds: keep ?? 86_400, access: { try connection.access }).run() }
         try ClusterBackup(access: connection.access, out: out, needsLeaders: !withoutMajority).run()
     }
 }

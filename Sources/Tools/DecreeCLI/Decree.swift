@@ -14,7 +14,8 @@ struct Decree: AsyncParsableCommand {
         version: "decree \(Version.text)",
         subcommands: [
             Serve.self, Demo.self, Status.self, Apply.self, Balance.self, Replace.self, Recover.self, Trust.self, Backup.self, Restore.self,
-            Import.self, Export.self, Verify.self, Inspect.self, SQL.self, History.self, Check.self, Health.self, Certificates.self,
+            Import.self, Export.self, Verify.self, Inspect.self, SQL.self, History.self, UndoCommand.self, Check.self, Health.self,
+            Certificates.self,
             BenchCommand.self,
         ]
     )

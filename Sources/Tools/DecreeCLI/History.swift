@@ -5,8 +5,8 @@ import DecreeRows
 
 struct History: ParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "List each change of a key: its time, the client's node, the log's entry, the command, and the value afterwards.",
-        discussion: "To undo a change, give its entry to decree restore --keys KEY --before SHARD:SLOT.")
+        abstract: "List each change of a key: its time, the client's node, its name in the log, the command, and the value afterwards.",
+        discussion: "To undo a change, give its name to decree undo.")
 
     @Argument(help: "The key's name. It is no pattern.")
     var key: String
@@ -19,6 +19,8 @@ struct History: ParsableCommand {
 
     @Option(help: ArgumentHelp("The key's database. By default 0.", valueName: "number"))
     var database: Database?
+
+    @OptionGroup var start: SinceOption
 
     @Flag(help: "The key is given in hexadecimal digits.")
     var hex = false
@@ -42,6 +44,6 @@ struct History: ParsableCommand {
         guard let path = from ?? Variable.data.text else {
             throw ExitFailure.usage("name the directory of a node or of a continuous backup with --from")
         }
-        try KeyHistory.print(of: (database ?? .first).stored(name), from: path, asJSON: json)
+        try KeyHistory.print(of: (database ?? .first).stored(name), from: path, since: start.time, asJSON: json)
     }
 }

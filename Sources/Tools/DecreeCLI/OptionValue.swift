@@ -1,4 +1,6 @@
 import ArgumentParser
+import DecreeClient
+import Foundation
 import DecreeClusterFile
 
 /// Converts the values of options with sizes and times. They are written as in the cluster file.
@@ -30,5 +32,13 @@ enum OptionValue {
         }
         guard count <= Quantity.TimeUnit.days.rawValue / unit.rawValue * daysMax else { throw ValidationError("write at most \(daysMax)d") }
         return count
+    }
+
+    /// A time or an age, in milliseconds since 1970.
+    static func instant(_ text: String, of option: String) throws -> UInt64 {
+        let now = UInt64(Date().timeIntervalSince1970 * 1000)
+        if let age = TimeText.age(text) { return now - min(age, now) }
+        guard let time = TimeText.parse(text) else { throw ValidationError("\(option) \(TimeText.problem(text))") }
+        return time
     }
 }

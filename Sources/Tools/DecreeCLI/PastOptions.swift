@@ -1,9 +1,8 @@
 import ArgumentParser
 import DecreeBackup
 import DecreeClient
-import DecreePaxos
 import DecreeRows
-import Foundation
+import DecreeSharding
 
 /// Names an instant of a continuous backup, or of stopped nodes.
 struct InstantOptions: ParsableArguments {
@@ -13,7 +12,7 @@ struct InstantOptions: ParsableArguments {
         ))
     var until: String?
 
-    @Option(help: ArgumentHelp("Go back to just before this entry, as decree history names it.", valueName: "shard:slot"))
+    @Option(help: ArgumentHelp("Go back to just before this command, as decree history names it.", valueName: "shard:slot"))
     var before: String?
 
     func validate() throws { _ = try point }
@@ -21,17 +20,12 @@ struct InstantOptions: ParsableArguments {
     var point: RestorePoint {
         get throws {
             guard until == nil || before == nil else { throw ValidationError("--until does not go with --before") }
-            if let until {
-                let now = UInt64(Date().timeIntervalSince1970 * 1000)
-                if let age = TimeText.age(until) { return .until(now - min(age, now)) }
-                guard let time = TimeText.parse(until) else { throw ValidationError("--until \(TimeText.problem(until))") }
-                return .until(time)
+            if let until { return .until(try OptionValue.instant(until, of: "--until")) }
+            guard let before else { return .end }
+            guard let name = CommandName(before) else {
+                throw ValidationError("--before takes a shard and a slot, as in shard1:4711 or shard1:4711.2")
             }
-            guard let parts = before?.split(separator: ":").map(String.init) else { return .end }
-            guard parts.count <= 2, let slot = parts.last.flatMap({ Int64($0) }), slot > 0 else {
-                throw ValidationError("--before takes a shard and a slot, as in shard1:4711")
-            }
-            return .before(shard: parts.dropLast().first, Slot(UInt64(slot)))
+            return .before(name)
         }
     }
 
@@ -42,8 +36,21 @@ struct InstantOptions: ParsableArguments {
     }
 }
 
+struct SinceOption: ParsableArguments {
+    @Option(
+        help: ArgumentHelp("Leave out the commands before this time, such as '10m ago'. That saves reading their log.", valueName: "time"))
+    var since: String?
+
+    /// In milliseconds since 1970.
+    var time: UInt64 { get throws { try since.map { try OptionValue.instant($0, of: "--since") } ?? 0 } }
+
+    func validate() throws { _ = try time }
+}
+
 struct CompletenessOptions: ParsableArguments {
-    @Flag(help: "With --until or --before: go on although the source may end before that instant, so that keys may be older.")
+    @Flag(
+        help:
+            "With --until or --before: go on although the source may end before that instant or can't be exact, so that keys may be older.")
     var allowMissingWrites = false
 
     /// The keys for which the source has to reach the instant.
@@ -55,14 +62,22 @@ struct KeyOptions: ParsableArguments {
         help: ArgumentHelp("Only the keys that match this pattern of KEYS, such as 'user:*'. It may be repeated.", valueName: "pattern"))
     var keys: [String] = []
 
+    @Option(help: ArgumentHelp("Only the key of this name, in which \\xNN stands for any byte. It may be repeated.", valueName: "name"))
+    var exactKey: [String] = []
+
     @Option(help: ArgumentHelp("Only the keys of this database. By default those of all.", valueName: "number"))
     var database: Database?
 
     func validate() throws {
         if keys.contains(where: \.hasLostBytes) { throw ValidationError("--keys takes only UTF-8: write ? for each other byte") }
+        guard !exactKey.contains(where: { $0.hasLostBytes || KeyText.unescaped($0) == nil }) else {
+            throw ValidationError("--exact-key takes UTF-8: write \\xNN for each other byte, and \\\\ for a backslash")
+        }
     }
 
-    var filter: KeyFilter { KeyFilter(patterns: keys.map { Bytes($0.utf8) }, database: database) }
+    var filter: KeyFilter {
+        KeyFilter(patterns: keys.map { Bytes($0.utf8) }, names: exactKey.compactMap(KeyText.unescaped), database: database)
+    }
 }
 
 extension [String] {

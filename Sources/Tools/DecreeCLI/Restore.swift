@@ -55,7 +55,7 @@ struct Restore: ParsableCommand {
 
     mutating func validate() throws {
         try from.checkAsSources()
-        guard selection.keys.isEmpty else {
+        guard selection.filter.matchesAllNames else {
             if [out, node, data, config].allSatisfy({ $0 == nil }), !salvage { return }
             throw ValidationError(
                 "--keys writes into a running cluster, so it does not go with --out, --node, --data, --config or --salvage")
@@ -89,7 +89,7 @@ struct Restore: ParsableCommand {
     func run() throws {
         try log.use()
         let point = try instant.point
-        guard selection.keys.isEmpty else { return try restoreKeys(at: point) }
+        guard selection.filter.matchesAllNames else { return try restoreKeys(at: point) }
         guard let data else {
             return try RestoreSource.writeBackup(
                 of: from, point: point, salvages: salvage, requiring: completeness.required(.all), to: out ?? "", configurationPath: config)

@@ -22,6 +22,7 @@ struct SQL: ParsableCommand {
     var writes: Bool = false
 
     @OptionGroup var instant: InstantOptions
+    @OptionGroup var start: SinceOption
 
     @Argument(help: "The directory of a node, whether it runs or not, or any backup. By default DECREE_DATA.", completion: .file())
     var directory: String?
@@ -33,6 +34,7 @@ struct SQL: ParsableCommand {
         // All that follows the directory is meant for sqlite3, which has no such options.
         instant.until = takeOption("--until") ?? instant.until
         instant.before = takeOption("--before") ?? instant.before
+        start.since = takeOption("--since") ?? start.since
         // With the variable, the first word may be the query.
         guard Variable.data.text != nil, let first = directory, first.contains(" "), access(first, F_OK) != 0 else { return }
         (directory, arguments) = (nil, [first] + arguments)
@@ -46,7 +48,8 @@ struct SQL: ParsableCommand {
 
     func run() throws {
         guard let directory = directory ?? Variable.data.text else { throw ExitFailure.usage("name the directory of a node, or a backup") }
-        let code = try SQLShell.run(arguments, on: directory, at: instant.point, only: shard, isPartial: partial, readsLogs: writes)
+        let code = try SQLShell.run(
+            arguments, on: directory, at: instant.point, since: start.time, only: shard, isPartial: partial, readsLogs: writes)
         if code != 0 { throw ExitCode(code) }
     }
 }

@@ -1,5 +1,5 @@
-import DecreeClient
-import DecreeClusterFile
+package import DecreeClient
+package import DecreeClusterFile
 import DecreeCommands
 import DecreeGateway
 import DecreePaxos
@@ -11,7 +11,7 @@ import DecreeSharding
 import Foundation
 
 /// The cluster into which an import or a restore of keys writes. If a node fails, it goes on at another one.
-final class ImportTarget {
+package final class ImportTarget {
     /// The error codes after which the same request may succeed.
     private static let passingErrors: Set<QueryError.Code?> = [
         .unavailable, .busy, .tryagain, .indeterminate, .diskfull, .readonly, .stale,
@@ -25,7 +25,7 @@ final class ImportTarget {
     private var clients: [NodeClient] = []
     private var failureCount: Int = 0
 
-    init(_ access: NodeAccess, waitSeconds: Int) throws(ExitFailure) {
+    package init(_ access: NodeAccess, waitSeconds: Int) throws(ExitFailure) {
         self.access = access
         self.waitSeconds = waitSeconds
         do { address = try Address(text: access.endpoint) } catch { throw .usage("--endpoint: \(error)") }
@@ -57,6 +57,13 @@ final class ImportTarget {
             let key: Bytes = range.lower + name
             return range.contains(key) && range.upper?.starts(with: key) != true ? key : range.lower + [0] + name
         }
+    }
+
+    /// A key of the shard that owns `key`, whose name ends with `name`.
+    func key(named name: Bytes, inShardOf key: Key) -> Bytes {
+        let names = keyInEachShard(named: name)
+        let shard = cluster.ordinal(owning: key)
+        return names.first { cluster.ordinal(owning: $0) == shard } ?? names[0]
     }
 
     func includes(_ server: SourceServer) -> Bool { (try? identity.check(server.connect(), seconds: 10)) != nil }
@@ -121,7 +128,7 @@ final class ImportTarget {
     }
 
     /// In milliseconds since 1970. This machine's clock may be wrong, and must not make a key count as expired.
-    func time() throws -> Int64 {
+    package func time() throws -> Int64 {
         let reply = try ask([[Bytes(word: "TIME")]], in: .first)[0]
         let parts = reply.items.compactMap { $0.text.flatMap { UInt32($0) } }
         guard parts.count == 2 else { throw ExitFailure.unavailable("TIME is answered with \(reply)") }

@@ -1,4 +1,4 @@
-import DecreeCommands
+package import DecreeCommands
 import DecreePaxos
 import DecreeRows
 import DecreeShardState
@@ -7,7 +7,7 @@ import DecreeStorage
 /// Finds the writes in the chosen entries of one shard, without the commands that its table has refused. It applies nothing.
 struct LoggedWrites {
     struct Write {
-        let origin: KeyChangeTracer.OriginEntry
+        let origin: CommandOrigin
         /// One write of a client, or the removal of expired keys.
         let mutation: Mutation
         /// Its place among the commands of a transaction or of a shared entry.
@@ -35,13 +35,15 @@ struct LoggedWrites {
         guard refusals[entry.slot] != .all, case .command(let bytes) = entry.entry.content, !SessionCommand.isTransfer(bytes),
             let command = try? SessionCommand(bytes: bytes)
         else { return [] }
-        let origin = KeyChangeTracer.OriginEntry(slot: entry.slot, stamp: entry.entry.stamp, of: command)
+        let origin = CommandOrigin(slot: entry.slot, stamp: entry.entry.stamp, of: command)
         switch command.mutation {
         case .write(let write) where write.operation.mayChange(key): return [Write(origin: origin, mutation: command.mutation)]
         case .removeExpired(let keys, _) where keys.contains { key == nil || Database.name(of: $0) == key }:
             return [Write(origin: origin, mutation: command.mutation)]
         case .shared(let shared):
-            return writes(of: Transaction(conditions: [], commands: shared.writes.map { .mutation(.write($0)) }), origin)
+            let positions: [UInt32] = shared.writes.indices.map(UInt32.init)
+            return writes(
+                of: Transaction(conditions: [], commands: shared.writes.map { .mutation(.write($0)) }, positions: positions), origin)
         case .transaction(let transaction):
             return writes(
                 of: transaction, origin, isDoubtful: !transaction.conditions.isEmpty && entry.slot <= refusals.refusalsUnknownUpTo)
@@ -61,13 +63,15 @@ struct LoggedWrites {
         (prepared.removeValue(forKey: id) ?? []).filter { refusal?.covers($0.position) != true }
     }
 
-    private func writes(of transaction: Transaction, _ origin: KeyChangeTracer.OriginEntry, isDoubtful: Bool = false, lockedAt: Slot? = nil)
+    private func writes(of transaction: Transaction, _ origin: CommandOrigin, isDoubtful: Bool = false, lockedAt: Slot? = nil)
         -> [Write]
     {
         transaction.commands.enumerated().compactMap { position, command in
             guard case .mutation(.write(let write)) = command, write.operation.mayChange(key),
                 refusals[origin.slot]?.covers(position) != true
             else { return nil }
+            var origin = origin
+            origin.position = transaction.position(ofCommandAt: position)
             return Write(origin: origin, mutation: .write(write), position: position, isDoubtful: isDoubtful, lockedAt: lockedAt)
         }
     }
@@ -75,7 +79,5 @@ struct LoggedWrites {
 
 extension WriteOperation {
     /// An equivalent command as `redis-cli` reads it, or a comment.
-    var redisText: String { redisCommand.lines ?? "# no command: \(name)" }
-
-    var writtenKeys: [Key] { keyUses.filter { $0.access.contains(.write) }.map(\.key) }
+    package var redisText: String { redisCommand.lines ?? "# no command: \(name)" }
 }

@@ -18,11 +18,12 @@ package struct SQLShell {
     private let source: SQLSource
     private let only: [String]
     private let isPartial: Bool
+    private let since: UInt64
 
     /// Returns the shell's exit code. `arguments` are its options and queries. With `only`, the other shards are left out. With `isPartial`,
-    /// a node may lack some, and an answer may lack writes. With `readsLogs`, `writes` is made however long that takes.
+    /// a node may lack some, and an answer may lack writes. With `readsLogs`, `writes` is made however long that takes. It begins at `since`.
     package static func run(
-        _ arguments: [String], on path: String, at point: RestorePoint, only: [String], isPartial: Bool, readsLogs: Bool
+        _ arguments: [String], on path: String, at point: RestorePoint, since: UInt64, only: [String], isPartial: Bool, readsLogs: Bool
     ) throws(ExitFailure) -> Int32 {
         StandardOutput.reserveForData()
         let scratch = SQLScratch()
@@ -33,7 +34,8 @@ package struct SQLShell {
             signals.release()
         }
         let source = try failing { try SQLSource(path, at: point, scratch) }
-        return try SQLShell(source: source, only: only, isPartial: isPartial).run(arguments, in: shell, readsLogs: readsLogs, scratch)
+        return try SQLShell(source: source, only: only, isPartial: isPartial, since: since).run(
+            arguments, in: shell, readsLogs: readsLogs, scratch)
     }
 
     private func run(_ arguments: [String], in shell: SQLProcess, readsLogs: Bool, _ scratch: SQLScratch) throws(ExitFailure) -> Int32 {
@@ -111,9 +113,9 @@ package struct SQLShell {
     }
 
     private func writesFile(of parts: [Part], key: [UInt8]?, _ scratch: SQLScratch) throws -> String {
-        let view = try WritesView(key: key, scratch)
+        let view = try WritesView(key: key, since: since, scratch)
         if let rewind = source.past?.rewind, case .followed(let path) = try DataPath(source.path) {
-            try view.add(FollowedLogs(in: path, through: source.generation), upTo: rewind, only: only)
+            try view.add(FollowedLogs(in: path, since: since, through: source.generation), upTo: rewind, only: only)
         } else {
             try view.add(parts.map(\.table))
         }

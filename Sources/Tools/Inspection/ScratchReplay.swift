@@ -2,12 +2,12 @@ import DecreeClient
 import DecreePaxos
 import DecreeSQLite
 import DecreeShardState
-import DecreeStorage
+package import DecreeStorage
 
 /// Applies logs to a temporary table, to learn what their entries have done. It shows its progress.
-final class ScratchReplay {
+package final class ScratchReplay {
     /// Writes to a temporary file are not paced, and its caches are small.
-    static let environment: StorageEnvironment = {
+    package static let environment: StorageEnvironment = {
         var limits = StorageLimits()
         limits.rowCacheBytesMax = 28 << 20
         limits.bytesPerBatchMax = 12 << 20

@@ -1,11 +1,11 @@
 import DecreeBackup
 import DecreeClient
 import DecreeCommands
-import DecreePaxos
+package import DecreePaxos
 import DecreeRows
 import DecreeSQLite
 import DecreeShardState
-import DecreeSharding
+package import DecreeSharding
 import DecreeStorage
 
 /// Fills the view `writes` of `decree sql`, and says on standard error what it lacks.
@@ -18,10 +18,13 @@ final class WritesView {
     private let file: WriteHistoryDatabase
     private let key: Key?
     private let scratch: SQLScratch
+    /// Earlier commands are left out. In milliseconds since 1970.
+    private let since: UInt64
     private var hasFlush = false
 
     /// With `key`, it leaves out the commands that do not name that key.
-    init(key: Key?, _ scratch: SQLScratch) throws {
+    init(key: Key?, since: UInt64, _ scratch: SQLScratch) throws {
+        self.since = since
         path = try scratch.path()
         file = try WriteHistoryDatabase(path: path)
         self.key = key
@@ -44,7 +47,7 @@ final class WritesView {
                 starts.append((table.name, first?.entry.stamp ?? table.progress.lastAppliedStamp))
             }
         }
-        if let (shard, stamp) = starts.max(by: { $0.stamp < $1.stamp }) {
+        if let (shard, stamp) = starts.max(by: { $0.stamp < $1.stamp }), stamp.rawValue >= since {
             printWarning(
                 "writes reaches back only to \(TimeText.of(stamp.rawValue)) in \(shard): decree backup --follow keeps a longer log")
         }
@@ -54,6 +57,7 @@ final class WritesView {
 
     /// Adds the writes of a continuous backup, up to the instant that `rewind` has reached. Only a replay shows which were refused.
     func add(_ logs: FollowedLogs, upTo rewind: Rewind, only: [String]) throws {
+        defer { withExtendedLifetime(logs.hold) {} }
         (logs.warnings + [logs.reach]).forEach(printWarning)
         let replay = try ScratchReplay(scratch)
         let shards = Set(logs.generations.flatMap { $0.stretches.map(\.shard) }).filter { only.isEmpty || only.contains($0) }
@@ -83,7 +87,9 @@ final class WritesView {
     }
 
     private func add(_ writes: [LoggedWrites.Write], of shard: String, _ names: [NodeID: String]) throws(StorageError) {
-        try file.add(writes.map { row(of: $0, node: names[NodeID(rawValue: $0.origin.session.node)]) }, of: shard)
+        try file.add(
+            writes.filter { $0.origin.stamp.rawValue >= since }.map { row(of: $0, node: names[NodeID(rawValue: $0.origin.session.node)]) },
+            of: shard)
     }
 
     private func row(of write: LoggedWrites.Write, node: String?) -> WriteHistoryDatabase.LoggedCommand {
@@ -94,7 +100,7 @@ final class WritesView {
             return WriteHistoryDatabase.LoggedCommand(
                 write.origin, indexInLogEntry: write.position, originNodeName: nil, writtenKeys: named(write.mutation.keys.all),
                 displayText: "expired",
-                redisSyntaxText: "# expired")
+                redisSyntaxText: "# expired", commandName: nil)
         }
         let operation = erased.operation
         let text = operation.text(Quoting(countMax: Self.wordsMax, Self.word)).utf8.prefix(Self.commandBytesMax)
@@ -104,7 +110,8 @@ final class WritesView {
             write.origin, indexInLogEntry: write.position, originNodeName: node,
             writtenKeys: flush.map { .wholeDatabase(database: $0.database?.number) } ?? named(operation.writtenKeys),
             displayText: String(decoding: text, as: UTF8.self),
-            redisSyntaxText: operation.redisText + (write.isDoubtful ? "\n# unless WATCH has aborted it" : ""))
+            redisSyntaxText: operation.redisText + (write.isDoubtful ? "\n# unless WATCH has aborted it" : ""),
+            commandName: operation.commandNames.last)
     }
 
     private static func word(_ bytes: Bytes) -> String {
@@ -114,5 +121,5 @@ final class WritesView {
 }
 
 extension ClusterDescription {
-    var nodeNames: [NodeID: String] { Dictionary(nodes.map { ($0.id, $0.name) }) { $1 } }
+    package var nodeNames: [NodeID: String] { Dictionary(nodes.map { ($0.id, $0.name) }) { $1 } }
 }

@@ -17,18 +17,6 @@ extension Cluster {
         return follower
     }
 
-    /// Returns an instant that the backup reaches, behind all writes so far and before any further one.
-    @discardableResult fileprivate func reachedInstant() -> String {
-        let now = Date().timeIntervalSince1970 + 0.002
-        expect(Deadline(60).wait { followedUntil(followed) > now + 0.002 }, "the follower does not keep up")
-        return "\(now)"
-    }
-
-    fileprivate func history(of key: String, in path: String, _ options: String = "") throws -> PrintedHistory {
-        try script("mkdir -p scratch; decree history \(key) --from \(path) --json \(options) > history.json", says: "")
-        return try JSONDecoder().decode(PrintedHistory.self, from: Data(contentsOf: URL(fileURLWithPath: directory + "/history.json")))
-    }
-
     /// Saves and deletes all keys. Returns their restore once it has written something.
     fileprivate func beginRestore(_ options: [String] = []) throws -> ChildProcess {
         let endpoint = ["--endpoint", "\(nodes[0].client)"]
@@ -75,6 +63,11 @@ extension ClusterTests {
                     let query = "SELECT group_concat(position) FROM \(view) WHERE key = 'k' AND slot = \(slot)"
                     try cluster.script("decree sql dc1 \"\(query)\"", says: positions)
                 }
+                #expect(changes.map(\.name) == ["low:\(slot).2", "low:\(slot).5"])
+                try cluster.script("decree sql dc1 \"SELECT name FROM writes WHERE command_name GLOB 'INCR*'\"", says: changes[1].name)
+                let before = "SELECT group_concat(key || '=' || value || (expires_at IS NULL), ' ') FROM strings"
+                try cluster.script("decree sql dc1 --before \(changes[1].name) \"\(before)\"", says: "k=51 list=text0\n")
+                try cluster.script("decree sql dc1 --before \(slot).7 'SELECT 1'", endsWith: 78, says: "no command at that position")
                 try cluster.script("decree sql dc1 --before \(slot) 'SELECT 1'", says: "holds 7 commands of one pipeline")
             }
         }

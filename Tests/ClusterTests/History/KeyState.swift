@@ -57,6 +57,7 @@ struct PrintedHistory: Decodable {
         let node: String?
         let shard: String
         let slot: Int
+        let name: String
         let cause: String
         let hasWaited: Bool
         let commands: [String]

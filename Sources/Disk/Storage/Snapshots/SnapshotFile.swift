@@ -26,6 +26,26 @@ enum SnapshotFile {
         guard mode == "delete" else { throw StorageError(.busy, "\(path) is open in another program") }
     }
 
+    /// Deletes from a snapshot what no key has any more, and copies the rest into a new file, which has no unused bytes of the old one.
+    static func copyLiveRows(of path: String, to copy: String, keepingSessions: Bool, vfs: String?) throws(StorageError) {
+        try withWriteConnection(path, vfs) { (connection) throws(StorageError) in
+            try connection.execute("PRAGMA synchronous = OFF; PRAGMA journal_mode = OFF")
+            // The file of an earlier release may lack these tables.
+            if try connection.hasTable("element_rows") {
+                let removed = "element_rows WHERE collection IN (SELECT collection FROM removed_collections)"
+                try connection.execute(
+                    "DELETE FROM long_values WHERE id IN (SELECT long_value FROM \(removed)); DELETE FROM \(removed); DELETE FROM removed_collections"
+                )
+            }
+            if !keepingSessions {
+                try connection.execute("DELETE FROM sessions")
+                if try connection.hasTable("deferred") { try connection.execute("DELETE FROM deferred WHERE id % 4 = 2") }
+                try AuxiliaryStateTables.updateCombinedChecksum(connection)
+            }
+            try connection.prepare("VACUUM INTO ?1").run(with: copy)
+        }
+    }
+
     /// Creates a witness's table at `path`, where no file exists yet. The table records `slot`, and has no keys.
     @discardableResult
     static func createEmptyWitnessTable(_ path: String, of witness: TableState, at slot: Slot, _ environment: StorageEnvironment)

@@ -11,6 +11,7 @@ package struct FollowedGeneration {
     let manifest: FollowManifest
     /// What the operator has to know of the choice of this generation.
     private(set) var notes: [String] = []
+    private(set) var hold: GenerationHold?
 
     package init(_ manifest: FollowManifest, in directory: String) {
         self.manifest = manifest
@@ -32,13 +33,22 @@ package struct FollowedGeneration {
         var notes: [String] = []
         for (directory, manifest) in listed.reversed() {
             if point == .end, all.contains(where: { notes.isEmpty || $0.manifest.until >= manifest.until }) { break }
+            // The logs of other generations would cost time, and the follower may delete them meanwhile.
+            guard manifest.mayReach(point) else {
+                all.insert(FollowedGeneration(manifest, in: directory), at: 0)
+                continue
+            }
+            let hold = GenerationHold(directory)
             let rounds = RoundFiles(in: directory, StorageEnvironment.onRealFileSystem().fileSystem)
             if point == .end, !salvages, let damaged = try rounds.damagedPaths(after: manifest.round ?? 0).first {
                 throw ExitFailure.inputOutput(
                     "\(damaged) has a damaged line; --until \(TimeText.of(manifest.until)) does without it")
             }
             let copy = try GenerationCopy(manifest, in: directory, environment: .onRealFileSystem(), salvages: salvages)
-            if let held = copy.manifest { all.insert(FollowedGeneration(held, in: directory), at: 0) }
+            if let held = copy.manifest {
+                all.insert(FollowedGeneration(held, in: directory), at: 0)
+                all[0].hold = hold
+            }
             guard let shortfall = copy.shortfall else { continue }
             let time: String? = copy.manifest.map { TimeText.of($0.until) }
             guard !copy.isDamaged || point != .end || salvages else {
@@ -104,11 +114,9 @@ package struct FollowedGeneration {
 
     /// Nil unless the point names an entry of this generation.
     private func entry(at point: RestorePoint) throws(StorageError) -> (row: SlottedEntry, log: BackupLog)? {
-        guard case .before(let name, let slot) = point,
-            let shard = manifest.shards.first(where: { $0.name == name || name == nil && manifest.shards.count == 1 })
-        else { return nil }
+        guard case .before(let name) = point, let shard = manifest.shard(with: name) else { return nil }
         let log: BackupLog = manifest.log(of: shard, in: directory, .onRealFileSystem())
-        return try log.entry(at: slot).map { (SlottedEntry(slot: slot, entry: $0), log) }
+        return try log.entry(at: name.slot).map { (SlottedEntry(slot: name.slot, entry: $0), log) }
     }
 
     /// Takes as long as reading all snapshots.

@@ -1,3 +1,4 @@
+import DecreeShardState
 import DecreeClient
 import DecreeClusterFile
 package import DecreePaxos
@@ -5,58 +6,116 @@ import DecreeSQLite
 package import DecreeSharding
 package import DecreeStorage
 
-/// The logs of all generations of a continuous backup, for the tools that show the past. Generations overlap, and each entry counts once.
-package struct FollowedLogs {
-    /// One shard's log in one generation.
-    package struct Stretch {
-        package let shard: String
-        package let log: BackupLog
-        /// The generation before has the entries up to here. Nil if there is none, or a gap lies between them.
-        package let repeatedUpTo: Slot?
-        /// Makes the table that the log continues.
-        package let copySnapshot: (BackupTable) throws -> Void
-    }
+/// One shard's log in one generation, or in a node.
+package struct LogStretch {
+    package let shard: String
+    /// That of its group, where it is known.
+    package let genesis: String?
+    package let log: BackupLog
+    /// The generation before has the entries up to here. Nil if there is none, or a gap lies between them.
+    package let repeatedUpTo: Slot?
+    /// The slot of the table that `copySnapshot` makes. Nil if there is no table that the log continues.
+    package let snapshotSlot: Slot?
+    package let copySnapshot: (BackupTable) throws -> Void
+    /// No entry before the log has a later stamp.
+    package let stampBeforeLog: () throws -> Stamp
 
+    package init(
+        shard: String, genesis: String?, log: BackupLog, repeatedUpTo: Slot?, snapshotSlot: Slot?,
+        copySnapshot: @escaping (BackupTable) throws -> Void,
+        stampBeforeLog: @escaping () throws -> Stamp
+    ) {
+        self.shard = shard
+        self.genesis = genesis
+        self.log = log
+        self.repeatedUpTo = repeatedUpTo
+        self.snapshotSlot = snapshotSlot
+        self.copySnapshot = copySnapshot
+        self.stampBeforeLog = stampBeforeLog
+    }
+}
+
+/// The logs of the generations of a continuous backup, for the tools that show the past. Generations overlap, and each entry counts once.
+package struct FollowedLogs {
     package struct Generation {
         package let cluster: ClusterDescription?
-        package let stretches: [Stretch]
+        package let stretches: [LogStretch]
         /// In milliseconds since 1970.
         package let times: ClosedRange<UInt64>
         /// False for the first one, and behind a gap.
         package let isContinuation: Bool
+
+        package init(cluster: ClusterDescription?, stretches: [LogStretch], times: ClosedRange<UInt64>, isContinuation: Bool) {
+            self.cluster = cluster
+            self.stretches = stretches
+            self.times = times
+            self.isContinuation = isContinuation
+        }
     }
+
+    /// The parts of a transaction usually reach their shards within this time.
+    private static let partsSpreadMilliseconds: UInt64 = 10_000
 
     /// Oldest first.
     package private(set) var generations: [Generation] = []
     /// Lines for the user, about files that end early.
     package private(set) var warnings: [String] = []
+    /// The caller keeps it for as long as it reads the logs.
+    package let hold: GenerationHold?
+    /// The beginning of the first generation, if that was left out.
+    private let oldest: UInt64?
 
-    /// With `last`, the generations behind that directory are left out.
-    package init(in path: String, through last: String? = nil) throws {
+    /// It leaves out the generations that end before `time`, and with `last` those behind that directory.
+    package init(in path: String, since time: UInt64 = 0, through last: String? = nil) throws {
+        var all = try FollowManifest.all(inCopy: path)
+        if let index = all.firstIndex(where: { $0.directory == last }) { all.removeLast(all.count - index - 1) }
+        // A snapshot may have entries of a leader whose clock was ahead.
+        let first: Int = all.lastIndex { $0.manifest.since + EntryWriteTimes.clockSkewMillisecondsMax <= time } ?? 0
+        oldest = all.prefix(first).first?.manifest.since
+        hold = all.dropFirst(first).first.map { GenerationHold($0.directory) }
         var former: FollowManifest?
-        for (directory, listed) in try FollowManifest.all(inCopy: path) {
+        for (directory, listed) in all.dropFirst(first) {
             let copy = try GenerationCopy(listed, in: directory, environment: .onRealFileSystem())
             if let shortfall = copy.shortfall { warnings.append("CHANGES ARE MISSING in \(directory): \(shortfall)") }
             if let manifest = copy.manifest {
                 try add(FollowedGeneration(manifest, in: directory), after: exchange(&former, with: manifest))
             }
-            if directory == last { break }
         }
         guard generations.isEmpty else { return }
         throw ExitFailure.configuration("\(path) has no complete restore point: wait for the follower, or copy its directory again")
+    }
+
+    /// Returns a time since which the logs have the command, with its parts in other shards. Nil if no generation has that slot.
+    package static func time(before name: CommandName, in path: String) throws -> UInt64? {
+        let found: [(directory: String, entry: Entry, since: UInt64)] = try FollowManifest.all(inCopy: path).compactMap {
+            directory, manifest in
+            let log: BackupLog? = manifest.shard(with: name).map { manifest.log(of: $0, in: directory, .onRealFileSystem()) }
+            return try log?.entry(at: name.slot).map { (directory, $0, manifest.since) }
+        }
+        guard let last = found.last else { return nil }
+        // A restored cluster uses the same slots again.
+        if let other = found.first(where: { $0.entry.stamp != last.entry.stamp }) {
+            throw ExitFailure.configuration("\(other.directory) and \(last.directory) have different entries at \(name): name one of them")
+        }
+        let stamp: UInt64 = last.entry.stamp.rawValue
+        let earliest: UInt64 = last.entry.command?.mutation.prepareRequest == nil ? .max : stamp - min(stamp, partsSpreadMilliseconds)
+        return min(earliest, last.since + EntryWriteTimes.clockSkewMillisecondsMax)
     }
 
     private mutating func add(_ generation: FollowedGeneration, after former: FollowManifest?) throws {
         let manifest = generation.manifest
         let stretches = manifest.shards.map { shard in
             let same = former?.shards.first { $0.name == shard.name && $0.genesis == shard.genesis && $0.end >= shard.slot }
-            return Stretch(
-                shard: shard.name, log: manifest.log(of: shard, in: generation.directory, .onRealFileSystem()),
-                repeatedUpTo: former?.isAbandoned == true ? nil : same.map { Slot($0.end) }
-            ) { table in
-                if shard.slot > 0 { try generation.checkSnapshot(of: shard) }
-                try generation.copySnapshot(of: shard, to: table, .onRealFileSystem())
-            }
+            let snapshot = BackupTable(
+                path: FollowManifest.tablePath(of: shard.name, in: generation.directory), environment: .onRealFileSystem())
+            return LogStretch(
+                shard: shard.name, genesis: shard.genesis, log: manifest.log(of: shard, in: generation.directory, .onRealFileSystem()),
+                repeatedUpTo: former?.isAbandoned == true ? nil : same.map { Slot($0.end) }, snapshotSlot: Slot(shard.slot),
+                copySnapshot: { table in
+                    if shard.slot > 0 { try generation.checkSnapshot(of: shard) }
+                    try generation.copySnapshot(of: shard, to: table, .onRealFileSystem())
+                },
+                stampBeforeLog: { shard.slot > 0 ? try snapshot.appliedPosition().stamp : .zero })
         }
         let isContinuation = former != nil && stretches.allSatisfy { $0.repeatedUpTo != nil || $0.log.slotBeforeFirstEntry == .none }
         generations.append(
@@ -72,7 +131,8 @@ package struct FollowedLogs {
             let first = (generation.isContinuation ? spans.popLast() : nil) ?? generation.times
             spans.append(first.lowerBound...max(first.upperBound, generation.times.upperBound))
         }
-        let texts = spans.map { "from \(TimeText.of($0.lowerBound)) to \(TimeText.of($0.upperBound))" }
-        return "the backup's log reaches \(texts.joined(separator: ", and ")); decree backup --follow keeps more with a longer --keep"
+        let text = spans.map { "from \(TimeText.of($0.lowerBound)) to \(TimeText.of($0.upperBound))" }.joined(separator: ", and ")
+        guard let oldest else { return "the backup's log reaches \(text); decree backup --follow keeps more with a longer --keep" }
+        return "the backup's log was read \(text); an earlier --since reaches back to \(TimeText.of(oldest))"
     }
 }

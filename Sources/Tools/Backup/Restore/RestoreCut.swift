@@ -10,6 +10,8 @@ struct RestoreCut {
     /// The last slot of each shard's log that the point allows. The cut may lie before it.
     let ends: [String: Slot]
     let rollForward: RollForward
+    /// Nil unless the point is a command.
+    let boundary: CommandBoundary?
     private let logs: [String: MoveLog]
     private let cluster: ClusterDescription
 
@@ -18,7 +20,7 @@ struct RestoreCut {
         var logs: [String: MoveLog] = [:]
         for shard in all { logs[shard.name] = try MoveLog(shard.log, before: try shard.table.keyTransfers()) }
         var spare: [ShardDescription] = (cluster.removedShards + cluster.shards).filter { shard in
-            if case .before(shard.name?, _) = point { return false }
+            if case .before(let name) = point, name.shard == shard.name { return false }
             guard logsMayLag, shard.target != nil, let log = logs[shard.name] else { return false }
             return shard.isRemoved || !log.hasMerged
         }
@@ -42,11 +44,16 @@ struct RestoreCut {
         shards = all.filter { logs[$0.name] != nil }
         self.logs = logs
         self.cluster = cluster
-        let limited: [RollForward.Shard] = zip(shards, try point.ends(of: shards)).map {
+        var limits: [Slot] = shards.map(\.log.lastSlot)
+        if case .until(let time) = point { limits = try shards.map { try $0.end(at: time) } }
+        boundary = if case .before(let name) = point { try CommandBoundary(before: name, in: shards) } else { nil }
+        let moves: [MoveStep] = MoveLog.steps(logs, of: cluster, sourcesMayLag: logsMayLag)
+        var limited: [RollForward.Shard] = zip(shards, boundary?.ends ?? limits).map {
             RollForward.Shard(name: $0.name, table: $0.table, log: $0.log, start: $0.start, end: $1)
         }
+        if let boundary { limited = try RollForward.extending(limited, toKeep: boundary, moves: moves) }
         ends = Dictionary(limited.map { ($0.name, $0.end) }) { $1 }
-        rollForward = try RollForward(limited, moves: MoveLog.steps(logs, of: cluster, sourcesMayLag: logsMayLag))
+        rollForward = try RollForward(limited, moves: moves)
         for shard in limited {
             guard let slot = rollForward.cut.slots[shard.name] else { violated("a cut goes through every shard that is used") }
             invariant(shard.start <= Slot(slot) && Slot(slot) <= shard.end, "a cut lies between the table and the point")

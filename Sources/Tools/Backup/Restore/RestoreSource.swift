@@ -152,6 +152,7 @@ package struct RestoreSource {
             }
             let shards: [BackupManifest.Shard] = try cluster.shards.map { shard in
                 let table = BackupTable(path: "\(directory)/\(shard.name).sqlite", environment: .onRealFileSystem())
+                try table.eraseDeletedValues(keepingSessions: false)
                 try fileSystem.sync(table.path)
                 return try BackupManifest.shard(
                     shard.name, keys: shard.keys.text, slot: try table.appliedPosition().slot, cut: nil, in: directory)
@@ -202,6 +203,7 @@ package struct RestoreSource {
                 report("a transaction across shards is only in some of its shards: the log of another one ends before it")
             }
             try requirePoint(rewind, incomplete: incomplete, isOfNodes: nodes != nil)
+            incomplete.formUnion(try shardsInDoubt(rewind.doubts, report))
             let paths = Dictionary(shards.map { ($0.name, $0.table.path) }) { $1 }
             try found.lines(for: paths).forEach(report)
             return PastTables(
@@ -219,6 +221,7 @@ package struct RestoreSource {
             let (name, tables): (String, [String: String]) = try RestorePlan.checkedTables(of: path, report: report)
             return PastTables(clusterName: name, paths: tables, keys: nil, incomplete: (try? BackupManifest.read(path))?.incomplete ?? [])
         case .followed(let generation):
+            defer { withExtendedLifetime(generation.hold) {} }
             if !salvages { try generation.checkFiles() }
             generation.notes.forEach(report)
             if point == .end { report("the backup has all writes that were acknowledged before \(TimeText.of(generation.manifest.until))") }
@@ -254,6 +257,16 @@ package struct RestoreSource {
         throw .configuration(
             "nothing has changed: the source is not known to reach that instant in \(NameList.text(short)), so keys may be older than they "
                 + "were then: \(advice), or accept that with --allow-missing-writes")
+    }
+
+    /// Throws instead if a doubt concerns a required key.
+    private func shardsInDoubt(_ doubts: [BoundaryDoubt], _ report: (String) -> Void) throws(ExitFailure) -> Set<String> {
+        guard let requiredKeys else {
+            if let first = doubts.first { report(first.text) }
+            return Set(doubts.map(\.shard))
+        }
+        guard let doubt = doubts.first(where: { $0.keys.isEmpty || $0.keys.contains(where: requiredKeys.matches) }) else { return [] }
+        throw .configuration("nothing has changed: \(doubt.text). Use decree undo or --until, or accept that with --allow-missing-writes")
     }
 
     /// Returns the shards that may lack acknowledged writes.

@@ -18,6 +18,8 @@ package struct Rewind {
     package let absent: [String]
     /// False if a table had a transaction already whose part another shard's log lacks.
     package let isWhole: Bool
+    /// Empty unless the point is a command.
+    package let doubts: [BoundaryDoubt]
 
     /// `cluster` has all these shards, and says how they were split and merged. With `logsMayLag`, their ends may be days apart.
     /// With `allowsGaps`, some keys may be in no table.
@@ -33,13 +35,24 @@ package struct Rewind {
         guard isWhole || point == .end else {
             throw ExitFailure.configuration("a table has a transaction already that other shards get only later: name a later instant")
         }
-        let added: [String: [SlottedEntry]] = try rollForward.run()
+        var doubts: [BoundaryDoubt] = []
+        var added: [String: [SlottedEntry]] = try rollForward.run { committed in
+            doubts =
+                try found.boundary?.doubts(at: rollForward.cut, of: found.shards) {
+                    try !committed.contains($0) && rollForward.isCommitted($0)
+                } ?? []
+        }
+        if let (shard, command, stamp) = found.boundary?.earlierCommands, Slot(cut[shard.name] ?? 0) == found.ends[shard.name] {
+            added[shard.name, default: []] +=
+                [try shard.table.apply(command, stamp: stamp)] + (try shard.table.settleUnfinishedWrites(committing: [:]))
+        }
+        self.doubts = doubts
         self.added = added
         for shard in found.shards {
             let slot: Slot = try shard.table.appliedPosition().slot
             let parts: [OpenTransaction] = try shard.table.openTransactions()
             let last: Slot = added[shard.name]?.last?.slot ?? Slot(rollForward.cut.slots[shard.name] ?? 0)
-            invariant(slot == last, "a restored table has its log up to the cut, and then only the restore's decisions")
+            invariant(slot == last, "a restored table has its log up to the cut, and then only the restore's own entries")
             invariant(!parts.contains(where: \.isUndecided), "a restore decides every transaction")
         }
         var transfers: [String: KeyTransfers] = [:]

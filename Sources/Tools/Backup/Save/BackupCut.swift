@@ -53,6 +53,23 @@ package struct BackupCut: Hashable, Sendable {
         }
     }
 
+    /// The lowest slots at which the shards of `anchors` keep all entries up to theirs, and each transaction that they have prepared by then.
+    static func slotsNeeded(by anchors: [String: UInt64], moves: [MoveStep], _ forEachCommit: Commits) rethrows -> [String: UInt64] {
+        var slots: [String: UInt64] = anchors
+        var former: [String: UInt64] = [:]
+        func need(_ other: PreparedSlot) { slots[other.shard] = max(slots[other.shard] ?? 0, other.slot) }
+        while slots != former {
+            former = slots
+            try forEachCommit { commit in
+                guard commit.slot <= slots[commit.shard] ?? 0 || commit.prepares.contains(where: { $0.slot <= anchors[$0.shard] ?? 0 })
+                else { return }
+                commit.prepares.forEach(need)
+            }
+            for step in moves where step.own.slot <= slots[step.own.shard] ?? 0 && step.needs.slot < .max { need(step.needs) }
+        }
+        return slots
+    }
+
     /// The prepared parts that the backup commits. `parts` are those of each shard's table at this cut.
     package func commits(
         among parts: [String: [OpenTransaction]], _ forEachCommit: Commits

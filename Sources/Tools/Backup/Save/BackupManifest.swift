@@ -62,16 +62,8 @@ package struct BackupManifest: Codable, Hashable, Sendable {
 
     /// The size and the hash of a shard's file. It reads the whole file, a piece at a time.
     static func measure(_ path: String) throws(ExitFailure) -> (byteCount: UInt64, hash: UInt64) {
-        guard let file = FileHandle(forReadingAtPath: path) else { throw OutputFile.failure("open", path) }
-        var checksum = ChecksumStream()
-        var byteCount: UInt64 = 0
-        do {
-            while let chunk = try file.read(upToCount: 256 << 10), !chunk.isEmpty {
-                checksum.add(Array(chunk))
-                byteCount += UInt64(chunk.count)
-            }
-        } catch { throw .inputOutput("can't read \(path): \(error.localizedDescription)") }
-        return (byteCount, checksum.checksum)
+        guard access(path, R_OK) == 0 else { throw OutputFile.failure("open", path) }
+        return try failing { try BackupTable(path: path, environment: .onRealFileSystem()).measure() }
     }
 
     /// Measures the file `NAME.sqlite` of `directory`.

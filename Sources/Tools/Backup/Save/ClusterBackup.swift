@@ -100,6 +100,9 @@ package struct ClusterBackup {
         let shards = ShardCopies(source, status, endpoint: access.endpoint, environment: environment) { path($0) + ".part" }
         let copies: [ShardCopies.Copy] = try shards.take(needsLeaders: needsLeaders)
         defer { for name in status.shardNames { try? environment.fileSystem.delete(path(name) + ".part") } }
+        for name in status.shardNames {
+            try failing { try BackupTable(path: path(name) + ".part", environment: environment).eraseDeletedValues(keepingSessions: false) }
+        }
         let users: SavedUsers? = try failing { try fetchUsers(scratchPath: path(ClusterDescription.mapName) + ".users.part") }
         if out.hasSuffix(".sqlite") { try failing { try users?.write(intoFile: out + ".part") } }
         do throws(StorageError) {

@@ -37,7 +37,16 @@ final class ConnectedNodes: BackupSource {
     /// How far the nodes' clocks are ahead of this machine's.
     private var clockOffset: Int64 = 0
 
+    /// Whether the last status has failed because a node refuses the certificate or the login, and no other node has given it.
+    private(set) var isRefused: Bool = false
+
     init(_ access: NodeAccess) { (self.access, endpoint) = (access, access.endpoint) }
+
+    /// Takes other credentials.
+    func use(_ next: NodeAccess) {
+        access = next.at(access.endpoint)
+        idle = [:]
+    }
 
     var milliseconds: Int64 { Int64(DispatchTime.now().uptimeNanoseconds / 1_000_000) }
 
@@ -72,6 +81,7 @@ final class ConnectedNodes: BackupSource {
     func status() throws -> ClusterStatus {
         let asked: Int64 = Self.ownClock
         let status: ClusterStatus
+        isRefused = false
         do { status = try gather(from: access.endpoint) } catch {
             var found: (node: String, status: ClusterStatus)?
             for node in [endpoint] + others.filter({ $0 != endpoint }) where found == nil && node != access.endpoint {
@@ -85,6 +95,7 @@ final class ConnectedNodes: BackupSource {
             access = access.at(found.node)
             status = found.status
         }
+        isRefused = false
         try status.withMap.requireOneHistory()
         identity = ClusterIdentity(status)
         for node in status.nodes { names[node.client] = node.name }
@@ -97,7 +108,7 @@ final class ConnectedNodes: BackupSource {
     }
 
     private func gather(from node: String) throws(ExitFailure) -> ClusterStatus {
-        let status = try ClusterStatus.gather(from: access.at(node))
+        let status = try ClusterStatus.gather(from: access.at(node)) { if $0.isRefusalOfAccess { isRefused = true } }
         guard let identity else { return status }
         guard identity.name == status.cluster, node == endpoint || confirmed[node] != nil || identity.fits(ClusterIdentity(status)) else {
             throw .unavailable("\(node) leads to another cluster now, named \(status.cluster)")

@@ -10,7 +10,9 @@ import Foundation
 
 /// `decree backup --follow`: keeps generations of a backup, so that a restore reaches every instant of the retention. It may be killed at any time.
 package final class ContinuousBackup {
-    private let access: NodeAccess
+    private var access: NodeAccess
+    /// Reads the certificate and the password from their files again.
+    private let readAccess: () throws -> NodeAccess
     private let out: String
     private let keptMilliseconds: UInt64
     private let source: ConnectedNodes
@@ -27,14 +29,26 @@ package final class ContinuousBackup {
     /// Generations of which a line has said that they stay.
     private var announced: Set<String> = []
     private var isFutureReported: Bool = false
+    /// Since when the cluster has refused the certificate or the login.
+    private var refusedSince: Int64?
 
     private static let notingMilliseconds: Int64 = 10_000
     private static let retryMilliseconds: Int64 = 600_000
+    /// The operator may change a password first in the cluster, and then in its file.
+    private static let refusalMillisecondsMax: Int64 = 60_000
+    /// A reader that hangs must not fill the disk.
+    private static let heldMillisecondsMax: UInt64 = 3_600_000
+    /// A shorter log is quick to replay, so it is not worth a generation of its own.
+    private static let generationLogBytesMin: UInt64 = 64 << 20
     /// A generation whose first round is not complete after so many is begun again.
     private static let firstRoundsMax: Int = 30
 
-    package init(access: NodeAccess, out: String, keptSeconds: Int) {
-        (self.access, self.out, keptMilliseconds, source) = (access, out, UInt64(keptSeconds) * 1000, ConnectedNodes(access))
+    package init(out: String, keptSeconds: Int, access readAccess: @escaping () throws -> NodeAccess) throws {
+        self.readAccess = readAccess
+        self.out = out
+        access = try readAccess()
+        keptMilliseconds = UInt64(keptSeconds) * 1000
+        source = ConnectedNodes(access)
     }
 
     /// Returns only with an error that waiting can't mend.
@@ -45,7 +59,7 @@ package final class ContinuousBackup {
         }
         let names = try failing { try FileLookup.names(in: out) }
         if let other = names.first(where: {
-            !["LOCK", "lost+found"].contains($0) && !FollowManifest.isGeneration($0) && !MacMetadata.matches($0)
+            !["LOCK", "lost+found", FollowManifest.doomedName].contains($0) && !FollowManifest.isGeneration($0) && !MacMetadata.matches($0)
         }) {
             throw ExitFailure.configuration("\(out) has \(other): name a new directory, or one that --follow has made")
         }
@@ -82,11 +96,12 @@ package final class ContinuousBackup {
         do {
             try advance()
             if let current {
-                if needsSuccessor(current.manifest), source.milliseconds >= retriesAt, progress == .current { try rollOver() }
+                if needsSuccessor(current), source.milliseconds >= retriesAt, progress == .current { try rollOver() }
             } else {
                 try beginGeneration()
             }
-            guard let current, progress == .current else { return }
+            refusedSince = nil
+            guard let current, progress == .current else { return renewAccess() }
             report(nil)
             reportIfOfFuture(current)
             guard source.milliseconds >= notesAt, !endIfDamaged() else { return }
@@ -95,14 +110,34 @@ package final class ContinuousBackup {
             try deleteOldGenerations()
         } catch let error as ExitFailure where error.isUnavailable {
             report("\(error)")
+            renewAccess()
+            try endIfRefusedForLong(error)
         } catch let error as StorageError where error.kind == .busy {
             report("\(error)")
         }
     }
 
-    /// A generation of release 0.3.0 can't be copied safely while it grows.
-    private func needsSuccessor(_ manifest: FollowManifest) -> Bool {
-        manifest.round == nil || source.wallMilliseconds >= manifest.since + keptMilliseconds
+    /// A file that can't be read may be half written, so the former access stays.
+    private func renewAccess() {
+        guard let next = try? readAccess(), next.password != access.password || next.certificate != access.certificate else { return }
+        printNow("has read a new \(next.password == access.password ? "certificate" : "password")")
+        access = next
+        source.use(next)
+        refusedSince = nil
+    }
+
+    private func endIfRefusedForLong(_ error: ExitFailure) throws(ExitFailure) {
+        refusedSince = source.isRefused ? refusedSince ?? source.milliseconds : nil
+        guard let refusedSince, source.milliseconds > refusedSince + Self.refusalMillisecondsMax else { return }
+        throw .configuration("the backup ends, since the cluster has refused it for a minute: \(error)")
+    }
+
+    /// A question about the past replays the log from a snapshot on, so that log must not outgrow the snapshot. A generation of release
+    /// 0.3.0 can't be copied safely while it grows.
+    private func needsSuccessor(_ generation: LogFollower) -> Bool {
+        let manifest: FollowManifest = generation.manifest
+        return manifest.round == nil || source.wallMilliseconds >= manifest.since + keptMilliseconds
+            || generation.logByteCount > max(Self.generationLogBytesMin, manifest.shards.reduce(0) { $0 + ($1.bytes ?? 0) })
     }
 
     /// The follower can't tell whether the clocks were ahead then, or are behind now. In the second case a successor would claim wrong instants.
@@ -216,23 +251,33 @@ package final class ContinuousBackup {
     private func deleteOldGenerations() throws {
         let all: [(directory: String, manifest: FollowManifest)] = try FollowManifest.all(in: out, running: current)
         let fileSystem: any StorageFileSystem = StorageEnvironment.onRealFileSystem().fileSystem
+        let doomed: String = "\(out)/\(FollowManifest.doomedName)"
+        try? FileManager.default.removeItem(atPath: doomed)
         for path in FollowManifest.generations(in: out) where path != current?.directory {
             if let index = all.firstIndex(where: { $0.directory == path }) {
                 let own: FollowManifest = all[index].manifest
-                let later: [FollowManifest] = all[(index + 1)...].filter {
-                    !damaged.contains($0.directory) && $0.manifest.missingSnapshot(in: $0.directory, fileSystem) == nil
-                }.map(\.manifest)
+                let later = all[(index + 1)...].lazy.filter {
+                    !self.damaged.contains($0.directory) && $0.manifest.missingSnapshot(in: $0.directory, fileSystem) == nil
+                }
                 // During a pause the nodes may have come back with older files, and compacted the entries that would show it.
-                guard let next = later.first(where: { $0.continues(own) && ($0.since <= own.until || damaged.contains(path)) }) else {
+                guard
+                    let next = later.first(where: {
+                        $0.manifest.continues(own) && ($0.manifest.since <= own.until || damaged.contains(path))
+                    })?.manifest
+                else {
                     if let current, current.manifest.since < current.manifest.until, announced.insert(path).inserted {
                         printNow("\(path) stays beyond --keep: no generation continues it, so it may be the only copy of its keys")
                     }
                     continue
                 }
-                guard max(own.until, next.since) + keptMilliseconds < source.wallMilliseconds else { continue }
+                let due: UInt64 = max(own.until, next.since) + keptMilliseconds
+                guard due < source.wallMilliseconds else { continue }
+                if source.wallMilliseconds < due + Self.heldMillisecondsMax, GenerationHold.isHeld(path) { return }
             }
-            if unlink("\(path)/\(FollowManifest.name)") == 0 { printNow("\(path) is older than --keep, and is deleted") }
-            try? FileManager.default.removeItem(atPath: path)
+            // A reader finds the generation whole or not at all.
+            guard rename(path, doomed) == 0 else { continue }
+            if unlink("\(doomed)/\(FollowManifest.name)") == 0 { printNow("\(path) is older than --keep, and is deleted") }
+            try? FileManager.default.removeItem(atPath: doomed)
         }
     }
 }

@@ -25,6 +25,8 @@ package struct FollowManifest: Codable, Hashable, Sendable {
     }
 
     package static let name: String = "follow.json"
+    /// The name of a generation while it is being deleted.
+    static let doomedName: String = "deleted.part"
 
     package var cluster: String
     var version: String
@@ -48,6 +50,20 @@ package struct FollowManifest: Codable, Hashable, Sendable {
     var isValid: Bool {
         since <= until && until < Int64.max && round ?? 0 < Int64.max
             && shards.allSatisfy { !$0.name.contains("/") && $0.slot <= $0.end && $0.end < Int64.max }
+    }
+
+    /// The shard whose log has that entry.
+    func shard(with command: CommandName) -> Shard? {
+        shards.first { command.isOf($0.name, shardCount: shards.count) && Slot($0.slot) < command.slot && command.slot <= Slot($0.end) }
+    }
+
+    /// False if the point lies outside this generation, whatever its files have.
+    func mayReach(_ point: RestorePoint) -> Bool {
+        switch point {
+        case .end: true
+        case .until(let time): since...until ~= time
+        case .before(let name): shard(with: name) != nil
+        }
     }
 
     /// The paths of the generations in the directory of a follower, also of unfinished ones.
@@ -113,12 +129,16 @@ package struct FollowManifest: Codable, Hashable, Sendable {
         let named: [String] = generations(in: directory)
         for path in try places(in: directory) {
             let isListed: Bool = FileLookup.mayExist("\(path)/\(name)")
-            if isListed, path == directory || !isCutShort(in: path) {
-                all.append((path, try last(in: path)))
-            } else if isListed || named.contains(path),
-                let manifest = try RoundFiles(in: path, StorageEnvironment.onRealFileSystem().fileSystem).last()
-            {
-                all.append((path, manifest))
+            do {
+                if isListed, path == directory || !isCutShort(in: path) {
+                    all.append((path, try last(in: path)))
+                } else if isListed || named.contains(path),
+                    let manifest = try RoundFiles(in: path, StorageEnvironment.onRealFileSystem().fileSystem).last()
+                {
+                    all.append((path, manifest))
+                }
+            } catch  where !FileLookup.mayExist(path) {
+                // The follower has deleted the generation meanwhile.
             }
         }
         return inOrder(all)
@@ -129,7 +149,9 @@ package struct FollowManifest: Codable, Hashable, Sendable {
     private static func places(in directory: String) throws(ExitFailure) -> [String] {
         try failing {
             // A generation that can't be read may have the newest writes. Other such folders, like `lost+found`, are not the backup's.
-            let names = try FileLookup.names(in: directory).filter { isGeneration($0) || access("\(directory)/\($0)", X_OK) == 0 }
+            let names = try FileLookup.names(in: directory).filter {
+                isGeneration($0) || $0 != doomedName && access("\(directory)/\($0)", X_OK) == 0
+            }
             return [directory] + names.map { "\(directory)/\($0)" }
         }
     }

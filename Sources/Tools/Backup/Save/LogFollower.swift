@@ -59,6 +59,9 @@ package final class LogFollower {
         for shard in self.manifest.shards where !self.manifest.removed.contains(shard.name) { follow(shard, at: nil) }
     }
 
+    /// The size of the logs that still grow.
+    var logByteCount: UInt64 { logs.values.reduce(0) { $0 + ((try? $1.log.segmentByteCount()) ?? 0) } }
+
     /// Comes before the first round of a new generation. It calls `meanwhile` about once a second.
     package func copySnapshots(askingFirst endpoint: String, meanwhile: () throws -> Void) throws {
         guard let cluster = try describe(status, []) else { throw ExitFailure.unavailable("no node gives the cluster file") }
@@ -77,16 +80,19 @@ package final class LogFollower {
             }
             var shard = FollowManifest.Shard(name: name, genesis: status.geneses(of: name).first)
             let path: String = FollowManifest.tablePath(of: name, in: directory)
-            let snapshot = try SnapshotDownload.copy(
+            _ = try SnapshotDownload.copy(
                 name, of: status, askingFirst: endpoint, to: path + ".part", source, environment,
                 began: {
                     shard.slot = $0.slot.rawValue
                     shard.end = $0.slot.rawValue
                     follow(shard, at: $0.node)
                 }, meanwhile: keepUp)
+            let table = BackupTable(path: path + ".part", environment: environment)
+            try source.run({ try table.eraseDeletedValues(keepingSessions: true) }, meanwhile: keepUp)
+            let (byteCount, hash): (UInt64, UInt64) = try table.measure()
             try environment.fileSystem.sync(path + ".part")
             try environment.fileSystem.rename(path + ".part", to: path)
-            (shard.bytes, shard.hash) = (snapshot.byteCount, hexadecimal(snapshot.hash))
+            (shard.bytes, shard.hash) = (byteCount, hexadecimal(hash))
             shard.seal = try BackupTable(path: path, environment: environment).readFingerprint()
             manifest.shards.append(shard)
         }
@@ -252,7 +258,7 @@ package final class LogFollower {
 }
 
 extension ClusterStatus {
-    fileprivate func geneses(of shard: String) -> [String] { replicas(of: shard).compactMap(\.replica.genesis) }
+    func geneses(of shard: String) -> [String] { replicas(of: shard).compactMap(\.replica.genesis) }
 
     /// A majority keeps a chosen slot, unless the nodes have got older copies of their directories.
     fileprivate func hasLost(slot: UInt64, of shard: String) -> Bool {
@@ -267,7 +273,7 @@ extension ClusterStatus {
     }
 
     /// The leader comes first.
-    fileprivate func hosts(of shard: String) -> [String] {
+    func hosts(of shard: String) -> [String] {
         let all: [(node: Answer, replica: StatusDocument.Shard)] = replicas(of: shard)
         return (all.filter { $0.replica.role == "leader" } + all.filter { $0.replica.role != "leader" }).map(\.node.client)
     }

@@ -1,6 +1,7 @@
 package import DecreePaxos
 import DecreeRows
-import DecreeShardState
+import DecreeSQLite
+package import DecreeShardState
 package import DecreeStorage
 
 /// Brings the snapshots of several shards to one cut of their logs, and decides the transactions that are prepared there. It asks no node.
@@ -28,18 +29,43 @@ package struct RollForward {
     /// Finds the cut, and changes no file.
     package init(_ shards: [Shard], moves: [MoveStep] = []) throws {
         self.shards = shards
-        let remembered: [LoggedCommit] = try shards.flatMap { shard in
-            try shard.table.openTransactions().filter { $0.state == .committed }.map {
-                LoggedCommit($0.id, in: shard.name, at: shard.start.rawValue, prepares: $0.participants)
-            }
-        }
+        let remembered: [LoggedCommit] = try Self.rememberedCommits(of: shards)
         self.remembered = remembered
         let ranges: [(String, ClosedRange<UInt64>)] = shards.map { ($0.name, $0.start.rawValue...$0.end.rawValue) }
         cut = try BackupCut(within: Dictionary(ranges) { $1 }, moves: moves) { try Self.forEachCommit(of: shards, remembered, $0) }
     }
 
-    /// Returns the entries that each table has got behind its cut.
-    package func run() throws -> [String: [SlottedEntry]] {
+    private static func rememberedCommits(of shards: [Shard]) throws(StorageError) -> [LoggedCommit] {
+        var all: [LoggedCommit] = []
+        for shard in shards {
+            all += try shard.table.openTransactions().filter { $0.state == .committed }.map {
+                LoggedCommit($0.id, in: shard.name, at: shard.start.rawValue, prepares: $0.participants)
+            }
+        }
+        return all
+    }
+
+    /// Moves the ends forward, as far as the shards of a command need to keep their whole past. By their clocks, other shards may end too early.
+    static func extending(_ shards: [Shard], toKeep boundary: CommandBoundary, moves: [MoveStep]) throws -> [Shard] {
+        let remembered: [LoggedCommit] = try rememberedCommits(of: shards)
+        let needed: [String: UInt64] = try BackupCut.slotsNeeded(by: boundary.anchors.mapValues(\.rawValue), moves: moves) { body in
+            try forEachCommit(of: shards, remembered) { if $0.id != boundary.transaction { body($0) } }
+        }
+        return shards.map { shard in
+            let end: Slot = shard.name == boundary.shardName ? shard.end : max(shard.end, Slot(needed[shard.name] ?? 0))
+            return Shard(name: shard.name, table: shard.table, log: shard.log, start: shard.start, end: end)
+        }
+    }
+
+    /// Whether any snapshot or log has a commit of the transaction.
+    func isCommitted(_ id: TransactionID) throws -> Bool {
+        var isFound = false
+        try Self.forEachCommit(of: shards, remembered) { if $0.id == id { isFound = true } }
+        return isFound
+    }
+
+    /// Returns the entries that each table has got behind its cut. `atCut` is called before those, with the transactions that they commit.
+    package func run(atCut: (Set<TransactionID>) throws -> Void = { _ in }) throws -> [String: [SlottedEntry]] {
         var parts: [String: [OpenTransaction]] = [:]
         for shard in shards {
             try shard.table.rollForward(shard.log, through: Slot(cut.slots[shard.name] ?? 0))
@@ -47,6 +73,7 @@ package struct RollForward {
         }
         // All decisions come first. Applying one lets waiting prepares through, and those are no votes.
         let commits: [TransactionID: [PreparedSlot]] = try cut.commits(among: parts) { try Self.forEachCommit(of: shards, remembered, $0) }
+        try atCut(Set(commits.keys))
         var added: [String: [SlottedEntry]] = [:]
         for shard in shards { added[shard.name] = try shard.table.settleUnfinishedWrites(committing: commits) }
         return added

@@ -1,13 +1,13 @@
-import DecreeRows
+package import DecreeRows
 import DecreeSharding
 
 /// What `decree restore --keys` would change.
 package struct KeyPlan {
-    enum Action: String, CaseIterable {
+    package enum Action: String, CaseIterable {
         case create, overwrite, delete, keep
     }
 
-    private static let namesMax = 20
+    package static let namesMax = 20
 
     /// Has each matching key of the backup and of the cluster.
     var actions: [Key: Action] = [:]
@@ -27,14 +27,18 @@ package struct KeyPlan {
             let keys = keys(to: action)
             counts.append("\(keys.count) to \(action)")
             guard action != .keep else { continue }
-            lines += keys.sorted { $0.precedes($1) }.prefix(Self.namesMax).map { "\(action) \(Self.text(of: $0))" }
-            if keys.count > Self.namesMax { lines.append("\(action) \(keys.count - Self.namesMax) more") }
+            lines += Self.lines(naming: keys.sorted { $0.precedes($1) }, as: action.rawValue)
         }
         if expiredCount > 0 { lines.append("the TTL of \(counted(expiredCount, "key")) has run out since, which counts as absent") }
         if uncoveredCount > 0 {
             lines.append("does not delete \(counted(uncoveredCount, "key")), since the backup lacks a shard or may lack its last writes")
         }
         return lines + [actions.isEmpty ? "no key matches" : "keys: " + counts.joined(separator: ", ")]
+    }
+
+    /// A line for each of the first keys, and one for the rest.
+    package static func lines(naming keys: [Key], as label: String) -> [String] {
+        keys.prefix(namesMax).map { "\(label) \(text(of: $0))" } + (keys.count > namesMax ? ["\(label) \(keys.count - namesMax) more"] : [])
     }
 
     static func text(of key: Key) -> String { ImportRequest.subject(key: Database.name(of: key), in: Database(of: key).number) }

@@ -2,14 +2,18 @@ import DecreeClient
 import DecreeClusterFile
 import DecreeRDB
 import DecreeRESP
-import DecreeRows
+package import DecreeRows
 import DecreeSharding
 
 /// Writes whole keys into a running cluster. Each changes at one instant, with its TTL, and all requests bear being sent twice.
 ///
 /// A small value takes one transaction. A large one is built under another name in the key's shard, and then renamed.
-struct KeyWriter {
-    private static let draftName = "decree-restore:"
+package struct KeyWriter {
+    /// Returns those of these keys that must not be written any more.
+    package typealias ChangedKeys = ([Key]) throws -> Set<Key>
+
+    /// How long the cluster may fail.
+    package static let waitSeconds = 60
     /// The draft of an interrupted run goes by itself.
     private static let draftMilliseconds = 600_000
     /// Bounds a transaction, and what is sent at once.
@@ -18,21 +22,32 @@ struct KeyWriter {
     private let target: ImportTarget
     /// If false, a key that exists stays as it is.
     private let replaces: Bool
-    /// No other run writes into this one's drafts.
-    private let run = UInt64.random(in: 1 << 63 ... .max)
+    private let toolKeys: ToolKeys
+    /// Nil if keys are written whatever has happened to them.
+    private let watched: WatchedWrites?
     /// The databases in which the drafts of other runs have been deleted.
     private var cleaned: Set<Database> = []
-    private var waiting: [Database: [[Bytes]]] = [:]
+    private var waiting: [KeyWrite] = []
     private var waitingBytes = 0
 
     init(_ target: ImportTarget, replaces: Bool) {
         self.target = target
         self.replaces = replaces
+        toolKeys = ToolKeys()
+        watched = nil
     }
 
-    mutating func delete(_ key: Key) throws { if replaces { try add([Self.request("DEL", Database.name(of: key))], for: key) } }
+    /// It asks `changedKeys` just before each write, and a key that changes after that makes it ask again.
+    package init(_ target: ImportTarget, _ toolKeys: ToolKeys, leavingOut changedKeys: @escaping ChangedKeys) {
+        self.target = target
+        self.toolKeys = toolKeys
+        replaces = true
+        watched = WatchedWrites(target: target, toolKeys: toolKeys, changedKeys: changedKeys)
+    }
 
-    mutating func write(_ value: SavedValue) throws {
+    package mutating func delete(_ key: Key) throws { if replaces { try add([Self.request("DEL", Database.name(of: key))], for: key) } }
+
+    package mutating func write(_ value: SavedValue) throws {
         let digest = try value.digest()
         guard !digest.isEmpty else { return try delete(value.key) }
         let isSmall = digest.elementCount <= Self.sizeMax.elements && digest.byteCount <= Self.sizeMax.bytes
@@ -45,29 +60,34 @@ struct KeyWriter {
         var requests: [[Bytes]] = []
         try Self.forEachRequest(of: value, named: name, expiresAt: isDirect ? value.expiresAt : nil) { requests.append($0) }
         guard value.kind != .string else { return try add([requests[0] + (replaces ? [] : [Bytes(word: "NX")])], for: value.key) }
-        try add(Self.transaction(requests + (isDirect ? [] : renaming(name, to: value))), for: value.key)
+        try add(requests + (isDirect ? [] : renaming(name, to: value)), for: value.key)
     }
 
-    mutating func flush() throws {
+    package mutating func flush() throws {
         waitingBytes = 0
-        for (database, requests) in exchange(&waiting, with: [:]) {
-            try Self.check(try target.retrying { _ in try target.attemptWithoutLeaving(requests, in: database) })
+        for (database, writes) in Dictionary(grouping: exchange(&waiting, with: []), by: { Database(of: $0.key) }) {
+            if let watched {
+                for own in Dictionary(grouping: writes, by: { target.cluster.ordinal(owning: $0.key) }).values { _ = try watched.send(own) }
+            } else {
+                let requests: [[Bytes]] = writes.flatMap { $0.requests.count > 1 ? Self.transaction($0.requests) : $0.requests }
+                try Self.check(try target.retrying { _ in try target.attemptWithoutLeaving(requests, in: database) })
+            }
         }
     }
 
     /// An interrupted run may have left one. A run that still builds its draft notices the loss, and begins that key again.
     private mutating func deleteFormerDrafts(in database: Database) throws {
         guard cleaned.insert(database).inserted else { return }
-        let pattern = "*" + Self.draftName + String(repeating: "[0-9a-f]", count: 16)
-        try target.forEachPageOfKeys(in: database, pattern: Bytes(word: pattern)) { [target] names in
+        try target.forEachPageOfKeys(in: database, pattern: Bytes(word: ToolKeys.draftPattern)) { [target] names in
             if !names.isEmpty { try Self.check(try target.ask(names.map { Self.request("DEL", $0) }, in: database)) }
         }
     }
 
     private mutating func add(_ requests: [[Bytes]], for key: Key) throws {
-        waiting[Database(of: key), default: []] += requests
-        waitingBytes += requests.reduce(0) { $0 + Self.cost(of: $1) }
-        if waitingBytes >= Self.sizeMax.bytes { try flush() }
+        let byteCount: Int = requests.reduce(0) { $0 + Self.cost(of: $1) }
+        if waitingBytes + byteCount > Self.sizeMax.bytes { try flush() }
+        waiting.append(KeyWrite(key: key, requests: requests))
+        waitingBytes += byteCount
     }
 
     private func writeLarge(_ value: SavedValue, _ digest: ValueDigest) throws {
@@ -98,10 +118,15 @@ struct KeyWriter {
         }
         let counting = Self.request(Self.countCommand(of: value.kind), draft)
         try requireWhole(try send([counting]).last)
-        let replies = try send(Self.transaction([counting] + renaming(draft, to: value))).last?.items ?? []
+        func sendAtomically(_ requests: [[Bytes]]) throws -> [Reply] {
+            try watched?.send([KeyWrite(key: value.key, requests: requests)]) ?? send(Self.transaction(requests)).last?.items ?? []
+        }
+        let replies = try sendAtomically([counting] + renaming(draft, to: value))
+        // Another client has written the key.
+        if watched != nil, replies.isEmpty { return _ = try send([Self.request("DEL", draft)]) }
         try requireWhole(replies.first)
         // Only now is it known that the rename has failed because the value has expired, and not because the draft was lost.
-        if replaces, replies.last?.errorText != nil { try send([Self.request("DEL", Database.name(of: value.key))]) }
+        if replaces, replies.last?.errorText != nil { _ = try sendAtomically([Self.request("DEL", Database.name(of: value.key))]) }
     }
 
     /// The draft gets the TTL, so that a key which the rename leaves alone keeps its own. If that TTL has just run out, the rename fails.
@@ -112,11 +137,7 @@ struct KeyWriter {
         return [expiry, Self.request("RENAME", draft, name)]
     }
 
-    private func draft(of key: Key) -> Bytes {
-        let names = target.keyInEachShard(named: Bytes(word: Self.draftName + String(run, radix: 16)))
-        let shard = target.cluster.ordinal(owning: key)
-        return names.first { target.cluster.ordinal(owning: $0) == shard } ?? names[0]
-    }
+    private func draft(of key: Key) -> Bytes { target.key(named: toolKeys.draft, inShardOf: key) }
 
     private static func forEachRequest(of value: SavedValue, named name: Bytes, expiresAt: Int64?, _ body: ([Bytes]) throws -> Void) throws
     {
@@ -126,7 +147,7 @@ struct KeyWriter {
         }
     }
 
-    @discardableResult private static func check(_ replies: [Reply]) throws -> [Reply] {
+    @discardableResult static func check(_ replies: [Reply]) throws -> [Reply] {
         let errors = (replies + replies.flatMap(\.items)).lazy.compactMap(\.errorText)
         // That is the answer to the rename of a value that has expired.
         guard let error = errors.first(where: { $0 != "ERR no such key" }) else { return replies }
@@ -147,5 +168,5 @@ struct KeyWriter {
     /// Counts a word as at least 64 bytes, which bounds the number of commands and elements too.
     private static func cost(of request: [Bytes]) -> Int { request.reduce(0) { $0 + max($1.count, 64) } }
     private static func request(_ name: String, _ arguments: Bytes...) -> [Bytes] { [Bytes(word: name)] + arguments }
-    private static func transaction(_ requests: [[Bytes]]) -> [[Bytes]] { [request("MULTI")] + requests + [request("EXEC")] }
+    static func transaction(_ requests: [[Bytes]]) -> [[Bytes]] { [request("MULTI")] + requests + [request("EXEC")] }
 }

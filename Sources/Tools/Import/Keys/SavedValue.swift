@@ -1,25 +1,32 @@
 import DecreeCommands
-import DecreeRDB
-import DecreeRows
+package import DecreeRDB
+package import DecreeRows
 
-/// The value of one key of a backup. It is read piece by piece, and has only the fields that have not expired since.
-struct SavedValue {
+/// The value that a key had. It is read chunk by chunk, and has only the fields that have not expired since.
+package struct SavedValue {
+    package typealias ChunkReader = ((RDBChunk) throws -> Void) throws -> Void
+
     let key: Key
     let expiresAt: Int64?
     let kind: KeyKind
-    private let content: RowContent
-    private let export: KeyExport
+    private let read: ChunkReader
     private var now: Int64
 
     /// Nil if the key has expired by `now`, in milliseconds since 1970.
-    init?(_ key: Key, in rows: any ReadableRows, now: Int64) throws {
-        guard let row = try rows.found(at: key, reading: .max), row.expiresAt ?? .max > now else { return nil }
+    package init?(_ key: Key, _ kind: KeyKind, expiresAt: UInt64?, now: Int64, read: @escaping ChunkReader) {
+        guard expiresAt ?? .max > now else { return nil }
         self.key = key
+        self.kind = kind
+        self.expiresAt = expiresAt.map(Int64.init(clamping:))
         self.now = now
-        expiresAt = row.expiresAt.map(Int64.init(clamping:))
-        kind = KeyKind(row.content.kind)
-        content = row.content
-        export = KeyExport(rows)
+        self.read = read
+    }
+
+    init?(_ key: Key, in rows: any ReadableRows, now: Int64) throws {
+        guard let row = try rows.found(at: key, reading: .max) else { return nil }
+        self.init(key, KeyKind(row.content.kind), expiresAt: row.expiresAt, now: now) {
+            try KeyExport(rows).forEachChunk(of: row.content, $0)
+        }
     }
 
     /// As of `time`, or else as of the time at which the value was found.
@@ -32,7 +39,7 @@ struct SavedValue {
     }
 
     func forEachChunk(_ body: (RDBChunk) throws -> Void) throws {
-        try export.forEachChunk(of: content) { chunk in
+        try read { chunk in
             guard case .hash(let fields) = chunk else { return try body(chunk) }
             let alive = fields.filter { $0.expiresAt ?? .max > now }
             if !alive.isEmpty { try body(.hash(alive)) }

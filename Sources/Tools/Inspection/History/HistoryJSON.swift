@@ -1,3 +1,4 @@
+import DecreeBackup
 import DecreeClient
 import DecreeCommands
 import DecreePaxos
@@ -12,6 +13,8 @@ struct HistoryJSON: HistoryFormat {
         let node: String?
         let shard: String
         let slot: UInt64
+        let position: Int?
+        let name: String
         let cause: String
         let hasWaited: Bool
         let commands: [String]
@@ -31,20 +34,7 @@ struct HistoryJSON: HistoryFormat {
         var expiresAt: String?
     }
 
-    /// A string, or for bytes that are not UTF-8 an object with `base64`.
-    private struct Text: Encodable {
-        let bytes: Bytes
-
-        init(_ bytes: Bytes) { self.bytes = bytes }
-
-        func encode(to encoder: any Encoder) throws {
-            var container = encoder.singleValueContainer()
-            guard let text = String(validating: bytes, as: UTF8.self) else {
-                return try container.encode(["base64": Data(bytes).base64EncodedString()])
-            }
-            try container.encode(text)
-        }
-    }
+    private typealias Text = JSONBytes
 
     private static let beginning = "{\"changes\":["
 
@@ -55,7 +45,8 @@ struct HistoryJSON: HistoryFormat {
 
     mutating func text(of line: HistoryLine) throws -> String {
         var change = Change(
-            time: TimeText.of(line.time), node: line.node, shard: line.shard, slot: line.slot.rawValue, cause: line.cause.rawValue,
+            time: TimeText.of(line.time), node: line.node, shard: line.shard, slot: line.slot.rawValue, position: line.position,
+            name: line.name.description, cause: line.cause.rawValue,
             hasWaited: line.hasWaited,
             commands: line.commands.flatMap { $0.split(separator: "\n").map(String.init) },
             expiresAt: line.value?.expiresAt.map(TimeText.of))

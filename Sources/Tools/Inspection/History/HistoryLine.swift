@@ -1,3 +1,4 @@
+import DecreeBackup
 import DecreeCommands
 import DecreePaxos
 import DecreeRows
@@ -17,6 +18,8 @@ struct HistoryLine {
 
     let shard: String
     let slot: Slot
+    /// Nil unless its entry has several clients' commands, or those of a pipeline.
+    var position: Int?
     /// In milliseconds since 1970.
     var time: UInt64
     /// The node to which the client was connected.
@@ -28,15 +31,15 @@ struct HistoryLine {
     var value: KeyValue?
     /// The entry that has carried the command out, where that is known.
     var appliedAt: Slot?
-    /// The command was in the log already while an earlier change took effect. Going back to before its entry may undo that one too.
+    /// The command was in the log already while an earlier change took effect. `--before` it may then not be exact.
     var hasWaited = false
-    /// Further commands of its pipeline have the same slot.
-    var isShared = false
+
+    var name: CommandName { CommandName(shard: shard, slot, position: position) }
 }
 
 extension HistoryLine {
-    init(_ mutation: Mutation, of key: Key, in shard: String, from origin: KeyChangeTracer.OriginEntry, _ nodeNames: [NodeID: String]) {
-        self.init(shard: shard, slot: origin.slot, time: origin.stamp.rawValue, cause: .command, isShared: origin.holdsIndependentCommands)
+    init(_ mutation: Mutation, of key: Key, in shard: String, from origin: CommandOrigin, _ nodeNames: [NodeID: String]) {
+        self.init(shard: shard, slot: origin.slot, time: origin.stamp.rawValue, cause: .command)
         switch mutation {
         case .removeExpired: cause = .expired
         case .transfer: cause = .moved
@@ -44,6 +47,7 @@ extension HistoryLine {
         case .transaction(let transaction): commands = transaction.writes.filter { $0.writes(key) }.map(\.redisText)
         default: commands = [MutationText.of(mutation)]
         }
+        if cause == .command { position = origin.position }
         if cause == .command, origin.session != .none { node = nodeNames[NodeID(rawValue: origin.session.node)] }
     }
 }

@@ -6,9 +6,6 @@ import Foundation
 /// Prints a key's changes as they are found. It joins the writes of one transaction, and leaves out those that find no key and leave none.
 final class HistoryOutput {
     private static let bufferBytes = 32 << 10
-    private static let waitNote =
-        "--before an entry that has waited may also undo some changes above it: look with decree sql --before first"
-    private static let shareNote = "changes with the same slot came in one pipeline: --before that slot leaves out all of them"
 
     /// Sentences on how far the history reaches, and on what it lacks.
     var notes: [String] = []
@@ -24,12 +21,18 @@ final class HistoryOutput {
     private var lastEffect: (shard: String, slot: Slot)?
     private var lastCommand: (slot: Slot, hasWaited: Bool)?
 
-    init(_ format: any HistoryFormat) { self.format = format }
+    /// Earlier changes are left out. In milliseconds since 1970.
+    private let since: UInt64
+
+    init(_ format: any HistoryFormat, since: UInt64) {
+        self.format = format
+        self.since = since
+    }
 
     var hasBegun: Bool { open != nil }
 
     func add(_ line: HistoryLine) throws {
-        guard open?.slot == line.slot, open?.shard == line.shard, open?.cause == line.cause, !line.isShared, var joined = open.take() else {
+        guard open?.name == line.name, open?.cause == line.cause, var joined = open.take() else {
             try close()
             return open = line
         }
@@ -57,13 +60,12 @@ final class HistoryOutput {
         if exchange(&wasAbsent, with: isAbsent) || line.cause == .snapshot && !format.hasLines, isAbsent { return }
         if line.cause == .command {
             let last = lastEffect?.slot ?? .none
-            let neighbour = line.isShared && lastEffect != nil && lastCommand?.slot == line.slot ? lastCommand : nil
-            if neighbour != nil, !notes.contains(Self.shareNote) { notes.insert(Self.shareNote, at: 0) }
+            let neighbour = line.position != nil && lastEffect != nil && lastCommand?.slot == line.slot ? lastCommand : nil
             line.hasWaited = neighbour?.hasWaited ?? (line.slot <= last)
             lastCommand = (line.slot, line.hasWaited)
             lastEffect = (line.shard, max(last, line.appliedAt ?? line.slot))
         }
-        if line.hasWaited, !notes.contains(Self.waitNote) { notes.insert(Self.waitNote, at: 0) }
+        guard line.time >= since else { return }
         buffer += try format.text(of: line).utf8
         if buffer.count >= Self.bufferBytes { try flush() }
     }

@@ -1,3 +1,4 @@
+import DecreeBackup
 import DecreeClient
 import DecreeCommands
 import DecreePaxos
@@ -7,7 +8,6 @@ import DecreeSharding
 /// A key's history for people: a line for each change, in which long values are cut.
 struct HistoryText: HistoryFormat {
     private static let elementsMax = 8
-    private static let commandLengthMax = 200
 
     private let key: Key
     private(set) var hasLines = false
@@ -16,17 +16,14 @@ struct HistoryText: HistoryFormat {
 
     mutating func text(of line: HistoryLine) -> String {
         hasLines = true
-        let commands = line.commands.prefix(Self.commandLengthMax).flatMap { $0.utf8.split(separator: UInt8(ascii: "\n")) }.joined(
-            separator: "; ".utf8)
-        let shown = Bytes(commands.prefix(Self.commandLengthMax))
         let cause =
             switch line.cause {
-            case .command: String(decoding: shown, as: UTF8.self) + (shown.count == Self.commandLengthMax ? "…" : "")
+            case .command: ShortCommandText.of(line.commands)
             case .expired: "(expired)"
             case .moved: "(moved to this shard)"
             case .snapshot: "(in a snapshot)"
             }
-        let place = "\(TimeText.of(line.time))  \(line.node ?? "-")  \(line.shard):\(line.slot)"
+        let place = "\(TimeText.of(line.time))  \(line.node ?? "-")  \(line.name)"
         return PrintableText.line("\(place)  \(line.hasWaited ? "(has waited) " : "")\(cause)  ->  \(line.value.map(Self.text) ?? "?")")
             + "\n"
     }

@@ -15,16 +15,16 @@ package struct KeyHistory {
     private let scratch: SQLScratch
     private let replay: ScratchReplay
 
-    package static func print(of key: Key, from path: String, asJSON: Bool) throws(ExitFailure) {
+    package static func print(of key: Key, from path: String, since: UInt64, asJSON: Bool) throws(ExitFailure) {
         StandardOutput.reserveForData()
         let kind = try DataPath(path)
         try failing {
             try ScratchDirectory.with { directory in
                 let scratch = SQLScratch(in: directory)
-                let output = HistoryOutput(asJSON ? HistoryJSON() : HistoryText(key))
+                let output = HistoryOutput(asJSON ? HistoryJSON() : HistoryText(key), since: since)
                 let history = KeyHistory(key: key, output: output, scratch: scratch, replay: try ScratchReplay(scratch))
                 switch kind {
-                case .followed(let directory): try history.list(FollowedLogs(in: directory))
+                case .followed(let directory): try history.list(FollowedLogs(in: directory, since: since))
                 case .node, .replica: try history.list(SQLSource(path, scratch))
                 case .backup, .file, .tableWithoutLog:
                     throw ExitFailure.configuration("\(path) has no log: name the directory of a node, or of decree backup --follow")
@@ -42,6 +42,7 @@ package struct KeyHistory {
     }
 
     private func list(_ logs: FollowedLogs) throws {
+        defer { withExtendedLifetime(logs.hold) {} }
         for (index, generation) in logs.generations.enumerated() {
             let isContinued = logs.generations.dropFirst(index + 1).first?.isContinuation == true
             for shard in holders(in: generation.cluster) ?? generation.stretches.map(\.shard) {
@@ -84,9 +85,10 @@ package struct KeyHistory {
     }
 
     private func list(_ replica: StoredReplica, _ table: CurrentTable) throws {
-        let (log, firstStamp) = try copyLog(of: replica, through: table.loggedUpTo)
+        let copy = try NodeLog(of: replica, through: table.loggedUpTo, at: try scratch.path())
+        let log: BackupLog = copy.log
         let names = try replica.nodeNames()
-        let base = try copyOldestTable(of: replica, continuedBy: log)
+        let base = try copy.copyOldestTable(to: replay.table) { output.notes.append($0) }
         var listed = ListedChanges(of: key, in: table)
         let areAllKnown = try base == log.slotBeforeFirstEntry || listed.list(log, through: base ?? log.lastSlot, names, to: output)
         if base != nil {
@@ -97,45 +99,7 @@ package struct KeyHistory {
         }
         let reach =
             log.slotBeforeFirstEntry == .none
-            ? "its beginning" : "\(TimeText.of((firstStamp ?? table.progress.lastAppliedStamp).rawValue)) only"
+            ? "its beginning" : "\(TimeText.of((copy.firstStamp ?? table.progress.lastAppliedStamp).rawValue)) only"
         output.notes.append("the log of \(table.name) reaches back to \(reach); decree backup --follow keeps what a node drops")
-    }
-
-    /// A running node compacts its log meanwhile. If that overtakes the copy, the copy begins again.
-    private func copyLog(of replica: StoredReplica, through end: Slot) throws -> (BackupLog, firstStamp: Stamp?) {
-        let path = try scratch.path()
-        var log = BackupLog(path: path, after: end, environment: ScratchReplay.environment)
-        var firstStamp: Stamp?
-        try replica.log.forEachEntryBatch { (page) throws(StorageError) in
-            let entries = page.filter { $0.slot <= end }
-            if let first = entries.first, first.slot != log.lastSlot.next {
-                log = BackupLog(path: path, after: first.slot.previous, environment: ScratchReplay.environment)
-                firstStamp = first.entry.stamp
-            }
-            try log.append(entries)
-        }
-        guard log.lastSlot == end else {
-            throw ExitFailure.unavailable("\(replica.directory) compacts its log faster than it is read: ask again")
-        }
-        return (log, firstStamp)
-    }
-
-    /// Returns its slot, or nil if the node has no such table.
-    private func copyOldestTable(of replica: StoredReplica, continuedBy log: BackupLog) throws -> Slot? {
-        guard log.slotBeforeFirstEntry > .none else {
-            try replay.table.makeEmpty(for: replica.owner)
-            return log.slotBeforeFirstEntry
-        }
-        for (slot, path) in StoredReplica.snapshots(in: replica.directory) where log.slotBeforeFirstEntry <= slot && slot <= log.lastSlot {
-            do throws(StorageError) {
-                try replay.table.copy(from: path)
-                try replay.table.verifyIntegrity()
-                return slot
-            } catch {
-                // The node may have deleted it just now.
-                output.notes.append("\(path) is left out: \(error.cause)")
-            }
-        }
-        return nil
     }
 }

@@ -81,7 +81,7 @@ struct ListedChanges {
                 else { continue }
                 if case .handOver = command.step { stay.last = max(stay.last, row.slot) }
                 guard case .open = command.step, stay.arrival == nil else { continue }
-                let origin = KeyChangeTracer.OriginEntry(slot: row.slot, stamp: row.entry.stamp, of: nil)
+                let origin = CommandOrigin(slot: row.slot, stamp: row.entry.stamp, of: nil)
                 stay.arrival = LoggedWrites.Write(origin: origin, mutation: .transfer(command))
             }
         }

@@ -35,7 +35,7 @@ final class ReplayedChanges {
         // A shard that will get the key from another one begins empty, which says nothing of the key.
         if slot == .none, output.hasBegun { first = nil }
         var observer = BackupTable.ReplayObserver()
-        observer.keyChangeTracer = KeyChangeTracer(key) { [self] change, rows in
+        observer.tracer = KeyChangeTracer(key) { [self] change, rows in
             let value = try tracker.read(from: rows, changed: change?.changedElements)
             defer { expiresAt = value.expiresAt }
             first?.value = value
@@ -52,7 +52,7 @@ final class ReplayedChanges {
 
     private func add(_ change: KeyChangeTracer.Change, _ value: KeyValue) throws {
         guard change.appliedAt > repeatedUpTo ?? .none else { return }
-        var line = HistoryLine(change.mutation, of: key, in: shard, from: change.originEntry, nodeNames)
+        var line = HistoryLine(change.mutation, of: key, in: shard, from: change.origin, nodeNames)
         line.value = value
         line.appliedAt = change.appliedAt
         // The key was gone from its time on, whichever entry removes the row. A reset of the clock moves that time.

@@ -122,7 +122,7 @@ struct SimulatedFollower {
             let entries: [Entry?] = simulation.chosen[simulation.ordinal(of: ShardID(name: shard.name))].entries
             for slot in shard.slot..<min(shard.end, UInt64(entries.count)) {
                 guard case .command(let bytes)? = entries[Int(slot)]?.content else { continue }
-                let point: RestorePoint = .before(shard: shard.name, Slot(slot + 1))
+                let point: RestorePoint = .before(CommandName(shard: shard.name, Slot(slot + 1)))
                 all.append(point)
                 if Self.preparedFlush(entries[Int(slot)]) != nil { flushes.append(point) }
                 guard SessionCommand.isTransfer(bytes), case .transfer(let command)? = try? SessionCommand(bytes: bytes).mutation else {
@@ -147,7 +147,9 @@ struct SimulatedFollower {
     /// Before a flush, each shard has to end at its own part of that one, however near another flush is.
     private func checkEnds(_ rewind: Rewind, of manifest: FollowManifest, at point: RestorePoint) throws {
         func entries(_ shard: String) -> [Entry?] { simulation.chosen[simulation.ordinal(of: ShardID(name: shard))].entries }
-        guard case .before(let name?, let slot) = point, let id = Self.preparedFlush(entries(name)[Int(slot.rawValue) - 1]) else { return }
+        guard case .before(let name) = point, let id = Self.preparedFlush(entries(name.shard ?? "")[Int(name.slot.rawValue) - 1]) else {
+            return
+        }
         for shard in manifest.shards {
             let parts: [Int] = entries(shard.name).prefix(Int(shard.end)).enumerated().filter { Self.preparedFlush($1) == id }.map(\.offset)
             guard let end = rewind.ends[shard.name], parts.first ?? -1 >= shard.slot else { continue }

@@ -106,13 +106,20 @@ package final class BackupLog {
     package func forEachEntryBatch(after first: Slot = .none, through end: Slot, _ body: ([SlottedEntry]) throws(StorageError) -> Void)
         throws(StorageError)
     {
-        var reached: Slot = max(slotBeforeFirstEntry, first)
-        while reached < min(end, lastSlot) {
-            let page: [SlottedEntry] = try readEntryBatch(after: reached, through: min(end, lastSlot))
-            guard let row = page.last else { throw .damaged(path, "it lacks slot \(reached.next), or that is not what was written") }
+        var reached: Slot = first
+        while let page = try entryBatch(after: reached, through: end) {
             try body(page)
-            reached = row.slot
+            reached = page[page.count - 1].slot
         }
+    }
+
+    /// Returns the next few megabytes of the entries after `first` and up to `end`. Nil if there are none.
+    package func entryBatch(after first: Slot, through end: Slot) throws(StorageError) -> [SlottedEntry]? {
+        let reached: Slot = max(slotBeforeFirstEntry, first)
+        guard reached < min(end, lastSlot) else { return nil }
+        let page: [SlottedEntry] = try readEntryBatch(after: reached, through: min(end, lastSlot))
+        guard !page.isEmpty else { throw .damaged(path, "it lacks slot \(reached.next), or that is not what was written") }
+        return page
     }
 
     /// Returns the last entry that can be read without a gap, and the damage that stopped the reading. `damage` is nil if the files just
@@ -131,6 +138,9 @@ package final class BackupLog {
         }
         return (found, nil)
     }
+
+    /// The size of the segment files.
+    package func segmentByteCount() throws(StorageError) -> UInt64 { try segments?.byteCount() ?? 0 }
 
     /// A cheap check of the log: throws if a segment file, the first entry or the last entry is missing.
     package func checkFirstAndLastEntry() throws(StorageError) {

@@ -11,7 +11,7 @@ package import DecreeShardState
 package struct BackupTable: Sendable {
     /// Optional callbacks through which a tool observes the entries that are applied.
     package struct ReplayObserver {
-        package var keyChangeTracer: KeyChangeTracer?
+        package var tracer: ReplayTracer?
         package var onCommandsRefused: ((Slot, RefusedCommands) -> Void)?
         package var onSlotApplied: ((Slot) -> Void)?
 
@@ -67,10 +67,20 @@ package struct BackupTable: Sendable {
         try CrossShardTransactionTable.read(openForReading()).all.map(\.open)
     }
 
+    package func deferredCommands() throws(StorageError) -> DeferredCommands { try TableFile.readStateMachine(openForReading()).deferred }
+
+    /// Applies a client's command as the table's next entry, and returns that entry.
+    package func apply(_ command: SessionCommand, stamp: Stamp) throws(StorageError) -> SlottedEntry {
+        let row = SlottedEntry(
+            slot: try appliedPosition().slot.next, entry: Entry(ballot: .zero, stamp: stamp, content: .command(command.bytes)))
+        try withOpenTable { (table, _) throws(StorageError) in try table.replay([row]) }
+        return row
+    }
+
     /// Applies the entries of `log` up to `end`. The log has to have all entries after the table's current slot.
     package func rollForward(_ log: BackupLog, through end: Slot, _ observer: ReplayObserver = ReplayObserver()) throws(StorageError) {
         let start: Slot = try appliedPosition().slot
-        guard end > start || observer.keyChangeTracer != nil else { return }
+        guard end > start || observer.tracer != nil else { return }
         try withOpenTable(observer) { (table, group) throws(StorageError) in
             try log.forEachEntryBatch(after: start, through: end) { (entries) throws(StorageError) in
                 for entry in entries { group.addChosenEntry(entry) }
@@ -94,7 +104,7 @@ package struct BackupTable: Sendable {
     /// locks, commits the cross-shard transactions that `commits` names, and aborts the others. To do so it makes up log entries, which the
     /// cluster's log does not have, applies them, and returns them.
     package func settleUnfinishedWrites(committing commits: [TransactionID: [PreparedSlot]]) throws(StorageError) -> [SlottedEntry] {
-        guard !Self.nextSettlementMutations(try TableFile.readStateMachine(openForReading()).deferred, commits).isEmpty else {
+        guard !Self.nextSettlementMutations(try deferredCommands(), commits).isEmpty else {
             return []
         }
         var added: [SlottedEntry] = []
@@ -154,6 +164,29 @@ package struct BackupTable: Sendable {
         return parts.isEmpty ? [] : [.twoPhase(.forget(parts.map(\.id)))]
     }
 
+    /// Rewrites the file with only its live rows. It needs as much disk space again for a while, and the caller syncs the file.
+    ///
+    /// Sessions and finished commands keep their outcomes for retries, and those may hold values that are deleted by now. Only a table that a
+    /// log continues needs them.
+    package func eraseDeletedValues(keepingSessions: Bool) throws(StorageError) {
+        let compact: String = path + ".compact.part"
+        try environment.fileSystem.delete(compact)
+        defer { try? environment.fileSystem.delete(compact) }
+        try SnapshotFile.copyLiveRows(of: path, to: compact, keepingSessions: keepingSessions, vfs: environment.vfs)
+        try environment.fileSystem.rename(compact, to: path)
+    }
+
+    /// Returns the file's size and its `Checksum`.
+    package func measure() throws(StorageError) -> (byteCount: UInt64, hash: UInt64) {
+        var checksum = ChecksumStream()
+        var byteCount: UInt64 = 0
+        while case let chunk = try environment.fileSystem.read(path, at: byteCount, count: 256 << 10), !chunk.isEmpty {
+            checksum.add(chunk)
+            byteCount += UInt64(chunk.count)
+        }
+        return (byteCount, checksum.checksum)
+    }
+
     package func readFingerprint() throws(StorageError) -> TableFingerprint { try TableFingerprint(openForReading()) }
 
     private func openForReading() throws(StorageError) -> Connection {
@@ -177,7 +210,7 @@ package struct BackupTable: Sendable {
             var table = try TableBeingOpened(
                 path: path, checksums: checksums, environment: environment, expected: state, slotsPerTableHash: .max)
             table.appliedTable.eventRecorder.onRefusedCommands = observer.onCommandsRefused
-            if let watch = observer.keyChangeTracer { try table.appliedTable.attachTracer(watch) }
+            if let tracer = observer.tracer { try table.appliedTable.attachTracer(tracer) }
             try body(&table, &group)
             if table.appliedTable.hasUnbatchedChanges { try table.writeBatch() }
         }

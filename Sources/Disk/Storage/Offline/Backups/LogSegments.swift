@@ -30,6 +30,7 @@ final class LogSegments {
     /// How many copies of the backup's directory had begun at the last append. If another has begun since, a new segment starts.
     private var externalCopiesAtLastAppend: Int = 0
     private var cachedSegmentStartSlots: [Slot]?
+    private var knownByteCount: UInt64?
     /// The segment file that appends go to. A segment of an earlier process is never continued, since it may end in half a frame.
     private var openSegment: (path: String, byteCount: UInt64)?
 
@@ -112,6 +113,15 @@ final class LogSegments {
         return all
     }
 
+    /// Only the first call looks at the files. It may count a rewritten segment twice.
+    func byteCount() throws(StorageError) -> UInt64 {
+        if let knownByteCount { return knownByteCount }
+        var sum: UInt64 = 0
+        for first in try segmentStartSlots() { sum += try fileSystem.byteCount(of: segmentPath(first)) ?? 0 }
+        knownByteCount = sum
+        return sum
+    }
+
     /// Throws if a segment that this instance has listed or written no longer exists.
     func checkSegmentsExist() throws(StorageError) {
         for first in try segmentStartSlots() where try fileSystem.byteCount(of: segmentPath(first)) == nil {
@@ -142,6 +152,7 @@ final class LogSegments {
         try fileSystem.write(frame, to: path, at: offset)
         try fileSystem.sync(path)
         openSegment = (path, offset + UInt64(frame.count))
+        knownByteCount? += UInt64(frame.count)
     }
 
     /// Reads the frames of the segment that begins at slot `first`, without a last frame that is cut short.

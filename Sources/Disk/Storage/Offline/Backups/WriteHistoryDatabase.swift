@@ -14,22 +14,27 @@ package final class WriteHistoryDatabase {
 
         let slot: Slot
         let indexInLogEntry: Int
+        /// The position in the command's name. Nil if that has none.
+        let positionInName: Int?
         let stamp: Stamp
         let originNodeName: String?
         let writtenKeys: WrittenKeys
         let displayText: String
         let redisSyntaxText: String
+        let commandName: String?
 
         package init(
-            _ origin: KeyChangeTracer.OriginEntry, indexInLogEntry: Int, originNodeName: String?, writtenKeys: WrittenKeys,
-            displayText: String, redisSyntaxText: String
+            _ origin: CommandOrigin, indexInLogEntry: Int, originNodeName: String?, writtenKeys: WrittenKeys,
+            displayText: String, redisSyntaxText: String, commandName: String?
         ) {
             slot = origin.slot
             stamp = origin.stamp
+            positionInName = origin.position
             self.indexInLogEntry = indexInLogEntry
             self.originNodeName = originNodeName
             self.writtenKeys = writtenKeys
             self.displayText = displayText
+            self.commandName = commandName
             self.redisSyntaxText = redisSyntaxText
         }
     }
@@ -47,11 +52,11 @@ package final class WriteHistoryDatabase {
             PRAGMA synchronous = OFF;
             CREATE TABLE logged_commands (
                 id INTEGER PRIMARY KEY, stamp INTEGER, node TEXT, command TEXT, shard TEXT, slot INTEGER, redis_command TEXT,
-                position INTEGER);
+                position INTEGER, position_in_name INTEGER, command_name TEXT);
             CREATE TABLE logged_keys (id INTEGER, key TEXT, database INTEGER);
             CREATE VIEW writes AS
             SELECT strftime('%Y-%m-%d %H:%M:%f', stamp / 1000.0, 'unixepoch') AS time, node, key, command, database, shard, slot,
-                redis_command, position
+                redis_command, position, shard || ':' || slot || coalesce('.' || position_in_name, '') AS name, command_name
             FROM logged_keys CROSS JOIN logged_commands USING (id)
             """)
     }
@@ -62,7 +67,8 @@ package final class WriteHistoryDatabase {
         try connection.execute("PRAGMA synchronous = OFF; PRAGMA journal_mode = OFF")
         let transaction: Transaction = try connection.begin()
         var id: Int64 = try connection.integer("SELECT max(id) FROM logged_commands") ?? 0
-        let commands: Statement = try connection.prepare("INSERT INTO logged_commands VALUES (?1, ?2, nullif(?3, ''), ?4, ?5, ?6, ?7, ?8)")
+        let commands: Statement = try connection.prepare(
+            "INSERT INTO logged_commands VALUES (?1, ?2, nullif(?3, ''), ?4, ?5, ?6, ?7, ?8, nullif(?9, -1), nullif(?10, ''))")
         let keys: Statement = try connection.prepare("INSERT INTO logged_keys VALUES (?1, CAST(?2 AS TEXT), ?3)")
         if lastKeyRowIDsAtFlushCommand?.shard != shard {
             lastKeyRowIDsAtFlushCommand = (
@@ -74,7 +80,7 @@ package final class WriteHistoryDatabase {
             try commands.run(
                 with: id, Int64(clamping: row.stamp.rawValue), row.originNodeName ?? "", row.displayText, shard,
                 Int64(clamping: row.slot.rawValue),
-                row.redisSyntaxText, Int64(row.indexInLogEntry))
+                row.redisSyntaxText, Int64(row.indexInLogEntry), Int64(row.positionInName ?? -1), row.commandName ?? "")
             switch row.writtenKeys {
             case .wholeDatabase(let database): try addKeysDeletedByFlush(id, of: database, connection)
             case .individual(let all):

@@ -1,0 +1,172 @@
+import DecreeClient
+import DecreeClusterFile
+import DecreeCommands
+import DecreePaxos
+import DecreeRows
+import DecreeSQLite
+import DecreeShardState
+import DecreeStorage
+
+/// Why `--before` may not show these keys as they were just before the command.
+package struct BoundaryDoubt {
+    let shard: String
+    let keys: [Key]
+    package let text: String
+}
+
+/// Where the logs end for `--before` a command (docs/internals/backups.md, "Before a command"). The command's own shards end by its entries,
+/// and the others by its time.
+struct CommandBoundary {
+    /// The parts of a flush that is no transaction reach the shards within this time.
+    private static let flushMilliseconds: UInt64 = 10_000
+
+    private let name: CommandName
+    private let named: LoggedShard
+    private let entry: Entry
+    private let time: UInt64
+    /// Nil for an entry that has no command.
+    private let command: SessionCommand?
+    /// For each shard that has a part of the command, the slot before that part.
+    private(set) var anchors: [String: Slot] = [:]
+    private(set) var ends: [Slot] = []
+    private var doubts: [BoundaryDoubt] = []
+
+    /// The ID of the command, if it is a transaction across shards.
+    var transaction: TransactionID? { command?.mutation.prepareRequest?.id }
+
+    var shardName: String { named.name }
+
+    /// The entry's commands up to the named one.
+    private var commands: [LoggedCommand] { (command?.mutation.loggedCommands ?? []).filter { $0.position ?? 0 <= name.position ?? .max } }
+    private var isFlush: Bool { command?.mutation.bringsFlush == true }
+    private var isInPipeline: Bool { if case .shared? = command?.mutation { true } else { false } }
+
+    init(before name: CommandName, in shards: [LoggedShard]) throws {
+        guard let named = shards.first(where: { name.isOf($0.name, shardCount: shards.count) }) else {
+            throw ExitFailure.usage(
+                "--before takes SHARD:SLOT, with a shard such as \(shards.first?.name ?? "shard1"), as the node's log says it")
+        }
+        guard name.slot > named.start, let entry = try named.log.entry(at: name.slot) else {
+            throw ExitFailure.configuration("\(named.name) reaches only the slots behind \(named.start), up to \(named.log.lastSlot)")
+        }
+        self.name = name
+        self.named = named
+        self.entry = entry
+        command = entry.command
+        time = named.times.estimatedUnixMilliseconds(of: SlottedEntry(slot: name.slot, entry: entry))
+        guard name.position == nil || commands.last?.position == name.position else {
+            throw ExitFailure.configuration(
+                "\(named.name):\(name.slot) has no command at that position: name one as decree history prints it")
+        }
+        for shard in shards { ends.append(try findEnd(of: shard)) }
+        guard transaction != nil, name.position ?? 0 > 0 else { return }
+        let whole = CommandName(shard: named.name, name.slot)
+        doubt(
+            in: named.name,
+            "a node has joined it with earlier commands into one transaction across shards, and --before \(whole) leaves out all")
+    }
+
+    private mutating func doubt(in shard: String, keys: [Key] = [], _ text: String) {
+        doubts.append(BoundaryDoubt(shard: shard, keys: keys, text: "--before \(name) can't be exact: \(text)"))
+    }
+
+    private mutating func findEnd(of shard: LoggedShard) throws -> Slot {
+        guard let part = try part(in: shard) else { return try endByTime(of: shard) }
+        guard part > shard.start else { throw shard.tooEarly }
+        anchors[shard.name] = part.previous
+        return part.previous
+    }
+
+    /// The shard's part of the command. Of a flush that is no transaction, it is the nearest one. A part that was sent again counts with
+    /// its first entry.
+    private func part(in shard: LoggedShard) throws(StorageError) -> Slot? {
+        let own: Slot? = shard.name == named.name ? name.slot : nil
+        guard let command, isFlush || own == nil && command.mutation.prepareRequest?.participants.contains(shard.name) == true else {
+            return own
+        }
+        var found: [(slot: Slot, distance: UInt64, id: CommandID)] = []
+        try shard.log.forEachEntryBatch(through: shard.log.lastSlot) { entries in
+            for row in entries {
+                guard let other = row.entry.command else { continue }
+                let otherTime: UInt64 = shard.times.estimatedUnixMilliseconds(of: row)
+                let distance: UInt64 = max(otherTime, time) - min(otherTime, time)
+                let isPart: Bool =
+                    transaction.map { other.mutation.prepareRequest?.id == $0 }
+                    ?? (distance <= Self.flushMilliseconds && other.mutation == command.mutation)
+                if isPart { found.append((row.slot, distance, other.id)) }
+            }
+        }
+        let id: CommandID? = found.filter { $0.slot == own ?? $0.slot }.min { $0.distance < $1.distance }?.id
+        return found.first { $0.id == id }?.slot
+    }
+
+    /// The logs do not say which entries of two shards come from one pipeline. One of the same node and command, at about the same time, may.
+    private mutating func endByTime(of shard: LoggedShard) throws -> Slot {
+        var end: Slot = try shard.end(at: time)
+        guard let command, !isFlush, let kind = (name.position == nil ? commands.first : commands.last)?.commandNames.first else {
+            return end
+        }
+        let reach: UInt64 = isInPipeline ? EntryWriteTimes.clockSkewMillisecondsMax : 0
+        let times: ClosedRange<UInt64> = time - min(time, reach)...time + reach
+        try shard.log.forEachEntryBatch(after: shard.start, through: shard.log.lastSlot) { entries in
+            for row in entries {
+                let otherTime: UInt64 = shard.times.estimatedUnixMilliseconds(of: row)
+                guard times.contains(otherTime), let other = row.entry.command, other.session.node == command.session.node,
+                    other.mutation.prepareRequest == nil
+                else { continue }
+                let alike: [LoggedCommand] = other.mutation.loggedCommands.filter { $0.commandNames.first == kind }
+                guard let first = alike.first else { continue }
+                if otherTime == time { end = min(end, row.slot.previous) }
+                // The commands from the first one of a pipeline on are all left out, as they should be.
+                if isInPipeline, name.position ?? 0 == 0, otherTime >= time { continue }
+                let otherName = CommandName(shard: shard.name, row.slot, position: first.position)
+                doubt(
+                    in: shard.name, keys: alike.flatMap(\.writtenKeys),
+                    "the \(kind) at \(otherName) may be of the same pipeline, and no log has the order of the two")
+            }
+        }
+        return end
+    }
+
+    /// The earlier commands of the named entry, as an entry of their own.
+    var earlierCommands: (shard: LoggedShard, command: SessionCommand, stamp: Stamp)? {
+        guard let command, let position = name.position, commands.count > 1 else { return nil }
+        let mutation: Mutation
+        switch command.mutation {
+        case .shared(let shared): mutation = .shared(SharedWrites(Array(shared.writes.prefix(position))))
+        case .transaction(let batch):
+            mutation = .transaction(batch.keeping(batch.commands.indices.filter { batch.positions[$0] < position }))
+        default: return nil
+        }
+        let shorter = SessionCommand(
+            session: command.session, sequence: command.sequence, answeredBelow: command.answeredBelow, previous: command.previous,
+            isOrdered: command.isOrdered, mutation: mutation, time: command.time, answerBytesMax: command.answerBytesMax,
+            workMax: command.workMax,
+            rules: command.rules)
+        return (named, shorter, entry.stamp)
+    }
+
+    /// The tables are at the cut, and have not been settled. `isLeftOut` says whether the restore aborts a transaction that was committed.
+    func doubts(at cut: BackupCut, of shards: [LoggedShard], isLeftOut: (TransactionID) throws -> Bool) throws -> [BoundaryDoubt] {
+        var result = self
+        // A flush meets every command in flight. None of those had been answered when the flush came.
+        for shard in shards where !isFlush {
+            guard let anchor = anchors[shard.name], let part = try shard.log.entry(at: anchor.next)?.command else { continue }
+            let keys: [Key] = (shard.name == named.name ? commands : part.mutation.loggedCommands).flatMap(\.writtenKeys)
+            let used = ReadWriteSet(keys, isExclusive: false)
+            var skipsWrite = false
+            try shard.log.forEachEntryBatch(after: Slot(cut.slots[shard.name] ?? 0), through: anchor) { entries in
+                skipsWrite =
+                    skipsWrite || entries.contains { $0.entry.command.map { ReadWriteSet(.mutation($0.mutation)).overlaps(used) } == true }
+            }
+            let deferred: DeferredCommands = try shard.table.deferredCommands()
+            let holders: [TransactionID] = deferred.parts.all.map(\.open).filter { $0.locks.overlaps(used) }.map(\.id)
+            // The commands that wait for the named transaction's own locks come after it.
+            let waits =
+                try !holders.contains { $0 == transaction }
+                && (deferred.hasWaitingCommand(ahead: part, using: used) || holders.contains(where: isLeftOut))
+            if skipsWrite || waits { result.doubt(in: shard.name, keys: keys, "it has waited for commands that no instant has without it") }
+        }
+        return result.doubts
+    }
+}

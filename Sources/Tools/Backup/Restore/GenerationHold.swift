@@ -1,0 +1,21 @@
+import Glibc
+
+/// Keeps `decree backup --follow` from deleting a generation, and all later ones, while a tool reads them. It is a shared lock on the directory.
+package final class GenerationHold {
+    private let descriptor: Int32
+
+    /// Where the lock can't be taken, the reader does without it.
+    init(_ directory: String) {
+        descriptor = open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
+        if descriptor >= 0 { flock(descriptor, LOCK_SH | LOCK_NB) }
+    }
+
+    deinit { if descriptor >= 0 { close(descriptor) } }
+
+    static func isHeld(_ directory: String) -> Bool {
+        let descriptor: Int32 = open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
+        guard descriptor >= 0 else { return false }
+        defer { close(descriptor) }
+        return flock(descriptor, LOCK_EX | LOCK_NB) != 0 && errno == EWOULDBLOCK
+    }
+}

@@ -1,0 +1,83 @@
+package import DecreeClient
+import DecreeClusterFile
+import DecreePaxos
+import DecreeStatus
+package import DecreeStorage
+
+/// Fetches from a running cluster the entries that follow the logs of a backup or a node.
+package final class LogTails {
+    private static let keepUpMilliseconds: Int64 = 1_000
+
+    private let source: ConnectedNodes
+    private let status: ClusterStatus
+    private let directory: String
+    private var downloads: [String: LogDownload] = [:]
+    private var keptUpAt: Int64
+    /// Why a shard of the cluster has no tail.
+    package private(set) var problems: [String: String] = [:]
+    package let title: String
+
+    /// `stretches` are the last ones of their shards. The tails' files are made in `directory`.
+    package init(after stretches: [LogStretch], from access: NodeAccess, in directory: String) throws {
+        source = ConnectedNodes(access)
+        status = try source.status()
+        title = status.title(access)
+        self.directory = directory
+        keptUpAt = source.milliseconds
+        for shard in status.shardNames where !status.hasNotBegun(shard) {
+            guard let stretch = stretches.first(where: { $0.shard == shard }) else {
+                problems[shard] = "the source has no log of it"
+                continue
+            }
+            do { try begin(after: stretch) } catch let error as ExitFailure where error.isUnavailable { end(shard, "\(error)") }
+        }
+    }
+
+    package func log(of shard: String) -> BackupLog? { downloads[shard]?.log }
+
+    private func begin(after stretch: LogStretch) throws {
+        let (shard, last): (String, Slot) = (stretch.shard, stretch.log.lastSlot)
+        let log = BackupLog(path: "\(directory)/\(shard).tail", after: last, environment: .onRealFileSystem())
+        let download = LogDownload(shard, into: log, from: status.hosts(of: shard), source)
+        downloads[shard] = download
+        // A cluster that was restored, or runs from older files, has other entries at the same slots.
+        var isSame: Bool = stretch.genesis.map { genesis in status.geneses(of: shard).allSatisfy { $0 == genesis } } ?? true
+        if isSame, last > .none {
+            if let chosen = try download.chosenEntry(at: last) {
+                isSame = try chosen.stamp == (stretch.log.entry(at: last)?.stamp ?? stretch.stampBeforeLog())
+            } else {
+                isSame = download.hasCompacted(through: last) && stretch.genesis != nil
+            }
+        }
+        guard isSame else { return end(shard, "the cluster's log does not continue the source's, or can't be read (\(download.problems))") }
+        try catchUp(shard)
+    }
+
+    private func end(_ shard: String, _ problem: String) {
+        downloads[shard] = nil
+        problems[shard] = problem
+    }
+
+    /// Fetches all entries that were chosen before the call. The shard loses its tail if the nodes have dropped some of them.
+    package func catchUp(_ shard: String) throws {
+        guard let download = downloads[shard] else { return }
+        guard let last = try download.end(askingFirst: nil, retries: true) else {
+            throw ExitFailure.unavailable("no leader of \(shard) says where its log ends (\(download.problems))")
+        }
+        if download.log.lastSlot < last { try download.keepUp() }
+        if download.log.lastSlot < last { try download.fetchFromAll() }
+        guard download.log.lastSlot >= last || !download.isCompacted else {
+            return end(shard, "the nodes have dropped the entries behind slot \(download.log.lastSlot)")
+        }
+        try download.fetch(through: last)
+    }
+
+    /// Makes the nodes keep their logs. Long work calls it often, and it does something about once a second.
+    package func keepUp() throws {
+        guard source.milliseconds >= keptUpAt + Self.keepUpMilliseconds else { return }
+        for download in downloads.values { try download.keepUp() }
+        keptUpAt = source.milliseconds
+    }
+
+    package func stop(allBut shards: Set<String>) { downloads = downloads.filter { shards.contains($0.key) } }
+}

@@ -1,0 +1,27 @@
+package import DecreeRows
+
+/// The names of the keys that one run of `decree restore --keys` or `decree undo` uses for itself. Each has a shard's prefix before it.
+package struct ToolKeys {
+    private static let draftLabel = "decree-restore:"
+    private static let markLabel = "decree-undo:"
+    private static let digitCount = 16
+    static let draftPattern: String = "*" + draftLabel + String(repeating: "[0-9a-f]", count: digitCount)
+
+    /// No other run has the same.
+    private let digits = String(UInt64.random(in: 1 << 63 ... .max), radix: 16)
+
+    package init() {}
+
+    /// A large value is built under this name, and then renamed.
+    var draft: Bytes { Bytes(word: Self.draftLabel + digits) }
+    /// Each transaction of an undo ends with a `DEL` of this key, which never exists. That tells it from other writes in the log.
+    var mark: Bytes { Bytes(word: Self.markLabel + digits) }
+
+    package func isOwnMark(_ key: Key) -> Bool { Database.name(of: key).suffix(mark.count).elementsEqual(mark) }
+    package static func isMark(_ key: Key) -> Bool { has(markLabel, key) }
+    package static func isDraft(_ key: Key) -> Bool { has(draftLabel, key) }
+
+    private static func has(_ label: String, _ key: Key) -> Bool {
+        Database.name(of: key).dropLast(digitCount).suffix(label.utf8.count).elementsEqual(label.utf8)
+    }
+}

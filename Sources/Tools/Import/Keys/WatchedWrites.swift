@@ -1,0 +1,50 @@
+import DecreeClient
+import DecreeClusterFile
+import DecreeRESP
+import DecreeRows
+
+/// The requests that give one key its value.
+struct KeyWrite {
+    let key: Key
+    let requests: [[Bytes]]
+}
+
+/// Writes keys only if no other client has written them: a compare-and-set (docs/internals/backups.md, "Undo"). `WATCH` covers the time from
+/// the check on. So a transaction may be sent again whatever has become of it.
+struct WatchedWrites {
+    /// Expiry and a change of shards can also abort a transaction, but not again and again.
+    private static let abortsMax = 20
+
+    let target: ImportTarget
+    let toolKeys: ToolKeys
+    let changedKeys: KeyWriter.ChangedKeys
+
+    /// The keys are of one database and one shard. Returns the replies to the requests, without those of the keys that have changed.
+    func send(_ all: [KeyWrite]) throws -> [Reply] {
+        var writes: [KeyWrite] = all
+        for _ in 0..<Self.abortsMax {
+            if let replies = try target.retrying({ _ in try attempt(&writes) }) { return replies }
+            // Among many busy keys, some other one may change during each attempt.
+            if writes.count > 1 { return try send(Array(writes[..<(writes.count / 2)])) + send(Array(writes[(writes.count / 2)...])) }
+        }
+        throw ExitFailure.unavailable("\(KeyPlan.text(of: all[0].key)) changes all the time: stop its writers, and run the command again")
+    }
+
+    /// Nil if the transaction was aborted.
+    private func attempt(_ writes: inout [KeyWrite]) throws -> [Reply]? {
+        guard let first = writes.first?.key else { return [] }
+        let database = Database(of: first)
+        let watch: [Bytes] = [Bytes(word: "WATCH")] + writes.map { Database.name(of: $0.key) }
+        try KeyWriter.check(try target.attempt([[Bytes(word: "UNWATCH")], watch], in: database))
+        let changed: Set<Key> = try changedKeys(writes.map(\.key))
+        writes.removeAll { changed.contains($0.key) }
+        guard !writes.isEmpty else {
+            _ = try target.attempt([[Bytes(word: "UNWATCH")]], in: database)
+            return []
+        }
+        let mark: [Bytes] = [Bytes(word: "DEL"), target.key(named: toolKeys.mark, inShardOf: first)]
+        let replies: [Reply] = try KeyWriter.check(
+            try target.attempt(KeyWriter.transaction(writes.flatMap(\.requests) + [mark]), in: database))
+        return replies.last.flatMap { $0.items.isEmpty ? nil : $0.items.dropLast() }
+    }
+}

@@ -1,0 +1,51 @@
+import DecreeClusterFile
+import DecreePaxos
+import DecreeSQLite
+import DecreeStorage
+
+/// A copy of a replica's chosen entries.
+struct NodeLog {
+    private let replica: StoredReplica
+    let log: BackupLog
+    /// Nil if the log is empty.
+    let firstStamp: Stamp?
+
+    /// A running node compacts its log meanwhile. If that overtakes the copy, the copy begins again.
+    init(of replica: StoredReplica, through end: Slot, at path: String) throws {
+        var log = BackupLog(path: path, after: end, environment: ScratchReplay.environment)
+        var firstStamp: Stamp?
+        try replica.log.forEachEntryBatch { (page) throws(StorageError) in
+            let entries = page.filter { $0.slot <= end }
+            if let first = entries.first, first.slot != log.lastSlot.next {
+                log = BackupLog(path: path, after: first.slot.previous, environment: ScratchReplay.environment)
+                firstStamp = first.entry.stamp
+            }
+            try log.append(entries)
+        }
+        guard log.lastSlot == end else {
+            throw ExitFailure.unavailable("\(replica.directory) compacts its log faster than it is read: ask again")
+        }
+        self.replica = replica
+        self.log = log
+        self.firstStamp = firstStamp
+    }
+
+    /// Returns the slot of the oldest table that the log continues, or nil if the node has none.
+    func copyOldestTable(to table: BackupTable, note: (String) -> Void) throws -> Slot? {
+        guard log.slotBeforeFirstEntry > .none else {
+            try table.makeEmpty(for: replica.owner)
+            return log.slotBeforeFirstEntry
+        }
+        for (slot, path) in StoredReplica.snapshots(in: replica.directory) where log.slotBeforeFirstEntry <= slot && slot <= log.lastSlot {
+            do throws(StorageError) {
+                try table.copy(from: path)
+                try table.verifyIntegrity()
+                return slot
+            } catch {
+                // The node may have deleted it just now.
+                note("\(path) is left out: \(error.cause)")
+            }
+        }
+        return nil
+    }
+}

@@ -1,0 +1,42 @@
+package import DecreeBackup
+import DecreeClusterFile
+import DecreePaxos
+import DecreeSQLite
+import DecreeStorage
+
+/// The logs of a continuous backup or of a node's directory, each with a table to replay it on. A node's count as one generation.
+package struct PastLogs {
+    package let generations: [FollowedLogs.Generation]
+    /// Lines for the user, about logs that end early.
+    package let warnings: [String]
+    /// The caller keeps it for as long as it reads the logs.
+    package let hold: GenerationHold?
+
+    /// The logs have the commands since `time`, or else the named ones, if the source has them. Copies are made in `directory`.
+    package init(_ path: String, since time: UInt64?, with names: [CommandName], in directory: String) throws {
+        switch try DataPath(path) {
+        case .followed(let path):
+            let since: UInt64 = try time ?? names.compactMap { try FollowedLogs.time(before: $0, in: path) }.min() ?? .max
+            let logs = try FollowedLogs(in: path, since: since)
+            (generations, warnings, hold) = (logs.generations, logs.warnings, logs.hold)
+        case .node, .replica:
+            let scratch = SQLScratch(in: directory)
+            let source = try SQLSource(path, scratch)
+            let stretches: [LogStretch] = try source.shards().withKeys.compactMap(\.replica).map { try Self.stretch(of: $0, scratch) }
+            generations = [FollowedLogs.Generation(cluster: source.cluster, stretches: stretches, times: 0...0, isContinuation: false)]
+            (warnings, hold) = ([], nil)
+        case .backup, .file, .tableWithoutLog:
+            throw ExitFailure.configuration("\(path) has no log: name the directory of a node, or of decree backup --follow")
+        }
+    }
+
+    private static func stretch(of replica: StoredReplica, _ scratch: SQLScratch) throws -> LogStretch {
+        let copy = try NodeLog(of: replica, through: replica.chosenUpTo, at: try scratch.path())
+        let oldest = BackupTable(path: try scratch.path(), environment: ScratchReplay.environment)
+        let stamp: Stamp = copy.log.slotBeforeFirstEntry == .none ? .zero : try copy.firstStamp ?? replica.table().lastAppliedStamp
+        return LogStretch(
+            shard: replica.owner.shardName, genesis: nil, log: copy.log, repeatedUpTo: nil,
+            snapshotSlot: try copy.copyOldestTable(to: oldest) { _ in },
+            copySnapshot: { try ScratchReplay.environment.fileSystem.rename(oldest.path, to: $0.path) }, stampBeforeLog: { stamp })
+    }
+}

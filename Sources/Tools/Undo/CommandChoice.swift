@@ -1,0 +1,46 @@
+package import DecreeBackup
+package import DecreeClient
+import DecreeCommands
+import DecreeImport
+import DecreeRows
+
+/// The commands that the user wants to undo.
+package enum CommandChoice {
+    case names([CommandName])
+    case span(Span)
+
+    /// The commands of a time that meet all conditions. An empty list is no condition.
+    package struct Span {
+        /// What `commandNames` calls the transactions of an undo.
+        static let undoName = "UNDO"
+
+        /// By the stamps of the entries, in milliseconds since 1970.
+        let times: ClosedRange<UInt64>
+        /// A command has to write one of these.
+        let keys: KeyFilter
+        let commandNames: Set<String>
+        let nodes: Set<String>
+
+        package init(times: ClosedRange<UInt64>, keys: KeyFilter, commandNames: [String], nodes: [String]) {
+            self.times = times
+            self.keys = keys
+            // The log has an `UNLINK` as a `DEL`.
+            self.commandNames = Set(commandNames.map { $0.uppercased() }.map { $0 == "UNLINK" ? "DEL" : $0 })
+            self.nodes = Set(nodes)
+        }
+
+        static func names(of command: LoggedCommand) -> [String] {
+            command.writes.last?.operation.writtenKeys.contains(where: ToolKeys.isMark) == true ? [undoName] : command.commandNames
+        }
+
+        func matchesKeys(of command: LoggedCommand) -> Bool {
+            command.writes.contains { write in
+                guard let flush = write.operation as? Flush else { return write.operation.writtenKeys.contains(where: keys.matches) }
+                return flush.database == nil || keys.database == nil || flush.database == keys.database
+            }
+        }
+    }
+
+    var span: Span? { if case .span(let span) = self { span } else { nil } }
+    var names: [CommandName] { if case .names(let names) = self { names } else { [] } }
+}

@@ -1,0 +1,78 @@
+import DecreeBackup
+import DecreeCommands
+import DecreeImport
+import DecreePaxos
+import DecreeRows
+import DecreeShardState
+import DecreeStorage
+
+/// Tells which keys the cluster may have written since the replay has ended. It reads the cluster's log, and applies nothing. So a command
+/// counts if it names the key, even if it is refused.
+final class LaterWrites {
+    private struct Shard {
+        /// As of the end of the replay.
+        let transfers: KeyTransfers
+        var readUpTo: Slot
+        /// The databases that it has flushed. Nil stands for all.
+        var flushed: Set<Database?> = []
+        var hasHandedKeysOver = false
+    }
+
+    private let tails: LogTails
+    private let former: FormerValues
+    private let toolKeys: ToolKeys
+    private var shards: [String: Shard] = [:]
+    private var writtenKeys: Set<Key> = []
+    /// The stamps of this undo's own entries, as far as they have been read.
+    private(set) var ownTimes: ClosedRange<UInt64>?
+
+    init(_ tails: LogTails, _ former: FormerValues, _ toolKeys: ToolKeys) {
+        self.tails = tails
+        self.former = former
+        self.toolKeys = toolKeys
+    }
+
+    func follow(_ shard: String, after slot: Slot, serving transfers: KeyTransfers) {
+        shards[shard] = Shard(transfers: transfers, readUpTo: slot)
+    }
+
+    /// Reads all that the shards of these keys have chosen before the call.
+    func catchUp(for keys: [Key]) throws {
+        try tails.keepUp()
+        for (name, shard) in shards where keys.contains(where: shard.transfers.serves) {
+            try tails.catchUp(name)
+            guard let log = tails.log(of: name) else { continue }
+            var shard: Shard = shard
+            try log.forEachEntryBatch(after: shard.readUpTo, through: log.lastSlot) { entries in
+                for row in entries { read(row.entry, &shard) }
+            }
+            shard.readUpTo = log.lastSlot
+            shards[name] = shard
+        }
+    }
+
+    func hasWritten(_ key: Key) -> Bool {
+        writtenKeys.contains(key)
+            || shards.values.contains { !$0.flushed.isDisjoint(with: [nil, Database(of: key)]) && $0.transfers.serves(key) }
+    }
+
+    /// Whether the key's writes may be in a log that is not read.
+    func mayHaveMissed(_ key: Key) -> Bool {
+        !shards.contains { !$1.hasHandedKeysOver && $1.transfers.serves(key) && tails.log(of: $0) != nil }
+    }
+
+    private func read(_ entry: Entry, _ shard: inout Shard) {
+        guard let mutation = entry.command?.mutation else { return }
+        if case .transfer(let command) = mutation, case .handOver = command.step { shard.hasHandedKeysOver = true }
+        if case .resetClock = mutation { former.markAsWritten(onlyWithTTL: true, where: shard.transfers.serves) }
+        for command in mutation.loggedCommands {
+            let keys: [Key] = command.writtenKeys
+            guard keys.last.map(toolKeys.isOwnMark) != true else {
+                ownTimes.extend(to: entry.stamp.rawValue)
+                continue
+            }
+            writtenKeys.formUnion(keys.filter(former.contains))
+            for case let flush as Flush in command.writes.map(\.operation) { shard.flushed.insert(flush.database) }
+        }
+    }
+}

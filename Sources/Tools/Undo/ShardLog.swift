@@ -1,0 +1,60 @@
+import DecreeBackup
+import DecreeInspection
+import DecreePaxos
+import DecreeSharding
+import DecreeStorage
+
+/// One shard's log without a gap: through the generations of a backup, and then the entries that only the cluster has.
+struct ShardLog {
+    /// The entries behind `start`, up to `end`. The log of a running cluster grows beyond that.
+    typealias Part = (log: BackupLog, start: Slot, end: Slot)
+
+    /// It has the table that the log continues.
+    let first: LogStretch
+    private(set) var parts: [Part]
+    let nodeNames: [NodeID: String]
+
+    var shard: String { first.shard }
+    var end: Slot { parts[parts.count - 1].end }
+
+    /// Returns a list for each time between two gaps, oldest first. Keys only move to the later shards of a list.
+    static func periods(in past: PastLogs, _ tails: LogTails) -> [[ShardLog]] {
+        var periods: [[FollowedLogs.Generation]] = []
+        for generation in past.generations { periods.append(((generation.isContinuation ? periods.popLast() : nil) ?? []) + [generation]) }
+        var all: [[ShardLog]] = periods.map(logs)
+        for (index, own) in (all.last ?? []).enumerated() {
+            guard let tail = tails.log(of: own.shard) else { continue }
+            all[all.count - 1][index].parts.append((tail, tail.slotBeforeFirstEntry, tail.lastSlot))
+        }
+        return all
+    }
+
+    private static func logs(in generations: [FollowedLogs.Generation]) -> [ShardLog] {
+        let names: [NodeID: String] = generations.reduce([:]) { $0.merging($1.cluster?.nodeNames ?? [:]) { $1 } }
+        let order: [String] = generations.last?.cluster?.history.shards.map(\.name) ?? []
+        let logs: [ShardLog] = Dictionary(grouping: generations.flatMap(\.stretches), by: \.shard).values.map { stretches in
+            let parts: [Part] = stretches.enumerated().map { index, stretch in
+                (stretch.log, index == 0 ? stretch.log.slotBeforeFirstEntry : stretches[index - 1].log.lastSlot, stretch.log.lastSlot)
+            }
+            return ShardLog(first: stretches[0], parts: parts, nodeNames: names)
+        }
+        return logs.sorted { (order.firstIndex(of: $0.shard) ?? -1, $0.shard) < (order.firstIndex(of: $1.shard) ?? -1, $1.shard) }
+    }
+
+    /// `meanwhile` gets the last slot so far, after each few megabytes.
+    func forEachEntry(meanwhile: (ShardLog, Slot) throws -> Void, _ body: (SlottedEntry) throws -> Void) throws {
+        for part in parts {
+            var reached: Slot = part.start
+            while let entries = try part.log.entryBatch(after: reached, through: part.end) {
+                try entries.forEach(body)
+                reached = entries[entries.count - 1].slot
+                try meanwhile(self, reached)
+            }
+        }
+    }
+
+    /// Such as `40 % of the log of shard1`.
+    func progress(at slot: Slot) -> String {
+        "\(100 * parts[0].start.distance(to: slot) / max(parts[0].start.distance(to: end), 1)) % of the log of \(shard)"
+    }
+}

@@ -1,0 +1,127 @@
+import DecreeBackup
+import DecreeCommands
+import DecreeImport
+import DecreeInspection
+import DecreePaxos
+import DecreeRows
+import DecreeSQLite
+import DecreeShardState
+import DecreeStorage
+
+/// Replays one shard's log, and notes in `FormerValues` what its writes do.
+final class ShardReplay: WriteObserver {
+    /// What is known of a write before it has changed anything. It may yet be refused.
+    private struct BegunWrite {
+        let isChosen: Bool
+        /// For a chosen write, the keys that it may be the first to change.
+        var values: [Key: FormerValues.Value] = [:]
+        /// For a flush, the keys that it is about to delete, as far as they matter.
+        var flushedKeys: [Key] = []
+        var isReported = false
+    }
+
+    private static let keysPerPage = 1000
+
+    private let shard: String
+    private let table: BackupTable
+    private let chosen: ChosenCommands
+    private let former: FormerValues
+    private let onChosenChange: (TracedWrite) throws -> Void
+    private var begunWrites: [Slot: BegunWrite] = [:]
+    /// A callback of the table can only throw the table's kind of error.
+    private var failure: (any Error)?
+
+    /// `table` is what the shard's log continues.
+    init(
+        of shard: String, on table: BackupTable, _ chosen: ChosenCommands, _ former: FormerValues,
+        onChosenChange: @escaping (TracedWrite) throws -> Void
+    ) {
+        self.shard = shard
+        self.table = table
+        self.chosen = chosen
+        self.former = former
+        self.onChosenChange = onChosenChange
+    }
+
+    var hasUnfinishedChosenCommand: Bool { begunWrites.values.contains { $0.isChosen && !$0.values.isEmpty } }
+
+    /// Returns which keys the shard serves in the end. `meanwhile` gets the last slot so far, after each few megabytes.
+    func run(_ log: ShardLog, meanwhile: @escaping (Slot) throws -> Void) throws -> KeyTransfers {
+        var observer = BackupTable.ReplayObserver()
+        observer.tracer = WriteTracer(self)
+        observer.onSlotApplied = { [self] slot in try? keepingFailure { try meanwhile(slot) } }
+        for part in log.parts {
+            do { try table.rollForward(part.log, through: part.end, observer) } catch { throw failure ?? error }
+            if let failure { throw failure }
+        }
+        let deferred: DeferredCommands = try table.deferredCommands()
+        let transfers: KeyTransfers = try table.keyTransfers()
+        // A command that has not ended may yet write its keys.
+        if !deferred.isIdle { former.markAsWritten { deferred.write($0) && transfers.serves($0) } }
+        return transfers
+    }
+
+    private func keepingFailure(_ body: () throws -> Void) throws {
+        do { try body() } catch {
+            failure = failure ?? error
+            throw error
+        }
+    }
+
+    func willWrite(_ write: TracedWrite, in transfers: KeyTransfers, rows: () -> any ReadableRows) throws {
+        var begun = BegunWrite(isChosen: chosen.contains(write.origin, in: shard))
+        if begun.isChosen || !former.isEmpty && write.mutation.isFlush {
+            let operations: [any WriteOperation] = write.mutation.loggedCommands.flatMap(\.writes).map(\.operation)
+            try keepingFailure { try look(before: operations, &begun, transfers, rows()) }
+        }
+        begunWrites[write.runsAt] = begun
+    }
+
+    private func look(
+        before operations: [any WriteOperation], _ begun: inout BegunWrite, _ transfers: KeyTransfers, _ rows: any ReadableRows
+    ) throws {
+        let flushed: [DecreeRows.Database?] = operations.compactMap { $0 as? Flush }.map(\.database)
+        var lastID: UInt64 = 0
+        while !flushed.isEmpty, case let page = try rows.keys(after: lastID, limit: Self.keysPerPage), let last = page.last {
+            for (_, key) in page where flushed.contains(where: { $0 == nil || $0 == DecreeRows.Database(of: key) }) && transfers.serves(key)
+            {
+                if try (begun.isChosen || former.contains(key)) && rows.state(of: key) != nil { begun.flushedKeys.append(key) }
+            }
+            lastID = last.id
+        }
+        guard begun.isChosen else { return }
+        for key in [operations.flatMap(\.writtenKeys), begun.flushedKeys].joined() where begun.values[key] == nil && !ToolKeys.isDraft(key)
+        {
+            if !former.contains(key) { begun.values[key] = try former.save(key, in: rows) }
+        }
+    }
+
+    func didWrite(_ write: TracedWrite, _ changes: TracedChanges, isLast: Bool, in transfers: KeyTransfers, rows: () -> any ReadableRows)
+        throws
+    {
+        // A reset moves all expiry times, and the saved ones would not follow.
+        if case .resetClock = write.mutation {
+            if isLast { former.markAsWritten(onlyWithTTL: true, where: transfers.serves) }
+            return
+        }
+        // A command that had begun before the log is not chosen.
+        var begun: BegunWrite = begunWrites.removeValue(forKey: write.runsAt) ?? BegunWrite(isChosen: false)
+        defer { if !isLast { begunWrites[write.runsAt] = begun } }
+        // A flush that goes in steps hides its keys at once, so they may be written again before it gets to them.
+        let hasFlushed: Bool = changes.removesAllKeys || !isLast && write.mutation.transaction == nil
+        let keys: [Key] = changes.keys + (hasFlushed ? exchange(&begun.flushedKeys, with: []) : [])
+        guard begun.isChosen else { return keys.forEach(former.markAsWritten) }
+        var hasChanged = false
+        for key in keys {
+            guard let value = begun.values.removeValue(forKey: key) else {
+                hasChanged = hasChanged || former.contains(key)
+                continue
+            }
+            // To remove the row of an expired key changes nothing.
+            if value.isAbsent, isLast, try rows().state(of: key) == nil { continue }
+            former.add(value, of: key)
+            hasChanged = true
+        }
+        if hasChanged, !exchange(&begun.isReported, with: true) { try keepingFailure { try onChosenChange(write) } }
+    }
+}

@@ -1,0 +1,141 @@
+import DecreeBackup
+package import DecreeClient
+package import DecreeClusterFile
+import DecreeImport
+import DecreeInspection
+import DecreeRows
+import DecreeSharding
+
+/// `decree undo`: gives each key that the chosen commands have changed its value from just before (docs/internals/backups.md, "Undo").
+///
+/// It keeps no state. A key that has its former value needs nothing, so a run can be repeated.
+package struct Undo {
+    package struct Options {
+        /// Otherwise it only shows its plan.
+        package var isConfirmed = false
+        package var overwritesConflicts = false
+        package var isJSON = false
+
+        package init() {}
+    }
+
+    private let options: Options
+    private let choice: CommandChoice
+    private let target: ImportTarget
+    private let report: UndoReport
+    private let toolKeys: ToolKeys
+    private let past: UndoReplay
+    /// Ascending, so that neighbours are of one shard.
+    private let keys: [Key]
+    /// One for each key.
+    private var actions: [UndoAction] = []
+
+    package static func run(_ choice: CommandChoice, from path: String, into access: NodeAccess, _ options: Options) throws(ExitFailure) {
+        try failing {
+            try ScratchDirectory.with { directory in
+                let report = UndoReport(isJSON: options.isJSON)
+                let target = try ImportTarget(access, waitSeconds: KeyWriter.waitSeconds)
+                let logs = try PastLogs(path, since: choice.span?.times.lowerBound, with: choice.names, in: directory)
+                let tails = try LogTails(after: logs.generations.last?.stretches ?? [], from: access, in: directory)
+                printNow("reads \(path), and compares it with \(tails.title)")
+                let toolKeys = ToolKeys()
+                let past = try UndoReplay(choice, in: logs, tails, toolKeys, report, directory: directory)
+                let keys: [Key] = (past.former.keys + past.keysWithoutPast.filter { !past.former.contains($0) }).sorted { $0.precedes($1) }
+                var undo = Undo(
+                    options: options, choice: choice, target: target, report: report, toolKeys: toolKeys, past: past, keys: keys)
+                try undo.run(tails)
+            }
+        }
+    }
+
+    private mutating func run(_ tails: LogTails) throws {
+        report.printCommandCounts()
+        actions = try plan(tails)
+        if !keys.isEmpty { report.printPlan(keys, actions) }
+        past.shortfalls.forEach(report.note)
+        noteMissedKeys(tails)
+        if keys.isEmpty, !past.countsInSpan.isEmpty {
+            report.note("the span has these commands: \(UndoReport.text(of: past.countsInSpan))")
+        }
+        if actions.contains(where: \.changesKey) {
+            if options.isConfirmed { try carryOut() } else { report.note("NOTHING HAS CHANGED: run it again with --yes" + exactSpan) }
+        }
+        try report.finish(keys, actions, isDone: options.isConfirmed)
+        try requireWholeResult()
+    }
+
+    private func isConflict(_ key: Key) -> Bool {
+        !options.overwritesConflicts && (past.former.isWrittenSince(key) || past.later.hasWritten(key) || past.later.mayHaveMissed(key))
+    }
+
+    private func plan(_ tails: LogTails) throws -> [UndoAction] {
+        let now: Int64 = try target.time()
+        var comparison = KeyComparison(with: target)
+        for key in keys where !past.keysWithoutPast.contains(key) {
+            if try !comparison.add(past.former.value(of: key, now: now)) { try comparison.add(absent: key) }
+            try tails.keepUp()
+        }
+        let needed: [Key: KeyPlan.Action] = try comparison.finish()
+        try past.later.catchUp(for: keys)
+        return keys.map { key in needed[key].map { $0 != .keep && isConflict(key) ? .conflict : UndoAction($0) } ?? .unknown }
+    }
+
+    private func noteMissedKeys(_ tails: LogTails) {
+        let count: Int = zip(keys, actions).count { $1 == .conflict && past.later.mayHaveMissed($0) }
+        guard count > 0 else { return }
+        let reason: String = tails.problems.min { $0.key < $1.key }.map { "\($0): \($1)" } ?? "keys move to another shard"
+        report.note("the last writes of \(counted(count, "key")) are not known, so they count as conflicts (\(reason))")
+    }
+
+    private mutating func carryOut() throws {
+        if choice.span != nil { printNow("if this is interrupted, run it again with --yes" + exactSpan) }
+        let now: Int64 = try target.time()
+        var lateConflicts: Set<Key> = []
+        var writer = KeyWriter(target, toolKeys) { [self] keys in
+            try past.later.catchUp(for: keys)
+            let changed = Set(keys.filter(isConflict))
+            lateConflicts.formUnion(changed)
+            return changed
+        }
+        var progress = PeriodicLine()
+        let count: Int = actions.count(where: \.changesKey)
+        for (index, key) in zip(keys, actions).lazy.filter(\.1.changesKey).map(\.0).enumerated() {
+            if let value = try past.former.value(of: key, now: now) { try writer.write(value) } else { try writer.delete(key) }
+            progress.print("has put back \(index) of \(counted(count, "key"))")
+        }
+        try writer.flush()
+        for index in keys.indices where lateConflicts.contains(keys[index]) { actions[index] = .conflict }
+        KeyPlan.lines(naming: keys.filter(lateConflicts.contains), as: UndoAction.conflict.rawValue).forEach(printNow)
+        printNow(
+            "has put back \(counted(actions.count { $0 == .create || $0 == .overwrite }, "key")), and deleted \(actions.count { $0 == .delete })"
+        )
+        try past.later.catchUp(for: keys)
+        guard let times = past.later.ownTimes else { return }
+        report.note(
+            "to undo this: --command \(CommandChoice.Span.undoName) --since \(TimeText.of(times.lowerBound)) --until \(TimeText.of(times.upperBound))"
+        )
+    }
+
+    /// A span that is given by an age, or has no end, would have other commands in the next run.
+    private var exactSpan: String {
+        guard let span = choice.span, let times = past.chosenTimes else { return "" }
+        let exact: ClosedRange<UInt64> = times.clamped(to: span.times)
+        return " --since \(TimeText.of(exact.lowerBound)) --until \(TimeText.of(exact.upperBound))"
+    }
+
+    private func requireWholeResult() throws(ExitFailure) {
+        let unknownCount: Int = actions.count { $0 == .unknown }
+        guard unknownCount == 0 else {
+            throw .unavailable(
+                "the source lacks the former value of \(counted(unknownCount, "key")): give the directory of decree backup --follow, or use decree restore --keys with an older backup"
+            )
+        }
+        guard past.shortfalls.isEmpty else { throw .unavailable("the undo is incomplete: \(past.shortfalls[0])") }
+        guard !keys.isEmpty else { throw .configuration("no chosen command has changed a key: look for the mistake with decree history") }
+        let conflictCount: Int = actions.count { $0 == .conflict }
+        guard conflictCount > 0 else { return }
+        throw .conflict(
+            "\(counted(conflictCount, "key")) may have been written since, and \(conflictCount == 1 ? "is" : "are") left alone: --overwrite undoes those writes too"
+        )
+    }
+}

@@ -1,0 +1,76 @@
+import DecreeBackup
+import DecreeClient
+import DecreeImport
+import DecreeInspection
+import DecreePaxos
+import DecreeRows
+import DecreeShardState
+import DecreeSharding
+import DecreeStorage
+
+/// The part of an undo that reads the past: it finds the chosen commands, and replays their shards up to the present.
+struct UndoReplay {
+    let former: FormerValues
+    let later: LaterWrites
+    let keysWithoutPast: Set<Key>
+    let countsInSpan: [String: Int]
+    let chosenTimes: ClosedRange<UInt64>?
+    /// Why the source may lack chosen commands, or parts of them.
+    private(set) var shortfalls: [String]
+
+    init(_ choice: CommandChoice, in past: PastLogs, _ tails: LogTails, _ toolKeys: ToolKeys, _ report: UndoReport, directory: String)
+        throws
+    {
+        defer { withExtendedLifetime(past.hold) {} }
+        let periods: [[ShardLog]] = ShardLog.periods(in: past, tails)
+        var progress = PeriodicLine()
+        let chosen = try ChosenCommands(choice, in: periods.flatMap(\.self)) { log, slot in
+            progress.print("has searched \(log.progress(at: slot))")
+            try tails.keepUp()
+        }
+        tails.stop(allBut: chosen.shardsToReplay)
+        former = FormerValues(try ValueSpool(path: "\(directory)/values"))
+        later = LaterWrites(tails, former, toolKeys)
+        keysWithoutPast = chosen.keysWithoutPast.filter { !ToolKeys.isMark($0) && !ToolKeys.isDraft($0) }
+        countsInSpan = chosen.countsInSpan
+        chosenTimes = chosen.times
+        shortfalls = try past.warnings + chosen.shortfalls + (choice.span.map { try Self.gaps(in: $0.times, past, tails) } ?? [])
+        let table = BackupTable(path: "\(directory)/table.sqlite", environment: ScratchReplay.environment)
+        for (index, logs) in periods.enumerated() {
+            // In a gap of the logs, any key may have been written.
+            former.markAsWritten { _ in true }
+            for log in logs where chosen.shardsToReplay.contains(log.shard) && log.first.snapshotSlot != nil {
+                try log.first.copySnapshot(table)
+                let replay = ShardReplay(of: log.shard, on: table, chosen, former) { write in
+                    let node: String? = log.nodeNames[NodeID(rawValue: write.origin.session.node)]
+                    try report.add(write, chosen.id(of: write.origin, in: log.shard), in: log.shard, from: node)
+                }
+                let transfers: KeyTransfers = try replay.run(log) { slot in
+                    progress.print("has replayed \(log.progress(at: slot))")
+                    try tails.keepUp()
+                }
+                if index == periods.count - 1 { later.follow(log.shard, after: log.end, serving: transfers) }
+                if replay.hasUnfinishedChosenCommand { shortfalls.append("a chosen command has not ended yet in \(log.shard)") }
+            }
+        }
+    }
+
+    /// Says which times of the span the logs lack.
+    private static func gaps(in times: ClosedRange<UInt64>, _ past: PastLogs, _ tails: LogTails) throws -> [String] {
+        var gaps: [String] = []
+        var reached: UInt64?
+        for generation in past.generations {
+            defer { reached = generation.times.upperBound }
+            guard !generation.isContinuation, reached ?? 0 <= times.upperBound else { continue }
+            guard let last = try generation.stretches.map({ try $0.stampBeforeLog().rawValue }).max(), last >= times.lowerBound else {
+                continue
+            }
+            let missing: String = reached.map { "from \(TimeText.of($0)) to" } ?? "up to"
+            gaps.append(
+                "the source lacks the commands \(missing) \(TimeText.of(last)): give --since \(TimeText.of(last + 1)), or a source with an older log"
+            )
+        }
+        guard times.upperBound > reached ?? 0 else { return gaps }
+        return gaps + tails.problems.sorted { $0.key < $1.key }.map { "the last commands of \($0) are not known: \($1)" }
+    }
+}

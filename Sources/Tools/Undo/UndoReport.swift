@@ -1,0 +1,141 @@
+import DecreeCommands
+import DecreePaxos
+import DecreeBackup
+import DecreeClient
+import DecreeClusterFile
+import DecreeImport
+import DecreeInspection
+import DecreeRows
+import DecreeSharding
+import DecreeStorage
+import Foundation
+
+/// What an undo does with one key.
+enum UndoAction: String, CaseIterable {
+    case create, overwrite, delete
+    /// It has its former value already.
+    case keep
+    /// It was written since, or may have been, and is left alone.
+    case conflict
+    /// The source does not have its former value.
+    case unknown
+
+    init(_ action: KeyPlan.Action) { self = UndoAction(rawValue: action.rawValue) ?? .keep }
+
+    var changesKey: Bool { self == .create || self == .overwrite || self == .delete }
+}
+
+/// Prints the commands of an undo as they are found, and then its keys. With `--json` it also writes one document with all of them
+/// (docs/history.md, "JSON"), and the lines for people go to standard error.
+final class UndoReport {
+    private struct Command: Encodable {
+        let time: String
+        let node: String?
+        let name: String
+        let commands: [String]
+        let isTransaction: Bool
+    }
+
+    private struct KeyAction: Encodable {
+        let key: JSONBytes
+        let database: UInt8
+        let action: String
+    }
+
+    private static let bufferBytesMax = 32 << 10
+
+    private let isJSON: Bool
+    private let encoder = JSONEncoder()
+    private var buffer = Bytes("{\"commands\":[".utf8)
+    private var isListEmpty = true
+    private var lineCount = 0
+    private var commands: Set<ChosenCommands.ID> = []
+    private var countsByName: [String: Int] = [:]
+    private var transactionCount = 0
+    private var notes: [String] = []
+    /// The stamps of the commands, in milliseconds since 1970. Nil if there is none.
+    private var times: ClosedRange<UInt64>?
+
+    init(isJSON: Bool) {
+        self.isJSON = isJSON
+        encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
+        if isJSON { StandardOutput.reserveForData() }
+    }
+
+    /// A transaction across shards comes once for each of its writes.
+    func add(_ write: TracedWrite, _ id: ChosenCommands.ID, in shard: String, from node: String?) throws {
+        let stamp: UInt64 = write.origin.stamp.rawValue
+        let all: [LoggedCommand] = write.mutation.loggedCommands
+        let isTransaction: Bool = write.origin.transaction != nil || write.mutation.transaction != nil
+        times.extend(to: stamp)
+        if commands.insert(id).inserted {
+            countsByName[all.last.flatMap { CommandChoice.Span.names(of: $0).last } ?? "other", default: 0] += 1
+            if isTransaction { transactionCount += 1 }
+        }
+        lineCount += 1
+        guard isJSON || lineCount <= KeyPlan.namesMax else { return }
+        let texts: [String] = all.flatMap(\.writes).map(\.operation.redisText)
+        let command = Command(
+            time: TimeText.of(stamp), node: node, name: CommandName(shard: shard, write.origin).description,
+            commands: texts.flatMap { $0.split(separator: "\n").map(String.init) }, isTransaction: isTransaction)
+        if lineCount <= KeyPlan.namesMax { printNow("\(command.time)  \(node ?? "-")  \(command.name)  \(ShortCommandText.of(texts))") }
+        try addItem(command)
+    }
+
+    /// Such as `12 DEL, 1 SET`, with the commonest first.
+    static func text(of counts: [String: Int]) -> String {
+        counts.sorted { ($1.value, $0.key) < ($0.value, $1.key) }.map { "\($1) \($0)" }.joined(separator: ", ")
+    }
+
+    func printCommandCounts() {
+        guard let times else { return }
+        if lineCount > KeyPlan.namesMax { printNow("… and \(lineCount - KeyPlan.namesMax) more lines, which --json lists") }
+        printNow("commands: \(Self.text(of: countsByName)), from \(TimeText.of(times.lowerBound)) to \(TimeText.of(times.upperBound))")
+        guard transactionCount > 0 else { return }
+        note(
+            "\(transactionCount) of them \(transactionCount == 1 ? "is" : "are") a transaction, a script or a command across shards: each is undone whole, in all its shards"
+        )
+    }
+
+    /// `keys` are in their order.
+    func printPlan(_ keys: [Key], _ actions: [UndoAction]) {
+        var counts: [String] = []
+        for action in UndoAction.allCases {
+            let own: [Key] = zip(keys, actions).compactMap { $1 == action ? $0 : nil }
+            if action != .keep { KeyPlan.lines(naming: own, as: action.rawValue).forEach(printNow) }
+            if action == .conflict { counts.append(counted(own.count, "conflict")) }
+            if action == .unknown, !own.isEmpty { counts.append("\(own.count) unknown") }
+            if action.changesKey || action == .keep { counts.append("\(own.count) to \(action)") }
+        }
+        printNow("keys: " + counts.joined(separator: ", "))
+    }
+
+    func note(_ line: String) {
+        notes.append(line)
+        printNow(line)
+    }
+
+    /// Ends the JSON document. With `isDone`, the actions have been carried out.
+    func finish(_ keys: [Key], _ actions: [UndoAction], isDone: Bool) throws {
+        guard isJSON else { return }
+        buffer += "\n],\"keys\":[".utf8
+        isListEmpty = true
+        for (key, action) in zip(keys, actions) {
+            try addItem(KeyAction(key: JSONBytes(Database.name(of: key)), database: Database(of: key).number, action: action.rawValue))
+        }
+        buffer += "\n],\"notes\":\(try json(notes)),\"isDone\":\(isDone)}\n".utf8
+        try flush()
+    }
+
+    private func addItem(_ item: some Encodable) throws {
+        guard isJSON else { return }
+        buffer += "\(exchange(&isListEmpty, with: false) ? "" : ",")\n\(try json(item))".utf8
+        if buffer.count >= Self.bufferBytesMax { try flush() }
+    }
+
+    private func json(_ value: some Encodable) throws -> String {
+        PrintableText.json(String(decoding: try encoder.encode(value), as: UTF8.self))
+    }
+
+    private func flush() throws { try OutputFile.write(exchange(&buffer, with: []), to: STDOUT_FILENO, named: "standard output") }
+}
