@@ -1,6 +1,7 @@
 import DecreeFuzzing
 import DecreeProcesses
 import DecreeRESP
+import DecreeRESPWriter
 import Foundation
 import Testing
 
@@ -17,6 +18,26 @@ extension ClusterTests {
             try cluster.startServing()
             try RollingUpgrade(cluster, seed: seed).run()
             try Self.expectRefusal(by: old, cluster)
+        }
+    }
+
+    @Test(
+        .timeLimit(.minutes(3)),
+        .enabled(if: DecreeExecutable.released != nil, "DECREE_RELEASED names no released program: see make test-upgrade"))
+    func upgradeOfOneShardLetsNoUndoTearATransaction() async throws {
+        try await withCluster(try Cluster(shards: "  low: { keys: ..n, nodes: [dc1] }\n  high: { keys: n.., nodes: [dc2] }")) { cluster in
+            cluster.use(DecreeExecutable.released, for: cluster.nodes[1])
+            try cluster.startAll()
+            cluster.insist("MSET", "a", "1", "z", "1")
+            let follower = try cluster.startFollower()
+            defer { follower.killAndWait() }
+            let client = try RESPClient(cluster.nodes[0].client, seconds: 60)
+            try client.send((0..<6).map { ["MSET", "a\($0)", "1", "z\($0)", "1"] })
+            for _ in 0..<6 { _ = try client.reply() }
+            cluster.reachedInstant()
+            let keys = try cluster.undo(try cluster.lastCommand(of: "a3")).keys(to: "delete")
+            let halves = ["a", "z"].map { half in keys.filter { $0.hasPrefix(half) }.map { $0.dropFirst() } }
+            cluster.expect(keys.contains("a3") && halves[0] == halves[1], "it would delete \(keys)")
         }
     }
 

@@ -27,7 +27,7 @@ private struct SharingShard {
         let outcome = try table.apply(try SessionCommand(bytes: command.bytes), slot: slot, stamp: 0) { event, _ in events.append(event) }
         for case .finished(_, let outcome) in events { late.append(outcome) }
         for case .refused(let refusal, _) in events { refusals.append(refusal) }
-        for case .wrote(let write, _, true) in events { written.append(write) }
+        for case .wrote(let write, _, true, _) in events { written.append(write) }
         return outcome
     }
 

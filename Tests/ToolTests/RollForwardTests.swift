@@ -31,7 +31,9 @@ private struct Copied {
     let logged: LoggedShard
     private let path: String
 
-    init(_ name: String, snapshot: [Mutation] = [], log: [Mutation] = [], workMax: UInt16? = nil, clockAhead: UInt64 = 0) throws {
+    init(
+        _ name: String, snapshot: [Mutation] = [], log: [Mutation] = [], workMax: UInt16? = nil, clockAhead: UInt64 = 0
+    ) throws {
         let entries =
             [opening]
             + (snapshot + log).enumerated().map { index, mutation in
@@ -46,7 +48,8 @@ private struct Copied {
             }
         let (start, end) = (Slot(UInt64(snapshot.count + 1)), Slot(UInt64(entries.count)))
         let replica = try replicas.open()
-        replica.ledger.commit(LedgerWrite(number: 1, promise: ballot(1), entries: entries, chosenUpTo: end))
+        replica.ledger.commit(
+            LedgerWrite(number: 1, promise: ballot(1), entries: entries, chosenUpTo: end))
         replica.table.apply(entries.filter { $0.slot <= start })
         replica.snapshots.findOrMakeSnapshot(atLeast: start, mustBeNew: true)
         replica.close()
@@ -84,9 +87,12 @@ private func keys(_ a: Copied, _ b: Copied) throws -> [String] {
 private func shared(_ lines: String...) -> Mutation { .shared(SharedWrites(lines.compactMap { Command.mutation(.request($0)).write })) }
 
 /// Returns the keys of both files.
-private func rewind(before name: String, _ a: Copied, _ b: Copied) throws -> (keys: [String], ends: [Slot?], doubts: [String]) {
+private func rewind(before name: String, _ a: Copied, _ b: Copied, nodeCount: Int = 1) throws -> (
+    keys: [String], ends: [Slot?], doubts: [String]
+) {
+    let nodes = (1...nodeCount).map { "  n\($0): { datacenter: D\($0), peer: 127.0.0.1:\($0)1, client: 127.0.0.1:\($0)2 }\n" }.joined()
     let text =
-        "cluster: c\nnodes:\n  n: { datacenter: D, peer: 127.0.0.1:1, client: 127.0.0.1:2 }\nshards:\n  a: { keys: ..m }\n  b: { keys: m.. }\n"
+        "cluster: c\nnodes:\n\(nodes)shards:\n  a: { keys: ..m }\n  b: { keys: m.. }\n"
     let rewind = try Rewind(
         [a.logged, b.logged], of: try ParsedFile(text: text, name: "test").cluster, to: .before(try #require(CommandName(name))))
     let keys = try [a, b].flatMap {
@@ -109,12 +115,19 @@ private func rewind(before name: String, _ a: Copied, _ b: Copied) throws -> (ke
         func pipeline(before name: String) throws -> (keys: [String], ends: [Slot?], doubts: [String]) {
             let first = try Copied("a", log: [.request("MSET a 1 b 1"), shared("DEL a", "DEL b")])
             return try rewind(
-                before: name, first, try Copied("b", log: [.request("MSET x 1 y 1"), shared("DEL x", "DEL y")], clockAhead: 1))
+                before: name, first, try Copied("b", snapshot: [.request("MSET x 1 y 1")], log: [shared("DEL x", "DEL y")], clockAhead: 1))
         }
         let earliest = try pipeline(before: "a:3.0")
         #expect(earliest.keys == ["a=1", "b=1", "x=1", "y=1"] && earliest.doubts.isEmpty)
         #expect(try pipeline(before: "b:3.0").doubts.first?.contains("the DEL at a:3.0 may be of the same pipeline") == true)
         #expect(try pipeline(before: "a:3.1").doubts.count == 1)
+    }
+
+    @Test(arguments: [(0, 1, true), (400, 1, false), (400, 3, true), (2000, 3, false)] as [(UInt64, Int, Bool)])
+    func aNearbyWriteInAnotherShardIsInDoubt(clockAhead: UInt64, nodeCount: Int, isInDoubt: Bool) throws {
+        let other = try Copied("b", log: [.request("SET x 1")], clockAhead: clockAhead)
+        #expect(
+            try rewind(before: "a:2", try Copied("a", log: [.request("DEL a")]), other, nodeCount: nodeCount).doubts.isEmpty != isInDoubt)
     }
 
     @Test func beforeACommandKeepsTheEarlierOnesOfItsEntry() throws {

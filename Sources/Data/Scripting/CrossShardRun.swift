@@ -10,8 +10,6 @@ struct CrossShardRun {
     private let found: FoundRows
     private var rows: StagedRows
     private var writes: [any WriteOperation] = []
-    /// For each key, the events of the pops since another write has used it. They may be those of several clients (`PerKeyWriteQueues`).
-    private var popEvents: [Key: [KeyEvent]] = [:]
 
     init(_ source: FetchedRows, _ interpreter: Interpreter) {
         self.source = source
@@ -30,8 +28,24 @@ struct CrossShardRun {
         } catch is AnswerTooLarge {
             return CrossShardResult(outcome: .failed(.answersTooLarge), writes: [])
         }
-        let effects: [AnyWrite] = try rows.effects(of: writes, over: found, knownEvents: popEvents)
-        return CrossShardResult(outcome: command.outcome(ofParts: answers.outcomes), writes: effects)
+        let outcome: Outcome = command.outcome(ofParts: answers.outcomes)
+        return try pops(of: whole, answers.outcomes, outcome)
+            ?? CrossShardResult(outcome: outcome, writes: rows.effects(of: writes, over: found))
+    }
+
+    /// Pops of one element may be those of several clients (`PerKeyWriteQueues`). So each stays a write of its own, of the key from which it
+    /// has taken, with its own event and position. Nil if the transaction has any other command.
+    private func pops(of whole: Transaction, _ outcomes: [Outcome], _ outcome: Outcome) -> CrossShardResult? {
+        var writes: [AnyWrite] = []
+        var positions: [UInt32] = []
+        for (index, command) in whole.commands.enumerated() {
+            guard var pop = command.operation as? any PopOperation, !pop.mayAnswerManyElements else { return nil }
+            guard let key = pop.source(of: outcomes[index]) else { continue }
+            pop.keys = [key]
+            writes.append(pop.erased)
+            if whole.isBatch { positions.append(whole.positions[index]) }
+        }
+        return CrossShardResult(outcome: outcome, writes: writes, positions: positions)
     }
 
     private mutating func outcome(of command: Command, budget: AnswerBudget) throws -> Outcome {
@@ -44,23 +58,15 @@ struct CrossShardRun {
         writes.append(write.operation)
         if let flush = write.operation as? Flush {
             try found.flush(flush.database, on: &rows)
-            popEvents = [:]
             return .done
         }
-        let outcome: Outcome = try interpreter.perform(write, slot: 0, on: &rows, budget: budget)
-        if let pop = write.operation as? any PopOperation {
-            guard let key = pop.source(of: outcome) else { return outcome }
-            popEvents[key, default: []] += try rows.state(of: key) == nil ? pop.events(forRemoved: key) : pop.events(for: key)
-        } else {
-            for use in write.operation.keyUses where use.access.contains(.write) { popEvents[use.key] = nil }
-        }
-        return outcome
+        return try interpreter.perform(write, slot: 0, on: &rows, budget: budget)
     }
 }
 
 extension StagedRows {
     /// What the shards have to write, so that they have these rows. `writes` have made them.
-    func effects(of writes: [any WriteOperation], over found: FoundRows, knownEvents: [Key: [KeyEvent]] = [:]) throws -> [AnyWrite] {
+    func effects(of writes: [any WriteOperation], over found: FoundRows) throws -> [AnyWrite] {
         var lastWrites: [Key: any WriteOperation] = [:]
         for write in writes { for use in write.keyUses where use.access.contains(.write) { lastWrites[use.key] = write } }
         var effects: [AnyWrite] = writes.filter(\.isFlush).map(\.erased)
@@ -69,7 +75,7 @@ extension StagedRows {
             let events: [KeyEvent] = lastWrites[key]?.events(of: key, isRemoved: row == nil, at: time) ?? []
             let isFlushed: Bool = flushed.contains(nil) || flushed.contains(Database(of: key))
             let formerID: UInt64? = try !isFlushed && found.state(of: key)?.kind != nil ? found.collection(of: key)?.id : nil
-            effects += try PutRow.all(for: key, in: self, formerID: formerID, events: knownEvents[key] ?? events).map(\.erased)
+            effects += try PutRow.all(for: key, in: self, formerID: formerID, events: events).map(\.erased)
         }
         return effects
     }

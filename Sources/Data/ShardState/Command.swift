@@ -74,7 +74,9 @@ package enum Command: Hashable, Sendable {
 
     /// The same command for a group below feature level 7, where a batch is like any other transaction.
     package var withoutBatchPositions: Command {
-        func plain(_ batch: Transaction) -> Transaction { Transaction(conditions: [], commands: batch.commands) }
+        func plain(_ batch: Transaction) -> Transaction {
+            Transaction(conditions: batch.conditions, expected: batch.expected, commands: batch.commands, reply: batch.reply)
+        }
         switch self {
         case .mutation(.transaction(let batch)) where batch.isBatch: return .mutation(.transaction(plain(batch)))
         case .mutation(.twoPhase(.prepare(let own))) where own.transaction.isBatch:

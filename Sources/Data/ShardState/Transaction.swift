@@ -38,7 +38,8 @@ package struct Transaction: Hashable, Sendable {
         all.reserveCapacity(commands.count + 1)
         all.append(.query(.preconditions(preconditions)))
         all += commands
-        return Transaction(conditions: conditions, expected: expected, commands: all, reply: reply)
+        return Transaction(
+            conditions: conditions, expected: expected, commands: all, reply: reply, positions: positions.prefix(1) + positions)
     }
 
     package var isBatch: Bool { !positions.isEmpty }
@@ -226,7 +227,9 @@ extension Transaction {
                 commands.append(.query(try Query(bytes: bytes)))
             }
         }
-        guard positions.isEmpty || conditions.isEmpty && expected.isEmpty else { throw .malformed("a batch with conditions") }
+        guard positions.isEmpty || reply != nil || conditions.isEmpty && expected.isEmpty else {
+            throw .malformed("a batch with conditions")
+        }
         self.init(conditions: conditions, expected: expected, commands: commands, reply: reply, positions: positions)
     }
 

@@ -31,12 +31,24 @@ struct ChosenCommands {
         }
     }
 
+    /// A shard has begun to serve keys of another.
+    private struct Arrival: Hashable {
+        let shard: UInt32
+        let link: KeyTransfer.Link
+        let attempt: UInt64
+    }
+
     private let choice: CommandChoice
     private let mistakenKeys: KeyFilter?
     private let shardNumbers: [String: Int32]
     private var ids: Set<ID> = []
+    /// The chosen commands that the log has only as their results.
+    private var results: Set<ID> = []
+    /// For each arrival in the logs, whether a replay begins before it.
+    private var arrivals: [Arrival: Bool] = [:]
     private var missingNames: Set<CommandName>
     private var hasTransactionAcrossShards = false
+    private var hasPartOfBatchAcrossShards = false
     /// The shards with a chosen command, and those to which keys move.
     private(set) var shardsToReplay: Set<String> = []
     /// The keys of the chosen commands that no table precedes.
@@ -48,7 +60,8 @@ struct ChosenCommands {
     /// How often the span has each command, whatever the other conditions are.
     private(set) var countsInSpan: [String: Int] = [:]
 
-    init(_ choice: CommandChoice, in logs: [ShardLog], meanwhile: (ShardLog, Slot) throws -> Void) throws {
+    /// `now` is the cluster's time, behind all entries of the logs.
+    init(_ choice: CommandChoice, in logs: [ShardLog], now: UInt64, meanwhile: (ShardLog, Slot) throws -> Void) throws {
         self.choice = choice
         mistakenKeys = choice.span?.keys.keysMistakenForPatterns
         let shards: [String] = Set(logs.map(\.shard)).sorted()
@@ -58,11 +71,15 @@ struct ChosenCommands {
             throw ExitFailure.usage("the source knows no node \(unknown)")
         }
         let namesBySlot: [Slot: [CommandName]] = Dictionary(grouping: choice.names, by: \.slot)
-        for log in logs { try log.forEachEntry(meanwhile: meanwhile) { try choose(in: $0, of: log, named: namesBySlot[$0.slot] ?? []) } }
+        for log in logs {
+            var times = try PossibleTimes(in: log, now: now)
+            try log.forEachEntry(meanwhile: meanwhile) { try choose(in: $0, times.next($0), of: log, named: namesBySlot[$0.slot] ?? []) }
+        }
         if let name = choice.names.first(where: missingNames.contains) {
             throw ExitFailure.configuration(
                 "the source has no command \(name): name one as decree history prints it, or give a source with an older log")
         }
+        if hasPartOfBatchAcrossShards { try widenToWholeBatches(in: logs, meanwhile: meanwhile) }
         if ids.isEmpty { shardsToReplay = [] } else { try findPartsWithoutPast(in: logs, meanwhile: meanwhile) }
     }
 
@@ -74,13 +91,39 @@ struct ChosenCommands {
         return ids.contains(id) || ids.contains(id.with(position: origin.position == nil ? -2 : -1))
     }
 
-    private mutating func choose(in row: SlottedEntry, of log: ShardLog, named names: [CommandName]) throws {
+    func isResult(_ id: ID) -> Bool { results.contains(id) }
+
+    /// Whether the replay of the receiving shard begins before it has got these keys. Otherwise some of their writes are not seen.
+    func isFollowed(_ departure: KeyTransfer, from shard: String) -> Bool {
+        let link: KeyTransfer.Link = if case .mergeInto = departure.link { .mergeFrom(ShardID(name: shard).rawValue) } else { .first }
+        return departure.receiver.flatMap { arrivals[Arrival(shard: $0, link: link, attempt: departure.attempt)] } == true
+    }
+
+    private mutating func note(_ command: TransferCommand, in row: SlottedEntry, of log: ShardLog) {
+        guard case .open(let attempt, _, _) = command.step else { return }
+        shardsToReplay.insert(log.shard)
+        // An `open` that was sent again counts with its first entry.
+        let arrival = Arrival(shard: ShardID(name: log.shard).rawValue, link: command.link, attempt: attempt)
+        guard arrivals[arrival] == nil else { return }
+        arrivals[arrival] = row.slot > log.first.snapshotSlot ?? Slot(.max)
+        let stamp: UInt64 = row.entry.stamp.rawValue
+        guard case .mergeFrom(let source) = command.link, let span = choice.span, span.times.lowerBound <= stamp,
+            !shardNumbers.keys.contains(where: { ShardID(name: $0).rawValue == source })
+        else { return }
+        shortfalls.append(
+            "the source lacks the log of a shard that was merged into \(log.shard): give --since \(TimeText.of(stamp + 1)), or the directory of decree backup --follow"
+        )
+    }
+
+    private mutating func choose(in row: SlottedEntry, _ possibleTimes: ClosedRange<UInt64>, of log: ShardLog, named names: [CommandName])
+        throws
+    {
         guard case .command(let bytes) = row.entry.content else { return }
         if SessionCommand.isTransfer(bytes) {
-            if case .transfer(let command)? = row.entry.command?.mutation, case .open = command.step { shardsToReplay.insert(log.shard) }
+            if case .transfer(let command)? = row.entry.command?.mutation { note(command, in: row, of: log) }
             return
         }
-        guard !names.isEmpty || choice.span?.times.contains(row.entry.stamp.rawValue) == true, let entry = row.entry.command else { return }
+        guard !names.isEmpty || choice.span?.times.overlaps(possibleTimes) == true, let entry = row.entry.command else { return }
         var origin = CommandOrigin(slot: row.slot, stamp: row.entry.stamp, of: entry)
         let node: String = log.nodeNames[NodeID(rawValue: entry.session.node)] ?? ""
         for command in entry.mutation.loggedCommands {
@@ -89,14 +132,21 @@ struct ChosenCommands {
             }
             missingNames.subtract(own)
             guard try !own.isEmpty || isInSpan(command, from: node) else { continue }
+            guard !own.isEmpty || possibleTimes.lowerBound == possibleTimes.upperBound else {
+                throw ExitFailure.configuration(
+                    "a clock was ahead, so no log has the time of \(CommandName(shard: log.shard, row.slot, position: command.position)): choose the commands by their names in decree history"
+                )
+            }
             // The name of a whole entry also stands for the commands that only other shards have parts of.
             origin.position = own.contains { $0.position == nil } ? nil : command.position
             let id: ID = id(of: origin, in: log.shard)
             ids.insert(id)
+            if command.isResult { results.insert(id) }
             times.extend(to: row.entry.stamp.rawValue)
             if origin.position != nil { ids.insert(id.with(position: -2)) }
             shardsToReplay.insert(log.shard)
             if origin.transaction != nil { hasTransactionAcrossShards = true }
+            if origin.transaction != nil, origin.position != nil { hasPartOfBatchAcrossShards = true }
         }
     }
 
@@ -110,6 +160,19 @@ struct ChosenCommands {
         return (span.nodes.isEmpty || span.nodes.contains(node))
             && (span.commandNames.isEmpty || names.contains(where: span.commandNames.contains))
             && span.matchesKeys(of: command)
+    }
+
+    /// A shard below feature level 7 has no positions, so its part of a batch is undone whole. The other shards' parts have to be too.
+    private mutating func widenToWholeBatches(in logs: [ShardLog], meanwhile: (ShardLog, Slot) throws -> Void) throws {
+        for log in logs {
+            try log.forEachEntry(meanwhile: meanwhile) { row in
+                guard let entry = row.entry.command, let part = entry.mutation.prepareRequest?.transaction, !part.isBatch,
+                    !part.writes.isEmpty
+                else { return }
+                let origin = CommandOrigin(slot: row.slot, stamp: row.entry.stamp, of: entry)
+                if contains(origin, in: log.shard) { ids.insert(id(of: origin, in: log.shard)) }
+            }
+        }
     }
 
     /// Reads the logs again, since a transaction may have been chosen for its part in a later one.

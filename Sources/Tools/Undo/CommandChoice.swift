@@ -13,6 +13,8 @@ package enum CommandChoice {
     package struct Span {
         /// What `commandNames` calls the transactions of an undo.
         static let undoName = "UNDO"
+        /// What it calls the commands of which the log has only the results. Their `DEL` and `SET` are not what a client has sent.
+        static let resultName = "EVAL"
 
         /// By the stamps of the entries, in milliseconds since 1970.
         let times: ClosedRange<UInt64>
@@ -30,7 +32,8 @@ package enum CommandChoice {
         }
 
         static func names(of command: LoggedCommand) -> [String] {
-            command.writes.last?.operation.writtenKeys.contains(where: ToolKeys.isMark) == true ? [undoName] : command.commandNames
+            if command.isResult { return [resultName] }
+            return command.writes.last?.operation.writtenKeys.contains(where: ToolKeys.isMark) == true ? [undoName] : command.commandNames
         }
 
         func matchesKeys(of command: LoggedCommand) -> Bool {

@@ -39,8 +39,10 @@ final class FormerValues {
 
     func markAsWritten(_ key: Key) { values[key]?.isWrittenSince = true }
 
-    /// With `onlyWithTTL`, it leaves out the keys whose former value never expires.
-    func markAsWritten(onlyWithTTL: Bool = false, where isAffected: (Key) -> Bool) {
-        values.compactMap { ($1.hasTTL || !onlyWithTTL) && isAffected($0) ? $0 : nil }.forEach(markAsWritten)
+    /// With `onlyWithTTL`, it leaves out the keys whose former value never expires. Returns whether it has marked any further key.
+    @discardableResult func markAsWritten(onlyWithTTL: Bool = false, where isAffected: (Key) -> Bool) -> Bool {
+        let keys: [Key] = values.compactMap { !$1.isWrittenSince && ($1.hasTTL || !onlyWithTTL) && isAffected($0) ? $0 : nil }
+        keys.forEach(markAsWritten)
+        return !keys.isEmpty
     }
 }

@@ -53,6 +53,8 @@ struct ShardLog {
         }
     }
 
+    func entry(at slot: Slot) throws -> Entry? { try parts.first { $0.start < slot && slot <= $0.end }?.log.entry(at: slot) }
+
     /// Such as `40 % of the log of shard1`.
     func progress(at slot: Slot) -> String {
         "\(100 * parts[0].start.distance(to: slot) / max(parts[0].start.distance(to: end), 1)) % of the log of \(shard)"

@@ -15,11 +15,16 @@ final class ShardReplay: WriteObserver {
         let isChosen: Bool
         /// For a chosen write, the keys that it may be the first to change.
         var values: [Key: FormerValues.Value] = [:]
-        /// For a flush, the keys that it is about to delete, as far as they matter.
+        /// For a chosen flush, the keys that it is about to delete.
         var flushedKeys: [Key] = []
+        /// Whether a step has had an effect, or could have had one.
         var isReported = false
     }
 
+    /// The reply of these commands tells their client if they have found nothing to do. Workers send them to an empty queue all the time.
+    private static let takingCommands: Set<String> = [
+        "LPOP", "RPOP", "LMPOP", "LMOVE", "ZPOPMIN", "ZPOPMAX", "ZMPOP", "SPOP", "SMOVE", "XREADGROUP", "XCLAIM", "XAUTOCLAIM",
+    ]
     private static let keysPerPage = 1000
 
     private let shard: String
@@ -43,7 +48,8 @@ final class ShardReplay: WriteObserver {
         self.onChosenChange = onChosenChange
     }
 
-    var hasUnfinishedChosenCommand: Bool { begunWrites.values.contains { $0.isChosen && !$0.values.isEmpty } }
+    /// Known once `run` has returned.
+    private(set) var hasUnfinishedChosenCommand = false
 
     /// Returns which keys the shard serves in the end. `meanwhile` gets the last slot so far, after each few megabytes.
     func run(_ log: ShardLog, meanwhile: @escaping (Slot) throws -> Void) throws -> KeyTransfers {
@@ -55,6 +61,12 @@ final class ShardReplay: WriteObserver {
             if let failure { throw failure }
         }
         let deferred: DeferredCommands = try table.deferredCommands()
+        hasUnfinishedChosenCommand = try deferred.unfinishedSlots.contains { slot in
+            try log.entry(at: Slot(slot)).map {
+                chosen.contains(CommandOrigin(slot: Slot(slot), stamp: $0.stamp, of: $0.command), in: shard)
+            }
+                ?? false
+        }
         let transfers: KeyTransfers = try table.keyTransfers()
         // A command that has not ended may yet write its keys.
         if !deferred.isIdle { former.markAsWritten { deferred.write($0) && transfers.serves($0) } }
@@ -70,10 +82,7 @@ final class ShardReplay: WriteObserver {
 
     func willWrite(_ write: TracedWrite, in transfers: KeyTransfers, rows: () -> any ReadableRows) throws {
         var begun = BegunWrite(isChosen: chosen.contains(write.origin, in: shard))
-        if begun.isChosen || !former.isEmpty && write.mutation.isFlush {
-            let operations: [any WriteOperation] = write.mutation.loggedCommands.flatMap(\.writes).map(\.operation)
-            try keepingFailure { try look(before: operations, &begun, transfers, rows()) }
-        }
+        if begun.isChosen { try keepingFailure { try look(before: write.operations, &begun, transfers, rows()) } }
         begunWrites[write.runsAt] = begun
     }
 
@@ -85,11 +94,10 @@ final class ShardReplay: WriteObserver {
         while !flushed.isEmpty, case let page = try rows.keys(after: lastID, limit: Self.keysPerPage), let last = page.last {
             for (_, key) in page where flushed.contains(where: { $0 == nil || $0 == DecreeRows.Database(of: key) }) && transfers.serves(key)
             {
-                if try (begun.isChosen || former.contains(key)) && rows.state(of: key) != nil { begun.flushedKeys.append(key) }
+                if try rows.state(of: key) != nil { begun.flushedKeys.append(key) }
             }
             lastID = last.id
         }
-        guard begun.isChosen else { return }
         for key in [operations.flatMap(\.writtenKeys), begun.flushedKeys].joined() where begun.values[key] == nil && !ToolKeys.isDraft(key)
         {
             if !former.contains(key) { begun.values[key] = try former.save(key, in: rows) }
@@ -107,10 +115,14 @@ final class ShardReplay: WriteObserver {
         // A command that had begun before the log is not chosen.
         var begun: BegunWrite = begunWrites.removeValue(forKey: write.runsAt) ?? BegunWrite(isChosen: false)
         defer { if !isLast { begunWrites[write.runsAt] = begun } }
+        guard begun.isChosen else {
+            changes.keys.forEach(former.markAsWritten)
+            if !former.isEmpty, !write.isRefused, !exchange(&begun.isReported, with: true) { markKeys(of: write, transfers) }
+            return
+        }
         // A flush that goes in steps hides its keys at once, so they may be written again before it gets to them.
         let hasFlushed: Bool = changes.removesAllKeys || !isLast && write.mutation.transaction == nil
         let keys: [Key] = changes.keys + (hasFlushed ? exchange(&begun.flushedKeys, with: []) : [])
-        guard begun.isChosen else { return keys.forEach(former.markAsWritten) }
         var hasChanged = false
         for key in keys {
             guard let value = begun.values.removeValue(forKey: key) else {
@@ -124,4 +136,21 @@ final class ShardReplay: WriteObserver {
         }
         if hasChanged, !exchange(&begun.isReported, with: true) { try keepingFailure { try onChosenChange(write) } }
     }
+
+    /// A write counts also where it has found its effect there already: a second `DEL` of a key promises that the key is gone.
+    private func markKeys(of write: TracedWrite, _ transfers: KeyTransfers) {
+        for operation in write.operations {
+            if let flush = operation as? Flush {
+                former.markAsWritten {
+                    (flush.database ?? DecreeRows.Database(of: $0)) == DecreeRows.Database(of: $0) && transfers.serves($0)
+                }
+            }
+            let keys: [Key] = operation.writtenKeys.filter { former.contains($0) && !former.isWrittenSince($0) }
+            if !keys.isEmpty, !operation.commandNames.contains(where: Self.takingCommands.contains) { keys.forEach(former.markAsWritten) }
+        }
+    }
+}
+
+extension TracedWrite {
+    fileprivate var operations: [any WriteOperation] { mutation.loggedCommands.flatMap(\.writes).map(\.operation) }
 }

@@ -39,7 +39,8 @@ package struct Undo {
                 let tails = try LogTails(after: logs.generations.last?.stretches ?? [], from: access, in: directory)
                 printNow("reads \(path), and compares it with \(tails.title)")
                 let toolKeys = ToolKeys()
-                let past = try UndoReplay(choice, in: logs, tails, toolKeys, report, directory: directory)
+                let past = try UndoReplay(
+                    choice, in: logs, tails, toolKeys, report, now: UInt64(clamping: target.time()), directory: directory)
                 let keys: [Key] = (past.former.keys + past.keysWithoutPast.filter { !past.former.contains($0) }).sorted { $0.precedes($1) }
                 var undo = Undo(
                     options: options, choice: choice, target: target, report: report, toolKeys: toolKeys, past: past, keys: keys)
@@ -53,15 +54,18 @@ package struct Undo {
         actions = try plan(tails)
         if !keys.isEmpty { report.printPlan(keys, actions) }
         past.shortfalls.forEach(report.note)
-        noteMissedKeys(tails)
-        if keys.isEmpty, !past.countsInSpan.isEmpty {
-            report.note("the span has these commands: \(UndoReport.text(of: past.countsInSpan))")
+        noteOtherCommands()
+        let hasChanges: Bool = actions.contains(where: \.changesKey)
+        if hasChanges, options.isConfirmed { try carryOut() }
+        let missed: String? = missedKeys(tails)
+        missed.map(report.note)
+        if past.hasBlindSpot, actions.contains(.conflict) {
+            report.note(
+                "the source's logs have a gap behind the chosen commands, so keys count as conflicts that may not have been written")
         }
-        if actions.contains(where: \.changesKey) {
-            if options.isConfirmed { try carryOut() } else { report.note("NOTHING HAS CHANGED: run it again with --yes" + exactSpan) }
-        }
+        if hasChanges, !options.isConfirmed { report.note("NOTHING HAS CHANGED: run it again with --yes" + exactSpan) }
         try report.finish(keys, actions, isDone: options.isConfirmed)
-        try requireWholeResult()
+        try requireWholeResult(hasMissedKeys: missed != nil)
     }
 
     private func isConflict(_ key: Key) -> Bool {
@@ -80,11 +84,23 @@ package struct Undo {
         return keys.map { key in needed[key].map { $0 != .keep && isConflict(key) ? .conflict : UndoAction($0) } ?? .unknown }
     }
 
-    private func noteMissedKeys(_ tails: LogTails) {
+    private func noteOtherCommands() {
+        let results: String = CommandChoice.Span.resultName
+        if keys.isEmpty, !past.countsInSpan.isEmpty {
+            report.note("the span has these commands: \(UndoReport.text(of: past.countsInSpan))")
+        }
+        guard let names = choice.span?.commandNames, !names.isEmpty, !names.contains(results), past.countsInSpan[results] != nil else {
+            return
+        }
+        report.note("the span also has scripts, or commands such as RENAME across shards: only --command \(results) chooses those")
+    }
+
+    /// A line about the conflicts that may never have been written.
+    private func missedKeys(_ tails: LogTails) -> String? {
         let count: Int = zip(keys, actions).count { $1 == .conflict && past.later.mayHaveMissed($0) }
-        guard count > 0 else { return }
+        guard count > 0 else { return nil }
         let reason: String = tails.problems.min { $0.key < $1.key }.map { "\($0): \($1)" } ?? "keys move to another shard"
-        report.note("the last writes of \(counted(count, "key")) are not known, so they count as conflicts (\(reason))")
+        return "the last writes of \(counted(count, "key")) are not known, so they count as conflicts (\(reason))"
     }
 
     private mutating func carryOut() throws {
@@ -123,7 +139,7 @@ package struct Undo {
         return " --since \(TimeText.of(exact.lowerBound)) --until \(TimeText.of(exact.upperBound))"
     }
 
-    private func requireWholeResult() throws(ExitFailure) {
+    private func requireWholeResult(hasMissedKeys: Bool) throws(ExitFailure) {
         let unknownCount: Int = actions.count { $0 == .unknown }
         guard unknownCount == 0 else {
             throw .unavailable(
@@ -134,8 +150,9 @@ package struct Undo {
         guard !keys.isEmpty else { throw .configuration("no chosen command has changed a key: look for the mistake with decree history") }
         let conflictCount: Int = actions.count { $0 == .conflict }
         guard conflictCount > 0 else { return }
+        let advice: String = hasMissedKeys ? "run it again once the source has caught up. --overwrite would undo" : "--overwrite undoes"
         throw .conflict(
-            "\(counted(conflictCount, "key")) may have been written since, and \(conflictCount == 1 ? "is" : "are") left alone: --overwrite undoes those writes too"
+            "\(counted(conflictCount, "key")) may have been written since, and \(conflictCount == 1 ? "is" : "are") left alone: \(advice) those writes too"
         )
     }
 }

@@ -17,19 +17,24 @@ struct UndoReplay {
     let chosenTimes: ClosedRange<UInt64>?
     /// Why the source may lack chosen commands, or parts of them.
     private(set) var shortfalls: [String]
+    /// Whether some keys count as written only since the logs lack a part of their past.
+    private(set) var hasBlindSpot = false
 
-    init(_ choice: CommandChoice, in past: PastLogs, _ tails: LogTails, _ toolKeys: ToolKeys, _ report: UndoReport, directory: String)
+    init(
+        _ choice: CommandChoice, in past: PastLogs, _ tails: LogTails, _ toolKeys: ToolKeys, _ report: UndoReport, now: UInt64,
+        directory: String
+    )
         throws
     {
         defer { withExtendedLifetime(past.hold) {} }
         let periods: [[ShardLog]] = ShardLog.periods(in: past, tails)
         var progress = PeriodicLine()
-        let chosen = try ChosenCommands(choice, in: periods.flatMap(\.self)) { log, slot in
+        let chosen = try ChosenCommands(choice, in: periods.flatMap(\.self), now: now) { log, slot in
             progress.print("has searched \(log.progress(at: slot))")
             try tails.keepUp()
         }
         tails.stop(allBut: chosen.shardsToReplay)
-        former = FormerValues(try ValueSpool(path: "\(directory)/values"))
+        former = FormerValues(try ValueSpool(path: "\(directory)/values", meanwhile: tails.keepUp))
         later = LaterWrites(tails, former, toolKeys)
         keysWithoutPast = chosen.keysWithoutPast.filter { !ToolKeys.isMark($0) && !ToolKeys.isDraft($0) }
         countsInSpan = chosen.countsInSpan
@@ -38,19 +43,25 @@ struct UndoReplay {
         let table = BackupTable(path: "\(directory)/table.sqlite", environment: ScratchReplay.environment)
         for (index, logs) in periods.enumerated() {
             // In a gap of the logs, any key may have been written.
-            former.markAsWritten { _ in true }
+            if former.markAsWritten(where: { _ in true }) { hasBlindSpot = true }
             for log in logs where chosen.shardsToReplay.contains(log.shard) && log.first.snapshotSlot != nil {
-                try log.first.copySnapshot(table)
+                try tails.keepUp(during: { [copy = log.first.copySnapshot] in try copy(table) })
                 let replay = ShardReplay(of: log.shard, on: table, chosen, former) { write in
                     let node: String? = log.nodeNames[NodeID(rawValue: write.origin.session.node)]
-                    try report.add(write, chosen.id(of: write.origin, in: log.shard), in: log.shard, from: node)
+                    let id: ChosenCommands.ID = chosen.id(of: write.origin, in: log.shard)
+                    try report.add(write, id, isResult: chosen.isResult(id), in: log.shard, from: node)
                 }
                 let transfers: KeyTransfers = try replay.run(log) { slot in
                     progress.print("has replayed \(log.progress(at: slot))")
                     try tails.keepUp()
                 }
+                for departure in transfers.all where departure.hasLeft && !chosen.isFollowed(departure, from: log.shard) {
+                    if former.markAsWritten(where: departure.keys.contains) { hasBlindSpot = true }
+                }
                 if index == periods.count - 1 { later.follow(log.shard, after: log.end, serving: transfers) }
-                if replay.hasUnfinishedChosenCommand { shortfalls.append("a chosen command has not ended yet in \(log.shard)") }
+                if replay.hasUnfinishedChosenCommand {
+                    shortfalls.append("a chosen command has not ended yet in \(log.shard): run this again")
+                }
             }
         }
     }

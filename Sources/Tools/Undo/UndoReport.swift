@@ -63,13 +63,14 @@ final class UndoReport {
     }
 
     /// A transaction across shards comes once for each of its writes.
-    func add(_ write: TracedWrite, _ id: ChosenCommands.ID, in shard: String, from node: String?) throws {
+    func add(_ write: TracedWrite, _ id: ChosenCommands.ID, isResult: Bool, in shard: String, from node: String?) throws {
         let stamp: UInt64 = write.origin.stamp.rawValue
         let all: [LoggedCommand] = write.mutation.loggedCommands
         let isTransaction: Bool = write.origin.transaction != nil || write.mutation.transaction != nil
         times.extend(to: stamp)
         if commands.insert(id).inserted {
-            countsByName[all.last.flatMap { CommandChoice.Span.names(of: $0).last } ?? "other", default: 0] += 1
+            let name: String? = isResult ? CommandChoice.Span.resultName : all.last.flatMap { CommandChoice.Span.names(of: $0).last }
+            countsByName[name ?? "other", default: 0] += 1
             if isTransaction { transactionCount += 1 }
         }
         lineCount += 1

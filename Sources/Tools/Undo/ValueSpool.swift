@@ -16,10 +16,13 @@ final class ValueSpool {
 
     private let path: String
     private let descriptor: Int32
+    private let meanwhile: () throws -> Void
     private var writtenCount: UInt64 = 0
     private var buffer = ByteWriter()
 
-    init(path: String) throws(ExitFailure) {
+    /// `meanwhile` is called for each chunk, since a pass over a large value may take minutes.
+    init(path: String, meanwhile: @escaping () throws -> Void) throws(ExitFailure) {
+        self.meanwhile = meanwhile
         self.path = path
         descriptor = open(path, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0o600)
         guard descriptor >= 0 else { throw OutputFile.failure("create", path) }
@@ -58,6 +61,7 @@ final class ValueSpool {
     }
 
     private func addRecord(_ write: (inout ByteWriter) -> Void) throws {
+        try meanwhile()
         var record = ByteWriter()
         write(&record)
         buffer.write(UInt32(record.count))
@@ -72,6 +76,7 @@ final class ValueSpool {
     }
 
     private func readRecord(at offset: inout UInt64) throws -> Bytes {
+        try meanwhile()
         let count: UInt32 = try ByteReader.reading(try read(4, at: &offset)) { (reader) throws(CodingError) in try reader.read() }
         return try read(Int(count), at: &offset)
     }

@@ -9,9 +9,11 @@ struct UndoModel {
         let before: KeyState
         /// Nil for a change by an undo.
         let command: Int?
+        /// False for a write that has found its effect there already.
+        var isChange = true
     }
 
-    /// K and L are keys, N is a new number, and T a new far time. A command that writes a key also changes it, so the states tell who wrote.
+    /// K and L are keys, N is a new number, and T a new far time.
     private static let templates = [
         "SET K N", "SET K N NX", "SET K N EXAT T", "INCR K", "APPEND K N", "GETDEL K", "DEL K", "DEL K L", "MSET K N L N", "MSET K N L N",
         "EXPIREAT K T", "RENAME K L", "HSET K N N", "HSET K MANY", "HINCRBY K f N", "SADD K N N", "ZADD K N N", "ZPOPMIN K",
@@ -25,8 +27,10 @@ struct UndoModel {
     private var random: SplitMix64
     private var lastNumber = 0
     private(set) var commandCount = 0
-    private(set) var changes: [Change] = []
+    private var writes: [Change] = []
     private(set) var states: [String: KeyState] = [:]
+
+    var changes: [Change] { writes.filter(\.isChange) }
 
     init(client: Int, seed: UInt64) {
         keys = ["a", "b", "n", "o"].flatMap { letter in (1...2).map { "\(letter)\(client):\($0)" } }
@@ -50,7 +54,10 @@ struct UndoModel {
                     }
                 }
             }
-            for words in requests { _ = try reference.ask(words) }
+            let isRefused = try requests.map { if case .error = try reference.ask($0) { true } else { false } }.contains(true)
+            for key in pair where ["DEL", "GETDEL", "EXPIREAT"].contains(requests[0][0]) && requests[0].contains(key) && !isRefused {
+                writes.append(Change(key: key, before: KeyState(), command: commandCount, isChange: false))
+            }
             for key in pair { change(key, to: try KeyState.read(key, reference), by: commandCount) }
             commandCount += 1
             return requests
@@ -59,7 +66,7 @@ struct UndoModel {
 
     private mutating func change(_ key: String, to state: KeyState, by command: Int?) {
         let before = states[key] ?? KeyState()
-        if before != state { changes.append(Change(key: key, before: before, command: command)) }
+        if before != state { writes.append(Change(key: key, before: before, command: command)) }
         states[key] = state
     }
 
@@ -71,14 +78,17 @@ struct UndoModel {
 
     /// A key of the command, and how many changes of it have come before.
     func place(of command: Int) -> (key: String, index: Int)? {
-        changes.firstIndex { $0.command == command }.map { own in (changes[own].key, changes[..<own].count { $0.key == changes[own].key }) }
+        let changes = changes
+        return changes.firstIndex { $0.command == command }.map { own in
+            (changes[own].key, changes[..<own].count { $0.key == changes[own].key })
+        }
     }
 
     /// Returns the conflicts.
     mutating func undo(_ commands: Set<Int>, overwrites: Bool) -> Set<String> {
         var conflicts: Set<String> = []
         for key in keys {
-            let since = changes.filter { $0.key == key }.drop { !commands.contains($0.command ?? -1) }
+            let since = writes.filter { $0.key == key }.drop { !$0.isChange || !commands.contains($0.command ?? -1) }
             guard let former = since.first?.before, former != states[key] else { continue }
             if overwrites || since.allSatisfy({ commands.contains($0.command ?? -1) }) {
                 change(key, to: former, by: nil)

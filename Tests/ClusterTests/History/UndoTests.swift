@@ -151,13 +151,117 @@ extension ClusterTests {
             }
         }
 
-        @Test(.timeLimit(.minutes(3))) func aLaterFlushIsAConflict() async throws {
+        @Test(.timeLimit(.minutes(3))) func aCommandThatHasWaitedCountsWhereItTookEffect() async throws {
+            let shards = "  low: { keys: ..n, nodes: [dc1] }\n  high: { keys: n.., nodes: [dc2] }"
+            try await withCluster(try Cluster(shards: shards)) { cluster in
+                try cluster.startAll()
+                cluster.insist("MSET", "a", "first", "z", "first")
+                let follower = try cluster.startFollower()
+                defer { follower.killAndWait() }
+                cluster.pause(cluster.nodes[1])
+                let clients = try [["MSET", "a", "locked", "z", "locked"], ["SET", "a", "waited"]].map { request in
+                    let client = try RESPClient(cluster.nodes[0].client, seconds: 60)
+                    try client.send([request])
+                    try cluster.script("until grep -q \(request[2]) dc1/low/ledger.sqlite*; do sleep 0.01; done", says: "")
+                    return client
+                }
+                cluster.resume(cluster.nodes[1])
+                for client in clients { try #require(try client.reply().text == "OK") }
+                let changes = try cluster.history(of: "a", in: "dc1").changes
+                try #require(changes.map(\.hasWaited) == [false, false, true])
+                try cluster.undo(changes[2].name + " --yes")
+                cluster.expectValues(["a": "locked", "z": "locked"])
+                try cluster.undo(changes[1].name + " --yes", endsWith: 65)
+                cluster.expectValues(["a": "locked", "z": "first"])
+            }
+        }
+
+        @Test(.timeLimit(.minutes(3))) func aLaterWriteCountsWithoutAChangeUnlessItIsRefusedOrAPop() async throws {
             try await withFollowedNode { cluster, _ in
-                try cluster.pipeline("SET a 1;SET a 2")
-                let mistake = try cluster.lastCommand(of: "a")
-                cluster.insist("FLUSHALL")
-                try cluster.undo(mistake + " --yes", endsWith: 65)
-                cluster.expectValues(["a": nil])
+                try cluster.pipeline("SET again 1;RPUSH queue 1;HSET hash f 1;SADD set 1;SET flushed 1")
+                try cluster.pipeline("MULTI;DEL again queue;SET hash oops;SADD set 2;EXEC")
+                let mistake = try cluster.lastCommand(of: "again")
+                try cluster.pipeline("DEL again;LPOP queue;HSET hash f 2;SET queue 1 XX;SADD set 2")
+                cluster.expect(
+                    try cluster.undo(mistake + " --yes", endsWith: 65).keys(to: "conflict") == ["again", "set"], "other conflicts")
+                try cluster.pipeline("DEL flushed;FLUSHALL")
+                try cluster.undo(try cluster.lastCommand(of: "flushed") + " --yes", endsWith: 65)
+                cluster.expectValues(["again": nil, "flushed": nil])
+            }
+        }
+
+        @Test(.timeLimit(.minutes(3))) func aChosenTransactionWithoutADecisionIsNoSuccess() async throws {
+            let shards = "  low: { keys: ..n, nodes: [dc1] }\n  high: { keys: n.., nodes: [dc2] }"
+            try await withCluster(try Cluster(shards: shards)) { cluster in
+                try cluster.startAll()
+                cluster.insist("MSET", "a", "first", "z", "first")
+                cluster.pause(cluster.nodes[1])
+                let client = try RESPClient(cluster.nodes[0].client, seconds: 60)
+                try client.send([["MSET", "b", "undecided", "y", "undecided"]])
+                try cluster.script("until grep -q undecided dc1/low/ledger.sqlite*; do sleep 0.01; done", says: "")
+                cluster.kill([cluster.nodes[1]])
+                let printed = try cluster.undo("--since '1h ago' --keys b", from: "dc1", endsWith: 69)
+                cluster.expect(printed.notes.contains { $0.contains("has not ended yet in low") }, "\(printed)")
+            }
+        }
+
+        @Test(.timeLimit(.minutes(3)), .enabled(if: Program.path(of: "cc") != nil, "no C compiler"))
+        func noSpanChoosesAmongStampsOfTheFuture() async throws {
+            try await withCluster(try Cluster(nodeCount: 1, shards: twoShards)) { cluster in
+                try cluster.start(
+                    cluster.nodes[0], with: try cluster.clockAhead(milliseconds: 3_600_000) + cluster.command(cluster.nodes[0]))
+                cluster.insist("SET", "a", "1")
+                cluster.kill(cluster.nodes)
+                try cluster.startServing()
+                cluster.insist("DEL", "a")
+                try cluster.script(
+                    "mkdir scratch; decree undo --from dc1 --endpoint \(cluster.nodes[0].client) --since '1m ago' --until '0s ago'",
+                    endsWith: 78, says: "a clock was ahead")
+                try cluster.undo(try cluster.lastCommand(of: "a") + " --yes", from: "dc1")
+                cluster.expectValues(["a": "1"])
+            }
+        }
+
+        @Test(.timeLimit(.minutes(3))) func joinedPopsAcrossShardsAreUndoneOneByOne() async throws {
+            try await withFollowedNode { cluster, _ in
+                try cluster.pipeline((1...6).map { "RPUSH z\($0) x y" }.joined(separator: ";"))
+                try cluster.pipeline((1...6).map { "LMPOP 2 a\($0) z\($0) LEFT" }.joined(separator: ";"))
+                let name = try cluster.lastCommand(of: "z4")
+                cluster.expect(name.contains("."), "\(name) is not joined")
+                cluster.expect(try cluster.undo(name + " --yes").keys.map(\.key) == ["z4"], "other keys")
+                cluster.expect(try cluster.pipeline("LLEN z3;LLEN z4") == [.integer(1), .integer(2)], "other lists")
+            }
+        }
+
+        @Test(.timeLimit(.minutes(3))) func theResultOfAnotherCommandIsNoDEL() async throws {
+            try await withFollowedNode { cluster, _ in
+                try cluster.pipeline("MSET bad 1 a 1 b 1;XADD x 1-1 f v")
+                let since = cluster.reachedInstant()
+                try cluster.pipeline("DEL bad;RENAME a z;EVAL redis.call('DEL',KEYS[1]) 1 b;XSETID x 1-1 ENTRIESADDED 50")
+                let printed = try cluster.undo("--since \(since) --command DEL")
+                cluster.expect(printed.keys.map(\.key) == ["bad"] && printed.notes.contains { $0.contains("--command EVAL") }, "\(printed)")
+                cluster.expect(try cluster.undo("--since \(since) --command EVAL").keys.map(\.key) == ["a", "b", "z"], "other keys")
+                cluster.expect(try cluster.undo("--since \(since) --keys x").keys(to: "overwrite") == ["x"], "the stream is kept")
+            }
+        }
+
+        @Test(.timeLimit(.minutes(5))) func aShardThatTheSourceLacksHidesNoCommandAndNoLaterWrite() async throws {
+            try await withCluster(try Cluster(nodeCount: 1, shards: "  low: { keys: '*' }")) { cluster in
+                try cluster.startServing()
+                try cluster.pipeline("SET z old;DEL z")
+                let (mistake, since) = (try cluster.lastCommand(of: "z"), Date().timeIntervalSince1970)
+                let (low, high) = ("  low: { keys: ..n }\n", "  high: { keys: n.., from: low")
+                try cluster.apply(shards: low + high + " }")
+                try cluster.apply(shards: low + "  high: { keys: n..t, from: low }\n  last: { keys: t.., from: high }")
+                try cluster.pipeline("SET o 1")
+                for state in ["", ", removed: true"] {
+                    try cluster.apply(
+                        shards: low + "  high: { keys: n..t, from: low, into: last\(state) }\n  last: { keys: n.., from: high }")
+                }
+                let notes = try cluster.undo(mistake + " --yes", from: "dc1", endsWith: 65).notes
+                cluster.expect(notes.contains { $0.contains("have a gap") }, "\(notes)")
+                let printed = try cluster.undo("--since \(since)", from: "dc1", endsWith: 69)
+                cluster.expect(printed.notes.contains { $0.contains("was merged into last") }, "\(printed)")
             }
         }
 
@@ -251,6 +355,21 @@ extension ClusterTests {
                 cluster.expect(try cluster.undo(mistake + " --yes", endsWith: 65).keys(to: "create") == ["a"], "other keys")
                 let recent = try cluster.history(of: "a", in: "followed", "--since \(Int(Date().timeIntervalSince1970) + 2)")
                 cluster.expect(recent.changes.isEmpty && recent.notes.contains { $0.contains("an earlier --since") }, "\(recent.notes)")
+            }
+        }
+
+        @Test(.timeLimit(.minutes(4))) func aGenerationStaysWhileItIsRead() async throws {
+            try await withCluster(try Cluster(nodeCount: 1, shards: twoShards)) { cluster in
+                try cluster.startServing()
+                let follower = try cluster.startFollower("--keep", "2s")
+                defer { follower.killAndWait() }
+                let first = try #require(cluster.generations.first)
+                let reader = open(first, O_RDONLY | O_CLOEXEC)
+                try #require(flock(reader, LOCK_SH) == 0)
+                cluster.expect(Deadline(120).wait { cluster.generations.count > 8 }, "too few generations")
+                cluster.expect(cluster.generations.first == first, "the generation is gone")
+                close(reader)
+                cluster.expect(Deadline(60).wait { cluster.generations.first != first }, "the generation stays")
             }
         }
 

@@ -12,8 +12,11 @@ package struct CrossShardResult: Sendable {
     package let outcome: Outcome
     /// The writes that the command makes. Each changes one key, or is a flush.
     package let writes: [AnyWrite]
+    /// For a batch, the position of each write's command. Otherwise it is empty.
+    package let positions: [UInt32]
 
-    package init(outcome: Outcome, writes: [AnyWrite]) {
+    package init(outcome: Outcome, writes: [AnyWrite], positions: [UInt32] = []) {
+        self.positions = positions
         self.outcome = outcome
         self.writes = writes
     }

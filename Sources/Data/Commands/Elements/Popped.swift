@@ -24,7 +24,7 @@ extension Popped {
 
 /// A write that takes elements from the first of its keys that exists.
 package protocol PopOperation: WriteOperation {
-    var keys: [Key] { get }
+    var keys: [Key] { get set }
     /// Whether a long pop of this kind takes the same elements in steps as in one go.
     var takesSameElementsInSteps: Bool { get }
 }

@@ -6,8 +6,8 @@ package enum ApplyEvent {
     /// The command at `slot` is about to try this write or transaction, or to go on with it. `position` names one of several clients'
     /// commands in that entry. Only rows that are `isTraced` get this event.
     case willWrite(Mutation, slot: UInt64, position: Int?)
-    /// A write of the command at `slot` has changed some rows. With `isLast` that write is complete.
-    case wrote(Mutation, slot: UInt64, isLast: Bool)
+    /// A write of the command at `slot` has changed some rows. With `isLast` that write is complete, or was refused.
+    case wrote(Mutation, slot: UInt64, isLast: Bool, isRefused: Bool = false)
     /// A deferred command has finished.
     case finished(CommandID, Outcome)
     /// The entry at `slot`, or a part of it, has no effect.

@@ -26,7 +26,7 @@ struct CommandRun {
         let isFirst = try exchange(&progress.lastStep, with: step) == 0 && !goesWriteByWrite(interpreter, over: rows)
         if isFirst, rows.isTraced { try report(.willWrite(command.mutation, slot: slot, position: nil), &rows) }
         if isFirst, let outcome = try performIfShort(isAtOwnSlot: step == slot, &interpreter, on: &rows, report: report) {
-            if step != slot { try report(.wrote(command.mutation, slot: slot, isLast: true), &rows) }
+            if step != slot { try report(.wrote(command.mutation, slot: slot, isLast: true, isRefused: outcome.isRefusal), &rows) }
             return outcome
         }
         interpreter.followRules(of: command)
@@ -35,7 +35,9 @@ struct CommandRun {
         case .write(let write):
             let outcome = try proceed(write, &interpreter, on: &rows)
             // Most commands finish in their own entry, and need no report.
-            if step != slot || outcome == nil { try report(.wrote(command.mutation, slot: slot, isLast: outcome != nil), &rows) }
+            if step != slot || outcome == nil {
+                try report(.wrote(command.mutation, slot: slot, isLast: outcome != nil, isRefused: outcome?.isRefusal == true), &rows)
+            }
             return outcome
         case .transaction(let transaction): return try proceed(transaction, &interpreter, on: &rows, report: report)
         default: preconditionFailure("only writes and transactions take steps")
@@ -44,7 +46,7 @@ struct CommandRun {
 
     /// Whether the command is a batch that can't fail as a whole. Each client's command in it then has its own events, as in a commit.
     private func goesWriteByWrite(_ interpreter: borrowing Interpreter, over rows: some Rows) throws -> Bool {
-        guard case .transaction(let batch) = command.mutation, batch.isBatch, command.workMax != nil,
+        guard case .transaction(let batch) = command.mutation, batch.isBatch, batch.reply == nil, command.workMax != nil,
             interpreter.serves(command.mutation, rules: command.rules)
         else { return false }
         if Interpreter.hasShortAnswers(batch, within: command.answerBytesMax.map(Int.init) ?? .max) { return true }
@@ -130,7 +132,7 @@ struct CommandRun {
                         .willWrite(.write(write), slot: slot, position: transaction.position(ofCommandAt: progress.doneCount)), &rows)
                 }
                 outcome = try proceed(inTransaction: write, &interpreter, on: &rows)
-                try report(.wrote(.write(write), slot: slot, isLast: outcome != nil), &rows)
+                try report(.wrote(.write(write), slot: slot, isLast: outcome != nil, isRefused: outcome?.isRefusal == true), &rows)
             case .mutation: preconditionFailure("a transaction has no other mutations than writes")
             }
             guard let outcome else { return nil }

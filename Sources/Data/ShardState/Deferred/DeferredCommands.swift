@@ -47,6 +47,11 @@ package struct DeferredCommands: Sendable {
 
     package var isIdle: Bool { running.isEmpty && waiting.isEmpty && parts.locks.isEmpty }
     package var wantsStep: Bool { !running.isEmpty || mayRelease && !waiting.isEmpty }
+    /// The slots of the commands that run or wait, and of the prepares that have no decision yet.
+    package var unfinishedSlots: [UInt64] {
+        (running + waiting).map(\.slot) + parts.all.filter { $0.open.state == .prepared }.map(\.open.slot)
+    }
+
     package var firstSlot: UInt64? { (running + waiting.prefix(1)).map(\.slot).min() }
     var isFull: Bool { running.count + waiting.count >= Self.countMax || byteCount >= Self.bytesMax }
 

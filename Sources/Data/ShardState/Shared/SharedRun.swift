@@ -47,11 +47,13 @@ struct SharedRun {
                 continue
             }
             if rows.isTraced { try report(.willWrite(.write(write), slot: slot, position: index), &rows) }
-            progress.outcomes[index] = try interpreter.perform(write, slot: slot, on: &rows)
+            let outcome: Outcome = try interpreter.perform(write, slot: slot, on: &rows)
+            let isRefused: Bool = outcome.isRefusal
+            progress.outcomes[index] = outcome
             workLeft -= 2 * Work.lookUp + Work.write
             // A later write may delete the key again.
             try interpreter.absentKeys.forgetWritten(by: .write(write), in: rows)
-            try report(.wrote(.write(write), slot: slot, isLast: true), &rows)
+            try report(.wrote(.write(write), slot: slot, isLast: true, isRefused: isRefused), &rows)
         }
         return !blockers.values.contains(.deferred)
     }

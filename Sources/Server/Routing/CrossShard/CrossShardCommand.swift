@@ -249,7 +249,7 @@ final class CrossShardCommand: CoordinatorTask {
             return handleSetback(.finalReply(.failed(.unavailable(text))), releasing: attempt)
         }
         let parts: [String: TransactionAttempt.ShardTransaction] = view.transactionsToPrepare(
-            writing: result.writes, watched: command.watchedKeys)
+            for: result, watched: command.watchedKeys)
         let hasWritten: Bool = !result.writes.isEmpty
         lockIfShardsAvailable([:], attempt, checking: Array(parts.keys)) { [self] in
             attempt.prepareAndCommit(

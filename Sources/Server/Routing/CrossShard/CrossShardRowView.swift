@@ -463,12 +463,15 @@ final class CrossShardRowView: ProcedureRows {
 
     /// Returns the transaction that each shard has to prepare, by shard name. It applies the shard's writes only if the rows that were read
     /// are unchanged. That covers every written key, since the command has read each one first.
-    func transactionsToPrepare(writing writes: [AnyWrite], watched: [WatchedKey]) -> [String: TransactionAttempt.ShardTransaction] {
+    func transactionsToPrepare(for result: CrossShardResult, watched: [WatchedKey]) -> [String: TransactionAttempt.ShardTransaction] {
+        let writes: [AnyWrite] = result.writes
         let ranges: [String: [KeyBounds]] = hasQueriedWholeKeyspace || writes.contains(where: \.isFlush) ? shardLayout.rangesByShard : [:]
         var commands: [String: [Command]] = [:]
-        for write in writes {
+        var positions: [String: [UInt32]] = [:]
+        for (index, write) in writes.enumerated() {
             for name in write.isFlush ? Array(ranges.keys) : [shardLayout.servingShard(of: write.firstKey) ?? ""] {
                 commands[name, default: []].append(.mutation(.write(write)))
+                if !result.positions.isEmpty { positions[name, default: []].append(result.positions[index]) }
             }
         }
         let conditions: [String: [WatchedKey]] = Dictionary(grouping: watched) { shardLayout.servingShard(of: $0.key) ?? "" }
@@ -479,7 +482,8 @@ final class CrossShardRowView: ProcedureRows {
                     ExpectedRow(key: $0.key, content: $0.storedRow?.content, expiresAt: $0.storedRow?.expiresAt)
                 } ?? []
             let effects = Transaction(
-                conditions: conditions[name] ?? [], expected: expected, commands: commands[name] ?? [], reply: [])
+                conditions: conditions[name] ?? [], expected: expected, commands: commands[name] ?? [], reply: [],
+                positions: positions[name] ?? [])
             parts[name] = (
                 effects.with(preconditions: readRecordByShard[name]?.preconditions ?? Preconditions(time: 0)), ranges[name] ?? []
             )

@@ -19,8 +19,12 @@ package struct BoundaryDoubt {
 struct CommandBoundary {
     /// The parts of a flush that is no transaction reach the shards within this time.
     private static let flushMilliseconds: UInt64 = 10_000
+    /// A single node stamps the neighbouring commands of a pipeline within this time.
+    private static let pipelineMilliseconds: UInt64 = 100
 
     private let name: CommandName
+    /// No log says which node has stamped an entry, so this holds only for a single node.
+    private let hasOneClock: Bool
     private let named: LoggedShard
     private let entry: Entry
     private let time: UInt64
@@ -41,7 +45,7 @@ struct CommandBoundary {
     private var isFlush: Bool { command?.mutation.bringsFlush == true }
     private var isInPipeline: Bool { if case .shared? = command?.mutation { true } else { false } }
 
-    init(before name: CommandName, in shards: [LoggedShard]) throws {
+    init(before name: CommandName, in shards: [LoggedShard], hasOneClock: Bool) throws {
         guard let named = shards.first(where: { name.isOf($0.name, shardCount: shards.count) }) else {
             throw ExitFailure.usage(
                 "--before takes SHARD:SLOT, with a shard such as \(shards.first?.name ?? "shard1"), as the node's log says it")
@@ -50,6 +54,7 @@ struct CommandBoundary {
             throw ExitFailure.configuration("\(named.name) reaches only the slots behind \(named.start), up to \(named.log.lastSlot)")
         }
         self.name = name
+        self.hasOneClock = hasOneClock
         self.named = named
         self.entry = entry
         command = entry.command
@@ -100,29 +105,34 @@ struct CommandBoundary {
         return found.first { $0.id == id }?.slot
     }
 
-    /// The logs do not say which entries of two shards come from one pipeline. One of the same node and command, at about the same time, may.
+    /// No log has the order of two shards' commands. Their stamps give it, unless they are of two clocks, or the commands of one pipeline.
     private mutating func endByTime(of shard: LoggedShard) throws -> Slot {
         var end: Slot = try shard.end(at: time)
-        guard let command, !isFlush, let kind = (name.position == nil ? commands.first : commands.last)?.commandNames.first else {
+        guard !isFlush, let kind = (name.position == nil ? commands.first : commands.last)?.commandNames.first else {
             return end
         }
-        let reach: UInt64 = isInPipeline ? EntryWriteTimes.clockSkewMillisecondsMax : 0
-        let times: ClosedRange<UInt64> = time - min(time, reach)...time + reach
         try shard.log.forEachEntryBatch(after: shard.start, through: shard.log.lastSlot) { entries in
             for row in entries {
                 let otherTime: UInt64 = shard.times.estimatedUnixMilliseconds(of: row)
-                guard times.contains(otherTime), let other = row.entry.command, other.session.node == command.session.node,
-                    other.mutation.prepareRequest == nil
+                let distance: UInt64 = max(otherTime, time) - min(otherTime, time)
+                // The named shard's log orders a transaction that has a part there.
+                guard distance <= EntryWriteTimes.clockSkewMillisecondsMax, let other = row.entry.command,
+                    other.mutation.prepareRequest?.participants.contains(named.name) != true
                 else { continue }
-                let alike: [LoggedCommand] = other.mutation.loggedCommands.filter { $0.commandNames.first == kind }
-                guard let first = alike.first else { continue }
-                if otherTime == time { end = min(end, row.slot.previous) }
-                // The commands from the first one of a pipeline on are all left out, as they should be.
-                if isInPipeline, name.position ?? 0 == 0, otherTime >= time { continue }
+                let doubtful: [LoggedCommand] = other.mutation.loggedCommands.filter {
+                    guard !$0.writes.isEmpty else { return false }
+                    guard hasOneClock else { return true }
+                    guard $0.commandNames.first == kind else { return distance <= Self.pipelineMilliseconds }
+                    if otherTime == time { end = min(end, row.slot.previous) }
+                    // The same command from the first one of its entry on is taken for the rest of the mistake, and is left out.
+                    return (name.position ?? 0 > 0 || otherTime < time) && (isInPipeline || distance <= Self.pipelineMilliseconds)
+                }
+                guard let first = doubtful.first else { continue }
                 let otherName = CommandName(shard: shard.name, row.slot, position: first.position)
                 doubt(
-                    in: shard.name, keys: alike.flatMap(\.writtenKeys),
-                    "the \(kind) at \(otherName) may be of the same pipeline, and no log has the order of the two")
+                    in: shard.name, keys: doubtful.contains { $0.writes.contains(where: \.isFlush) } ? [] : doubtful.flatMap(\.writtenKeys),
+                    "the \(first.commandNames.first ?? "write") at \(otherName) \(hasOneClock ? "may be of the same pipeline" : "is within a second of it"), and no log has the order of the two"
+                )
             }
         }
         return end

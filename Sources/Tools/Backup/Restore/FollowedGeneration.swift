@@ -6,7 +6,7 @@ import DecreeSharding
 package import DecreeStorage
 
 /// One generation of `decree backup --follow`, as a restore reads it.
-package struct FollowedGeneration {
+package struct FollowedGeneration: Sendable {
     package let directory: String
     let manifest: FollowManifest
     /// What the operator has to know of the choice of this generation.

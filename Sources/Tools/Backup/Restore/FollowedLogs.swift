@@ -16,13 +16,13 @@ package struct LogStretch {
     package let repeatedUpTo: Slot?
     /// The slot of the table that `copySnapshot` makes. Nil if there is no table that the log continues.
     package let snapshotSlot: Slot?
-    package let copySnapshot: (BackupTable) throws -> Void
+    package let copySnapshot: @Sendable (BackupTable) throws -> Void
     /// No entry before the log has a later stamp.
     package let stampBeforeLog: () throws -> Stamp
 
     package init(
         shard: String, genesis: String?, log: BackupLog, repeatedUpTo: Slot?, snapshotSlot: Slot?,
-        copySnapshot: @escaping (BackupTable) throws -> Void,
+        copySnapshot: @escaping @Sendable (BackupTable) throws -> Void,
         stampBeforeLog: @escaping () throws -> Stamp
     ) {
         self.shard = shard

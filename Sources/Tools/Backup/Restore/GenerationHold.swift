@@ -1,7 +1,7 @@
 import Glibc
 
 /// Keeps `decree backup --follow` from deleting a generation, and all later ones, while a tool reads them. It is a shared lock on the directory.
-package final class GenerationHold {
+package final class GenerationHold: Sendable {
     private let descriptor: Int32
 
     /// Where the lock can't be taken, the reader does without it.

@@ -37,6 +37,8 @@ package struct LoggedCommand {
     /// Nil unless its entry has commands of a pipeline, or of several clients.
     package let position: Int?
     package let writes: [AnyWrite]
+    /// Whether the writes are the result of a script, or of a command that has read several shards.
+    package var isResult = false
 
     package var writtenKeys: [Key] { writes.flatMap(\.operation.writtenKeys) }
     package var commandNames: [String] { writes.flatMap(\.operation.commandNames) }
@@ -61,7 +63,10 @@ extension Mutation {
         guard let transaction else { return [] }
         let groups = Dictionary(grouping: transaction.commands.indices, by: transaction.position(ofCommandAt:))
         return groups.sorted { $0.value[0] < $1.value[0] }.map { position, indexes in
-            LoggedCommand(position: position, writes: indexes.compactMap { transaction.commands[$0].write })
+            let writes: [AnyWrite] = indexes.compactMap { transaction.commands[$0].write }
+            return LoggedCommand(
+                position: position, writes: writes,
+                isResult: transaction.reply != nil && !writes.allSatisfy { $0.operation is any PopOperation })
         }
     }
 }

@@ -46,7 +46,9 @@ struct RestoreCut {
         self.cluster = cluster
         var limits: [Slot] = shards.map(\.log.lastSlot)
         if case .until(let time) = point { limits = try shards.map { try $0.end(at: time) } }
-        boundary = if case .before(let name) = point { try CommandBoundary(before: name, in: shards) } else { nil }
+        boundary =
+            if case .before(let name) = point { try CommandBoundary(before: name, in: shards, hasOneClock: cluster.nodes.count == 1) } else
+            { nil }
         let moves: [MoveStep] = MoveLog.steps(logs, of: cluster, sourcesMayLag: logsMayLag)
         var limited: [RollForward.Shard] = zip(shards, boundary?.ends ?? limits).map {
             RollForward.Shard(name: $0.name, table: $0.table, log: $0.log, start: $0.start, end: $1)

@@ -78,7 +78,9 @@ package struct KeyWriter {
     /// An interrupted run may have left one. A run that still builds its draft notices the loss, and begins that key again.
     private mutating func deleteFormerDrafts(in database: Database) throws {
         guard cleaned.insert(database).inserted else { return }
-        try target.forEachPageOfKeys(in: database, pattern: Bytes(word: ToolKeys.draftPattern)) { [target] names in
+        try target.forEachPageOfKeys(in: database, pattern: Bytes(word: ToolKeys.draftPattern)) { [target, watched] names in
+            // The caller follows the cluster's log meanwhile, which the nodes would otherwise drop.
+            _ = try watched?.changedKeys([])
             if !names.isEmpty { try Self.check(try target.ask(names.map { Self.request("DEL", $0) }, in: database)) }
         }
     }
@@ -97,8 +99,10 @@ package struct KeyWriter {
         @discardableResult func send(_ requests: [[Bytes]]) throws -> [Reply] {
             try Self.check(try target.attemptWithoutLeaving(requests, in: Database(of: value.key)))
         }
+        var (sentCount, progress) = (0, PeriodicLine())
         func sendPart() throws {
-            byteCount = 0
+            sentCount += exchange(&byteCount, with: 0)
+            progress.print("has sent \(PeriodicLine.size(sentCount)) of \(KeyPlan.text(of: value.key))")
             try send(
                 Self.transaction(exchange(&requests, with: []) + [Self.request("PEXPIRE", draft, Bytes(word: Self.draftMilliseconds))]))
         }

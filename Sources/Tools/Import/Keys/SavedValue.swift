@@ -85,7 +85,9 @@ struct ValueDigest: Equatable {
     private mutating func add(_ end: WholeStream) {
         var hasher = Hasher()
         hasher.combine([end.last, end.removed])
+        hasher.combine(end.addedCount)
         for group in end.groups {
+            hasher.combine(group.readCount)
             hasher.combine([group.name] + group.consumers.map(\.name))
             hasher.combine(group.last)
             hasher.combine(group.consumers.map(\.pending))

@@ -38,8 +38,8 @@ final class ApplyEventRecorder {
         switch event {
         case .willWrite(let mutation, let slot, let position):
             try tracer?.willApplyWrite(mutation, at: Slot(slot), position: position, rows)
-        case .wrote(let mutation, let slot, let isLast):
-            try tracer?.didApplyWrite(mutation, at: Slot(slot), isLast: isLast, &rows)
+        case .wrote(let mutation, let slot, let isLast, let isRefused):
+            try tracer?.didApplyWrite(mutation, at: Slot(slot), isLast: isLast, isRefused: isRefused, &rows)
             let changes = rows.takeTrackedChanges(of: mutation, notified: lastNotifiedKeyBySlot[slot])
             lastNotifiedKeyBySlot[slot] = isLast ? nil : changes?.changes.last?.key ?? lastNotifiedKeyBySlot[slot]
             if let changes { deferredCommandOutcomes.append(AppliedCommand(changes)) }

@@ -42,7 +42,7 @@ package final class KeyChangeTracer: ReplayTracer {
         if doesShardServeKey { try reportChange(nil, rows) }
     }
 
-    override func didApplyWrite(_ mutation: Mutation, at slot: Slot, isLast: Bool, _ rows: inout OverlaidRows) throws {
+    override func didApplyWrite(_ mutation: Mutation, at slot: Slot, isLast: Bool, isRefused: Bool, _ rows: inout OverlaidRows) throws {
         if !isLast, case .write(let write) = mutation, (write.operation as? Flush)?.database == DecreeRows.Database(of: key) {
             lastFlushCommand = origin(ofWriteAt: slot)
         }
@@ -59,7 +59,9 @@ package final class KeyChangeTracer: ReplayTracer {
         let isDeferred = if case .failed(.deferred) = outcome { true } else { false }
         // Skip a command that goes on at later entries and whose first step is already recorded, or its change would be reported as
         // complete.
-        if !isDeferred || unfinishedLongCommandChange == nil { try didApplyWrite(mutation, at: currentEntry.slot, isLast: true, &rows) }
+        if !isDeferred || unfinishedLongCommandChange == nil {
+            try didApplyWrite(mutation, at: currentEntry.slot, isLast: true, isRefused: outcome.isRefusal, &rows)
+        }
         if hasRow, doesShardServeKey, !rows.memory.rowsHiddenByFlush.isEmpty, try !hasRow(in: rows) {
             try reportChange(.write(Flush(database: DecreeRows.Database(of: key))), from: lastFlushCommand ?? currentEntry, [], rows)
         }

@@ -50,7 +50,7 @@ package class ReplayTracer {
     }
 
     /// With `isLast` the write is complete.
-    func didApplyWrite(_ mutation: Mutation, at slot: Slot, isLast: Bool, _ rows: inout OverlaidRows) throws {}
+    func didApplyWrite(_ mutation: Mutation, at slot: Slot, isLast: Bool, isRefused: Bool, _ rows: inout OverlaidRows) throws {}
 
     /// A write that is complete within its own entry has had no `didApplyWrite`. A subclass reports it, and then calls this.
     func didApply(_ mutation: Mutation, _ outcome: Outcome, _ machine: borrowing StateMachine, _ rows: inout OverlaidRows) throws {

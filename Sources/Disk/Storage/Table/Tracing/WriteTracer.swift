@@ -9,6 +9,8 @@ package struct TracedWrite {
     package let origin: CommandOrigin
     /// The slot under which the state machine runs the command. No other command that has begun has the same.
     package let runsAt: Slot
+    /// Known only after its last step.
+    package fileprivate(set) var isRefused = false
 }
 
 package protocol WriteObserver: AnyObject {
@@ -42,9 +44,10 @@ package final class WriteTracer: ReplayTracer {
         try observer.willWrite(write, in: transfers) { before }
     }
 
-    override func didApplyWrite(_ mutation: Mutation, at slot: Slot, isLast: Bool, _ rows: inout OverlaidRows) throws {
+    override func didApplyWrite(_ mutation: Mutation, at slot: Slot, isLast: Bool, isRefused: Bool, _ rows: inout OverlaidRows) throws {
         let changes: TracedChanges = rows.takeTracedChanges()
-        guard let write = write(mutation, at: slot) else { return }
+        guard var write = write(mutation, at: slot) else { return }
+        write.isRefused = isRefused
         if isLast { running.remove(slot) }
         try observer.didWrite(write, changes, isLast: isLast, in: transfers) { rows }
     }
@@ -52,7 +55,7 @@ package final class WriteTracer: ReplayTracer {
     override func didApply(_ mutation: Mutation, _ outcome: Outcome, _ machine: borrowing StateMachine, _ rows: inout OverlaidRows) throws {
         let isDeferred = if case .failed(.deferred) = outcome { true } else { false }
         if !isDeferred, running.contains(currentEntry.slot) {
-            try didApplyWrite(mutation, at: currentEntry.slot, isLast: true, &rows)
+            try didApplyWrite(mutation, at: currentEntry.slot, isLast: true, isRefused: outcome.isRefusal, &rows)
         } else {
             _ = rows.takeTracedChanges()
         }

@@ -1,0 +1,26 @@
+import DecreePaxos
+import DecreeStorage
+
+/// Tells when the entries of one log may have been written, in milliseconds since 1970. That is an entry's stamp, unless a leader's clock
+/// was ahead: stamps never decrease, so they then stand still until the other clocks have caught up.
+struct PossibleTimes {
+    private let backups: [EntryWriteTimes]
+    private let now: UInt64
+    private var earliest: UInt64 = 0
+
+    init(in log: ShardLog, now: UInt64) throws {
+        backups = try log.parts.map { try $0.log.entryWriteTimes() }
+        self.now = now
+    }
+
+    /// The entries come in the order of their slots.
+    mutating func next(_ row: SlottedEntry) -> ClosedRange<UInt64> {
+        let stamp: UInt64 = row.entry.stamp.rawValue
+        if let correction = backups.lazy.compactMap({ $0.stampCorrection(of: row.slot) }).first {
+            earliest = correction.correctedUnixMilliseconds
+        } else if stamp <= now + EntryWriteTimes.clockSkewMillisecondsMax {
+            earliest = stamp
+        }
+        return min(earliest, stamp)...stamp
+    }
+}
