@@ -113,7 +113,7 @@ private func rewind(before name: String, _ a: Copied, _ b: Copied, nodeCount: In
         let lone = try rewind(before: "a:2", try Copied("a", log: [.request("DEL a")]), try Copied("b", log: [.request("DEL x")]))
         #expect(lone.ends == [Slot(1), Slot(1)])
         func pipeline(before name: String) throws -> (keys: [String], ends: [Slot?], doubts: [String]) {
-            let first = try Copied("a", log: [.request("MSET a 1 b 1"), shared("DEL a", "DEL b")])
+            let first = try Copied("a", snapshot: [.request("MSET a 1 b 1")], log: [shared("DEL a", "DEL b")])
             return try rewind(
                 before: name, first, try Copied("b", snapshot: [.request("MSET x 1 y 1")], log: [shared("DEL x", "DEL y")], clockAhead: 1))
         }

@@ -91,6 +91,9 @@ struct ChosenCommands {
         return ids.contains(id) || ids.contains(id.with(position: origin.position == nil ? -2 : -1))
     }
 
+    /// The keys for which a chosen flush is undone. No log says which keys it has had, so any key may have made a span choose it.
+    var flushedKeys: KeyFilter { choice.span?.keys ?? .all }
+
     func isResult(_ id: ID) -> Bool { results.contains(id) }
 
     /// Whether the replay of the receiving shard begins before it has got these keys. Otherwise some of their writes are not seen.

@@ -1,4 +1,5 @@
 import DecreeBackup
+import DecreeClient
 import DecreeCommands
 import DecreeImport
 import DecreeInspection
@@ -90,11 +91,12 @@ final class ShardReplay: WriteObserver {
         before operations: [any WriteOperation], _ begun: inout BegunWrite, _ transfers: KeyTransfers, _ rows: any ReadableRows
     ) throws {
         let flushed: [DecreeRows.Database?] = operations.compactMap { $0 as? Flush }.map(\.database)
+        func isFlushed(_ key: Key) -> Bool { flushed.contains { $0 == nil || $0 == DecreeRows.Database(of: key) } && transfers.serves(key) }
+        if !flushed.isEmpty { former.markAsWritten { isFlushed($0) && !chosen.flushedKeys.matches($0) } }
         var lastID: UInt64 = 0
         while !flushed.isEmpty, case let page = try rows.keys(after: lastID, limit: Self.keysPerPage), let last = page.last {
-            for (_, key) in page where flushed.contains(where: { $0 == nil || $0 == DecreeRows.Database(of: key) }) && transfers.serves(key)
-            {
-                if try rows.state(of: key) != nil { begun.flushedKeys.append(key) }
+            for (_, key) in page where isFlushed(key) {
+                if chosen.flushedKeys.matches(key), try rows.state(of: key) != nil { begun.flushedKeys.append(key) }
             }
             lastID = last.id
         }

@@ -184,7 +184,10 @@ extension ClusterTests {
                 try cluster.pipeline("DEL again;LPOP queue;HSET hash f 2;SET queue 1 XX;SADD set 2")
                 cluster.expect(
                     try cluster.undo(mistake + " --yes", endsWith: 65).keys(to: "conflict") == ["again", "set"], "other conflicts")
-                try cluster.pipeline("DEL flushed;FLUSHALL")
+                try cluster.pipeline("DEL flushed")
+                let since = cluster.reachedInstant()
+                try cluster.pipeline("FLUSHALL")
+                cluster.expect(try cluster.undo("--since \(since) --keys 'q*'").keys.map(\.key) == ["queue"], "other keys of the flush")
                 try cluster.undo(try cluster.lastCommand(of: "flushed") + " --yes", endsWith: 65)
                 cluster.expectValues(["again": nil, "flushed": nil])
             }
@@ -380,7 +383,7 @@ extension ClusterTests {
                     "for i = 1, 5000 do redis.call('SET', 'a' .. i, (i % 10 == 0 and 'secret' or 'kept') .. i) redis.call('SADD', 'all', 'secret' .. i) end"
                 cluster.insist("EVAL", fill, "1", "a1")
                 try cluster.script(
-                    "decree backup --endpoint \(cluster.nodes[0].client) --out first; grep -q secret first/low.sqlite", says: "")
+                    "decree backup --endpoint \(cluster.nodes[0].client) --out file:first; grep -q secret file:first/low.sqlite", says: "")
                 cluster.insist(["DEL", "all"] + (1..<500).map { "a\($0)0" })
                 cluster.insist("GETDEL", "a5000")
                 try cluster.script("decree backup --endpoint \(cluster.nodes[0].client) --out saved; decree verify saved", says: ": sound")

@@ -42,7 +42,8 @@ enum SnapshotFile {
                 if try connection.hasTable("deferred") { try connection.execute("DELETE FROM deferred WHERE id % 4 = 2") }
                 try AuxiliaryStateTables.updateCombinedChecksum(connection)
             }
-            try connection.prepare("VACUUM INTO ?1").run(with: copy)
+            // SQLite would take such a name for a URI.
+            try connection.prepare("VACUUM INTO ?1").run(with: copy.hasPrefix("file:") ? "./" + copy : copy)
         }
     }
 

@@ -117,9 +117,11 @@ package final class ContinuousBackup {
         }
     }
 
-    /// A file that can't be read may be half written, so the former access stays.
+    /// A file that can't be read may be half written, and a pipe is empty the second time. The former access then stays.
     private func renewAccess() {
-        guard let next = try? readAccess(), next.password != access.password || next.certificate != access.certificate else { return }
+        guard let next = try? readAccess(), next.password?.isEmpty == access.password?.isEmpty,
+            next.password != access.password || next.certificate != access.certificate
+        else { return }
         printNow("has read a new \(next.password == access.password ? "certificate" : "password")")
         access = next
         source.use(next)
