@@ -6,7 +6,8 @@ import DecreeRows
 struct History: ParsableCommand {
     static let configuration = CommandConfiguration(
         abstract: "List each change of a key: its time, the client's node, its name in the log, the command, and the value afterwards.",
-        discussion: "To undo a change, give its name to decree undo.")
+        discussion: "To undo a change, give its name to decree undo. decree restore --keys PATTERN --before NAME also undoes later changes."
+    )
 
     @Argument(help: "The key's name. It is no pattern.")
     var key: String

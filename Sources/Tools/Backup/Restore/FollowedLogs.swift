@@ -9,7 +9,7 @@ package import DecreeStorage
 /// One shard's log in one generation, or in a node.
 package struct LogStretch {
     package let shard: String
-    /// That of its group, where it is known.
+    /// The genesis of its group, where it is known.
     package let genesis: String?
     package let log: BackupLog
     /// The generation before has the entries up to here. Nil if there is none, or a gap lies between them.
