@@ -109,6 +109,12 @@ private func rewind(before name: String, _ a: Copied, _ b: Copied, nodeCount: In
         #expect(try rewind(before: "a:2", copies[0], copies[1]).ends == [Slot(1), Slot(2)])
     }
 
+    @Test func beforeAFlushNoTransactionPullsAShardPastItsPart() throws {
+        let a = try Copied("a", log: [prepare(1, "SET a 1"), .request("FLUSHALL"), commit(1, a: 2, b: 3)])
+        let b = try Copied("b", log: [.request("FLUSHALL"), prepare(1, "SET x 1"), commit(1, a: 2, b: 3)])
+        #expect(try rewind(before: "a:3", a, b).ends == [Slot(2), Slot(1)])
+    }
+
     @Test func beforeACommandLeavesOutTheRestOfItsPipelineInOtherShards() throws {
         let lone = try rewind(before: "a:2", try Copied("a", log: [.request("DEL a")]), try Copied("b", log: [.request("DEL x")]))
         #expect(lone.ends == [Slot(1), Slot(1)])

@@ -38,7 +38,8 @@ struct CommandBoundary {
     /// The ID of the command, if it is a transaction across shards.
     var transaction: TransactionID? { command?.mutation.prepareRequest?.id }
 
-    var shardName: String { named.name }
+    /// Whether a later end would keep the command there. Any other shard's part is of a transaction, which then lacks its part in the named one.
+    func isFinal(in shard: String) -> Bool { shard == named.name || isFlush && anchors[shard] != nil }
 
     /// The entry's commands up to the named one.
     private var commands: [LoggedCommand] { (command?.mutation.loggedCommands ?? []).filter { $0.position ?? 0 <= name.position ?? .max } }

@@ -52,7 +52,7 @@ package struct RollForward {
             try forEachCommit(of: shards, remembered) { if $0.id != boundary.transaction { body($0) } }
         }
         return shards.map { shard in
-            let end: Slot = shard.name == boundary.shardName ? shard.end : max(shard.end, Slot(needed[shard.name] ?? 0))
+            let end: Slot = boundary.isFinal(in: shard.name) ? shard.end : max(shard.end, Slot(needed[shard.name] ?? 0))
             return Shard(name: shard.name, table: shard.table, log: shard.log, start: shard.start, end: end)
         }
     }
