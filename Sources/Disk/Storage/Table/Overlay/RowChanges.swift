@@ -135,9 +135,9 @@ struct RowChanges: Sendable {
         changeByKey.values.compactMap { $0.idInFile == $0.row?.id ? nil : $0.idInFile }.sorted()
     }
 
-    /// Calls `body` for each row to update or insert in the file; only an insert comes with its key. The rows ascend by id, because
-    /// neighbouring ids share pages.
-    func forEachUpsert(_ body: (InMemoryRow, _ insertedKey: Key?) throws(StorageError) -> Void) throws(StorageError) {
+    /// Calls `body` for each row to update or insert in the file. An update rarely needs the key, so that is fetched on demand. The rows
+    /// ascend by id, because neighbouring ids share pages.
+    func forEachUpsert(_ body: (InMemoryRow, _ isInFile: Bool, _ key: () -> Key) throws(StorageError) -> Void) throws(StorageError) {
         let changes = changeByKey.values
         // Sort pairs of id and position. That is much faster than sorting the rows themselves, which would cause reference counting.
         var order = changes.indices.compactMap { place in (changes[place].row?.id).map { (id: $0, place: place) } }
@@ -147,7 +147,7 @@ struct RowChanges: Sendable {
                 changeByKey.prefetchEntry(at: order[index + 2].place)
                 changes[order[index + 1].place].prefetchValue()
             }
-            if let row = changes[place].row { try body(row, changes[place].idInFile == id ? nil : changeByKey.keys[place]) }
+            if let row = changes[place].row { try body(row, changes[place].idInFile == id) { changeByKey.keys[place] } }
         }
     }
 }

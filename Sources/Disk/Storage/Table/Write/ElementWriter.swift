@@ -18,6 +18,7 @@ struct ElementWriter: ~Copyable {
             """
             INSERT INTO element_rows (place, value, collection, checksum, long_value) VALUES (?1, ?2, ?3, ?4, ?5)
             ON CONFLICT DO UPDATE SET value = excluded.value, checksum = excluded.checksum, long_value = excluded.long_value
+            WHERE \(OverwriteInPlace.condition(newValue: "excluded.value"))
             """)
         let delete = try connection.prepare("DELETE FROM element_rows WHERE collection = ?2 AND place = ?1")
         let putLong = try connection.prepare("INSERT INTO long_values (value) VALUES (?1)")
@@ -45,12 +46,23 @@ struct ElementWriter: ~Copyable {
     }
 
     private borrowing func write(_ value: Bytes, at place: Bytes, of collection: UInt64) throws(StorageError) {
-        let isLong = value.count > Self.inRowValueBytesMax
-        if isLong {
-            try upsertElement.bind(
-                insertLongValue.binding(value, at: 1) { () throws(StorageError) in try insertLongValue.runInserting() }, at: 5)
+        var longValueID: Int64?
+        if value.count > Self.inRowValueBytesMax {
+            longValueID = try insertLongValue.binding(value, at: 1) { () throws(StorageError) in try insertLongValue.runInserting() }
         }
-        let inline: Bytes = isLong ? [] : value
+        let inline: Bytes = longValueID == nil ? value : []
+        let checksum: UInt64 = Element.checksum(place, value)
+        if try tryUpserting(inline, longValueID, checksum, at: place, of: collection) { return }
+        try Self.bindAndRun(deleteElement, place, collection)
+        guard try tryUpserting(inline, longValueID, checksum, at: place, of: collection) else {
+            throw .missingRow(id: collection, of: "element_rows", in: upsertElement.path)
+        }
+    }
+
+    /// Returns false, and changes nothing, if the element has a much longer value (`OverwriteInPlace`).
+    private borrowing func tryUpserting(_ inline: Bytes, _ longValueID: Int64?, _ checksum: UInt64, at place: Bytes, of collection: UInt64)
+        throws(StorageError) -> Bool
+    {
         // Bind the parameters directly, since the generic helper `binding` would reset the statement twice more. That is safe, because
         // `run` resets the statement even if it fails.
         try place.span.withUnsafeBytes { (placeBytes) throws(StorageError) in
@@ -58,8 +70,9 @@ struct ElementWriter: ~Copyable {
                 try upsertElement.bind(placeBytes, at: 1)
                 try upsertElement.bind(valueBytes, at: 2)
                 try upsertElement.bind(collection, at: 3)
-                try upsertElement.bind(Element.checksum(place, value), at: 4)
-                try upsertElement.run()
+                try upsertElement.bind(checksum, at: 4)
+                if let longValueID { try upsertElement.bind(longValueID, at: 5) }
+                return try upsertElement.runCounting() == 1
             }
         }
     }

@@ -19,9 +19,15 @@ struct RowWriter: ~Copyable {
             VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8)
             """)
         let update = try connection.prepare(
-            "UPDATE key_values SET value = ?2, modified_slot = ?3, checksum = ?4, expires_at = ?6 WHERE id = ?5")
+            """
+            UPDATE key_values SET value = ?2, modified_slot = ?3, checksum = ?4, expires_at = ?6
+            WHERE id = ?5 AND \(OverwriteInPlace.condition(newValue: "?2"))
+            """)
         let updatePersistent = try connection.prepare(
-            "UPDATE key_values SET value = ?2, modified_slot = ?3, checksum = ?4 WHERE id = ?5 AND expires_at IS NULL")
+            """
+            UPDATE key_values SET value = ?2, modified_slot = ?3, checksum = ?4
+            WHERE id = ?5 AND expires_at IS NULL AND \(OverwriteInPlace.condition(newValue: "?2"))
+            """)
         let delete = try connection.prepare("DELETE FROM key_values WHERE id = ?1")
         let elements = try ElementWriter(connection)
         self.insert = insert
@@ -40,31 +46,34 @@ struct RowWriter: ~Copyable {
                 "DELETE FROM key_values; DELETE FROM element_rows; DELETE FROM long_values; DELETE FROM removed_collections")
         }
         // Delete before inserting: a key that was removed and created again has a new id, and the file allows only one row for a key.
-        for id in changes.removedRowIDs {
-            try delete.bind(id, at: 1)
-            guard try delete.runCounting() == 1 else { throw .missingRow(id: id, of: "key_values", in: delete.path) }
-        }
-        try changes.forEachUpsert { (row, insertedKey) throws(StorageError) in
-            if let insertedKey {
-                try insertedKey.span.withUnsafeBytes { (key) throws(StorageError) in
-                    try insert.bind(key, at: 1)
-                    try insert.bind(row.kind.kindColumnValue, at: 7)
-                    try insert.bind(row.createdSlot, at: 8)
-                    try Self.writeRowOrThrow(insert, row)
-                }
-            } else {
+        for id in changes.removedRowIDs { try deleteRow(id) }
+        try changes.forEachUpsert { (row, isInFile, key) throws(StorageError) in
+            if isInFile {
                 if row.expiresAt == nil, try Self.tryWritingRow(row, by: updateRowThatHasNoTTL) { return }
-                try Self.writeRowOrThrow(update, row)
+                try update.bind(row.expiresAt, at: 6)
+                if try Self.tryWritingRow(row, by: update) { return }
+                try deleteRow(row.id)
             }
+            try insertRow(row, at: key())
         }
         var remover = ElementRemover(pagesMax: removalPagesMax)
         try remover.deleteAsPartOfBatch(of: changes, connection)
         try elementWriter.write(changes)
     }
 
-    private static func writeRowOrThrow(_ statement: borrowing Statement, _ row: InMemoryRow) throws(StorageError) {
-        try statement.bind(row.expiresAt, at: 6)
-        guard try tryWritingRow(row, by: statement) else { throw .missingRow(id: row.id, of: "key_values", in: statement.path) }
+    private borrowing func deleteRow(_ id: UInt64) throws(StorageError) {
+        try delete.bind(id, at: 1)
+        guard try delete.runCounting() == 1 else { throw .missingRow(id: id, of: "key_values", in: delete.path) }
+    }
+
+    private borrowing func insertRow(_ row: InMemoryRow, at key: Key) throws(StorageError) {
+        try key.span.withUnsafeBytes { (key) throws(StorageError) in
+            try insert.bind(key, at: 1)
+            try insert.bind(row.expiresAt, at: 6)
+            try insert.bind(row.kind.kindColumnValue, at: 7)
+            try insert.bind(row.createdSlot, at: 8)
+            guard try Self.tryWritingRow(row, by: insert) else { throw .missingRow(id: row.id, of: "key_values", in: insert.path) }
+        }
     }
 
     /// Runs an insert or an update for `row`, and returns whether it has changed a row of the file.
