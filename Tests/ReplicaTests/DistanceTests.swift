@@ -165,6 +165,22 @@ struct DistanceTests {
         #expect(cluster.wait(cluster.read("GET k", at: 3)).roundTrips < 0.1)
     }
 
+    @Test func aForwardedReadSkipsTheTablesQueue() {
+        let cluster = Datacenters(.lease)
+        cluster.world[1].tableDelay = 300_000...300_000
+        let read = cluster.wait(cluster.read("GET k", at: 2))
+        #expect(read.text == "old" && read.roundTrips < 1.2)
+    }
+
+    /// The node would drop an answer that comes out of order, and ask again.
+    @Test func aForwardedReadWaitsForTheLongOneBeforeIt() {
+        let cluster = Datacenters(.lease)
+        cluster.world[1].longKey = Array("long".utf8)
+        let reads = [cluster.read("GET long", at: 2), cluster.read("GET k", at: 2), cluster.read("GET k", at: 2, of: 2)]
+        let trips = reads.map { cluster.wait($0).roundTrips }
+        #expect(trips[2] < trips[0] && trips[1] < trips[0] + 0.5)
+    }
+
     @Test func noReadOfItsPipelinePassesOneThatWaitsForTheLogsTime() {
         let cluster = Datacenters(.lease)
         cluster.wait(cluster.write("SET brief 1 PX 200", at: 1))

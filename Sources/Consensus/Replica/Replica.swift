@@ -329,6 +329,17 @@ final class Replica {
     /// still holds. An idle group publishes a renewed lease only when a read next goes through the queue.
     var tableForLeaseReads: LeasedTable? { readLease.leasedTableIfValid(wrapping: table, timing) }
 
+    /// Answers a short read of another node's client as this node's event loops answer those of their own: under the lease, and without a
+    /// queue. Returns nil, without any effect, if `read` has to take it. That is so while it could overtake a read of its connection.
+    func answerAtOnce(_ query: Query, in pipeline: ReadPipeline.ID) -> Outcome? {
+        guard status.leads != nil, query.isOfClient, pipeline.connection != nil, !reads.mayHaveReads(in: pipeline),
+            let outcome = tableForLeaseReads?.answer(query)
+        else { return nil }
+        // The queue knows which failures are worth a wait.
+        if case .failed = outcome { return nil }
+        return outcome
+    }
+
     /// Whether this replica holds the leader's lease or a read lease, and its clock for TTLs (`GroupClock`) is set.
     var holdsLeaseAndKnowsGroupClock: Bool {
         guard !isClosed else { return false }

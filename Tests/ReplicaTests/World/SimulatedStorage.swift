@@ -158,7 +158,11 @@ final class SimulatedTable: TablePort {
     }
 
     func answerInline(_ query: Query, at point: InlineReadRequirements) -> Outcome? {
-        life.machine.disk.table.appliedUpTo < point.requiredAppliedSlot ? nil : try? life.machine.disk.table.reference.answer(query)
+        guard life.machine.disk.table.appliedUpTo >= point.requiredAppliedSlot,
+            !query.keys.all.contains(where: { $0 == life.machine.longKey })
+        else { return nil }
+        let outcome = answer(query, at: point.readTime)
+        return [.failed(.locked), .failed(.expiryPending)].contains(outcome) ? nil : outcome
     }
 
     func run(_ job: any TableJob) {

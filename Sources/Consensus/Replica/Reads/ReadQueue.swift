@@ -59,6 +59,8 @@ struct ReadQueue {
 
     func hasReadsWithoutConnectionID(of node: NodeID) -> Bool { pipelines[ReadPipeline.ID(node: node, connection: nil)] != nil }
 
+    func mayHaveReads(in id: ReadPipeline.ID) -> Bool { pipelines[id] != nil || !readsAwaitingLeadershipCheck.isEmpty }
+
     mutating func add(_ read: Read, to id: ReadPipeline.ID?) -> ReadPipeline {
         let open = id.flatMap { pipelines[$0] }
         let pipeline = open ?? ReadPipeline(id: id)
