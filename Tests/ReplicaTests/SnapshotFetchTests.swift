@@ -56,6 +56,18 @@ struct SnapshotFetchTests {
         #expect(fetch.requiredSnapshot == nil && fetch.progress == nil)
     }
 
+    @Test mutating func onlyProgressOfTheAskedPeerKeepsTheLeaderFromBeingAsked() {
+        begin()
+        for _ in 1...10 {
+            now = now + .milliseconds(1500)
+            #expect(fetch.tick(at: now) == [])
+            fetch.peerIsMakingSnapshot(follower, at: now)
+        }
+        now = now + SnapshotFetch.firstChunkTimeout
+        fetch.peerIsMakingSnapshot(leader, at: now)
+        #expect(fetch.tick(at: now) == [.sendRequest(leader, request(0, of: 0))])
+    }
+
     @Test mutating func aTransferGoesOnWhereTheDiskStands() {
         begin()
         _ = fetch.received(chunk(0), from: follower, at: now)

@@ -32,6 +32,13 @@ struct SnapshotServingTests {
         #expect(serving.retainedLogStarts(at: .zero + SnapshotServing.logRetentionAfterLastRequest) == [])
     }
 
+    @Test mutating func aWaitingPeerHearsOfProgressNowAndThen() {
+        _ = ask(0, request(0, of: 0))
+        _ = ask(1, request(9))
+        let reports = (0..<100).flatMap { serving.snapshotMakingProgressed(at: .zero + .milliseconds(10 * $0)) }
+        #expect(reports == Array(repeating: .send(.snapshotInProgress, peers[0]), count: 4))
+    }
+
     @Test mutating func whereThereIsNoneItIsSaid() {
         _ = ask(0, request(0, of: 0))
         #expect(serving.snapshotBecameReady(nil, isLeader: false) == [.send(.snapshotUnavailable, peers[0])])

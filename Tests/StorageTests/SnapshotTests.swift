@@ -224,6 +224,23 @@ import Testing
         from.close()
     }
 
+    /// The receiver takes the sums of the pages from the chunks, and does not read its file again.
+    @Test func aPageThatTheReceiversDiskHasChangedGivesNoAnswer() throws {
+        let (sent, received) = (Recorder(), Recorder())
+        let from = try filled(source, through: 200, sent, value: String(repeating: "v", count: 30_000))
+        let to = try receiver.open(received, incarnation: 0xDEF)
+        let offer = try transfer(from, sent, to: to)
+        #expect(sent.seen.snapshotProgressCount > 5)
+        try editFile(receiver.path + "/snapshots/incoming-200.part") {
+            while let place = $0.firstRange(of: Array("key177".utf8)) { $0[place.lowerBound] ^= 1 }
+        }
+        to.snapshots.install(slot: offer.slot, replayThrough: offer.slot)
+        to.table.read([.get(key: bytes("key177"))])
+        #expect(received.seen.installed.count == 1 && received.seen.answers.isEmpty)
+        to.close()
+        from.close()
+    }
+
     @Test func anotherClustersSnapshotIsRefused() throws {
         let other = Replicas(owner: Replicas.owner(cluster: "other"))
         let (sent, received) = (Recorder(), Recorder())

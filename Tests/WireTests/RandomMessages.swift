@@ -148,7 +148,7 @@ struct MessageMaker {
             .query(token: word(), .get(key: bytes(9)), connection: version > 4 ? word() : nil),
             .query(token: word(), .scan(after: word(), count: 3, pattern: nil)),
             .answer(token: word(), .value(nil)), .answerTooLarge(token: word(), byteCount: number()),
-            .queryRefused(token: word(), .busy), .queryRefused(token: word(), .diskFull), .snapshotUnavailable,
+            .queryRefused(token: word(), .busy), .queryRefused(token: word(), .diskFull), .snapshotUnavailable, .snapshotInProgress,
             .tableHash(slot: number(), hash: word(), isCopy: coin() && version > WireVersion.first), .rowsHashWanted(slot: number()),
             .rowsHash(slot: number(), hash: word(), isCopy: coin()), .noReplica, .leads, .changesWanted,
             .waiting(session: session, sequence: word()), .level(level().rawValue),

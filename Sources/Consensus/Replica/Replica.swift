@@ -631,7 +631,8 @@ final class Replica {
             timing.scheduleEndOfIteration()
         case .transactionRecordsChanged: retryReadsOfLockedKeys()
         case .rowsViewOpened(let view, let machine): rowsViewCompletions.removeFirst()(view, machine)
-        case .periodicTableHashReady, .requestedTableHashReady, .tableDurable, .snapshotSlotDetermined, .noDiskSpaceForSnapshot,
+        case .periodicTableHashReady, .requestedTableHashReady, .tableDurable, .snapshotSlotDetermined, .snapshotMakingProgressed,
+            .noDiskSpaceForSnapshot,
             .snapshotReadyToSend, .snapshotChunkRead,
             .snapshotBytesStored,
             .snapshotRefused, .tableJobDone, .tableWriteBlockedByReader, .fileDamaged:

@@ -227,7 +227,8 @@ package final class ShardServer: CommandExecutor {
         case .noReplica: replica.step(.hasNoReplica(node))
         case .leads: break
         case .changesWanted: keyChangeReporting.subscribe(node, readingFrom: self)
-        case .snapshotWanted, .snapshotChunk, .snapshotUnavailable, .rowsHash: snapshotExchange.received(message, from: node)
+        case .snapshotWanted, .snapshotChunk, .snapshotUnavailable, .snapshotInProgress, .rowsHash:
+            snapshotExchange.received(message, from: node)
         case .tableHash(let slot, let hash, let isCopy):
             tableHashExchange.received(
                 TableHash(slot: Slot(slot), value: hash, isFromUnverifiedSnapshot: isCopy), from: node, report: onProblem)
@@ -244,7 +245,8 @@ package final class ShardServer: CommandExecutor {
         replica.handleStorageEvent(event)
         handleReplicaRequests()
         switch event {
-        case .snapshotSlotDetermined, .noDiskSpaceForSnapshot, .snapshotReadyToSend, .snapshotChunkRead, .snapshotBytesStored,
+        case .snapshotSlotDetermined, .snapshotMakingProgressed, .noDiskSpaceForSnapshot, .snapshotReadyToSend, .snapshotChunkRead,
+            .snapshotBytesStored,
             .snapshotRefused:
             snapshotExchange.handleStorageEvent(event)
         case .tableJobDone:

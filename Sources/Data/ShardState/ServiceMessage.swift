@@ -24,6 +24,8 @@ package enum ServiceMessage: Hashable, Sendable {
     indirect case snapshotChunk(SnapshotChunk)
     /// The sender has no snapshot at the requested slot or above, and is not making one. Another replica may have one.
     case snapshotUnavailable
+    /// The sender is making a snapshot for the receiver, and has got further since it last said so.
+    case snapshotInProgress
     /// Tells the leader the hash of a follower's table at one slot. `isCopy`: the table came from a peer, and no quorum has had the same
     /// since.
     case tableHash(slot: UInt64, hash: UInt64, isCopy: Bool)
@@ -63,6 +65,7 @@ extension ServiceMessage {
         switch self {
         case .waiting, .level: 4
         case .query(_, .script, _): 6
+        case .snapshotInProgress: 7
         default: 1
         }
     }

@@ -17,7 +17,7 @@ import NIOCore
 ///     snapshotWanted       at least u64, slot u64, offset u64, and from version 4 on the feature level that the sender supports u16
 ///     logStartWanted       the same from a witness; it exists from version 4 on
 ///     snapshotChunk        slot u64, bytes of the whole u64, hash of the whole u64, offset u64, then the piece to the section's end
-///     snapshotUnavailable  nothing
+///     snapshotUnavailable, snapshotInProgress   nothing
 ///     tableHash            slot u64, hash u64, and from version 4 on whether the table is a copy u8
 ///     rowsHashWanted       slot u64; like rowsHash, it exists from version 4 on
 ///     rowsHash             slot u64, hash u64, whether the table is a copy u8
@@ -47,6 +47,7 @@ enum ServiceKind: UInt8 {
     case logStartWanted = 49
     case waiting = 50
     case level = 51
+    case snapshotInProgress = 52
 }
 
 extension ServiceMessage {
@@ -63,6 +64,7 @@ extension ServiceMessage {
         case .snapshotWanted(let request): request.isOfWitness ? .logStartWanted : .snapshotWanted
         case .snapshotChunk: .snapshotChunk
         case .snapshotUnavailable: .snapshotUnavailable
+        case .snapshotInProgress: .snapshotInProgress
         case .tableHash: .tableHash
         case .answerTooLarge: .answerTooLarge
         case .rowsHashWanted: .rowsHashWanted
@@ -106,7 +108,7 @@ extension ServiceMessage {
         case .snapshotChunk(let chunk):
             bytes.writeMultipleIntegers(chunk.slot, chunk.byteCount, chunk.hash, chunk.offset, endianness: .little)
             bytes.writeBytes(chunk.bytes)
-        case .snapshotUnavailable, .noReplica, .leads, .changesWanted: break
+        case .snapshotUnavailable, .snapshotInProgress, .noReplica, .leads, .changesWanted: break
         case .changes(let number, let changes):
             bytes.writeLittle(number)
             if let changes { bytes.writeBytes(changes.bytes) }
@@ -159,6 +161,7 @@ extension ServiceMessage {
                     slot: try reader.number(), byteCount: try reader.number(), hash: try reader.integer(), offset: try reader.number(),
                     bytes: reader.rest()))
         case .snapshotUnavailable: self = .snapshotUnavailable
+        case .snapshotInProgress: self = .snapshotInProgress
         case .tableHash:
             self = .tableHash(
                 slot: try reader.number(), hash: try reader.integer(),

@@ -27,6 +27,7 @@ package final class Recorder: Sendable {
         package var compactedUpTo: [Slot] = []
         package var durableUpTo: [Slot] = []
         package var sealed: [Slot] = []
+        package var snapshotProgressCount = 0
         package var offers: [SnapshotOffer?] = []
         package var chunks: [SnapshotChunk?] = []
         package var storedUpTo: [UInt64] = []
@@ -69,6 +70,7 @@ package final class Recorder: Sendable {
                     case .keyExpiryReported(let expiry): seen.expiries.append(expiry)
                     case .tableDurable(let upTo): seen.durableUpTo.append(upTo)
                     case .snapshotSlotDetermined(let slot): seen.sealed.append(slot)
+                    case .snapshotMakingProgressed: seen.snapshotProgressCount += 1
                     case .snapshotReadyToSend(let offer): seen.offers.append(offer)
                     case .snapshotChunkRead(_, let chunk): seen.chunks.append(chunk)
                     case .snapshotBytesStored(_, let upTo): seen.storedUpTo.append(upTo)

@@ -43,6 +43,8 @@ package enum StorageEvent: Sendable {
     /// The snapshot that is being made will hold the table as of this slot, which the table has just applied. Until now its slot was
     /// undecided.
     case snapshotSlotDetermined(Slot)
+    /// Another part of the snapshot that is being made has been copied or hashed.
+    case snapshotMakingProgressed
     /// The disk lacks the space for a snapshot. If the snapshot was to be made here, `snapshotReadyToSend` follows with nil. If it comes
     /// from a peer, the transfer waits and this event repeats.
     case noDiskSpaceForSnapshot(DiskShortage)

@@ -114,7 +114,7 @@ package struct AwaitedCompletions: Hashable, Sendable {
             .readThroughLogAnswered, .longCommandNeedsStep,
             .transactionRecordsChanged,
             .keyExpiryReported, .tableDurable, .tableWriteBlockedByReader, .freeSpaceChanged,
-            .snapshotSlotDetermined, .noDiskSpaceForSnapshot, .snapshotReadyToSend,
+            .snapshotSlotDetermined, .snapshotMakingProgressed, .noDiskSpaceForSnapshot, .snapshotReadyToSend,
             .snapshotChunkRead, .snapshotBytesStored, .snapshotInstalled, .snapshotRefused, .tableJobDone, .rowsViewOpened, .fileDamaged:
             true
         }

@@ -102,6 +102,7 @@ final class SnapshotExchange {
             perform(serving.handleRequest(request, by: node, isLeader: isLeader, at: timing.now))
         case .snapshotChunk(let chunk): perform(fetch.received(chunk, from: node, at: timing.now))
         case .snapshotUnavailable: perform(fetch.peerHasNoSnapshot(from: node, at: timing.now))
+        case .snapshotInProgress: fetch.peerIsMakingSnapshot(node, at: timing.now)
         case .rowsHash(let slot, let hash, let isCopy):
             for index in comparisons.indices {
                 comparisons[index].comparison.add(TableHash(slot: Slot(slot), value: hash, isFromUnverifiedSnapshot: isCopy), from: node)
@@ -117,6 +118,7 @@ final class SnapshotExchange {
             // Ask the replicas now for the hashes of their rows at this slot, since they keep only those of recent slots. A replica holds
             // on to a hash once it was asked for it, so the later comparison finds it however long the snapshot takes to finish.
             for node in hashVoters?.voters ?? [] { messageTransport.send(.rowsHashWanted(slot: slot.rawValue), to: node) }
+        case .snapshotMakingProgressed: perform(serving.snapshotMakingProgressed(at: timing.now))
         case .noDiskSpaceForSnapshot(let lacking):
             if recentDiskShortage == nil { onProblem(.noDiskSpaceForSnapshot(lacking)) }
             lastDiskShortage = (lacking, timing.now)

@@ -10,8 +10,8 @@ package struct SnapshotFetch: Hashable {
     /// How long to wait for the next chunk of a transfer. Each timeout doubles this, up to `chunkGapTimeoutMax`, since the link may be slow.
     package static let initialChunkGapTimeout = TimeSpan.milliseconds(2000)
     private static let chunkGapTimeoutMax = TimeSpan.milliseconds(16_000)
-    /// How long to wait for the first chunk before another peer is asked as well. The first peer may be down, or still be making the
-    /// snapshot.
+    /// How long to wait for the first chunk before another peer is asked as well. A peer that reports progress with the snapshot gets
+    /// this long again.
     package static let firstChunkTimeout = TimeSpan.milliseconds(2000)
     /// The pause after all peers have been asked, and none had a snapshot. It doubles from `backoffMin` up to `backoffMax`.
     package static let backoffMin = TimeSpan.milliseconds(200)
@@ -152,6 +152,12 @@ package struct SnapshotFetch: Hashable {
             return acceptChunk(chunk, &transfer, now)
         case .idle, .installing: return []
         }
+    }
+
+    /// Waits longer for this peer. The next one would copy its table too, in vain, and is often the leader.
+    package mutating func peerIsMakingSnapshot(_ node: NodeID, at now: Instant) {
+        guard case .awaitingFirstChunk = phase, node == currentPeer else { return }
+        phase = .awaitingFirstChunk(until: now + Self.firstChunkTimeout)
     }
 
     package mutating func peerHasNoSnapshot(from node: NodeID, at now: Instant) -> [Action] {

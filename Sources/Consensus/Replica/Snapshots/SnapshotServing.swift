@@ -12,6 +12,9 @@ package struct SnapshotServing {
     /// How long the log entries that follow a snapshot are kept for the peer that fetches it, counted from that peer's last request.
     package static let logRetentionAfterLastRequest = TimeSpan.milliseconds(30_000)
 
+    /// A fraction of `SnapshotFetch.firstChunkTimeout`, so that a late report does no harm.
+    private static let progressReportInterval = TimeSpan.milliseconds(250)
+
     package enum Action: Hashable {
         /// Storage has to provide a snapshot at this slot or above. The caller has to report the result to `snapshotBecameReady`.
         case prepareSnapshot(atLeast: Slot)
@@ -24,6 +27,7 @@ package struct SnapshotServing {
     private var peersByReadToken: [UInt64: NodeID] = [:]
     private var isSnapshotBeingPrepared = false
     private var lastReadToken: UInt64 = 0
+    private var nextProgressReportAt: Instant = .zero
 
     private struct Requester {
         let node: NodeID
@@ -57,6 +61,13 @@ package struct SnapshotServing {
         }
         requesters[index].requests.append(request)
         return serveQueuedRequests(isLeader: isLeader)
+    }
+
+    /// Tells the peers that wait for a snapshot that it is worth the wait.
+    package mutating func snapshotMakingProgressed(at now: Instant) -> [Action] {
+        guard now >= nextProgressReportAt else { return [] }
+        nextProgressReportAt = now + Self.progressReportInterval
+        return requesters.filter { $0.requests.first?.slot == 0 }.map { .send(.snapshotInProgress, $0.node) }
     }
 
     /// Handles storage's answer to a `prepareSnapshot` action, and has to be called once for each. `offer` describes the snapshot, and is

@@ -235,6 +235,7 @@ package final class SnapshotStore: SnapshotPort, Sendable {
         }
         var shortage: DiskShortage?
         let hash: UInt64 = try SnapshotHash.ofFile(path, byteCount: size, environment.fileSystem, checksums: copy.checksums) {
+            handlers.onCompletion(.snapshotMakingProgressed)
             shortage = snapshotSpace.claimSpace(path, byteCount: size, written: size)
             return shortage == nil
         }

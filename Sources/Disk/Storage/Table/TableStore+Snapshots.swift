@@ -1,3 +1,4 @@
+import DecreeReplica
 import DecreePaxos
 import DecreeSQLite
 
@@ -16,7 +17,9 @@ extension TableStore {
     ) {
         switch writer.copySnapshotStep(step, to: path) {
         case nil: return
-        case .hasMorePages: writer.executor.enqueue { [self] in copySnapshotStep(.next, to: path, then) }
+        case .hasMorePages:
+            handlers.onCompletion(.snapshotMakingProgressed)
+            writer.executor.enqueue { [self] in copySnapshotStep(.next, to: path, then) }
         case .needsBatchWriteBeforeLastStep: writeBatchToCompleteSnapshot { [self] in copySnapshotStep(.last(atLeast: $0), to: path, then) }
         case .awaitsStalledBatchWrite:
             writer.executor.enqueue(after: TableWriter.stalledWriteRetryInterval) { [self] in copySnapshotStep(step, to: path, then) }

@@ -267,7 +267,8 @@ final class ShardClient {
         case .answerTooLarge(let token, let byteCount):
             let text: String = "the answer of \(byteCount) bytes is more than one node sends another: ask for less at once"
             if let pending = pendingQueries[token] { pendingQueries.finish(pending, with: .failed(.tooLarge(text))) }
-        case .propose, .query, .snapshotWanted, .snapshotChunk, .snapshotUnavailable, .tableHash, .rowsHashWanted, .rowsHash, .noReplica,
+        case .propose, .query, .snapshotWanted, .snapshotChunk, .snapshotUnavailable, .snapshotInProgress, .tableHash, .rowsHashWanted,
+            .rowsHash, .noReplica,
             .leads, .level, .changesWanted, .changes:
             break
         }

@@ -113,7 +113,8 @@ package final class ShardAccess {
             leader = node
             shardClients.received(message, from: node)
         case .refused, .waiting, .level, .queryRefused, .changes: shardClients.received(message, from: node)
-        case .snapshotChunk, .snapshotUnavailable, .tableHash, .rowsHashWanted, .rowsHash, .noReplica, .changesWanted: break
+        case .snapshotChunk, .snapshotUnavailable, .snapshotInProgress, .tableHash, .rowsHashWanted, .rowsHash, .noReplica, .changesWanted:
+            break
         }
         timing.scheduleEndOfIteration()
     }

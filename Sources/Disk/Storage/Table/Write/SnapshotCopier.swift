@@ -39,6 +39,8 @@ struct SnapshotCopier: ~Copyable {
     /// One step copies 1 MiB, so that the writer's other work does not wait long. Only the last step can be larger: it also copies the
     /// pages of the batch that was written just before it.
     static let pagesPerStep = 256
+    /// The copy is synced as it grows. One sync at its end would hold up the syncs of all ledgers for as long as the disk takes for it.
+    static let stepsPerSync: Int = 8
 
     /// Begins a copy to `path`, which must hold no data yet. The file there becomes a valid database only when the copy is complete.
     init(of table: borrowing Connection, to path: String, vfs: String?) throws(StorageError) {
@@ -84,6 +86,9 @@ extension TableFile {
             return .needsBatchWriteBeforeLastStep
         }
         let isDone: Bool? = try snapshotCopier?.copyReturningIsDone(pages: pages)
+        if isDone == false, (copied / SnapshotCopier.pagesPerStep + 1).isMultiple(of: SnapshotCopier.stepsPerSync) {
+            try environment.fileSystem.sync(path)
+        }
         guard isDone == true, let copyChecksums = snapshotCopier?.checksums else { return .hasMorePages }
         snapshotCopier = nil
         return .ended(.success(FinishedTableCopy(state: state, checksums: copyChecksums)))
