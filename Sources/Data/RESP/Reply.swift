@@ -14,16 +14,18 @@ package enum Reply: Hashable, Sendable {
     /// In RESP2 an absent array is not the same as an absent string.
     case nullArray
     case array([Reply])
-    /// An array of strings and nulls. A long answer is written from its own array, without a `Reply` for each string.
-    case strings([[UInt8]?])
+    /// An array of strings and nulls. A long answer is written from its own list, without a `Reply` for each string.
+    case strings(StringList)
     /// Keys and values, alternating. RESP2 has an array instead.
     case map([Reply])
     /// The same for strings.
-    case stringMap([[UInt8]?])
+    case stringMap(StringList)
     /// RESP2 has an array instead.
     case set([Reply])
     /// Two items for each pair. RESP3 has an array of pairs, and RESP2 a flat array.
     case pairs([Reply])
+    /// The same for members and their scores, which RESP3 marks as numbers.
+    case scoredMembers(StringList)
     /// Keys and values, alternating. RESP3 has a map, and RESP2 an array of pairs.
     case keyed([Reply])
     /// A message that answers no request, and the replies to `SUBSCRIBE` and its relatives. RESP2 has an array instead.
@@ -34,6 +36,7 @@ package enum Reply: Hashable, Sendable {
     package static var ok: Reply { .simple("OK") }
 
     package static func string(_ bytes: [UInt8]?) -> Reply { bytes.map(Reply.bulk) ?? .null }
+    package static func strings(_ strings: [[UInt8]?]) -> Reply { .strings(StringList(strings)) }
     package static func number(_ value: Int64?) -> Reply { value.map(Reply.integer) ?? .null }
 
     /// The text of a simple string or a bulk string that `ReplyReader` has read.
@@ -53,7 +56,7 @@ package enum Reply: Hashable, Sendable {
         switch self {
         case .simple(let text), .error(let text), .text(let text), .verbatim(let text), .decimal(let text): text.utf8.count + 16
         case .bulk(let bytes), .written(let bytes): bytes.count + 16
-        case .strings(let strings), .stringMap(let strings): strings.reduce(16) { $0 + ($1?.count ?? 0) + 16 }
+        case .strings(let strings), .stringMap(let strings), .scoredMembers(let strings): 16 + 16 * strings.count + strings.stringBytes
         case .integer, .null, .nullArray: 16
         case .array(let items), .map(let items), .set(let items), .pairs(let items), .keyed(let items), .push(let items):
             items.reduce(16) { $0 + $1.byteCount }

@@ -49,6 +49,12 @@
         storage.append(contentsOf: value)
     }
 
+    /// Writes the same bytes as `write(optional:)`.
+    @inlinable package mutating func write(optionalView value: UnsafeRawBufferPointer?) {
+        writeVarint(value.map { UInt64($0.count) + 1 } ?? 0)
+        if let value { write(view: value) }
+    }
+
     @inlinable package mutating func write(flag: Bool) { storage.append(flag ? 1 : 0) }
 
     /// For a length that is known only after what it counts has been written.

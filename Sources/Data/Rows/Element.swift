@@ -12,7 +12,13 @@ package struct Element: Hashable, Sendable {
     }
 
     /// Part of the disk format: it must never change.
-    package static func checksum(_ subkey: [UInt8], _ value: [UInt8]) -> UInt64 { Checksum.of(value, seed: Checksum.of(subkey, seed: 1)) }
+    package static func checksum(inPlace subkey: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) -> UInt64 {
+        Checksum.of(value, seed: Checksum.of(subkey, seed: 1))
+    }
+
+    package static func checksum(_ subkey: [UInt8], _ value: [UInt8]) -> UInt64 {
+        subkey.withUnsafeBytes { subkey in value.withUnsafeBytes { checksum(inPlace: subkey, $0) } }
+    }
 }
 
 /// The subkeys from `lower` on that are below `upper`, in their order or against it.

@@ -5,6 +5,9 @@ package typealias Key = [UInt8]
 /// The most rows or elements that one page of a scan looks at, whatever count the client asks for.
 package let scanCountMax: Int = 4096
 
+/// Gets bytes that are valid only during the call, and returns whether it wants the next element.
+package typealias InPlaceElementVisitor = (_ subkey: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) -> Bool
+
 /// The keys and values of one shard, as queries see them.
 ///
 /// A key whose time has come does not exist any more, though its row stays until `remove` is called for it.
@@ -42,6 +45,11 @@ package protocol ReadableRows {
     func element(at subkey: [UInt8], of collection: UInt64) throws -> [UInt8]?
     /// The first elements of the range, at most `limit`.
     func elements(in range: ElementRange, of collection: UInt64, limit: Int) throws -> [Element]
+    /// Announces a read of at least so many elements. Rows that would abandon it half way throw `TooMuchWork` at once.
+    func expectToRead(elementCount: UInt64) throws(TooMuchWork)
+    /// Passes the subkey and the value of each element of the range to `body`, without a copy, until it returns false. `body` must not read
+    /// the rows. Returns false, and has passed nothing, if these rows can't do that: the caller then uses `elements`.
+    func tryReadingInPlace(_ range: ElementRange, of collection: UInt64, _ body: InPlaceElementVisitor) throws -> Bool
     /// The first element of a range in an index that each write to the collection searches. A table caches such ranges.
     func indexElement(in range: ElementRange, of collection: UInt64) throws -> Element?
     /// Whether a `WorkLimit` may count the calls. Then the calls that a write makes are part of the log's format, and it must not save any.
@@ -167,6 +175,10 @@ extension ReadableRows {
     }
 
     package var countsWork: Bool { true }
+
+    package func expectToRead(elementCount: UInt64) throws(TooMuchWork) {}
+
+    package func tryReadingInPlace(_ range: ElementRange, of collection: UInt64, _ body: InPlaceElementVisitor) throws -> Bool { false }
 
     package var ttlCounts: TTLCounts { TTLCounts() }
 

@@ -28,6 +28,8 @@ extension ByteBuffer {
             let isMap: Bool = version == .resp3
             writeStrings(isMap ? "%" : "*", isMap ? strings.count / 2 : strings.count, strings, as: version)
         case .pairs(let items): version == .resp3 ? writePairs(items, as: version) : writeItems("*", items.count, items, as: version)
+        case .scoredMembers(let strings):
+            version == .resp3 ? writeScoredPairs(strings) : writeStrings("*", strings.count, strings, as: version)
         case .keyed(let items): version == .resp3 ? writeItems("%", items.count / 2, items, as: version) : writePairs(items, as: version)
         case .push(let items): writeItems(version == .resp3 ? ">" : "*", items.count, items, as: version)
         case .set(let items): writeItems(version == .resp3 ? "~" : "*", items.count, items, as: version)
@@ -42,12 +44,23 @@ extension ByteBuffer {
         write(bytesMax: ReplyCursor.bulkBytesMax(bytes.count)) { $0.putBulk(bytes) }
     }
 
-    private mutating func writeStrings(_ type: StaticString, _ count: Int, _ strings: [[UInt8]?], as version: ProtocolVersion) {
-        write(bytesMax: strings.reduce(ReplyCursor.numberBytesMax) { $0 + ReplyCursor.bulkBytesMax($1?.count ?? 0) }) { cursor in
+    private mutating func writeStrings(_ type: StaticString, _ count: Int, _ strings: StringList, as version: ProtocolVersion) {
+        var bytesMax: Int = ReplyCursor.numberBytesMax
+        strings.forEachInPlace { bytesMax += ReplyCursor.bulkBytesMax($0?.count ?? 0) }
+        write(bytesMax: bytesMax) { cursor in
             cursor.putNumber(type, Int64(count))
-            for string in strings {
-                if let string { string.withUnsafeBytes { cursor.putBulk($0) } } else { cursor.put(version.null) }
-            }
+            strings.forEachInPlace { if let string = $0 { cursor.putBulk(string) } else { cursor.put(version.null) } }
+        }
+    }
+
+    private mutating func writeScoredPairs(_ strings: StringList) {
+        writeNumber("*", Int64(strings.count / 2))
+        var isScore: Bool = false
+        strings.forEachInPlace { string in
+            defer { isScore.toggle() }
+            if !isScore { writeStaticString("*2\r\n") }
+            guard let string else { return write(.null, as: .resp3) }
+            if isScore { writeLine(",", bytes: string) } else { writeBulk(string) }
         }
     }
 
@@ -74,15 +87,17 @@ extension ByteBuffer {
         writeStaticString("\r\n")
     }
 
-    /// Replaces line breaks by spaces. A line break would end the reply early, and the rest of the text would be read as further replies.
     private mutating func writeLine(_ type: StaticString, _ text: String) {
         var text: String = text
-        text.withUTF8 { bytes in
-            write(bytesMax: type.utf8CodeUnitCount + bytes.count + 2) { cursor in
-                cursor.put(type)
-                for byte in bytes { cursor.put(byte == UInt8(ascii: "\r") || byte == UInt8(ascii: "\n") ? UInt8(ascii: " ") : byte) }
-                cursor.endLine()
-            }
+        text.withUTF8 { writeLine(type, bytes: UnsafeRawBufferPointer($0)) }
+    }
+
+    /// Replaces line breaks by spaces. A line break would end the reply early, and the rest of the text would be read as further replies.
+    private mutating func writeLine(_ type: StaticString, bytes: UnsafeRawBufferPointer) {
+        write(bytesMax: type.utf8CodeUnitCount + bytes.count + 2) { cursor in
+            cursor.put(type)
+            for byte in bytes { cursor.put(byte == UInt8(ascii: "\r") || byte == UInt8(ascii: "\n") ? UInt8(ascii: " ") : byte) }
+            cursor.endLine()
         }
     }
 

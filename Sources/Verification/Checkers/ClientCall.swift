@@ -1,3 +1,4 @@
+import DecreeRESP
 package import DecreeCommands
 package import DecreeLinearizability
 package import DecreePaxos

@@ -1,3 +1,4 @@
+import DecreeRESP
 package import DecreeCommands
 package import DecreeRows
 package import DecreeShardState

@@ -113,7 +113,7 @@ package struct ReplyForm: Sendable {
         ReplyForm { if case .value(let value) = $0 { make(value) } else { nil } }
     }
 
-    package static func values(_ make: @escaping @Sendable ([Bytes?]) -> Reply?) -> ReplyForm {
+    package static func values(_ make: @escaping @Sendable (StringList) -> Reply?) -> ReplyForm {
         ReplyForm { if case .values(let values) = $0 { make(values) } else { nil } }
     }
 

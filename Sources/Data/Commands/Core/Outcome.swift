@@ -1,3 +1,4 @@
+package import DecreeRESP
 package import DecreeRows
 
 /// The result of a command.
@@ -6,7 +7,7 @@ package enum Outcome: Hashable, Sendable {
     /// `SET`: whether the condition held, and the previous value if it was asked for. Also for other commands that do all or nothing.
     case set(isApplied: Bool, previous: [UInt8]?)
     case value([UInt8]?)
-    case values([[UInt8]?])
+    case values(StringList)
     case integer(Int64)
     case integers([Int64?])
     /// `next` is 0 at the end.
@@ -25,29 +26,37 @@ package enum Outcome: Hashable, Sendable {
     package static let excessBytes: Int = 128 << 10
     /// The same for all answers of a transaction that writes, which every replica keeps for a retry.
     package static let transactionBytesMax: Int = 8 << 20
+
+    package static func values(_ strings: [Bytes?]) -> Outcome { .values(StringList(strings)) }
 }
 
 /// Collects an answer, and says when it has become too long.
 struct BoundedAnswer {
-    private(set) var values: [[UInt8]?] = []
-    private(set) var isTooLong = false
+    private var strings: StringList.Builder
     private var byteCount = 0
 
-    /// `count` may come from a client, so it reserves room only for a short answer.
-    init(expecting count: Int = 0) { if count > 0 { values.reserveCapacity(min(count, 256)) } }
+    init(expecting count: Int = 0) { strings = StringList.Builder(expecting: count) }
 
     /// What a value counts. The longest one leaves room for its field or its ID, so that it can be read at all.
     static func byteCount(of valueBytes: Int) -> Int { min(valueBytes, Outcome.bytesMax - Outcome.excessBytes) + 16 }
 
-    @inline(__always) mutating func append(_ value: consuming [UInt8]) { append(optional: consume value) }
+    var isTooLong: Bool { byteCount > Outcome.bytesMax }
+    var count: Int { strings.count }
+    var values: StringList { strings.list }
+    var outcome: Outcome { isTooLong ? .failed(.answersTooLarge) : .values(values) }
 
-    @inline(__always) mutating func append(optional value: consuming [UInt8]?) {
+    mutating func append(_ value: Bytes?) {
         byteCount += Self.byteCount(of: value?.count ?? 0)
-        isTooLong = byteCount > Outcome.bytesMax
-        values.append(consume value)
+        strings.append(value)
     }
 
-    var outcome: Outcome { isTooLong ? .failed(.answersTooLarge) : .values(values) }
+    mutating func append(copying value: UnsafeRawBufferPointer) {
+        byteCount += Self.byteCount(of: value.count)
+        strings.append(copying: value)
+    }
+
+    /// Appends the name in the subkey of a field or a member.
+    mutating func append(nameAt subkey: Bytes) { subkey.withUnsafeBytes { append(copying: MemberSubkey.member(inPlace: $0)) } }
 }
 
 /// The byte form of an outcome. It is sent to the client's node, and kept in the session's record in the table. Numbers are little-endian,
@@ -73,7 +82,7 @@ extension Outcome: ByteForm {
         switch self {
         case .done, .integer, .type, .failed, .set(_, nil), .value(nil): 16
         case .set(_, let bytes?), .value(let bytes?): 16 + bytes.count
-        case .values(let values): values.reduce(16) { $0 + 8 + ($1?.count ?? 0) }
+        case .values(let values): 16 + 8 * values.count + values.stringBytes
         case .integers(let numbers): 16 + 9 * numbers.count
         case .page(_, let keys): keys.reduce(16) { $0 + 8 + $1.count }
         case .transaction(let outcomes): outcomes?.reduce(16) { $0 + $1.byteCount } ?? 16
@@ -90,7 +99,9 @@ extension Outcome: ByteForm {
             writer.write(flag: isApplied)
             writer.write(optional: previous)
         case .value(let value): writer.write(optional: value)
-        case .values(let values): writer.write(list: values) { $0.write(optional: $1) }
+        case .values(let values):
+            writer.writeVarint(UInt64(values.count))
+            values.forEachInPlace { writer.write(optionalView: $0) }
         case .integer(let number): writer.write(number)
         case .page(let next, let keys):
             writer.write(next)

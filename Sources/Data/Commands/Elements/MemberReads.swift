@@ -188,7 +188,7 @@ struct RandomMembers: ReadOperation {
         }
         var answer = BoundedAnswer()
         for element in drawn where !answer.isTooLong {
-            answer.append(MemberSubkey.member(element.subkey))
+            answer.append(nameAt: element.subkey)
             if withValues { answer.append(element.shownValue(in: kind)) }
         }
         return answer.outcome

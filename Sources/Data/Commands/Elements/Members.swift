@@ -11,13 +11,12 @@ package enum MemberSubkey {
 
     static func of(_ member: Bytes) -> Bytes { Bytes(tag: tag, ordered: Checksum.of(member), member) }
     static func from(_ hash: UInt64) -> Bytes { Bytes(tag: tag, ordered: hash) }
-    static func member(_ subkey: Bytes) -> Bytes {
-        subkey.withUnsafeBytes { Bytes(UnsafeRawBufferPointer(rebasing: $0[min(nameOffset, $0.count)...])) }
+    static func member(_ subkey: Bytes) -> Bytes { subkey.withUnsafeBytes { Bytes(member(inPlace: $0)) } }
+    static func member(inPlace subkey: UnsafeRawBufferPointer) -> UnsafeRawBufferPointer {
+        UnsafeRawBufferPointer(rebasing: subkey[min(nameOffset, subkey.count)...])
     }
     static func memberLength(_ subkey: Bytes) -> Int { subkey.count - nameOffset }
-    static func integer(_ subkey: Bytes) -> Int64? {
-        subkey.withUnsafeBytes { Int64(digits: UnsafeRawBufferPointer(rebasing: $0[min(nameOffset, $0.count)...])) }
-    }
+    static func integer(_ subkey: Bytes) -> Int64? { subkey.withUnsafeBytes { Int64(digits: member(inPlace: $0)) } }
     static func isMember(_ subkey: Bytes) -> Bool { subkey.first == tag }
     static func hash(at subkey: Bytes) -> UInt64 { subkey.orderedNumber(at: 1) }
 }

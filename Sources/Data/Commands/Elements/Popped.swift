@@ -18,7 +18,7 @@ extension Popped {
         guard case .items(let parts) = outcome, parts.count == 2, case .integer(let index) = parts[0], case .values(let values) = parts[1],
             keys.indices.contains(Int(clamping: index))
         else { return nil }
-        self.init(keyIndex: Int(index), values: values)
+        self.init(keyIndex: Int(index), values: Array(values))
     }
 }
 

@@ -33,9 +33,21 @@ struct HashAll: ReadOperation {
         guard let hash = try rows.collection(of: key, .hash) else { return .values([]) }
         let due = try rows.dueFields(of: hash)
         var answer = BoundedAnswer(expecting: Int(clamping: hash.count &* 2))
+        try rows.expectToRead(elementCount: hash.count)
+        if due.isEmpty, hash.count > SmallCollection.countMax,
+            try rows.tryReadingInPlace(
+                MemberSubkey.all, of: hash.id,
+                { subkey, value in
+                    if withFields { answer.append(copying: MemberSubkey.member(inPlace: subkey)) }
+                    if withValues { answer.append(copying: value) }
+                    return !answer.isTooLong
+                })
+        {
+            return answer.outcome
+        }
         try rows.forEachMember(of: hash, isOrdered: context.isFourthLevel) { element in
             if !due.isEmpty, due.contains(element.subkey) { return true }
-            if withFields { answer.append(MemberSubkey.member(element.subkey)) }
+            if withFields { answer.append(nameAt: element.subkey) }
             if withValues { answer.append(element.value) }
             return !answer.isTooLong
         }

@@ -132,7 +132,7 @@ struct ListPop: PopOperation {
             guard !answer.isTooLong else { return .failed(.answersTooLarge) }
             try list.removeListElements(taken.map(ElementRemoval.init), from: &rows)
             try list.finish(in: &rows, slot: context.slot)
-            return Popped(keyIndex: index, values: answer.values).outcome
+            return Popped(keyIndex: index, values: Array(answer.values)).outcome
         }
         return Popped.nothing
     }

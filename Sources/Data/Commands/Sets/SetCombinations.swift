@@ -49,14 +49,15 @@ struct SetCombine: ReadOperation {
         }
         var answer = BoundedAnswer()
         try operation.forEachMember(of: keys, in: rows, isOrdered: context.isFourthLevel) { subkey in
-            answer.append(MemberSubkey.member(subkey))
+            answer.append(nameAt: subkey)
             return !answer.isTooLong
         }
         // Redis collects a union or a difference in a new set, which sorts integers.
-        guard context.isFourthLevel, keys.count > 1, operation != .intersection, answer.values.count <= SmallCollection.integersMax,
-            let ascending = SmallCollection.ascendingIndexes(of: answer.values, { $0?.asInteger })
+        guard context.isFourthLevel, keys.count > 1, operation != .intersection, answer.count <= SmallCollection.integersMax,
+            case let members = Array(answer.values),
+            let ascending = SmallCollection.ascendingIndexes(of: members, { $0?.asInteger })
         else { return answer.outcome }
-        return .values(ascending.map { answer.values[$0] })
+        return .values(ascending.map { members[$0] })
     }
 }
 

@@ -18,8 +18,14 @@ enum RankIndex {
     static func entry(_ score: Score, _ member: Bytes) -> Bytes { Bytes(ordered: score.order, member) }
     private static func subkey(_ score: Score, _ member: Bytes) -> Bytes { Bytes(tag: entryTag, ordered: score.order, member) }
     static func member(_ entry: Bytes) -> Bytes { Bytes(entry.dropFirst(8)) }
-    static func member(at subkey: Bytes) -> Bytes { Bytes(subkey.dropFirst(9)) }
-    static func score(at subkey: Bytes) -> Score { Score(order: subkey.orderedNumber(at: 1)) }
+    static func member(at subkey: Bytes) -> Bytes { subkey.withUnsafeBytes { Bytes(member(inPlace: $0)) } }
+    static func member(inPlace subkey: UnsafeRawBufferPointer) -> UnsafeRawBufferPointer {
+        UnsafeRawBufferPointer(rebasing: subkey.dropFirst(9))
+    }
+    static func score(at subkey: Bytes) -> Score { subkey.withUnsafeBytes(score(inPlace:)) }
+    static func score(inPlace subkey: UnsafeRawBufferPointer) -> Score {
+        Score(order: subkey.count < 9 ? 0 : UInt64(bigEndian: subkey.loadUnaligned(fromByteOffset: 1, as: UInt64.self)))
+    }
     static func score(_ entry: Bytes) -> Score { Score(order: entry.orderedNumber()) }
 
     /// The elements of the members, in their order.

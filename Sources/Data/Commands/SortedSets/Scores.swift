@@ -42,6 +42,6 @@ extension Reply {
 /// The outcome of the last two has members and scores, alternating.
 extension ReplyForm {
     static let score: ReplyForm = .value { .score($0) }
-    static let scored: ReplyForm = .values { .pairs(Reply.membersAndScores($0)) }
-    static let withoutScores: ReplyForm = .values { values in .strings((0..<values.count / 2).map { values[2 * $0] }) }
+    static let scored: ReplyForm = .values { $0.count.isMultiple(of: 2) ? .scoredMembers($0) : nil }
+    static let withoutScores: ReplyForm = .values { .strings($0.firstOfEachPair) }
 }

@@ -223,15 +223,38 @@ extension ReadableRows {
 
     /// Calls `body` with the element of each member's entry, until it returns false.
     func forEachElement(in range: SortedSetRange, of set: Collection, _ body: (Element) throws -> Bool) throws {
-        guard case (let subkeys, var skipped, var rest)? = try run(of: range, in: set) else { return }
-        let expected = min(rest, Int64(ElementPages.firstLimit)) + min(skipped, SortedSetRange.skippedOneByOneMax)
-        try forEachElement(in: subkeys, of: set, expected: Int(expected)) { element in
-            guard skipped == 0 else {
-                skipped -= 1
-                return true
-            }
-            rest -= 1
-            return try body(element) && rest > 0
+        guard var run = try run(of: range, in: set).map(MemberRun.init) else { return }
+        try forEachElement(in: run.subkeys, of: set, expected: run.expectedCount) { element in try run.pass { try body(element) } }
+    }
+
+    /// The same without a copy of the elements, where the rows can do that.
+    func forEachElementInPlace(in range: SortedSetRange, of set: Collection, _ body: InPlaceElementVisitor) throws {
+        guard var run = try run(of: range, in: set).map(MemberRun.init) else { return }
+        if range.order == .rank { try expectToRead(elementCount: UInt64(clamping: run.rest)) }
+        if try tryReadingInPlace(run.subkeys, of: set.id, { subkey, value in run.pass { body(subkey, value) } }) { return }
+        try forEachElement(in: run.subkeys, of: set, expected: run.expectedCount) { element in
+            run.pass { element.subkey.withUnsafeBytes { subkey in element.value.withUnsafeBytes { body(subkey, $0) } } }
         }
+    }
+}
+
+/// Counts off the elements among `subkeys` that belong to a range.
+private struct MemberRun {
+    let subkeys: ElementRange
+    private var skipped: Int64
+    private(set) var rest: Int64
+
+    init(_ run: (subkeys: ElementRange, skipped: Int64, count: Int64)) { (subkeys, skipped, rest) = run }
+
+    var expectedCount: Int { Int(min(rest, Int64(ElementPages.firstLimit)) + min(skipped, SortedSetRange.skippedOneByOneMax)) }
+
+    /// Calls `body` if the next element belongs to the range. Returns whether to go on.
+    @inline(__always) mutating func pass(_ body: () throws -> Bool) rethrows -> Bool {
+        guard skipped == 0 else {
+            skipped -= 1
+            return true
+        }
+        rest -= 1
+        return try body() && rest > 0
     }
 }

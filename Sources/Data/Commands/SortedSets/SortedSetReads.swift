@@ -105,18 +105,17 @@ struct SortedSetReadRange: ReadOperation {
 
     func answer(from rows: some ReadableRows, in context: OperationContext) throws -> Outcome {
         guard let set = try rows.collection(of: key, .sortedSet) else { return .values([]) }
-        var values: [Bytes?] = []
-        values.reserveCapacity(2 * ElementPages.firstLimit)
+        var values = StringList.Builder(expecting: 2 * ElementPages.firstLimit)
         var byteCount = 0
-        try rows.forEachElement(in: range, of: set) { element in
-            // The element has the text of its score. A range shows -0 as 0.
-            let score = RankIndex.score(at: element.subkey)
-            values.append(RankIndex.member(at: element.subkey))
-            values.append(score.number == 0 ? score.text : element.value)
-            byteCount += element.subkey.count + 31
+        try rows.forEachElementInPlace(in: range, of: set) { subkey, scoreText in
+            values.append(copying: RankIndex.member(inPlace: subkey))
+            // A range shows -0 as 0.
+            let score = RankIndex.score(inPlace: subkey)
+            if score.number == 0 { values.append(score.text) } else { values.append(copying: scoreText) }
+            byteCount += subkey.count + 31
             return byteCount <= Outcome.bytesMax
         }
-        return byteCount <= Outcome.bytesMax ? .values(values) : .failed(.answersTooLarge)
+        return byteCount <= Outcome.bytesMax ? .values(values.list) : .failed(.answersTooLarge)
     }
 }
 

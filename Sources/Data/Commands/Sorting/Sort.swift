@@ -106,7 +106,7 @@ struct Sort: ReadOperation {
         var answer = BoundedAnswer()
         for element in elements[kept(of: elements.count)] {
             let fits: Bool = try forEachResult(of: element, in: rows, context) { result in
-                answer.append(optional: result)
+                answer.append(result)
                 return resultPatterns.isEmpty || !isBounded || !answer.isTooLong
             }
             guard fits else { return .failure(.answersTooLarge) }

@@ -19,7 +19,7 @@ extension SlicedWrite {
         switch outcomes[0] {
         case .integer: .integer(outcomes.reduce(0) { if case .integer(let number) = $1 { $0 + number } else { $0 } })
         case .integers: .integers(outcomes.flatMap { if case .integers(let numbers) = $0 { numbers } else { [Int64?]() } })
-        case .values: .values(outcomes.flatMap { if case .values(let values) = $0 { values } else { [Bytes?]() } })
+        case .values: .values(outcomes.flatMap { if case .values(let values) = $0 { Array(values) } else { [Bytes?]() } })
         case .items: .items(outcomes.flatMap { if case .items(let items) = $0 { items } else { [Outcome]() } })
         default: outcomes[0]
         }

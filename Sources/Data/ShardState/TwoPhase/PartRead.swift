@@ -1,3 +1,4 @@
+import DecreeRESP
 package import DecreeCommands
 import DecreeHashing
 package import DecreeRows

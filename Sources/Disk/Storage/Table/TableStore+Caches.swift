@@ -1,6 +1,6 @@
 import DecreeSQLite
 
-/// Keeps a table's caches within its share of the node's memory.
+/// Keeps a table's caches within its share of the node's memory, and fills its hints.
 extension TableStore {
     /// If the table's share of cache memory shrinks by at least this much, free memory is returned to the system. Less is not worth a walk
     /// through the heap.
@@ -25,8 +25,20 @@ extension TableStore {
             return goesOn
         }
         if before - share.bytesPerCache >= Self.heapTrimThresholdBytes { FreeMemory.giveBackSoon() }
-        if goesOn == true {
-            executor.enqueue(after: TableCacheShare.renewalInterval) { [weak self] in self?.rebalanceCacheMemory(share) }
+        guard goesOn == true else { return }
+        executor.enqueue(after: TableCacheShare.renewalInterval) { [weak self] in self?.rebalanceCacheMemory(share) }
+        if let scan = table.perform({ (table) throws(StorageError) in table.claimHintScan() }), let scan { continueScan(scan) }
+    }
+
+    private func continueScan(_ scan: HintScan) {
+        readerExecutor.enqueue { [self] in
+            guard !table.isClosing else { return }
+            var next: HintScan = scan
+            let hints: [HintScan.Hint] = next.step()
+            executor.enqueue { [self, next] in
+                let isOfUse = table.perform { (table) throws(StorageError) in table.tryRemembering(hints, from: next) }
+                if isOfUse == true, !next.isDone { continueScan(next) }
+            }
         }
     }
 }

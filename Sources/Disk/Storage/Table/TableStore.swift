@@ -13,6 +13,7 @@ import Synchronization
 /// that can't run yet waits in the *backlog*.
 package final class TableStore: TablePort, TableMaintenanceHooks, Sendable {
     let executor: any StorageExecutor
+    let readerExecutor: any StorageExecutor
     let handlers: StorageHandlers
     let environment: StorageEnvironment
     let table: GuardedFile<AppliedTable>
@@ -44,6 +45,7 @@ package final class TableStore: TablePort, TableMaintenanceHooks, Sendable {
         handlers: StorageHandlers
     ) {
         self.executor = executor
+        self.readerExecutor = readerExecutor
         self.handlers = handlers
         self.environment = environment
         longReadRunner = LongReadRunner(executor: readerExecutor, handlers: handlers)

@@ -204,7 +204,7 @@ struct ActionDispatcher {
                 if reply == .outcome(.failed(.libraryExists)) || reply == .outcome(.failed(.functionExists)) {
                     handler.gateway.service.execute(.command(.query(.libraries))) {
                         guard case .outcome(.values(let stored)) = $0,
-                            let error = FunctionCommands.nameConflictError(of: loaded, with: stored, policy, isRestore: !answersName)
+                            let error = FunctionCommands.nameConflictError(of: loaded, with: Array(stored), policy, isRestore: !answersName)
                         else { return handler.commandCompleted(sequence, reply, isQuery: false) }
                         handler.commandCompleted(sequence, withGatewayReply: .error(error))
                     }

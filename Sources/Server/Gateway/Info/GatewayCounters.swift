@@ -1,3 +1,4 @@
+import DecreeRESP
 import DecreeCommands
 
 /// The counters of one event loop's connections, commands and errors, for `INFO` and `/metrics`. They run from the node's start or the last

@@ -52,7 +52,8 @@ struct FanOutCommand {
     /// Merges the shards' replies into the reply to the whole command. `replies` is in the order of `shardParts`.
     func mergeReplies(_ replies: [ServiceReply]) -> ServiceReply {
         switch replyForm {
-        case .valuePerKey: mergePerKeyReplies(replies, as: Outcome.values) { if case .values(let values) = $0 { values } else { nil } }
+        case .valuePerKey:
+            mergePerKeyReplies(replies, as: Outcome.values) { if case .values(let values) = $0 { Array(values) } else { nil } }
         case .versionPerKey:
             mergePerKeyReplies(replies, as: Outcome.integers) { if case .integers(let versions) = $0 { versions } else { nil } }
         case .sumOfCounts: sumReplies(replies)

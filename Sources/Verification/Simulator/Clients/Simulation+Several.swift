@@ -1,3 +1,4 @@
+import DecreeRESP
 import DecreeCheckers
 import DecreeCommands
 import DecreeLinearizability

@@ -127,6 +127,19 @@ struct AppliedTable: ~Copyable {
         if isIdle { nonRowState.rowsHashHistory.freeOldStringVersions(isIdle: true) }
     }
 
+    /// Returns a scan that the caller has to run, if look-ups have lacked hints for long enough.
+    func claimHintScan() -> HintScan? {
+        guard rows.rowCache.rowIDHints.claimScan(keyCount: rows.count) else { return nil }
+        return HintScan(of: rows.fileReader, layoutNumber: rows.rowCache.rowIDHints.layoutNumber)
+    }
+
+    /// Returns false if the scan is of no use any more.
+    func tryRemembering(_ hints: [HintScan.Hint], from scan: HintScan) -> Bool {
+        guard scan.path == path, scan.layoutNumber == rows.rowCache.rowIDHints.layoutNumber else { return false }
+        for hint in hints { rows.rowCache.rowIDHints.remember(hint.rowID, of: hint.keyHash) }
+        return true
+    }
+
     /// Closes the reading connection too, after the writer has closed the file of an idle table. `written` is the state of the closed file.
     /// Nothing happens if a snapshot has replaced that file since.
     func closeFileReader(at written: TableState) {

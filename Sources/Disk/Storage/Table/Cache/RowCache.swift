@@ -22,10 +22,7 @@ final class RowCache {
     private var unadmittedRows: Deque<(hash: UInt32, byteCount: Int)> = []
     private var unadmittedRowBytes = 0
 
-    init(bytesMax: Int) {
-        self.bytesMax = bytesMax
-        rowIDHints.limitSize(bytesMax: bytesMax / 2)
-    }
+    init(bytesMax: Int) { self.bytesMax = bytesMax }
 
     /// The key's cached row, or nil for a cache miss. The result is valid only until the next `put`, which may overwrite it in place.
     @inline(__always) subscript(key: HashedKey) -> CachedRow? {

@@ -1,56 +1,83 @@
-/// Remembers the row ids of keys that were evicted from the row cache, by their hashes. With its id, reading a row takes one page of the
-/// file, and skips the index of keys. A hint takes 8 bytes, whereas the index takes 25 or more for a key. A hint may be lost, stale or
-/// another key's: that is harmless, since the reader compares the key.
+/// Remembers row ids by the hashes of their keys. With its id, reading a row takes one page of the file, and skips the index of keys. A hint
+/// takes 4 to 6 bytes, whereas that index takes 25 or more for a key. A hint may be lost, stale or another key's: that is harmless, since the
+/// reader compares the key.
+///
+/// Hints come from rows that leave the cache, and from a `HintScan`. A hint has only a few bits of its hash, so another `HintLayout` begins
+/// empty.
 struct RowIDHints {
-    private struct Hint {
-        var keyHash: UInt32 = 0
-        /// The low 32 bits of the row id, or 0 if this hint is unused.
-        var rowIDLowBits: UInt32 = 0
+    /// A hint lies in one of so many slots, from the one that its hash names.
+    private static let slotsSearched: Int = 32
+    /// A page of the index has about this many keys. A scan is due once look-ups have read as many pages of it as the scan would.
+    private static let keysPerIndexPage: UInt64 = 128
+    private static let lookUpsBeforeScanMin: UInt64 = 1024
+
+    private var layout: HintLayout = .none
+    /// The slots, which are allocated at the first hint. A slot has the id in its low bits and the fingerprint above them, or is 0.
+    private var storage: [UInt8] = []
+    /// How many rows were found only through the index. Nil once a scan has begun.
+    private var lookUpsWithoutHint: UInt64? = 0
+    /// Counts the layouts, so that a scan for an earlier one ends.
+    private(set) var layoutNumber: Int = 0
+
+    var byteCount: Int { storage.count }
+
+    /// Takes another layout if the present one no longer suits the table or the memory.
+    mutating func adapt(to demand: HintLayout.Demand) {
+        guard let next = layout.replacement(for: demand) else { return }
+        (layout, storage, lookUpsWithoutHint) = (next, [], 0)
+        layoutNumber += 1
     }
 
-    /// The number of hints in a bucket, chosen so that a bucket fills one line of the processor's cache.
-    private static let hintsPerBucket = 8
-
-    private var hints: [Hint] = []
-    private var hintCount = 0
-    private var hintsMax = 0
-
-    var byteCount: Int { hints.count * MemoryLayout<Hint>.stride }
-
-    /// Returns the probable row id for this hash, or nil without a hint. A hint has only the low 32 bits, so this picks the highest id up
-    /// to `largestID` that ends in them.
-    func probableRowID(of hash: UInt32, largestID: UInt64) -> UInt64? {
-        guard !hints.isEmpty, case let hint = hints[hintIndex(for: hash)], hint.keyHash == hash, hint.rowIDLowBits != 0 else { return nil }
-        return largestID &- UInt64(UInt32(truncatingIfNeeded: largestID) &- hint.rowIDLowBits)
+    func probableRowID(of hash: UInt32) -> UInt64? {
+        let fingerprint: UInt64 = layout.fingerprint(of: hash)
+        return firstSlot(of: hash) { $0 != 0 && $0 >> layout.idBits == fingerprint }.map { self[$0] & layout.idMask }
     }
 
     mutating func remember(_ id: UInt64, of hash: UInt32) {
-        if 3 * hintCount >= 2 * hints.count, 8 * hints.count < 7 * hintsMax { resize(to: min(max(2 * hints.count, 1024), hintsMax)) }
-        put(Hint(keyHash: hash, rowIDLowBits: UInt32(truncatingIfNeeded: id)))
+        guard layout.slotCount > 0, id <= layout.idMask else { return }
+        if storage.isEmpty { storage = Array(repeating: 0, count: (layout.slotCount + Self.slotsSearched) * layout.slotBytes + 8) }
+        let fingerprint: UInt64 = layout.fingerprint(of: hash)
+        let slot: Int? = firstSlot(of: hash) { $0 != 0 && $0 >> layout.idBits == fingerprint } ?? firstSlot(of: hash) { $0 == 0 }
+        self[slot ?? layout.firstSlot(of: hash) + Int(id % UInt64(Self.slotsSearched))] = fingerprint << layout.idBits | id
     }
 
-    mutating func limitSize(bytesMax: Int) {
-        hintsMax = bytesMax / MemoryLayout<Hint>.stride
-        // Shrink a little more than needed, so that a slowly falling limit does not copy the hints at each call.
-        if hints.count > hintsMax { resize(to: hintsMax / 16 * 15) }
+    /// Frees the slot of a removed row. Otherwise keys that come and go would crowd out those that stay.
+    mutating func forget(_ id: UInt64, of hash: UInt32) {
+        let hint: UInt64 = layout.fingerprint(of: hash) << layout.idBits | id
+        if let slot = firstSlot(of: hash, where: { $0 == hint }) { self[slot] = 0 }
     }
 
-    private mutating func put(_ hint: Hint) {
-        guard !hints.isEmpty else { return }
-        if exchange(&hints[hintIndex(for: hint.keyHash)], with: hint).rowIDLowBits == 0 { hintCount += 1 }
+    mutating func countLookUpWithoutHint() { lookUpsWithoutHint? += 1 }
+
+    /// Returns true at most once for a layout that has room for all keys. The caller then has to start a scan.
+    mutating func claimScan(keyCount: UInt64) -> Bool {
+        guard layout.hasRoomForAllKeys, let lookUps = lookUpsWithoutHint,
+            lookUps >= max(keyCount / Self.keysPerIndexPage, Self.lookUpsBeforeScanMin)
+        else { return false }
+        lookUpsWithoutHint = nil
+        return true
     }
 
-    /// Returns the index in `hints` for this hash. Within the hash's bucket it prefers the hint with the same hash, then an unused one, and
-    /// otherwise picks one to overwrite.
-    private func hintIndex(for hash: UInt32) -> Int {
-        let first: Int = (Int(hash) * (hints.count / Self.hintsPerBucket)) >> 32 * Self.hintsPerBucket
-        for slot in first..<first + Self.hintsPerBucket where hints[slot].keyHash == hash || hints[slot].rowIDLowBits == 0 { return slot }
-        return first + Int(hash) % Self.hintsPerBucket
+    @inline(__always) private func firstSlot(of hash: UInt32, where matches: (UInt64) -> Bool) -> Int? {
+        guard !storage.isEmpty else { return nil }
+        let (first, slotBytes, mask) = (layout.firstSlot(of: hash), layout.slotBytes, layout.slotMask)
+        return storage.withUnsafeBytes { bytes in
+            (first..<first + Self.slotsSearched).first { matches(Self.word(at: $0 &* slotBytes, in: bytes) & mask) }
+        }
     }
 
-    private mutating func resize(to slotCount: Int) {
-        hintCount = 0
-        let former: [Hint] = exchange(&hints, with: Array(repeating: Hint(), count: slotCount / Self.hintsPerBucket * Self.hintsPerBucket))
-        for hint in former where hint.rowIDLowBits != 0 { put(hint) }
+    private subscript(slot: Int) -> UInt64 {
+        get { storage.withUnsafeBytes { Self.word(at: slot * layout.slotBytes, in: $0) & layout.slotMask } }
+        set {
+            let (offset, mask) = (slot * layout.slotBytes, layout.slotMask)
+            storage.withUnsafeMutableBytes { bytes in
+                let word: UInt64 = Self.word(at: offset, in: UnsafeRawBufferPointer(bytes)) & ~mask | newValue
+                bytes.storeBytes(of: word.littleEndian, toByteOffset: offset, as: UInt64.self)
+            }
+        }
+    }
+
+    @inline(__always) private static func word(at offset: Int, in bytes: UnsafeRawBufferPointer) -> UInt64 {
+        UInt64(littleEndian: bytes.loadUnaligned(fromByteOffset: offset, as: UInt64.self))
     }
 }

@@ -58,6 +58,15 @@ extension OverlaidRows {
         return found
     }
 
+    func expectToRead(elementCount: UInt64) throws(TooMuchWork) { try costMeter.expectReadCost(Int(clamping: elementCount)) }
+
+    /// Only a view does it, since other reads have a cache to use and a time slice to keep to. Changes in memory would have to be merged in.
+    func tryReadingInPlace(_ range: ElementRange, of collection: UInt64, _ body: InPlaceElementVisitor) throws -> Bool {
+        guard isView, !range.isEmpty, !isEntirelyInMemory(collection), elementChangesInMemory(of: collection).isEmpty else { return false }
+        try fileReader.statementsForLookUp().forEachElement(in: range, of: collection, limit: .max, body)
+        return true
+    }
+
     /// Returns the first element in a range of a collection's internal index, such as a sorted set's index of ranks. Unlike the other reads
     /// that a write makes, this one fills the cache, since the next write searches the same index.
     func indexElement(in range: ElementRange, of collection: UInt64) throws -> Element? {

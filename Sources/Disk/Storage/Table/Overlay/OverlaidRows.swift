@@ -54,6 +54,10 @@ struct OverlaidRows: Rows {
     let fileReader: FileReader
     let rowCache: RowCache
     let elementCache: ElementCache
+    /// A quarter of the table's share of cache memory.
+    private var bytesPerCache: Int
+    /// Whether these are the rows of a `TableView`, which has no caches.
+    let isView: Bool
     /// Set while a query or a `TableJob` runs, as opposed to a write. Only then is `elementCache` filled, since a write mostly reads the
     /// elements that it replaces.
     var isRunningQueryOrJob: Bool = false
@@ -67,27 +71,38 @@ struct OverlaidRows: Rows {
     private var trackedChangesIncludeRemoveAll = false
     private var trackedElementChanges: [ElementChange] = []
 
-    init(_ memory: InMemoryState, over stored: FileReader, cachedBytesMax: Int) {
+    init(_ memory: InMemoryState, over stored: FileReader, cachedBytesMax: Int, isView: Bool = false) {
+        self.isView = isView
+        bytesPerCache = cachedBytesMax
         rowCache = RowCache(bytesMax: cachedBytesMax)
         elementCache = ElementCache(bytesMax: cachedBytesMax)
         self.memory = memory
         self.fileReader = stored
+        if !isView { adaptHints() }
     }
 
-    /// Divides memory between the row cache and the element cache. Each is entitled to `byteCount`. What one leaves unused goes to the
-    /// other, except for a margin that lets the first one grow again.
+    /// Divides three times `byteCount` among the hints and the caches of pages, rows and elements. Hints replace most reads of the index of
+    /// keys, so they first take the memory that the page cache would use for that index. Rows and elements are entitled to half of the rest
+    /// each. What one leaves unused goes to the other, except for a margin that lets the first one grow again.
     mutating func resizeCaches(byteCount: Int) throws(StorageError) {
-        let rowsWant: Int = rowCache.byteCount + byteCount / 4
-        let elementsWant: Int = elementCache.byteCount + byteCount / 4
-        let rows: Int = min(rowsWant, max(byteCount, 2 * byteCount - elementsWant))
-        let elements: Int = min(elementsWant, max(byteCount, 2 * byteCount - rowsWant))
-        let spare: Int = (2 * byteCount - rows - elements) / 2
+        bytesPerCache = byteCount
+        adaptHints()
+        let pages: Int = max(byteCount - rowCache.rowIDHints.byteCount, byteCount / 4)
+        let each: Int = max(3 * byteCount - pages - rowCache.rowIDHints.byteCount, 0) / 2
+        let rowsWant: Int = rowCache.byteCount + each / 4
+        let elementsWant: Int = elementCache.byteCount + each / 4
+        let rows: Int = min(rowsWant, max(each, 2 * each - elementsWant))
+        let elements: Int = min(elementsWant, max(each, 2 * each - rowsWant))
+        let spare: Int = (2 * each - rows - elements) / 2
         rowCache.resize(bytesMax: rows + spare)
         elementCache.resize(bytesMax: elements + spare)
-        // Row id hints replace most reads of the index of keys, so they get most of the memory that SQLite's page cache would otherwise use
-        // for that index.
-        rowCache.rowIDHints.limitSize(bytesMax: byteCount / 4 * 3)
-        try fileReader.resizePageCache(byteCount: rowCache.rowIDHints.byteCount > 0 ? byteCount / 4 : byteCount)
+        try fileReader.resizePageCache(byteCount: pages)
+    }
+
+    private func adaptHints() {
+        rowCache.rowIDHints.adapt(
+            to: HintLayout.Demand(
+                keyCount: count, largestID: largestID, bytesMax: bytesPerCache / 4 * 3, bytesMaxForAllKeys: bytesPerCache / 4 * 9))
     }
 
     var count: UInt64 { memory.keyCount }
@@ -174,6 +189,7 @@ struct OverlaidRows: Rows {
         invariant(!fileReader.holdsFileLocks, "the reader sees each batch that memory has dropped")
         let batch = memory.changesSinceLastBatch
         memory.lastBatchNumber += 1
+        adaptHints()
         memory.changesSinceLastBatch = RowChanges(after: memory.largestRowID)
         let obsolete = ObsoleteChanges(exchange(&memory.lastBatch, with: batch))
         memory.hasAllRowsInMemory = batch.clearsAllRows || (memory.hasAllRowsInMemory && batch.largestRowIDBeforeChanges == 0)
@@ -212,8 +228,9 @@ struct OverlaidRows: Rows {
     /// Reads the row of a key that is not in memory from the file, and caches the result. A row whose string exceeds `valueBytesMax` comes
     /// without its value, and is not cached.
     func fetchFromFile(_ key: HashedKey, valueBytesMax: Int) throws -> RowReadFromFile? {
-        let hint: UInt64? = rowCache.rowIDHints.probableRowID(of: key.hash, largestID: largestID)
+        let hint: UInt64? = rowCache.rowIDHints.probableRowID(of: key.hash)
         let found: RowReadFromFile? = try fileReader.statementsForLookUp().row(of: key.bytes, hint: hint, valueBytesMax: valueBytesMax)
+        if let found, found.rowID != hint { rowCache.rowIDHints.countLookUpWithoutHint() }
         if case .whole(let row)? = found {
             rowCache.addAfterMiss(row, at: key)
         } else if found == nil {
@@ -468,6 +485,7 @@ struct OverlaidRows: Rows {
 
     mutating func removeRow(_ row: RowHeader, _ key: HashedKey) {
         memory.changesSinceLastBatch.remove(key, id: row.id)
+        rowCache.rowIDHints.forget(row.id, of: key.hash)
         // Don't cache an expired key as absent. Most never come back, and their names would fill the cache of even a small table.
         if isDue(row.expiresAt, at: time) { rowCache.forget(key) } else { rowCache.put(nil, at: key) }
         memory.rowsHash &-= row.checksum

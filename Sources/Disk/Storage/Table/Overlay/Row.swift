@@ -54,6 +54,13 @@ enum RowReadFromFile {
     /// The row's string was longer than the caller's limit, so only its length was read.
     case withoutValue(RowHeader, length: Int)
 
+    var rowID: UInt64 {
+        switch self {
+        case .whole(let row): row.id
+        case .withoutValue(let header, _): header.id
+        }
+    }
+
     var header: RowHeader {
         switch self {
         case .whole(let row): row.header

@@ -29,7 +29,7 @@ final class TableView: RowsView {
         let stored = FileReader(path: path, vfs: file.vfs, checksums: file.checksums)
         try stored.resizePageCache(byteCount: Self.pageCacheBytes)
         try stored.pinReadSnapshot()
-        rows = Mutex(OverlaidRows(memory, over: stored, cachedBytesMax: 0))
+        rows = Mutex(OverlaidRows(memory, over: stored, cachedBytesMax: 0, isView: true))
     }
 
     /// Whether this view's read transaction can also serve `later`, a newer state of the rows. It can if the file is the same, and no batch
@@ -43,7 +43,7 @@ final class TableView: RowsView {
     func read(over memory: OverlaidRows.InMemoryState? = nil, _ body: (borrowing OverlaidRows) throws -> Outcome) throws -> Outcome {
         try rows.withLock { rows in
             guard let memory else { return try body(rows) }
-            return try body(OverlaidRows(memory, over: rows.fileReader, cachedBytesMax: 0))
+            return try body(OverlaidRows(memory, over: rows.fileReader, cachedBytesMax: 0, isView: true))
         }
     }
 

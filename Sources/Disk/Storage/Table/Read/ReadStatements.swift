@@ -109,26 +109,35 @@ final class ReadStatements {
     }
 
     func elements(in range: ElementRange, of collection: UInt64, limit: Int) throws(StorageError) -> [Element] {
-        try range.isReversed
-            ? elements(selectElementsReversed, range, collection, limit) : elements(selectElements, range, collection, limit)
+        var found: [Element] = []
+        try forEachElement(in: range, of: collection, limit: limit) { subkey, value in
+            found.append(Element(subkey: Bytes(subkey), value: Bytes(value)))
+            return true
+        }
+        return found
     }
 
-    private func elements(
-        _ select: borrowing Statement, _ range: ElementRange, _ collection: UInt64, _ limit: Int
-    ) throws(StorageError) -> [Element] {
+    /// Verifies each element's checksum before `body` sees it.
+    func forEachElement(in range: ElementRange, of collection: UInt64, limit: Int, _ body: InPlaceElementVisitor) throws(StorageError) {
+        try range.isReversed
+            ? forEachElement(selectElementsReversed, range, collection, limit, body)
+            : forEachElement(selectElements, range, collection, limit, body)
+    }
+
+    private func forEachElement(
+        _ select: borrowing Statement, _ range: ElementRange, _ collection: UInt64, _ limit: Int, _ body: InPlaceElementVisitor
+    ) throws(StorageError) {
         try select.binding(range.lower, at: 1) { () throws(StorageError) in
             try select.binding(range.upper, at: 3) { () throws(StorageError) in
                 try select.bind(collection, at: 2)
                 try select.bind(Int64(limit), at: 4)
-                var found: [Element] = []
                 while try select.step() {
-                    let element = Element(subkey: select.bytes(0), value: select.bytes(1))
-                    guard Element.checksum(element.subkey, element.value) == select.unsigned(2) else {
-                        throw .damagedRow(id: collection, of: "elements", in: connection.path)
+                    let wantsMore: Bool? = select.withBytes(0) { subkey in
+                        select.withBytes(1) { Element.checksum(inPlace: subkey, $0) == select.unsigned(2) ? body(subkey, $0) : nil }
                     }
-                    found.append(element)
+                    guard let wantsMore else { throw .damagedRow(id: collection, of: "elements", in: connection.path) }
+                    guard wantsMore else { return }
                 }
-                return found
             }
         }
     }
@@ -171,12 +180,19 @@ final class ReadStatements {
 
     /// Returns up to `limit` keys that begin with `prefix`, from `first` on, in the order of their bytes.
     func keys(withPrefix prefix: Bytes, from first: Key, limit: Int) throws(StorageError) -> [(id: UInt64, key: Key)] {
+        var found: [(id: UInt64, key: Key)] = []
+        try forEachKey(from: first) { id, key in
+            guard found.count < limit, key.starts(with: prefix) else { return false }
+            found.append((id, Key(key)))
+            return found.count < limit
+        }
+        return found
+    }
+
+    /// Passes the keys from `first` on to `body` in the order of their bytes, until it returns false. It reads only the index of keys.
+    func forEachKey(from first: Key, _ body: (_ id: UInt64, _ key: UnsafeRawBufferPointer) -> Bool) throws(StorageError) {
         try selectKeysFromKey.binding(first, at: 1) { () throws(StorageError) in
-            var found: [(id: UInt64, key: Key)] = []
-            while found.count < limit, try selectKeysFromKey.step(), case let key = selectKeysFromKey.bytes(1), key.starts(with: prefix) {
-                found.append((selectKeysFromKey.unsigned(0), key))
-            }
-            return found
+            while try selectKeysFromKey.step(), selectKeysFromKey.withBytes(1, { body(selectKeysFromKey.unsigned(0), $0) }) {}
         }
     }
 }

@@ -93,6 +93,11 @@ final class CPUCostMeter {
         if costUnits > costUnitsMax { throw TooMuchWork() }
     }
 
+    /// Throws if `addReadCost` would, and adds nothing.
+    func expectReadCost(_ work: Int) throws(TooMuchWork) {
+        if costUnitsMax < .max, work > costUnitsMax - costUnits { throw TooMuchWork() }
+    }
+
     func addAnswerCost(_ answer: Outcome) { costUnits += 1 + answer.byteCount / Self.answerBytesPerCostUnit }
 
     func addCost(scriptSteps: Int) { costUnits += scriptSteps / Self.scriptStepsPerCostUnit }

@@ -1,0 +1,125 @@
+/// The strings and nulls of an answer. A `Builder` packs short strings into one buffer: an array for each of them would cost more to
+/// allocate and to free than to read from the table.
+package struct StringList: RandomAccessCollection, Sendable {
+    private enum Storage {
+        case separate([[UInt8]?])
+        /// Each string begins where the one before it ends.
+        case packed(bytes: [UInt8], ends: [Int])
+    }
+
+    private let storage: Storage
+
+    /// Shares the strings, and copies none.
+    package init(_ strings: [[UInt8]?]) { storage = .separate(strings) }
+
+    private init(storage: Storage) { self.storage = storage }
+
+    package var startIndex: Int { 0 }
+
+    package var endIndex: Int {
+        switch storage {
+        case .separate(let strings): strings.count
+        case .packed(_, let ends): ends.count
+        }
+    }
+
+    /// The sum of the strings' lengths.
+    package var stringBytes: Int {
+        switch storage {
+        case .separate(let strings): strings.reduce(0) { $0 + ($1?.count ?? 0) }
+        case .packed(let bytes, _): bytes.count
+        }
+    }
+
+    /// Copies a packed string. `forEachInPlace` does not.
+    package subscript(index: Int) -> [UInt8]? {
+        switch storage {
+        case .separate(let strings): strings[index]
+        case .packed(let bytes, let ends): [UInt8](bytes[(index == 0 ? 0 : ends[index - 1])..<ends[index]])
+        }
+    }
+
+    /// Passes each string to `body`, or nil for a null. The bytes are valid only during that call.
+    @inline(__always) package func forEachInPlace(_ body: (UnsafeRawBufferPointer?) -> Void) {
+        switch storage {
+        case .separate(let strings):
+            for string in strings { if let string { string.withUnsafeBytes { body($0) } } else { body(nil) } }
+        case .packed(let bytes, let ends):
+            bytes.withUnsafeBytes { bytes in
+                var start: Int = 0
+                for end in ends { body(UnsafeRawBufferPointer(rebasing: bytes[exchange(&start, with: end)..<end])) }
+            }
+        }
+    }
+
+    /// The first string of each complete pair.
+    package var firstOfEachPair: StringList {
+        guard case .packed = storage else { return StringList((0..<count / 2).map { self[2 * $0] }) }
+        var firsts = Builder(expecting: count / 2)
+        var rest: Int = count / 2 * 2
+        forEachInPlace { string in
+            if rest > 0, rest.isMultiple(of: 2), let string { firsts.append(copying: string) }
+            rest -= 1
+        }
+        return firsts.list
+    }
+
+    /// Collects strings. It packs them until it meets a null or a long one, which it would rather share than copy.
+    package struct Builder {
+        private static let packedStringBytesMax: Int = 1024
+        private static let expectedStringBytes: Int = 32
+        /// The first so many strings show how much room all will need.
+        private static let sampleCount: Int = 256
+        private static let reservedBytesMax: Int = 64 << 20
+
+        private let expectedCount: Int
+        private var bytes: [UInt8] = []
+        private var ends: [Int] = []
+        /// The strings behind the packed ones.
+        private var separate: [[UInt8]?] = []
+
+        package init(expecting count: Int = 0) {
+            expectedCount = Swift.min(count, Self.reservedBytesMax / MemoryLayout<Int>.stride)
+            guard count > 0 else { return }
+            ends.reserveCapacity(Swift.min(count, Self.sampleCount))
+            bytes.reserveCapacity(Swift.min(count, Self.sampleCount) * Self.expectedStringBytes)
+        }
+
+        package var count: Int { ends.count + separate.count }
+
+        package var list: StringList {
+            let packed = StringList(storage: .packed(bytes: bytes, ends: ends))
+            return separate.isEmpty ? packed : StringList(Array(packed) + separate)
+        }
+
+        package mutating func append(copying string: UnsafeRawBufferPointer) {
+            guard packs(string.count) else { return separate.append([UInt8](string)) }
+            bytes.append(contentsOf: string)
+            ends.append(bytes.count)
+            if ends.count == Self.sampleCount { reserveForExpectedCount() }
+        }
+
+        package mutating func append(_ string: [UInt8]?) {
+            guard let string, packs(string.count) else { return separate.append(string) }
+            string.withUnsafeBytes { append(copying: $0) }
+        }
+
+        /// Buffers that grow by doubling would cost twice the page faults, which are a large part of a long answer's time.
+        private mutating func reserveForExpectedCount() {
+            ends.reserveCapacity(expectedCount)
+            bytes.reserveCapacity(Swift.min(bytes.count * expectedCount / Self.sampleCount / 4 * 5, Self.reservedBytesMax))
+        }
+
+        private func packs(_ byteCount: Int) -> Bool { separate.isEmpty && byteCount <= Self.packedStringBytesMax }
+    }
+}
+
+extension StringList: Hashable, ExpressibleByArrayLiteral, CustomStringConvertible {
+    package init(arrayLiteral strings: [UInt8]?...) { self.init(strings) }
+
+    package static func == (left: StringList, right: StringList) -> Bool { left.count == right.count && left.elementsEqual(right) }
+
+    package func hash(into hasher: inout Hasher) { hasher.combine(Array(self)) }
+
+    package var description: String { Array(self).description }
+}

@@ -1,0 +1,57 @@
+/// How many slots `RowIDHints` has, and how it divides the bits of a slot between a row id and a *fingerprint*, the low bits of a key's hash.
+struct HintLayout: Hashable {
+    /// The table's size, and the memory that its hints may take.
+    struct Demand {
+        let keyCount: UInt64
+        let largestID: UInt64
+        let bytesMax: Int
+        /// The higher limit for a layout with room for all keys. Only then does the index of keys leave the kernel's cache to the rows.
+        let bytesMaxForAllKeys: Int
+    }
+
+    static let none = HintLayout(slotCount: 0, slotBytes: 8, idBits: 0, hasRoomForAllKeys: false)
+
+    /// With the fewest bits, about one look-up of an absent key in twenty reads another key's row.
+    private static let fingerprintBits: (ample: Int, fewest: Int) = (16, 9)
+    /// A damaged count must not overflow the arithmetic here.
+    private static let countMax: UInt64 = 1 << 46
+
+    let slotCount: Int
+    let slotBytes: Int
+    let idBits: Int
+    let hasRoomForAllKeys: Bool
+
+    var idMask: UInt64 { 1 << idBits - 1 }
+    var slotMask: UInt64 { .max >> (64 - 8 * slotBytes) }
+    private var byteCount: Int { slotCount * slotBytes }
+
+    func firstSlot(of hash: UInt32) -> Int { Int((UInt64(hash) * UInt64(slotCount)) >> 32) }
+
+    func fingerprint(of hash: UInt32) -> UInt64 { UInt64(hash) & slotMask >> idBits }
+
+    /// Returns a better layout, or nil if this one is good enough. A change loses all hints, so it has to be rare.
+    func replacement(for demand: Demand) -> HintLayout? {
+        let best: HintLayout = Self.best(for: demand)
+        let isOutgrown: Bool =
+            hasRoomForAllKeys
+            ? demand.keyCount > slotCount - slotCount / 12 : best.hasRoomForAllKeys || best.slotCount > 2 * slotCount
+        let isTooLarge: Bool =
+            byteCount > (hasRoomForAllKeys ? demand.bytesMaxForAllKeys : demand.bytesMax) || byteCount / 8 > best.byteCount
+        return best != self && (isOutgrown || isTooLarge || demand.largestID > idMask) ? best : nil
+    }
+
+    private static func best(for demand: Demand) -> HintLayout {
+        let (keyCount, largestID) = (Int(min(demand.keyCount, countMax)), min(demand.largestID, countMax))
+        let idBits: Int = max(UInt64.bitWidth - (largestID + largestID / 4).leadingZeroBitCount, 16)
+        let (wide, narrow) = ((idBits + fingerprintBits.ample + 7) / 8, (idBits + fingerprintBits.fewest + 7) / 8)
+        func layout(slots: Int, of slotBytes: Int, isForAll: Bool) -> HintLayout {
+            HintLayout(slotCount: min(slots, Int(UInt32.max)), slotBytes: slotBytes, idBits: idBits, hasRoomForAllKeys: isForAll)
+        }
+        // Each layout stays a little below its limit, so that a slowly falling limit does not replace it again and again.
+        let (bytes, bytesForAll) = (demand.bytesMax / 32 * 31, demand.bytesMaxForAllKeys / 32 * 31)
+        if (2 * keyCount + 1024) * wide <= bytes { return layout(slots: 2 * keyCount + 1024, of: wide, isForAll: true) }
+        let slots: Int = min(max(keyCount + keyCount / 4, bytes / narrow), bytesForAll / narrow)
+        if slots > keyCount + keyCount / 8 { return layout(slots: slots, of: narrow, isForAll: true) }
+        return layout(slots: bytes / wide, of: wide, isForAll: false)
+    }
+}

@@ -1,0 +1,53 @@
+import DecreeRows
+import DecreeSQLite
+
+/// Reads the index of keys in the background, so that each key gets a hint (`RowIDHints`) before its first look-up. Each step opens the file
+/// anew, so a scan holds up no checkpoint, and no closing or replacing of the file.
+struct HintScan: Sendable {
+    struct Hint: Sendable {
+        let keyHash: UInt32
+        let rowID: UInt64
+    }
+
+    /// The long reads of the shard wait for one step.
+    private static let stepBytesMax: Int = 512 << 10
+    private static let bytesBesideKey: Int = 12
+    private static let pageCacheBytes: Int = 256 << 10
+
+    let path: String
+    let vfs: String?
+    let checksums: PageChecksums?
+    /// Names the `HintLayout` that the scan fills.
+    let layoutNumber: Int
+    /// Nil at the end.
+    private var nextKey: Key? = []
+
+    init(of file: FileReader, layoutNumber: Int) {
+        (path, vfs, checksums) = (file.path, file.vfs, file.checksums)
+        self.layoutNumber = layoutNumber
+    }
+
+    var isDone: Bool { nextKey == nil }
+
+    /// Returns the hints of the next keys. An error only ends the scan: hints are dispensable, and the table's own reads report damage.
+    mutating func step() -> [Hint] {
+        var hints: [Hint] = []
+        guard let first = nextKey.take(),
+            let statements = try? ReadStatements(path: path, cacheBytes: Self.pageCacheBytes, vfs: vfs, checksums: checksums)
+        else { return hints }
+        var byteCount: Int = 0
+        var next: Key?
+        try? statements.forEachKey(from: first) { id, key in
+            if byteCount >= Self.stepBytesMax {
+                next = Key(key)
+                return false
+            }
+            byteCount += key.count + Self.bytesBesideKey
+            hints.append(Hint(keyHash: HashedKey.hash(of: key), rowID: id))
+            return true
+        }
+        // A damaged index must not lead in circles.
+        nextKey = next.flatMap { first.precedes($0) ? $0 : nil }
+        return hints
+    }
+}
