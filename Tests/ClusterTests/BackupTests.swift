@@ -76,6 +76,29 @@ extension ClusterTests {
         }
     }
 
+    /// Together they ask for more chunks at once than a replica takes.
+    @Test(.timeLimit(.minutes(3))) func backupsOfOneShardAtTheSameTimeAllGetEachChunk() async throws {
+        try await withCluster(try Cluster(shards: CheckedCluster.shard)) { cluster in
+            try cluster.startServing()
+            let value = String(repeating: "v", count: 100_000)
+            for number in 0..<80 { cluster.insist("SET", "n\(number)", value, at: 0) }
+            let backups = try (0..<3).map { number in
+                let out: String = "\(cluster.directory)/backup\(number).sqlite"
+                let words: [String] = [DecreeExecutable.path, "backup", "--endpoint", "\(cluster.nodes[0].client)", "--out", out]
+                return (out: out, process: try ChildProcess(words, standardError: out + ".log"))
+            }
+            defer { for backup in backups { backup.process.killAndWait() } }
+            for (out, process) in backups {
+                let ending = process.wait(seconds: 120)
+                let log = try String(contentsOfFile: out + ".log", encoding: .utf8)
+                cluster.expect(ending == .exited(0), "it has failed: \(log)")
+                let count: String = try Program.sqlite(out, ["SELECT count(*) FROM keys WHERE key LIKE 'n%'"])
+                cluster.expect(count == "80\n", "\(out) has \(count) keys")
+                try cluster.succeed("verify", out)
+            }
+        }
+    }
+
     @Test(.timeLimit(.minutes(2))) func aBackupThatCannotBeWrittenSaysWhichFileAndBlamesNoNode() async throws {
         try await withCluster { cluster in
             try cluster.startServing()

@@ -12,12 +12,24 @@ package protocol BackupSource {
     var connectionCount: Int { get }
 
     func status() throws -> ClusterStatus
-    /// Sends `DECREE` with `words`. While the answer takes long, it calls `meanwhile` about once a second, which may ask too.
-    func ask(_ node: String, _ words: [String], seconds: Int, meanwhile: () throws -> Void) throws -> Result<Reply, QueryError>
-    /// Runs long work of the backup itself, and calls `meanwhile` likewise.
-    func run(_ work: @escaping @Sendable () throws -> Void, meanwhile: () throws -> Void) throws
+    /// Passes each answer to `take`, and returns the first failure, which ends the pipeline. Each answer has `seconds` to come. While one
+    /// takes long, it calls `meanwhile` about once a second. Both closures may ask too.
+    func ask(_ node: String, _ requests: RequestPipeline, seconds: Int, meanwhile: () throws -> Void, take: (Reply) throws -> Void) throws
+        -> QueryError?
+    /// Begins long work of the backup itself.
+    func start(_ work: @escaping @Sendable () throws -> Void) -> BackupWork
     /// Waits a moment before another attempt.
     func pause() throws
     /// A line for the operator.
     func report(_ line: String)
+}
+
+extension BackupSource {
+    /// Sends `DECREE` with `words`.
+    func ask(_ node: String, _ words: [String], seconds: Int, meanwhile: () throws -> Void) throws -> Result<Reply, QueryError> {
+        var answer: Result<Reply, QueryError> = .failure(QueryError("no answer"))
+        let request = RequestPipeline(count: 1, inFlightMax: 1) { _ in words }
+        let failure: QueryError? = try ask(node, request, seconds: seconds, meanwhile: meanwhile) { answer = .success($0) }
+        return failure.map { .failure($0) } ?? answer
+    }
 }

@@ -4,7 +4,6 @@ import DecreeRESP
 import DecreeSharding
 import DecreeStatus
 import Foundation
-import Synchronization
 
 /// A running cluster as the source of a backup. It keeps its connections open.
 final class ConnectedNodes: BackupSource {
@@ -64,19 +63,7 @@ final class ConnectedNodes: BackupSource {
         clockOffset = (offsets + (offsets.count.isMultiple(of: 2) ? [0] : [])).sorted()[offsets.count / 2]
     }
 
-    func run(_ work: @escaping @Sendable () throws -> Void, meanwhile: () throws -> Void) throws {
-        let (done, result) = (DispatchSemaphore(value: 0), WorkResult())
-        Thread.detachNewThread {
-            result.value.withLock { $0 = Result(catching: work) }
-            done.signal()
-        }
-        while done.wait(timeout: .now() + .milliseconds(250)) == .timedOut { try meanwhile() }
-        try result.value.withLock { $0 }.get()
-    }
-
-    private final class WorkResult: Sendable {
-        let value = Mutex<Result<Void, any Error>>(.success(()))
-    }
+    func start(_ work: @escaping @Sendable () throws -> Void) -> BackupWork { BackupWork(work) { Thread.detachNewThread($0) } }
 
     func status() throws -> ClusterStatus {
         let asked: Int64 = Self.ownClock
@@ -128,25 +115,51 @@ final class ConnectedNodes: BackupSource {
 
     func report(_ line: String) { printNow(line) }
 
-    func ask(_ node: String, _ words: [String], seconds: Int, meanwhile: () throws -> Void) throws -> Result<Reply, QueryError> {
-        if let time = silentAt[node], milliseconds < time + Self.silenceMilliseconds {
-            return .failure(QueryError("it has not answered a moment ago"))
+    func ask(_ node: String, _ requests: RequestPipeline, seconds: Int, meanwhile: () throws -> Void, take: (Reply) throws -> Void) throws
+        -> QueryError?
+    {
+        var requests: RequestPipeline = requests
+        while true {
+            if let time = silentAt[node], milliseconds < time + Self.silenceMilliseconds {
+                return QueryError("it has not answered a moment ago")
+            }
+            let kept: NodeClient? = idle[node]?.popLast()
+            var hasAnswered: Bool = kept != nil
+            var waitingSince: Int64 = milliseconds
+            do {
+                let client: NodeClient = try kept ?? connect(to: node, seconds: min(seconds, 10))
+                let refusal: QueryError? = try exchange(&requests, with: client, seconds: seconds, meanwhile: meanwhile) {
+                    try take($0)
+                    (hasAnswered, waitingSince) = (true, milliseconds)
+                }
+                // After a refusal, answers may still be due. The next request would take one of them for its own.
+                if requests.inFlightCount == 0 { idle[node, default: []].append(client) }
+                return refusal
+            } catch let error as QueryError {
+                if !error.isAnswer, milliseconds > waitingSince + 1_000 { silentAt[node] = milliseconds }
+                // The node may have closed a connection that has worked, and all requests of a backup can be repeated.
+                guard hasAnswered, error.kind != .silence else { return error }
+                requests.rewind()
+            }
         }
-        let kept: NodeClient? = idle[node]?.popLast()
-        let began: Int64 = milliseconds
-        do {
-            let client: NodeClient = try kept ?? connect(to: node, seconds: min(seconds, 10))
-            try client.request(["DECREE"] + words, timeoutSeconds: min(seconds, 30))
+    }
+
+    /// Returns the node's first refusal. Throws if the connection is of no more use.
+    private func exchange(
+        _ requests: inout RequestPipeline, with client: NodeClient, seconds: Int, meanwhile: () throws -> Void, take: (Reply) throws -> Void
+    ) throws -> QueryError? {
+        while !requests.isAnswered {
+            for words in requests.takeRequestsToSend() { try client.request(words, timeoutSeconds: min(seconds, 30)) }
             let result: Result<Reply, QueryError> = try answer(of: client, seconds: seconds, meanwhile: meanwhile)
             // A connection from before the cluster got its password has not logged in.
             if case .failure(let error) = result, !error.isAnswer || error.code == .noauth { throw error }
-            idle[node, default: []].append(client)
-            return result
-        } catch let error as QueryError {
-            if !error.isAnswer, milliseconds > began + 1_000 { silentAt[node] = milliseconds }
-            // The node may have closed an idle connection, and all requests of a backup can be repeated.
-            return kept == nil || error.kind == .silence ? .failure(error) : try ask(node, words, seconds: seconds, meanwhile: meanwhile)
+            requests.recordAnswer()
+            switch result {
+            case .success(let reply): try take(reply)
+            case .failure(let refusal): return refusal
+            }
         }
+        return nil
     }
 
     private func connect(to address: String, seconds: Int) throws(QueryError) -> NodeClient {

@@ -80,15 +80,14 @@ package final class LogFollower {
             }
             var shard = FollowManifest.Shard(name: name, genesis: status.geneses(of: name).first)
             let path: String = FollowManifest.tablePath(of: name, in: directory)
-            _ = try SnapshotDownload.copy(
-                name, of: status, askingFirst: endpoint, to: path + ".part", source, environment,
-                began: {
-                    shard.slot = $0.slot.rawValue
-                    shard.end = $0.slot.rawValue
-                    follow(shard, at: $0.node)
-                }, meanwhile: keepUp)
+            let download = SnapshotDownload(name, of: status, askingFirst: endpoint, to: path + ".part", source, environment) {
+                shard.slot = $0.slot.rawValue
+                shard.end = $0.slot.rawValue
+                self.follow(shard, at: $0.node)
+            }
+            _ = try download.run(meanwhile: keepUp)
             let table = BackupTable(path: path + ".part", environment: environment)
-            try source.run({ try table.eraseDeletedValues(keepingSessions: true) }, meanwhile: keepUp)
+            try source.start { try table.eraseDeletedValues(keepingSessions: true) }.wait(meanwhile: keepUp)
             let (byteCount, hash): (UInt64, UInt64) = try table.measure()
             try environment.fileSystem.sync(path + ".part")
             try environment.fileSystem.rename(path + ".part", to: path)

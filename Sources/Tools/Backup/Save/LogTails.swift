@@ -79,7 +79,7 @@ package final class LogTails {
         keptUpAt = source.milliseconds
     }
 
-    package func keepUp(during work: @escaping @Sendable () throws -> Void) throws { try source.run(work, meanwhile: keepUp) }
+    package func keepUp(during work: @escaping @Sendable () throws -> Void) throws { try source.start(work).wait(meanwhile: keepUp) }
 
     package func stop(allBut shards: Set<String>) { downloads = downloads.filter { shards.contains($0.key) } }
 }

@@ -50,7 +50,7 @@ package final class ShardCopies {
         do {
             // A move to a lost shard never ends. The files show whether they fit together.
             let moved: Set<String>? = needsLeaders ? try status.endedKeyMoves() : nil
-            var copies: [Copy] = try status.newestShards.map(copySnapshot)
+            var copies: [Copy] = try copySnapshots()
             let ends: [RollForward.Shard] = try fetchLogs(needsLeaders: needsLeaders)
             // The status comes before the long part: a later change can't be in the files.
             let last: ClusterStatus = try source.status()
@@ -75,11 +75,20 @@ package final class ShardCopies {
 
     // MARK: Snapshots
 
-    private func copySnapshot(of shard: StatusDocument.Shard) throws -> Copy {
-        let snapshot = try SnapshotDownload.copy(
-            shard.name, of: status, askingFirst: endpoint, to: path(shard.name), source, environment,
-            began: { if status.backupNeedsLog(of: shard.name) { follow(shard.name, after: $0.slot, at: $0.node) } }, meanwhile: keepUp)
-        return Copy(shard: shard, cut: snapshot.slot)
+    /// Each shard's file is checked while the next one is made and copied. At most two checks run at once.
+    private func copySnapshots() throws -> [Copy] {
+        var copies: [Copy] = []
+        var finishPrevious: () throws -> Void = {}
+        for shard in status.newestShards {
+            let download = SnapshotDownload(shard.name, of: status, askingFirst: endpoint, to: path(shard.name), source, environment) {
+                if self.status.backupNeedsLog(of: shard.name) { self.follow(shard.name, after: $0.slot, at: $0.node) }
+            }
+            let copied: SnapshotDownload.UncheckedCopy = try download.copy(meanwhile: keepUp)
+            try finishPrevious()
+            finishPrevious = { copies.append(Copy(shard: shard, cut: try download.finish(copied, meanwhile: self.keepUp).slot)) }
+        }
+        try finishPrevious()
+        return copies
     }
 
     // MARK: Logs

@@ -59,8 +59,8 @@ struct UsersDownload {
         guard mkdir(scratchPath, 0o700) == 0 else { throw OutputFile.failure("make", scratchPath) }
         defer { try? FileManager.default.removeItem(atPath: scratchPath) }
         let path: String = scratchPath + "/table.part"
-        let snapshot = try SnapshotDownload.copy(
-            Self.map, of: status, askingFirst: "", to: path, source, .onRealFileSystem(), began: { _ in }, meanwhile: {})
+        let download = SnapshotDownload(Self.map, of: status, askingFirst: "", to: path, source, .onRealFileSystem()) { _ in }
+        let snapshot: OfferedSnapshot = try download.run(meanwhile: {})
         var found: SavedUsers = users ?? SavedUsers()
         try found.take(table: path)
         users = found

@@ -76,27 +76,42 @@ struct SimulatedBackup: BackupSource {
         }
     }
 
-    func ask(_ client: String, _ words: [String], seconds: Int, meanwhile: () throws -> Void) throws -> Result<Reply, QueryError> {
+    func ask(_ client: String, _ requests: RequestPipeline, seconds: Int, meanwhile: () throws -> Void, take: (Reply) throws -> Void) throws
+        -> QueryError?
+    {
+        var requests: RequestPipeline = requests
+        var unsent: [[String]] = requests.takeRequestsToSend()
+        let kind: String = unsent[0][2]
         // Transactions begin and end between two requests, so that the shards' snapshots and ends are of different moments.
-        if words[1] != "READ", !isHurried || words[1] != "END" { try program.sleep(milliseconds: 0...program.random.pick([0, 30, 400])) }
+        if kind != "READ", !isHurried || kind != "END" { try program.sleep(milliseconds: 0...program.random.pick([0, 30, 400])) }
         guard let node = map.nodes.first(where: { $0.client.description == client }), let process = simulation.node(node.id).process else {
-            return .failure(QueryError("no connection"))
+            return QueryError("no connection")
         }
         let socket = ClientSocket(to: process) { [weak program] in program?.wake() }
         defer { socket.close() }
         socket.awaitsReplies = true
-        socket.send(Reply.request(["DECREE"] + words), &program.random)
+        while !requests.isAnswered {
+            for words in unsent { socket.send(Reply.request(words), &program.random) }
+            guard let reply = try nextReply(of: socket, seconds: seconds, meanwhile: meanwhile) else { return QueryError("no answer") }
+            if let text = reply.errorText { return QueryError(reply: text) }
+            try take(reply)
+            requests.recordAnswer()
+            unsent = requests.takeRequestsToSend()
+        }
+        return nil
+    }
+
+    private func nextReply(of socket: ClientSocket, seconds: Int, meanwhile: () throws -> Void) throws -> Reply? {
         for _ in 0..<min(seconds, Self.answerSecondsMax) {
             if try program.wait(atMost: .milliseconds(1_000), until: { !socket.replies.isEmpty || !socket.isOpen || socket.isOrphaned }) {
                 break
             }
             try meanwhile()
         }
-        guard let reply = socket.replies.first else { return .failure(QueryError("no answer")) }
-        return reply.errorText.map { .failure(QueryError(reply: $0)) } ?? .success(reply)
+        return socket.replies.isEmpty ? nil : socket.replies.removeFirst()
     }
 
-    func run(_ work: @escaping @Sendable () throws -> Void, meanwhile: () throws -> Void) throws { try work() }
+    func start(_ work: @escaping @Sendable () throws -> Void) -> BackupWork { BackupWork(work) { $0() } }
 
     func pause() throws { try program.sleep(.milliseconds(100)) }
 

@@ -1,0 +1,30 @@
+/// Requests to one node that are sent without waiting for each answer. The answers come in the order of the requests.
+package struct RequestPipeline {
+    private let words: (_ index: Int) -> [String]
+    private let count: Int
+    private let inFlightMax: Int
+    private var sentCount: Int = 0
+    private var answeredCount: Int = 0
+
+    /// `words` returns what follows `DECREE` in a request.
+    init(count: Int, inFlightMax: Int, words: @escaping (_ index: Int) -> [String]) {
+        self.count = count
+        self.inFlightMax = inFlightMax
+        self.words = words
+    }
+
+    package var isAnswered: Bool { answeredCount == count }
+    var inFlightCount: Int { sentCount - answeredCount }
+
+    /// Returns the requests that may be sent now, and counts them as in flight.
+    package mutating func takeRequestsToSend() -> [[String]] {
+        let indices: Range<Int> = sentCount..<min(count, answeredCount + inFlightMax)
+        sentCount = indices.upperBound
+        return indices.map { ["DECREE"] + words($0) }
+    }
+
+    package mutating func recordAnswer() { answeredCount += 1 }
+
+    /// Has the unanswered requests sent again, since their connection has ended.
+    mutating func rewind() { sentCount = answeredCount }
+}
