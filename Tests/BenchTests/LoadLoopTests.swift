@@ -12,6 +12,19 @@ struct LoadLoopTests {
         #expect(outcome.result.errors.isEmpty)
     }
 
+    @Test("A fill says how far it is")
+    func fillProgress() throws {
+        let answers = Counter()
+        // The fill can't end before it has reported, since only ten keys are taken.
+        let server = try ServerThread { _ in answers.next() <= 10 ? EchoServer.ok : Array("-BUSY later\r\n".utf8) }
+        defer { server.stop() }
+        var fill = LoadSettings(endpoints: [Endpoint(host: "127.0.0.1", port: server.port)], keys: try KeySpace(count: 100)).filling()
+        fill.interval = 0.01
+        var line: String = ""
+        try fill.runFill(say: { line = $0 }, shouldStop: { _ in line.hasPrefix("10 of") })
+        #expect(line.hasPrefix("10 of 100 keys are written"))
+    }
+
     @Test("A fill writes again what was refused")
     func fillAgain() throws {
         let refusals = Counter()

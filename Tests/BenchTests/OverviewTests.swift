@@ -58,11 +58,18 @@ final class OverviewTests {
     @Test("A part by itself rewrites only its own block, which names its errors")
     func onePart() throws {
         let figures = [("Decree", Figure("p99", 2000, .microseconds))]
-        try publish("memory", "large-get", figures, errors: ["BUSY": 7], options: ["--parts", "memory"])
+        try publish("memory", "large-get", figures, errors: ["BUSY": 7], parts: [.memory])
         let pages = try read("README.md") + read("docs/performance.md")
         #expect(pages.ranges(of: "stale").count == GeneratedDocs.Block.allCases.count - 1)
         #expect(pages.contains("4,000,000 keys, in 259 MiB of memory | Decree | – | 2.00 ms |") && pages.contains("BUSY 7"))
         #expect(try FileManager.default.contentsOfDirectory(atPath: "\(root)/docs/plots") == [])
+    }
+
+    @Test("A table has the device's I/Os, and says which are unknown")
+    func deviceCosts() throws {
+        let figures = [("Decree", Figure("disk writes per operation", 0.025, .average))]
+        try publish("memory", "large-get", figures, parts: [.memory])
+        #expect(try read("docs/performance.md").contains("| Decree | – | – | – | unknown | unknown | 0.025 | unknown | – |"))
     }
 
     @Test("A plot escapes names, and its bars are as long as their medians")
@@ -130,14 +137,15 @@ final class OverviewTests {
 
     /// Each figure is one round of a system.
     private func publish(
-        _ part: String, _ scenario: String, _ figures: [(String, Figure)], errors: [String: Int] = [:], options: [String] = []
+        _ part: String, _ scenario: String, _ figures: [(String, Figure)], errors: [String: Int] = [:],
+        parts: [Overview.Part] = Overview.Part.allCases
     ) throws {
         var measured = FindingReport(title: "t", subtitle: "s", sections: [])
-        var report: FindingReport = measured
         for (system, figure) in figures { measured.add(Measurement([figure], errors: errors), scenario, system) }
-        report.append(measured, as: part, command: "c")
+        let report = FindingReport(title: "t", subtitle: "s", sections: []).appending(measured, as: part, command: "c")
         let delay: SyncDelay = try #require(try SyncDelay(microseconds: 3000))
-        try GeneratedDocs(root: root).write(OverviewFigures(report, options: Overview.parse(options), delay: delay))
+        let overview = OverviewFigures(report, options: try Overview.parse([]), delay: delay)
+        try GeneratedDocs(root: root).write(overview, measured: Set(parts))
     }
 
     private func read(_ path: String) throws -> String { try String(contentsOfFile: "\(root)/\(path)", encoding: .utf8) }

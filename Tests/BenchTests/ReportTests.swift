@@ -58,7 +58,7 @@ struct ReportTests {
         report.add(Measurement([Figure("lost", 2, .count, allowed: 0...0)]), "leader", "A")
         #expect(report.html.contains("<title>FAILED"))
         #expect(report.html.contains("leader, A: lost 2"))
-        #expect(FindingReport(failure: "no server starts").html.contains("<li>no server starts</li>"))
+        #expect(FindingReport.empty.unfinished(because: "no server starts").html.contains("<li>no server starts</li>"))
     }
 
     @Test("Notes stand in the text, the JSON and the page")

@@ -18,6 +18,6 @@ struct UsageTests {
     func ofNobody() {
         let usage = Usage([])
         #expect(usage.cpu == 0)
-        #expect(usage.written == 0)
+        #expect(usage.dirtiedBytes == 0)
     }
 }

@@ -50,7 +50,7 @@ extension ClusterTests {
             [
                 ("clients values shards keys", 2, "p99"), ("loops", 2, "in a second of CPU"), ("idle", 10, "all restarted"),
                 ("overwrites", 900, "ledgers"), ("reader", 1, "tables"), ("backup", 1, "backup"), ("split", 1, "p99"), ("grow", 1, "p99"),
-                ("datacenter", 4, "after the loss"), ("large", 40, "longest wait"),
+                ("datacenter", 4, "after the loss"), ("large", 40, "longest wait"), ("machines", 6, "gain"),
             ], oneIn: 4))
     func eachScenarioOfTheClusterBenchmarkMeasuresAndLosesNothing(scenarios: String, size: Int, figure: String) throws {
         let options = "--scenarios \(scenarios) --sizes \(size) --seconds 0.3 --rest 0.1 --keys 40 --rate 20 --kills 1"
@@ -110,17 +110,11 @@ extension ClusterTests {
 
     /// It takes five minutes, and needs root. The tests in `BenchTests` can't see whether the parts still name their figures as the docs expect.
     @Test(.timeLimit(.minutes(10)), .enabled(if: Soak.isRunning, "long, see make soak")) func anOverviewHasEachFigureOfTheDocs() throws {
-        let root: String = NSTemporaryDirectory() + "decree-docs-\(UUID().uuidString)"
-        try FileManager.default.createDirectory(atPath: "\(root)/docs/plots", withIntermediateDirectories: true)
+        let root: String = try emptyDocs()
         defer { try? FileManager.default.removeItem(atPath: root) }
-        let pages: [String: [GeneratedDocs.Block]] = Dictionary(grouping: GeneratedDocs.Block.allCases, by: \.page)
-        for (page, blocks) in pages {
-            let markers: String = blocks.map { "<!-- measured: \($0.rawValue) -->\n<!-- end -->\n" }.joined()
-            try markers.write(toFile: "\(root)/\(page)", atomically: true, encoding: .utf8)
-        }
         let options: [String] = words("--systems decree --rounds 1 --seconds 1 --keys 200") + ["--docs", root]
         #expect(try measure(Overview.parse(options).run).failures.isEmpty)
-        for page in pages.keys {
+        for page in Set(GeneratedDocs.Block.allCases.map(\.page)) {
             let text = try String(contentsOfFile: "\(root)/\(page)", encoding: .utf8)
             #expect(text.contains("| --- |") && !text.contains("–"), "\(text)")
         }
@@ -128,6 +122,23 @@ extension ClusterTests {
             try String(contentsOfFile: "\(root)/\(chart.path)", encoding: .utf8).ranges(of: "height=\"16.0\"").count
         }
         #expect(bars == [6, 2, 6, 6, 12])
+    }
+
+    @Test(.timeLimit(.minutes(3))) func anOverviewKeepsTheTableOfAPartThoughTheNextPartFails() throws {
+        let root: String = try emptyDocs()
+        defer { try? FileManager.default.removeItem(atPath: root) }
+        let program: String = root + "/decree"
+        try FileManager.default.createSymbolicLink(atPath: program, withDestinationPath: DecreeExecutable.path)
+        var saved: [String] = []
+        let testbed = Testbed(
+            program: program, directory: root, say: { if $0.contains("machines: decree bench") { unlink(program) } },
+            save: { saved = $0.findings.map(\.scenario) })
+        let overview = try Overview.parse(words("--systems decree --parts large machines --keys 100") + ["--docs", root])
+        #expect(throws: (any Error).self) { try overview.run(on: testbed) }
+        let page = try String(contentsOfFile: "\(root)/docs/performance.md", encoding: .utf8)
+        #expect(page.contains("| on 100 elements |"))
+        #expect(!page.contains("gain"))
+        #expect(Set(saved) == ["large/large"])
     }
 
     @Test(.timeLimit(.minutes(2))) func noWriteIsFasterThanTheDistancesAllow() throws {
@@ -174,6 +185,54 @@ extension ClusterTests {
         benchmark.signal(SIGINT)
         #expect(benchmark.wait(seconds: 30) == .signaled(SIGINT))
         #expect(files().isEmpty)
+    }
+
+    /// Each is interrupted once its output has the marked line, which comes before most of its work.
+    @Test(
+        .timeLimit(.minutes(2)),
+        arguments: [
+            ("compare --systems decree --mixes set --clients 1 --seconds 0.3 --keys 40 --rounds 1000", "set, Decree: throughput"),
+            ("recovery --systems decree --scenarios all --sizes 100 --clients 4 --rounds 1000", "acknowledged writes lost"),
+        ])
+    func aBenchmarkThatIsInterruptedKeepsItsFigures(options: String, line: String) throws {
+        let json: String = try interrupt(words(options), after: line)
+        #expect(json.contains(#""round" : 1"#))
+        #expect(json.contains("was interrupted"))
+    }
+
+    @Test(.timeLimit(.minutes(2))) func aLoadThatIsInterruptedReportsWhatItHasMeasured() async throws {
+        try await withCluster { cluster in
+            try cluster.startServing()
+            let options: [String] = ["run", "--endpoint", "\(cluster.nodes[0].client)", "--warm-up", "0", "--seconds", "1000"]
+            let json: String = try interrupt(options, after: "p50")
+            cluster.expect(json.contains(#""timeline""#), "the report is: \(json)")
+        }
+    }
+
+    /// Returns the JSON that the benchmark has left.
+    private func interrupt(_ options: [String], after line: String) throws -> String {
+        let directory = NSTemporaryDirectory() + "decree-interrupted-\(UUID().uuidString)"
+        try FileManager.default.createDirectory(atPath: directory, withIntermediateDirectories: true)
+        defer { try? FileManager.default.removeItem(atPath: directory) }
+        func text(_ name: String) -> String { (try? String(contentsOfFile: "\(directory)/\(name)", encoding: .utf8)) ?? "" }
+        let files: [String] = ["--json", "\(directory)/json"] + (options[0] == "run" ? [] : ["--directory", directory])
+        let benchmark = try ChildProcess([DecreeExecutable.path, "bench"] + options + files, standardError: "\(directory)/log")
+        defer { benchmark.killAndWait() }
+        #expect(Deadline(90).wait { text("log").contains(line) }, "\(text("log"))")
+        benchmark.signal(SIGINT)
+        #expect(benchmark.wait(seconds: 30) == .signaled(SIGINT))
+        return text("json")
+    }
+
+    /// Returns a new checkout whose pages have nothing but the markers.
+    private func emptyDocs() throws -> String {
+        let root: String = NSTemporaryDirectory() + "decree-docs-\(UUID().uuidString)"
+        try FileManager.default.createDirectory(atPath: "\(root)/docs/plots", withIntermediateDirectories: true)
+        for (page, blocks) in Dictionary(grouping: GeneratedDocs.Block.allCases, by: \.page) {
+            let markers: String = blocks.map { "<!-- measured: \($0.rawValue) -->\n<!-- end -->\n" }.joined()
+            try markers.write(toFile: "\(root)/\(page)", atomically: true, encoding: .utf8)
+        }
+        return root
     }
 
     private func words(_ options: String, ports: Int = 40) -> [String] {

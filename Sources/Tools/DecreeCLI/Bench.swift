@@ -3,7 +3,9 @@ import ArgumentParser
 import DecreeBench
 import DecreeClient
 import DecreeClusterFile
+import DecreeProcesses
 import Foundation
+import Synchronization
 
 struct BenchCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
@@ -41,20 +43,33 @@ struct BenchRun: ParsableCommand {
             let relays = encryption.tls == nil ? [] : try settings.endpoints.map { try TLSRelay(encryption.access(endpoint: "\($0)")) }
             defer { withExtendedLifetime(relays) {} }
             for (index, relay) in relays.enumerated() { settings.endpoints[index].relayPath = relay.path }
-            let outcome = try output.reportingFailure { try measure(settings) }
+            let (outcome, interruption) = try output.savingProgress { _ in try measure(settings) }
             let report = LoadReport(title: "decree bench", settings: settings, result: outcome.result)
             StandardOutput.write(lines: report.text)
             try output.write(json: report.json, html: report.html)
+            if let interruption { raise(interruption) }
             if let failure = report.failure { throw BenchFailure(failure) }
         }
     }
 
-    private func measure(_ settings: LoadSettings) throws -> LoadOutcome {
+    /// A signal ends the load early, so that what it has measured is reported. Returns that signal too.
+    private func measure(_ settings: LoadSettings) throws -> (LoadOutcome, interruption: Int32?) {
         try Server.check(settings.endpoints)
         if fill {
-            printProgress("filled \(counted(settings.keys.count, "key")) in \(Text.seconds(try settings.filling().run().result.seconds))")
+            let seconds: Double = try settings.filling().runFill(say: printProgress).result.seconds
+            printProgress("filled \(counted(settings.keys.count, "key")) in \(Text.seconds(seconds))")
         }
-        return try LoadLoop(settings) { printProgress(LoadReport.progressLine($0)) }.run()
+        let control = LoadControl()
+        let interruption = Mutex<Int32?>(nil)
+        let signals = WatchedSignals([SIGINT, SIGTERM]) { number in
+            // The load still waits for its replies. A second signal ends the program without them.
+            DefaultSignals.restore(number)
+            interruption.withLock { $0 = number }
+            control.stop()
+        }
+        defer { signals.release() }
+        let outcome = try LoadLoop(settings, control: control) { printProgress(LoadReport.progressLine($0)) }.run()
+        return (outcome, interruption.withLock { $0 })
     }
 }
 

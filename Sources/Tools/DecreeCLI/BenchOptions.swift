@@ -94,13 +94,22 @@ struct ReportOptions: ParsableArguments {
         }
     }
 
-    /// If `measure` fails, the files say why. Otherwise they would be missing, or show an earlier run's success.
-    func reportingFailure<Value>(of measure: () throws -> Value) throws -> Value {
-        do { return try measure() } catch {
-            if (error as? BenchFailure)?.isUsage != true {
-                let report = FindingReport(failure: "\(error)")
-                try? write(json: report.json, html: report.html)
+    /// `measure` gets a function that saves its figures so far. If it fails, the files keep those and say why. Otherwise they would be
+    /// missing, or show an earlier run's success.
+    func savingProgress<Value>(of measure: (_ save: @escaping (FindingReport) -> Void) throws -> Value) throws -> Value {
+        var latest: FindingReport?
+        func save(because reason: String) {
+            let report: FindingReport = (latest ?? .empty).unfinished(because: reason)
+            // The benchmark goes on, since it still prints its figures.
+            do { try write(json: report.json, html: report.html) } catch { printProgress("\(error)") }
+        }
+        do {
+            return try measure {
+                latest = $0
+                save(because: "the benchmark is still running, or was interrupted")
             }
+        } catch {
+            if latest != nil || (error as? BenchFailure)?.isUsage != true { save(because: "\(error)") }
             throw error
         }
     }

@@ -68,7 +68,7 @@ struct BenchOverview: ParsableCommand {
         abstract: "Measure all figures of the manual: throughput, latency and recovery beside other stores, shards, and operations.",
         discussion: """
             Runs compare, recovery, wan and cluster, and prints the command of each part. Only the slow parts \
-            have --sync-delay, which is 2ms by default. Fails, and leaves the docs as they are, if a key or a write is lost.
+            have --sync-delay, which is 2ms by default. Fails, and writes no more into the docs, if a key or a write is lost.
             """)
 
     @OptionGroup var benchmark: Overview
@@ -97,8 +97,9 @@ struct TestbedOptions: ParsableArguments {
             let program = URL(fileURLWithPath: "/proc/self/exe").resolvingSymlinksInPath().path
             let delay: SyncDelay? = try SyncDelay(microseconds: syncDelay)
             let folder: String = URL(fileURLWithPath: directory).path
-            let testbed = Testbed(program: program, directory: folder, syncDelay: delay, say: printProgress)
-            let report = try output.reportingFailure { try testbed.run(benchmark) }
+            let report: FindingReport = try output.savingProgress { save in
+                try Testbed(program: program, directory: folder, syncDelay: delay, say: printProgress, save: save).run(benchmark)
+            }
             StandardOutput.write(lines: report.text)
             try output.write(json: report.json, html: report.html)
             return report.failures

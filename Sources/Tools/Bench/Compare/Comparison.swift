@@ -59,7 +59,7 @@ package struct Comparison: ParsableArguments {
             "none of the systems can run these workloads")
         var report = FindingReport(
             title: "Side by side", subtitle: Testbed.subtitle(rounds: rounds), sections: workloads.map(section),
-            notes: testbed.notes + drivers.map { note(on: $0, workloads) })
+            notes: testbed.notes + [BlockDevice.note(for: testbed.directory)] + drivers.map { note(on: $0, workloads) })
         // Each dataset gets new servers, so that memory and caches hold nothing of another one.
         for dataset in workloads.map(\.dataset).distinct {
             try measure(workloads.filter { $0.dataset == dataset }, drivers, on: testbed, into: &report)
@@ -88,13 +88,18 @@ package struct Comparison: ParsableArguments {
         let clusters: [Cluster] = try drivers.compactMap { driver in
             try workloads.first { $0.runs(on: driver.peer) }.map { try filledCluster(for: $0, driver, on: testbed) }
         }
+        // The systems share a device, which would count the late writes of one for the load of the next.
+        let sharesDevice: Bool = clusters.count > 1 && clusters[0].device != nil
+        if sharesDevice { for cluster in clusters { cluster.waitForDeferredWrites() } }
         for round in 1...rounds {
             for workload in workloads {
                 for count in workload.clients {
                     testbed.say("round \(round), \(workload.name): \(count) \(count == 1 ? "client" : "clients")")
                     for cluster in clusters where workload.runs(on: cluster.driver.peer) {
                         let load: LoadSettings = try load(workload, cluster.driver, at: cluster.leader(), clients: count)
-                        report.add(try cluster.measure(load.run), workload.name, cluster.driver.name, size: count, round: round)
+                        testbed.record(
+                            try cluster.measure(load.run), workload.name, cluster.driver.name, size: count, round: round, in: &report)
+                        if sharesDevice, load.mix.reads < 100 { cluster.waitForDeferredWrites() }
                     }
                 }
             }
@@ -108,7 +113,7 @@ package struct Comparison: ParsableArguments {
         fill.command = workload.dataset.fill
         // A system that is short of memory may stall its writers for long.
         fill.timeout = 120
-        try fill.run()
+        try fill.runFill(say: testbed.say)
         // A fill does not wait for replicas. Their backlog would delay the first measured writes.
         for node in cluster.nodes { try cluster.waitUntilCurrent(node) }
         return cluster
@@ -141,7 +146,7 @@ package struct Comparison: ParsableArguments {
         let values: String = workload.hasValues ? ", values of \(workload.dataset.valueSize) bytes" : ""
         let loop = rate.map { "Open loop of \(Text.number($0)) a second" } ?? "Closed loop"
         let note: String =
-            "\(workload.summary). \(loop), \(Text.number(workload.dataset.keys)) keys\(values); clients at the leader. CPU, bytes and "
+            "\(workload.summary). \(loop), \(Text.number(workload.dataset.keys)) keys\(values); clients at the leader. CPU, I/Os and "
             + "memory are of all servers of a system together (memory: of the largest)."
         return FindingReport.Section(workload.name, "Load: \(workload.name)", note: note, variantTitle: "clients")
     }

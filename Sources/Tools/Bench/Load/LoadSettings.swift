@@ -84,6 +84,7 @@ package struct LoadSettings: Sendable {
         settings.isChecked = false
         settings.warmUp = 0
         settings.seconds = 86_400
+        settings.interval = 5
         return settings
     }
 

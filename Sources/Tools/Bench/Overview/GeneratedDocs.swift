@@ -4,7 +4,7 @@ import Foundation
 /// `<!-- measured: NAME -->` and `<!-- end -->`.
 package struct GeneratedDocs {
     package enum Block: String, CaseIterable {
-        case headline, setup, load, steady, scripts, tables, memory, recovery, damage, wan, large, operations
+        case headline, setup, load, steady, scripts, tables, memory, recovery, damage, machines, wan, large, operations
 
         package var page: String { self == .headline ? "README.md" : "docs/performance.md" }
 
@@ -14,6 +14,7 @@ package struct GeneratedDocs {
             case .steady: [.steady]
             case .tables: [.tables, .hashes]
             case .memory: [.memory]
+            case .machines: [.machines]
             case .recovery, .damage: [.recovery]
             case .wan: [.wan]
             case .large: [.large]
@@ -55,10 +56,10 @@ package struct GeneratedDocs {
         return Overview.Part.allCases.filter { begun.joined().contains($0) && !parts.contains($0) }
     }
 
-    /// Writes the blocks and plots whose parts were measured.
-    package func write(_ figures: OverviewFigures) throws {
-        let charts = Chart.allCases.filter { $0.parts.isSubset(of: figures.parts) }
-        try write({ $0.parts.isSubset(of: figures.parts) ? figures.markdown($0) : nil }, charts.map { ($0, figures.chart($0)) })
+    /// Writes the blocks and plots whose parts are all among the `measured` ones.
+    package func write(_ figures: OverviewFigures, measured: Set<Overview.Part>) throws {
+        let charts = Chart.allCases.filter { $0.parts.isSubset(of: measured) }
+        try write({ $0.parts.isSubset(of: measured) ? figures.markdown($0) : nil }, charts.map { ($0, figures.chart($0)) })
     }
 
     /// Leaves the other blocks and plots as they are.

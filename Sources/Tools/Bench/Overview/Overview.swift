@@ -5,7 +5,7 @@ package struct Overview: ParsableArguments {
     /// One run of another benchmark. In the report, its name prefixes the names of its scenarios.
     package enum Part: String, CaseIterable, ExpressibleByArgument {
         case writes, slowWrites = "slow-writes", loads, latency, slowLatency = "slow-latency"
-        case steady, tables, hashes, memory, shards, recovery, wan, large, operations
+        case steady, tables, hashes, memory, shards, machines, recovery, wan, large, operations
 
         /// The docs describe one setup for all of these.
         static let comparisons: Set<Part> = [.writes, .slowWrites, .loads, .latency, .slowLatency]
@@ -61,27 +61,24 @@ package struct Overview: ParsableArguments {
         if parts.contains(.memory) { _ = try MemoryGroup(byteCount: memoryMiB << 20) }
         var report = FindingReport(
             title: "Overview", subtitle: try Machine(testbed: testbed).description(drivers), sections: [],
-            notes: drivers.map { "\($0.name): \($0.guarantee) \($0.recovery)" })
+            notes: [BlockDevice.note(for: testbed.directory)] + drivers.map { "\($0.name): \($0.guarantee) \($0.recovery)" })
         let start: UInt64 = Clock.now()
+        var measured: Set<Part> = []
         for part in parts.distinct {
-            guard let plan = try plan(part, on: testbed) else { continue }
-            var partTestbed: Testbed = testbed
-            partTestbed.syncDelay = part.delaysSyncs ? delay : nil
-            let command: String = (["decree bench"] + plan.words + (part.delaysSyncs ? ["--sync-delay", delay.argument] : []))
-                .joined(separator: " ")
-            testbed.say("\(Int(Clock.seconds(Clock.now() - start))) s, \(part.rawValue): \(command)")
-            report.append(try plan.run(partTestbed), as: part.rawValue, command: command)
+            if let plan = try plan(part, on: testbed) {
+                var partTestbed: Testbed = testbed
+                partTestbed.syncDelay = part.delaysSyncs ? delay : nil
+                let command: String = (["decree bench"] + plan.words + (part.delaysSyncs ? ["--sync-delay", delay.argument] : []))
+                    .joined(separator: " ")
+                partTestbed.save = { [report] in testbed.save(report.appending($0, as: part.rawValue, command: command)) }
+                testbed.say("\(Int(Clock.seconds(Clock.now() - start))) s, \(part.rawValue): \(command)")
+                report = report.appending(try plan.run(partTestbed), as: part.rawValue, command: command)
+            }
+            measured.insert(part)
+            // A failed check must not become a published figure.
+            if report.failures.isEmpty { try pages?.write(OverviewFigures(report, options: self, delay: delay), measured: measured) }
         }
         testbed.say("\(Int(Clock.seconds(Clock.now() - start))) s: all parts are measured")
-        // A failed check must not become a published figure.
-        guard report.failures.isEmpty else { return report }
-        do {
-            try pages?.write(OverviewFigures(report, options: self, delay: delay))
-        } catch {
-            // The caller prints no report after an error, and the measurements would be lost.
-            testbed.say(report.text)
-            throw error
-        }
         return report
     }
 
@@ -95,7 +92,10 @@ package struct Overview: ParsableArguments {
     /// A quarter of the highest rate of Decree's `SET`s.
     private func steadyRate(on testbed: Testbed) throws -> Int {
         let line = "compare --rounds \(rounds) --systems decree --workloads set --keys \(keys) --seconds \(Text.short(seconds))"
-        let rates = try plan(line, Comparison.run).run(testbed).findings.figures("throughput").map(\.value)
+        // This run is no part of the report, and must not replace what has been saved.
+        var unsaved: Testbed = testbed
+        unsaved.save = { _ in }
+        let rates = try plan(line, Comparison.run).run(unsaved).findings.figures("throughput").map(\.value)
         return max(1, Int(rates.median / 4))
     }
 
@@ -135,6 +135,8 @@ package struct Overview: ParsableArguments {
         case .shards where hasDecree:
             let sizes: String = "--sizes 1 8 64 --keys \(keys) --seconds \(Text.short(seconds))"
             return try plan("cluster --rounds \(rounds) --scenarios shards \(sizes)", ClusterBenchmark.run)
+        case .machines where hasDecree:
+            return try plan("cluster --scenarios machines --keys \(keys * 2) --seconds \(Text.short(seconds))", ClusterBenchmark.run)
         case .wan where hasDecree:
             // Few operations of its mixed load write, and their p99 needs some hundred.
             return try plan("wan --seconds \(Text.short(4 * seconds))", Wan.run)
@@ -143,7 +145,7 @@ package struct Overview: ParsableArguments {
         case .operations where hasDecree:
             let sizes: String = "--sizes \(max(1, keys / 1000)) --keys 100 --seconds \(short) --rest 0.1"
             return try plan("cluster --scenarios backup split \(sizes)", ClusterBenchmark.run)
-        case .steady, .tables, .hashes, .memory, .recovery, .shards, .wan, .large, .operations: return nil
+        case .steady, .tables, .hashes, .memory, .recovery, .shards, .machines, .wan, .large, .operations: return nil
         }
     }
 

@@ -14,8 +14,6 @@ package struct OverviewFigures {
         self.delay = delay
     }
 
-    var parts: Set<Overview.Part> { Set(options.parts) }
-
     func chart(_ chart: GeneratedDocs.Chart) -> BarChart {
         let slow: String = "\(delay) more for each sync"
         switch chart {
@@ -50,6 +48,7 @@ package struct OverviewFigures {
         case .memory: memory
         case .recovery: recovery.markdown
         case .damage: recovery.damageMarkdown
+        case .machines: machines
         case .wan: wan.markdown
         case .large: large
         case .operations: operations
@@ -91,7 +90,8 @@ package struct OverviewFigures {
         let rows: [[String]] = systems("writes/set").map { system in
             [system, cell("p99", "writes/set", system), cell("p99", "slow-writes/set", system), cell("memory", "writes/set", system)]
         }
-        return Text.markdownTable([["`SET` of 64 clients", "p99", "p99, slower syncs", "memory of the largest server"]] + rows)
+        return Text.markdownTable([["`SET` of 64 clients", "p99", "p99, slower syncs", "memory of the largest server"]] + rows) + "\n\n"
+            + costs(of: [("`SET`", "writes/set"), ("`SET`, pipelines of 16", "loads/set-pipelined")], BlockDevice.figureNames)
     }
 
     private var steady: String {
@@ -125,7 +125,8 @@ package struct OverviewFigures {
     }
 
     private func diskCosts(of loads: [(title: String, scenario: String)]) -> String {
-        costs(of: loads, ["throughput", "p99", "CPU per operation", "written per operation", "memory"]) + origin(of: loads.map(\.scenario))
+        costs(of: loads, ["throughput", "p99", "CPU per operation"] + BlockDevice.figureNames + ["memory"])
+            + origin(of: loads.map(\.scenario))
     }
 
     private func costs(of loads: [(title: String, scenario: String)], _ names: [String]) -> String {
@@ -146,6 +147,20 @@ package struct OverviewFigures {
         func name(_ finding: Finding) -> String { "\(finding.system) in `\(finding.scenario)`" }
         let errors = failed.map(name).distinct.map { load in "\(load) (\(Text.errors(failed.filter { name($0) == load }.errors)))" }
         return errors.isEmpty ? "" : "\nSome operations failed: \(Text.list(errors))."
+    }
+
+    private var machines: String {
+        let scenario: String = "machines/machines"
+        let size: String = report.findings.first { $0.scenario == scenario }?.variant ?? Self.absent
+        let loads: [(title: String, name: String)] = [
+            ("`SET`", "set"), ("`SET`, pipelines of 16", "set-pipelined"), ("`GET`", "get"), ("`GET`, pipelines of 16", "get-pipelined"),
+        ]
+        let rows: [[String]] = loads.map { title, name in
+            let names: [String] = [true, false].map { MachinesScenario.rowName(name, isBaseline: $0) }
+            return [title] + names.map { cell(MachinesScenario.busiest, scenario, $0) } + [cell(MachinesScenario.gain, scenario, names[1])]
+        }
+        let heading: [String] = ["the busiest node's CPU time for an operation", "3 nodes", "\(size) nodes", "gain"]
+        return Text.markdownTable([heading] + rows) + origin(of: [scenario])
     }
 
     private var recovery: RecoveryFigures { RecoveryFigures(report: report, prefix: "recovery/") }
@@ -192,7 +207,7 @@ package struct OverviewFigures {
     }
 
     private func cell(_ name: String, _ scenario: String, _ system: String, variant: String? = nil) -> String {
-        figures(name, scenario, system, variant: variant).summary ?? Self.absent
+        figures(name, scenario, system, variant: variant).summary ?? (BlockDevice.figureNames.contains(name) ? "unknown" : Self.absent)
     }
 
     private func bar(_ name: String, _ figures: [Figure], isHighlighted: Bool) -> BarChart.Bar? {

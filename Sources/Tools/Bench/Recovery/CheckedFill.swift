@@ -1,6 +1,5 @@
 /// Writes each key once, before a scenario of the recovery benchmark begins.
 enum CheckedFill {
-    private static let progressSeconds = 10.0
     private static let stallSecondsMax = 60.0
 
     /// Returns the clients' load, which continues with these keys.
@@ -14,14 +13,11 @@ enum CheckedFill {
         var fill = load.filling()
         fill.isChecked = true
         fill.checkedKeys = CheckedKeys(keyCount: keys, clients: load.clients)
-        fill.interval = progressSeconds
-        let control = LoadControl()
         var stallSeconds = 0.0
-        let outcome = try LoadLoop(fill, control: control) { point in
-            say("\(Text.number(control.completedCount)) of \(Text.number(keys)) keys are written")
-            stallSeconds = point.perSecond > 0 ? 0 : stallSeconds + progressSeconds
-            if cluster.hasEndedNode || stallSeconds >= stallSecondsMax { control.stop() }
-        }.run()
+        let outcome = try fill.runFill(say: say) { [interval = fill.interval] point in
+            stallSeconds = point.perSecond > 0 ? 0 : stallSeconds + interval
+            return cluster.hasEndedNode || stallSeconds >= stallSecondsMax
+        }
         guard stallSeconds < stallSecondsMax else {
             throw BenchFailure("it takes only \(Text.number(outcome.completed)) keys (\(Text.errors(outcome.result.errors))): try fewer")
         }

@@ -80,13 +80,20 @@ package struct Recovery: ParsableArguments {
         try plan.ownServer?.checkDirectory(on: testbed)
         let relay = try distance.isEmpty ? nil : Relay.start(plan.drivers.flatMap { ($0 as? DecreeDriver)?.relayLinks ?? [] })
         defer { _ = try? relay?.stop() }
-        let report = try measure(plan, on: testbed)
-        // A failed check must not become a published figure.
-        if let pages, report.failures.isEmpty { try pages.docs.write(RecoveryFigures(report: report), blocks: pages.blocks) }
-        return report
+        var unwritten: [GeneratedDocs.Block] = pages?.blocks ?? []
+        return try measure(plan, on: testbed) { report, remaining in
+            let measured = unwritten.filter { Self.scenarios(of: $0).allSatisfy { !remaining.contains($0) } }
+            // A failed check must not become a published figure.
+            guard !measured.isEmpty, report.failures.isEmpty else { return }
+            try pages?.docs.write(RecoveryFigures(report: report), blocks: measured)
+            unwritten.removeAll(where: measured.contains)
+        }
     }
 
-    private func measure(_ plan: RecoveryPlan, on testbed: Testbed) throws -> FindingReport {
+    /// `afterTrial` gets the report so far, and the scenarios that still have trials.
+    private func measure(_ plan: RecoveryPlan, on testbed: Testbed, afterTrial: (FindingReport, Set<Scenario>) throws -> Void) throws
+        -> FindingReport
+    {
         var report = try RecoveryReport(options: self, plan: plan, testbed: testbed)
         let say = { (line: String) in testbed.say("    " + line) }
         let trials = plan.trials
@@ -107,16 +114,22 @@ package struct Recovery: ParsableArguments {
                     defer { trial.damage = run.nextPlan }
                     return try run.measure(damage, round: trial.round)
                 }
-                say(report.add(result, of: trial))
+                let line: String = report.add(result, of: trial)
+                testbed.save(report.current)
+                say(line)
             } while trial.damage != nil
+            try afterTrial(report.current, Set(trials.dropFirst(index + 1).map(\.scenario)))
         }
-        return try report.finished()
+        return report.current
+    }
+
+    private static func scenarios(of block: GeneratedDocs.Block) -> [Scenario] {
+        block == .damage ? [.damage] : RecoveryFigures.timed.map(\.scenario)
     }
 
     private func blocks(measuredBy plan: RecoveryPlan) throws(BenchFailure) -> [GeneratedDocs.Block] {
-        let timed = RecoveryFigures.timed.map(\.scenario)
-        let needs: [(block: GeneratedDocs.Block, scenarios: [Scenario])] = [(.recovery, timed), (.damage, [.damage])]
-        let blocks = needs.filter { $0.scenarios.allSatisfy(plan.scenarios.contains) }.map(\.block)
+        let timed: [Scenario] = Self.scenarios(of: .recovery)
+        let blocks = [GeneratedDocs.Block.recovery, .damage].filter { Self.scenarios(of: $0).allSatisfy(plan.scenarios.contains) }
         try require(!blocks.isEmpty, "the docs need the scenario damage, or each of \(Text.list(timed.map(\.rawValue)))")
         let hasSystems = Set(plan.drivers.map(\.name)).isSuperset(of: ["Decree", "etcd", "Valkey"])
         try require(hasSystems, "the docs need decree, etcd and valkey: install them, and name them with --systems")

@@ -3,7 +3,6 @@ import Foundation
 /// Words the results of the recovery benchmark: the verdict, the tables' titles and the legend.
 struct RecoveryReport {
     private let drivers: [any SystemDriver]
-    private let machine: Machine
     /// The text beside each system's bars, by the system's name.
     private var labels: [String: String] = [:]
     private var report: FindingReport
@@ -13,7 +12,7 @@ struct RecoveryReport {
     init(options: Recovery, plan: RecoveryPlan, testbed: Testbed) throws {
         drivers = plan.drivers
         warnings = plan.omissions
-        machine = Machine(testbed: testbed)
+        let machine = Machine(testbed: testbed)
         for driver in drivers { labels[driver.name] = try machine.label(driver) }
         let scenarios = plan.scenarios
         let roundTrips: String = options.distance.map(Text.short).joined(separator: "/")
@@ -28,6 +27,8 @@ struct RecoveryReport {
             sections: scenarios.map { Self.section($0, options) },
             notes: legend + testbed.notes + (roundTrips.isEmpty ? [] : ["A relay puts round trips of \(roundTrips) ms between the nodes."])
                 + drivers.map { "\($0.name): \($0.guarantee)" + ($0.isDurable ? " \($0.recovery)" : "") })
+        let command = (["decree"] + CommandLine.arguments.dropFirst().map(Self.quoted)).joined(separator: " ")
+        report.origin = [try machine.description(drivers.filter(\.isDurable)), "\(Date().ISO8601Format()): \(command)"]
     }
 
     var isEmpty: Bool { report.findings.isEmpty }
@@ -48,14 +49,13 @@ struct RecoveryReport {
         return "\(first.name) \(first.unit.text(first.value)); \(Self.losses(in: measured.figures))"
     }
 
-    func finished() throws -> FindingReport {
-        var finished = report
-        finished.heading = breakdowns + drivers.flatMap(verdicts) + warnings
+    /// The report of the trials so far.
+    var current: FindingReport {
+        var current = report
+        current.heading = breakdowns + drivers.flatMap(verdicts) + warnings
         let chart = RecoveryFigures(report: report).chart
-        finished.chart = chart.panels.isEmpty ? nil : chart
-        let command = (["decree"] + CommandLine.arguments.dropFirst().map(Self.quoted)).joined(separator: " ")
-        finished.origin = [try machine.description(drivers.filter(\.isDurable)), "\(Date().ISO8601Format()): \(command)"]
-        return finished
+        current.chart = chart.panels.isEmpty ? nil : chart
+        return current
     }
 
     private func verdicts(on driver: any SystemDriver) -> [String] {

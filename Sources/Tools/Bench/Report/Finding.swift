@@ -1,7 +1,7 @@
 /// One measured number.
 package struct Figure: Encodable, Sendable {
     package enum Unit: String, Encodable, Sendable {
-        case seconds, microseconds, perSecond, count, bytes, ratio, percentile, percent
+        case seconds, microseconds, perSecond, count, bytes, ratio, percentile, percent, average
 
         /// For a table.
         func text(_ value: Double) -> String {
@@ -10,6 +10,7 @@ package struct Figure: Encodable, Sendable {
             case .microseconds: Text.duration(value)
             case .perSecond: Text.number(value) + "/s"
             case .count: Text.number(Int(value.rounded()))
+            case .average: Text.number(value)
             case .bytes: Text.bytes(value)
             case .ratio, .percentile: Text.plain(value, digits: 2)
             case .percent: Text.plain(value, digits: 1) + " %"
@@ -23,7 +24,7 @@ package struct Figure: Encodable, Sendable {
             case .microseconds: Text.duration(value, digits: Text.short)
             case .perSecond:
                 value >= 1e6 ? Text.short(value / 1e6) + "M" : value >= 1000 ? Text.short(value / 1000) + "k" : Text.short(value)
-            case .count, .ratio: Text.short(value)
+            case .count, .ratio, .average: Text.short(value)
             case .bytes: Text.bytes(value)
             case .percentile, .percent: Text.short(value) + " %"
             }
@@ -43,8 +44,9 @@ package struct Figure: Encodable, Sendable {
     init(_ name: String, _ count: Int, allowed: ClosedRange<Double>? = nil) { self.init(name, Double(count), .count, allowed: allowed) }
 
     /// Reads every key of loads that were filled, and counts those that are gone.
-    init(missingOf loads: [LoadSettings]) throws {
-        self.init("missing keys", try loads.map { try $0.filling(mix: .get).run().result.missing }.reduce(0, +), allowed: 0...0)
+    init(missingOf loads: [LoadSettings], say: @escaping (String) -> Void) throws {
+        let missing: [Int] = try loads.map { try $0.filling(mix: .get).runFill(say: say).result.missing }
+        self.init("missing keys", missing.reduce(0, +), allowed: 0...0)
     }
 }
 
@@ -67,6 +69,12 @@ package struct Measurement {
         self.variant = variant
         self.timeline = timeline
         self.marks = marks
+    }
+
+    /// All figures and errors in one line.
+    var line: String {
+        let parts: [String] = figures.map { "\($0.name) \($0.unit.text($0.value))" }
+        return (parts + (errors.isEmpty ? [] : ["errors: \(Text.errors(errors))"])).joined(separator: ", ")
     }
 }
 

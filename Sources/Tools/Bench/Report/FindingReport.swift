@@ -35,7 +35,7 @@ package struct FindingReport: Encodable {
     var chart: BarChart?
     /// The versions, the machine, the date and the command line.
     var origin: [String] = []
-    /// Why the benchmark has ended without figures.
+    /// Why the report lacks figures. Nil once the benchmark has run to its end.
     private var breakdown: String?
 
     package init(title: String, subtitle: String, sections: [Section], notes: [String] = []) {
@@ -54,25 +54,33 @@ package struct FindingReport: Encodable {
                 setup: measured.setup))
     }
 
-    /// Adds another benchmark's report as a part of this one. Its scenarios become `part/scenario`. Its notes may not hold for the
-    /// other parts, so only its command stands for them.
-    package mutating func append(_ other: FindingReport, as part: String, command: String) {
+    /// Returns this report with another benchmark's as a part of it. That one's scenarios become `part/scenario`. Its notes may not hold
+    /// for the other parts, so only its command stands for them.
+    package func appending(_ other: FindingReport, as part: String, command: String) -> FindingReport {
+        var whole: FindingReport = self
         for var section in other.sections {
             section.scenario = "\(part)/\(section.scenario)"
             section.title += " (\(part))"
-            sections.append(section)
+            whole.sections.append(section)
         }
         for var finding in other.findings {
             finding.scenario = "\(part)/\(finding.scenario)"
-            findings.append(finding)
+            whole.findings.append(finding)
         }
-        notes.append("\(part): \(command)")
+        whole.notes.append("\(part): \(command)")
+        return whole
     }
 
-    /// The report of a benchmark that has ended without figures. It replaces that of an earlier run.
-    package init(failure: String) {
-        self.init(title: "decree bench", subtitle: "It has ended without figures.", sections: [])
-        breakdown = failure
+    /// The report of a benchmark before its first figure.
+    package static var empty: FindingReport {
+        FindingReport(title: "decree bench", subtitle: "It has ended without figures.", sections: [])
+    }
+
+    /// Returns the figures so far, marked so that nobody takes them for a whole run.
+    package func unfinished(because reason: String) -> FindingReport {
+        var report: FindingReport = self
+        report.breakdown = reason
+        return report
     }
 
     /// Why the benchmark has ended early, and the figures that fail a check.

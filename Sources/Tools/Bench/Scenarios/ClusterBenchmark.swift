@@ -3,7 +3,7 @@ import ArgumentParser
 /// Measures how Decree scales, what it stores, and what changes of the cluster cost. Each size of a scenario gets a new cluster.
 package struct ClusterBenchmark: ParsableArguments {
     enum Scenario: String, CaseIterable, ExpressibleByArgument {
-        case clients, values, shards, keys, loops, idle, overwrites, reader, backup, split, grow, datacenter, large
+        case clients, values, shards, keys, loops, machines, idle, overwrites, reader, backup, split, grow, datacenter, large
 
         /// The title of its table, what its size counts, its default sizes, and the sizes that it allows.
         var plan: (title: String, unit: String, sizes: [Int], allowed: ClosedRange<Int>) {
@@ -13,6 +13,7 @@ package struct ClusterBenchmark: ParsableArguments {
             case .shards: ("Writes by shards", "shards", [1, 2, 4, 8], 1...255)
             case .keys: ("Writes by keys", "keys", [10_000, 100_000, 1_000_000], 1...1_000_000_000)
             case .loops: ("Event loops of one node", "loops", [2], 2...64)
+            case .machines: ("Three nodes, and more of them", "nodes", [12], 6...99)
             case .idle: ("Many shards, mostly idle", "shards", [10, 1000], 10...1024)
             case .overwrites: ("Files under overwrites", "writes", [5_000_000], 1...1_000_000_000)
             case .reader: ("A sqlite3 shell that keeps a transaction open", "seconds", [30], 1...10_000)
@@ -63,14 +64,16 @@ package struct ClusterBenchmark: ParsableArguments {
         for (_, unit, _, allowed) in scenarios.map(\.plan) {
             try require(sizes.allSatisfy(allowed.contains), "sizes: \(allowed.lowerBound) to \(allowed.upperBound) \(unit)")
         }
+        try require(!scenarios.contains(.machines) || sizes.allSatisfy { $0.isMultiple(of: 3) }, "sizes: a multiple of 3 nodes")
         let sections = scenarios.map { FindingReport.Section("\($0)", $0.plan.title, note: "", variantTitle: $0.plan.unit) }
-        var report = FindingReport(title: "A cluster", subtitle: Testbed.subtitle(rounds: rounds), sections: sections, notes: testbed.notes)
+        let notes: [String] = testbed.notes + [BlockDevice.note(for: testbed.directory)]
+        var report = FindingReport(title: "A cluster", subtitle: Testbed.subtitle(rounds: rounds), sections: sections, notes: notes)
         for round in 1...rounds {
             for scenario in scenarios {
                 for size in sizes.isEmpty ? scenario.plan.sizes : sizes {
                     testbed.say("round \(round), \(scenario): \(Text.number(size)) \(scenario.plan.unit)")
-                    for (name, row) in try measure(scenario, size, testbed) {
-                        report.add(row, "\(scenario)", name, size: size, round: round)
+                    try measure(scenario, size, testbed) { name, row in
+                        testbed.record(row, "\(scenario)", name, size: size, round: round, in: &report)
                     }
                 }
             }
@@ -78,19 +81,20 @@ package struct ClusterBenchmark: ParsableArguments {
         return report
     }
 
-    private func measure(_ scenario: Scenario, _ size: Int, _ testbed: Testbed) throws -> Rows {
+    private func measure(_ scenario: Scenario, _ size: Int, _ testbed: Testbed, record: @escaping RecordRow) throws {
         let driver = DecreeDriver(program: testbed.program, port: port, shards: [#"keys: "*", leader: dc1"#])
-        let scaling = ScalingScenarios(options: self, testbed: testbed, driver: driver)
-        let storage = StorageScenarios(options: self, testbed: testbed, driver: driver)
-        return switch scenario {
+        let scaling = ScalingScenarios(options: self, testbed: testbed, driver: driver, record: record)
+        let storage = StorageScenarios(options: self, testbed: testbed, driver: driver, record: record)
+        switch scenario {
         case .clients: try scaling.writes(keys: keys, clients: size)
         case .values: try scaling.writes(keys: min(keys, 64_000_000 / size), valueSize: size)
         case .shards: try scaling.writes(keys: keys, shards: size)
         case .keys: try scaling.writes(keys: size)
         case .loops: try scaling.eventLoops(size)
+        case .machines: try MachinesScenario(options: self, testbed: testbed, driver: driver, record: record).run(nodes: size)
         case .idle: try scaling.idle(shards: size)
         case .datacenter: try scaling.datacenterLoss(nodes: size)
-        case .large: try LargeScenario(testbed: testbed, driver: driver, count: size).run(types: types)
+        case .large: try LargeScenario(testbed: testbed, driver: driver, count: size, record: record).run(types: types)
         case .overwrites: try storage.overwrites(size)
         case .reader: try storage.readers(seconds: Double(size))
         case .backup: try storage.backup(megabytes: size)
@@ -99,5 +103,5 @@ package struct ClusterBenchmark: ParsableArguments {
     }
 }
 
-/// The named rows of a scenario's table.
-typealias Rows = [(name: String, row: Measurement)]
+/// Takes a row of a scenario's table as soon as it is measured.
+typealias RecordRow = (_ name: String, _ row: Measurement) -> Void

@@ -8,18 +8,18 @@ struct LargeScenario {
     let testbed: Testbed
     let driver: DecreeDriver
     let count: Int
+    let record: RecordRow
 
     /// Each type gets a new cluster.
-    func run(types: [LargeKey.Kind]) throws -> Rows {
+    func run(types: [LargeKey.Kind]) throws {
         var driver: DecreeDriver = driver
         // It limits the time of a read.
         driver.settings = "request-timeout: 300s\n"
-        return try LargeKey.all(count: count).filter { types.contains($0.type) }.flatMap { key -> Rows in
+        for key in LargeKey.all(count: count) where types.contains(key.type) {
             let cluster: Cluster = try testbed.start(driver)
             defer { cluster.kill(cluster.nodes) }
             try cluster.wait("the preferred leader") { driver.leader() == 0 }
             let server = try Server(driver.endpoints[0], timeout: 900)
-            var rows: Rows = []
             var dump: [UInt8] = []
             for step in key.steps {
                 let row: Measurement = try measure(cluster) { () throws -> Int in
@@ -41,10 +41,8 @@ struct LargeScenario {
                         return try server.skim([Reply.strings(words).bytes(as: .resp2)]).bytes
                     }
                 }
-                rows.append(("\(key.type): \(step.name)", row))
-                testbed.say("  \(step.name): " + row.figures.map { "\($0.name) \($0.unit.text($0.value))" }.joined(separator: ", "))
+                record("\(key.type): \(step.name)", row)
             }
-            return rows
         }
     }
 

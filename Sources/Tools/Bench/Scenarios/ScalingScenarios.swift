@@ -6,40 +6,29 @@ struct ScalingScenarios {
     let options: ClusterBenchmark
     let testbed: Testbed
     let driver: DecreeDriver
-
-    /// The key prefixes of `count` shards. The first two take the writes of `waitUntilWritable`.
-    private func prefixes(_ count: Int) -> [KeySpace.Prefix] {
-        (0..<count).map { KeySpace.Prefix($0 < 2 ? ["a", "b"][$0] : "c\(10_000 + $0)") }
-    }
-
-    private func driver(shards count: Int, _ fields: (_ shard: Int) -> String) -> DecreeDriver {
-        var driver = driver
-        if count > 1 { driver.shards = prefixes(count).enumerated().map { "keys: \"\($1.text)*\", \(fields($0))" } }
-        return driver
-    }
+    let record: RecordRow
 
     private func filledLoad(_ cluster: Cluster, keys: Int, shards: Int, valueSize: Int = 256) throws -> LoadSettings {
-        var load = cluster.driver.load(try KeySpace(count: keys, prefixes: prefixes(shards)), at: 0)
+        var load = cluster.driver.load(try KeySpace(count: keys, prefixes: DecreeDriver.prefixes(ofShards: shards)), at: 0)
         load.valueSize = valueSize
         load.seconds = options.seconds
         load.timeout = 60
-        try load.filling().run()
+        try load.filling().runFill(say: testbed.say)
         return load
     }
 
-    func writes(keys: Int, clients: Int = 64, valueSize: Int = 256, shards: Int = 1) throws -> Rows {
-        let cluster = try testbed.start(driver(shards: shards) { _ in "leader: dc1" })
+    func writes(keys: Int, clients: Int = 64, valueSize: Int = 256, shards: Int = 1) throws {
+        let cluster = try testbed.start(driver.sharded(count: shards) { _ in "leader: dc1" })
         var load = try filledLoad(cluster, keys: keys, shards: shards, valueSize: valueSize)
         load.clients = clients
-        return [(driver.name, try cluster.measure(load.run))]
+        record(driver.name, try cluster.measure(load.run))
     }
 
     /// Compares a node with one event loop and with `count` of them. It has a shard for each of those.
-    func eventLoops(_ count: Int) throws -> Rows {
-        var rows: Rows = []
+    func eventLoops(_ count: Int) throws {
         var withOneLoop: [Mix: Double] = [:]
         for loops in [1, count] {
-            var driver = driver(shards: count) { _ in "leader: dc1" }
+            var driver = driver.sharded(count: count) { _ in "leader: dc1" }
             driver.nodeCount = 1
             driver.options = ["--event-loops", "\(loops)"]
             let cluster = try testbed.start(driver)
@@ -59,15 +48,14 @@ struct ScalingScenarios {
                     Figure("share of one loop's", rate / (withOneLoop[mix] ?? rate), .ratio, allowed: 0.9...Double.infinity),
                     Figure("least busy loop / busiest", (times.min() ?? 0) / max(1, times.max() ?? 0), .ratio, allowed: 0.8...1),
                 ]
-                rows.append(("\(mix), \(loops == 1 ? "one loop" : "all loops")", Measurement(figures, errors: outcome.result.errors)))
+                record("\(mix), \(loops == 1 ? "one loop" : "all loops")", Measurement(figures, errors: outcome.result.errors))
             }
         }
-        return rows
     }
 
     /// Each node leads a third of the shards. Only ten of them get writes.
-    func idle(shards count: Int) throws -> Rows {
-        let driver = driver(shards: count) { "leader: dc\($0 % 3 + 1)" }
+    func idle(shards count: Int) throws {
+        let driver = driver.sharded(count: count) { "leader: dc\($0 % 3 + 1)" }
         let cluster = try Cluster(driver, on: testbed)
         let all = (1...count).map { "shard\($0)" }
         // The logs tell the elections, because polling the status of so many shards would keep the nodes busy.
@@ -104,17 +92,19 @@ struct ScalingScenarios {
         let led = driver.status(0)?.shards.filter { $0.role == "leader" }.map(\.name) ?? []
         figures.append(try timeUntilLed("one node killed", led) { cluster.kill([0]) })
         cluster.kill(cluster.nodes)
-        return [(driver.name, Measurement(figures + [try timeUntilLed("all restarted", all, after: cluster.startAll)]))]
+        record(driver.name, Measurement(figures + [try timeUntilLed("all restarted", all, after: cluster.startAll)]))
     }
 
     /// Times writes to every shard after the first start, and after the loss of a datacenter.
-    func datacenterLoss(nodes count: Int) throws -> Rows {
+    func datacenterLoss(nodes count: Int) throws {
         let shards = min(200, 10 * count, max(2, options.keys / 5))
-        var driver = driver(shards: shards) { _ in "replicas: 3" }
+        var driver = driver.sharded(count: shards) { _ in "replicas: 3" }
         driver.nodeCount = count
         let cluster = try Cluster(driver, on: testbed)
         // Keys of different sizes are different keys.
-        let loads = try [16, 17].map { driver.load(try KeySpace(count: 5 * shards, size: $0, prefixes: prefixes(shards)), at: 1) }
+        let loads = try [16, 17].map {
+            driver.load(try KeySpace(count: 5 * shards, size: $0, prefixes: DecreeDriver.prefixes(ofShards: shards)), at: 1)
+        }
         func time(_ load: LoadSettings, after event: () throws -> Void) throws -> Double {
             let start = Clock.now()
             let fill = load.filling()
@@ -127,8 +117,8 @@ struct ScalingScenarios {
         let figures = [
             Figure("all shards written after the start", try time(loads[0], after: cluster.startAll), .seconds),
             Figure("after the loss", try time(loads[1]) { cluster.kill(stride(from: 0, to: count, by: 3)) }, .seconds),
-            Figure("memory", cluster.usage.peakMemory, .bytes), try Figure(missingOf: loads),
+            Figure("memory", cluster.usage.peakMemory, .bytes), try Figure(missingOf: loads, say: testbed.say),
         ]
-        return [(driver.name, Measurement(figures))]
+        record(driver.name, Measurement(figures))
     }
 }

@@ -7,6 +7,7 @@ struct StorageScenarios {
     let options: ClusterBenchmark
     let testbed: Testbed
     let driver: DecreeDriver
+    let record: RecordRow
 
     /// The bytes of each kind of file, on the node that has the most of it.
     private func files(_ cluster: Cluster) -> [Figure] {
@@ -33,7 +34,7 @@ struct StorageScenarios {
         load.clients = 2
         load.pipeline = 128
         probe.clients = 1
-        let written = cluster.usage.written
+        let countsBefore: BlockDevice.Counts? = cluster.device?.countsAfterSync()
         var full: LoadOutcome?
         let probed = try probe.run { _ in
             full = try load.run { control in
@@ -44,10 +45,8 @@ struct StorageScenarios {
                 }
             }
         }
-        let costs = [
-            Figure("throughput", full?.result.perSecond ?? 0, .perSecond), Figure("memory", cluster.usage.peakMemory, .bytes),
-            Figure("written per operation", (cluster.usage.written - written) / Double(max(1, full?.completed ?? 0)), .bytes),
-        ]
+        var costs = [Figure("throughput", full?.result.perSecond ?? 0, .perSecond), Figure("memory", cluster.usage.peakMemory, .bytes)]
+        costs += cluster.deviceCosts(since: countsBefore, operations: full?.completed ?? 0)
         return Measurement(largest + costs + probed.result.latencyFigures, errors: full?.result.errors ?? [:])
     }
 
@@ -56,24 +55,30 @@ struct StorageScenarios {
         return try phase(cluster) { _ in end.isPast }
     }
 
-    func overwrites(_ count: Int) throws -> Rows {
+    func overwrites(_ count: Int) throws {
         let cluster = try testbed.start(driver)
         let start = Clock.now()
-        var rows: Rows = try ["first", "second", "last"].map { ("\($0) third", try phase(cluster) { $0 >= count / 3 }) }
-        let totals = rows.map { $0.row.figures.prefix(5).map(\.value).reduce(0, +) }
-        // Files that have not had half a minute to reach their size may still grow.
-        let allowed = Clock.now() - start > 30 * Clock.second ? 0...1.25 : nil
-        rows[2].row.figures.append(Figure("growth", totals[2] / totals[1], .ratio, allowed: allowed))
+        var totals: [Double] = []
+        for name in ["first", "second", "last"] {
+            var row: Measurement = try phase(cluster) { $0 >= count / 3 }
+            totals.append(row.figures.prefix(5).map(\.value).reduce(0, +))
+            if name == "last" {
+                // Files that have not had half a minute to reach their size may still grow.
+                let allowed = Clock.now() - start > 30 * Clock.second ? 0...1.25 : nil
+                row.figures.append(Figure("growth", totals[2] / totals[1], .ratio, allowed: allowed))
+            }
+            record("\(name) third", row)
+        }
         Clock.sleep(options.rest)
-        return rows + [("at rest", Measurement(files(cluster)))]
+        record("at rest", Measurement(files(cluster)))
     }
 
-    func readers(seconds: Double) throws -> Rows {
+    func readers(seconds: Double) throws {
         guard let sqlite = Program.path(of: "sqlite3") else { throw BenchFailure("the sqlite3 shell is not installed") }
-        return try [("follower", 2), ("leader", 0)].flatMap { role, node in
-            try ["table", "ledger"].flatMap { kind -> Rows in
+        for (role, node) in [("follower", 2), ("leader", 0)] {
+            for kind in ["table", "ledger"] {
                 let cluster = try testbed.start(driver)
-                let before = try phase(cluster, seconds: options.seconds)
+                record("\(role)'s \(kind): before", try phase(cluster, seconds: options.seconds))
                 let folder = cluster.data(node) + "/shard1/"
                 let file = try FileManager.default.contentsOfDirectory(atPath: folder).first {
                     $0.hasPrefix(kind) && $0.hasSuffix(".sqlite")
@@ -92,8 +97,8 @@ struct StorageScenarios {
                 guard shell.terminationStatus == 0 else { throw BenchFailure("the sqlite3 shell can't read the \(role)'s \(kind)") }
                 let isNamed = text(ofFile: cluster.log(node)).contains("process \(shell.processIdentifier) ")
                 during.figures.append(Figure("named in the log", isNamed ? 1 : 0))
-                return [("\(role)'s \(kind): before", before), ("\(role)'s \(kind): during", during)]
-                    + [("\(role)'s \(kind): after", try phase(cluster, seconds: options.seconds))]
+                record("\(role)'s \(kind): during", during)
+                record("\(role)'s \(kind): after", try phase(cluster, seconds: options.seconds))
             }
         }
     }
@@ -106,7 +111,7 @@ struct StorageScenarios {
     private func fill(megabytes: Int) throws -> LoadSettings {
         var load = driver.load(try keys(megabytes * 250, size: 16), at: 1)
         load.valueSize = 4000
-        try load.filling().run()
+        try load.filling().runFill(say: testbed.say)
         return load
     }
 
@@ -119,7 +124,7 @@ struct StorageScenarios {
         return try load.run { _ in try body() }
     }
 
-    func backup(megabytes: Int) throws -> Rows {
+    func backup(megabytes: Int) throws {
         let cluster = try testbed.start(driver)
         let data = try fill(megabytes: megabytes)
         let out = cluster.directory + "/backup"
@@ -145,11 +150,12 @@ struct StorageScenarios {
         }
         try cluster.startAll()
         try cluster.waitUntilWritable()
-        return [(driver.name, Measurement(figures + result.latencyFigures + [try Figure(missingOf: [data])], errors: result.errors))]
+        let missing = try Figure(missingOf: [data], say: testbed.say)
+        record(driver.name, Measurement(figures + result.latencyFigures + [missing], errors: result.errors))
     }
 
     /// Splits a shard in two, or else grows the cluster.
-    func change(megabytes: Int, grows: Bool) throws -> Rows {
+    func change(megabytes: Int, grows: Bool) throws {
         var next = DecreeDriver(program: driver.program, port: driver.port)
         let cluster = try testbed.start(next)
         let data = try fill(megabytes: megabytes)
@@ -163,18 +169,18 @@ struct StorageScenarios {
             }
             return (outcome: outcome, sizes: sizes())
         }
-        let rows: Rows = try zip(["before", "during", "after"], phases).map { name, phase in
+        for (name, phase) in zip(["before", "during", "after"], phases) {
             let result = phase.outcome.result
             let verdict = try phase.outcome.verify(through: [driver.endpoints[2]])
             let figures = [Figure("takes", result.seconds, .seconds)] + result.latencyFigures + phase.sizes + verdict.figures()
-            return (name, Measurement(figures, errors: result.errors))
+            record(name, Measurement(figures, errors: result.errors))
         }
         // The logs drop the moved rows once the tables are durable. Only later writes overwrite them.
         for count in [4 * options.keys, options.keys / 2 + 1] {
-            try driver.load(keys(count, size: 24), at: 1).filling(valueSize: 1).run()
+            try driver.load(keys(count, size: 24), at: 1).filling(valueSize: 1).runFill(say: testbed.say)
             Clock.sleep(options.rest)
         }
-        return rows + [("after small writes", Measurement(sizes() + [try Figure(missingOf: [data])]))]
+        record("after small writes", Measurement(sizes() + [try Figure(missingOf: [data], say: testbed.say)]))
     }
 
     private func grow(_ cluster: Cluster, _ first: DecreeDriver) throws {

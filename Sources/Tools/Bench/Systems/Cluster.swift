@@ -12,6 +12,8 @@ final class Cluster {
     /// The subcommand that `run` has started, and its log.
     private var subcommand: (process: ChildProcess, log: String)?
     private let syncDelay: SyncDelay?
+    /// The device of the servers' files. Nil if its I/Os can't be counted.
+    let device: BlockDevice?
     /// One for each node, if their memory is limited.
     private let memoryGroups: [MemoryGroup]?
     /// Nil unless syncs are delayed, or the power is to be cut.
@@ -29,6 +31,7 @@ final class Cluster {
         memoryGroups = try testbed.memoryBytes.map { limit in try driver.endpoints.map { _ in try MemoryGroup(byteCount: limit) } }
         directory = "\(testbed.directory)/system-\(driver.name.lowercased().filter { $0.isASCII && ($0.isLetter || $0.isNumber) })"
         try FileManager.default.createDirectory(atPath: directory, withIntermediateDirectories: true)
+        device = BlockDevice(holding: directory)
         if mayLosePower || syncDelay != nil {
             disk = try DiskSupervisor(delay: syncDelay, directories: mayLosePower ? nodes.map(data) : [])
         }
@@ -197,18 +200,35 @@ final class Cluster {
 
     // Measuring
 
+    /// Returns what the device has done for each operation. Empty if that is unknown.
+    func deviceCosts(since before: BlockDevice.Counts?, operations: Int) -> [Figure] {
+        before.flatMap { device?.countsAfterSync()?.figures(since: $0, operations: operations) } ?? []
+    }
+
+    /// Waits for the writes that the servers make after a load, such as compactions. The device would count them for the next load.
+    /// It gives up after a minute, since a server may never stop writing.
+    func waitForDeferredWrites() {
+        Clock.sleep(driver.writeDeferralSeconds)
+        _ = Deadline(60).wait {
+            let before: Double = usage.dirtiedBytes
+            Clock.sleep(0.5)
+            return usage.dirtiedBytes == before
+        }
+    }
+
     /// Runs a load, and returns its figures with what the servers have used for it.
     func measure(_ load: () throws -> LoadOutcome) rethrows -> Measurement {
+        let countsBefore: BlockDevice.Counts? = device?.countsAfterSync()
         let before = usage
         let syncsBefore: DiskSupervisor.Totals? = disk?.totals
         let outcome = try load()
         let after = usage
         let result = outcome.result
         let count = Double(max(1, outcome.completed))
-        var costs: [Figure] = [
-            Figure("CPU per operation", (after.cpu - before.cpu) / count, .microseconds),
-            Figure("written per operation", (after.written - before.written) / count, .bytes), Figure("memory", after.peakMemory, .bytes),
-            Figure("load generator's CPU", result.generator.cpuPerOperation, .microseconds),
+        var costs: [Figure] = [Figure("CPU per operation", (after.cpu - before.cpu) / count, .microseconds)]
+        costs += deviceCosts(since: countsBefore, operations: outcome.completed)
+        costs += [
+            Figure("memory", after.peakMemory, .bytes), Figure("load generator's CPU", result.generator.cpuPerOperation, .microseconds),
         ]
         if outcome.settings.rate != nil {
             costs += [Figure("p99.9", result.latency(\.p999), .microseconds), Figure("never sent", result.unsent)]

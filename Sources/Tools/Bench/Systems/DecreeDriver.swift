@@ -27,6 +27,8 @@ struct DecreeDriver: SystemDriver {
     let recovery: String = "The other nodes elect a new leader. A restarted node fetches the entries that it lacks, or a snapshot."
     let failover: String? = "timeout 306 ms"
     let mustDetectDamage = true
+    /// A node writes its tables at this interval.
+    let writeDeferralSeconds: Double = 5
     let program: String
     /// Clients connect to the ports from this one on. The peer ports follow, at a distance of at least 10.
     let port: Int
@@ -51,6 +53,18 @@ struct DecreeDriver: SystemDriver {
     private func link(from: Int, to: Int) -> Relay.Link? {
         guard from != to, !roundTrips.isEmpty else { return nil }
         return Relay.Link(port: port + 30 + 3 * from + to, target: peerPort(to), delay: UInt64(roundTrips[from + to - 1] / 2 * 1e6))
+    }
+
+    /// The key prefixes of `count` shards. The first two take the writes of `waitUntilWritable`.
+    static func prefixes(ofShards count: Int) -> [KeySpace.Prefix] {
+        (0..<count).map { KeySpace.Prefix($0 < 2 ? ["a", "b"][$0] : "c\(10_000 + $0)") }
+    }
+
+    /// Returns a driver with a shard for each of those prefixes. A single shard stays as it is.
+    func sharded(count: Int, _ fields: (_ shard: Int) -> String) -> DecreeDriver {
+        var driver: DecreeDriver = self
+        if count > 1 { driver.shards = Self.prefixes(ofShards: count).enumerated().map { "keys: \"\($1.text)*\", \(fields($0))" } }
+        return driver
     }
 
     /// Each node has its own cluster file, since the files differ behind a relay.

@@ -21,6 +21,8 @@ protocol SystemDriver: Sendable {
     var isDurable: Bool { get }
     /// Between two nodes, in seconds.
     var longestRoundTrip: Double { get }
+    /// How long after a load an idle server may begin to write that load's data.
+    var writeDeferralSeconds: Double { get }
     /// For reports: what holds for a write that counts, and for a read.
     var guarantee: String { get }
     /// For reports: what happens after a server is killed.
@@ -46,6 +48,7 @@ extension SystemDriver {
     var mustDetectDamage: Bool { false }
     var isDurable: Bool { true }
     var longestRoundTrip: Double { 0 }
+    var writeDeferralSeconds: Double { 0 }
     var writableEndpoints: [Endpoint] { failsOver ? endpoints : [endpoints[0]] }
 
     func prepare(_ directory: String) throws {}

@@ -5,19 +5,25 @@ import Foundation
 package struct Testbed {
     /// The `decree` executable.
     let program: String
-    let directory: String
+    private(set) var directory: String
     /// Nil leaves syncs as fast as the disk is.
     var syncDelay: SyncDelay?
     /// The memory of each server, with the kernel's cache of its files. Nil sets no limit.
     var memoryBytes: Int?
     /// Reports progress.
     let say: (String) -> Void
+    /// Gets the report so far after each measurement, so that an interrupted benchmark keeps its figures.
+    var save: (FindingReport) -> Void
 
-    package init(program: String, directory: String, syncDelay: SyncDelay? = nil, say: @escaping (String) -> Void) {
+    package init(
+        program: String, directory: String, syncDelay: SyncDelay? = nil, say: @escaping (String) -> Void,
+        save: @escaping (FindingReport) -> Void = { _ in }
+    ) {
         self.program = program
         self.directory = directory
         self.syncDelay = syncDelay
         self.say = say
+        self.save = save
     }
 
     /// Runs a benchmark in a new folder of the directory. Removes the folder afterwards, even if the program is interrupted.
@@ -34,7 +40,18 @@ package struct Testbed {
             Self.remove(path)
             interruptions.release()
         }
-        return try benchmark(Testbed(program: program, directory: path, syncDelay: syncDelay, say: say))
+        var inFolder: Testbed = self
+        inFolder.directory = path
+        return try benchmark(inFolder)
+    }
+
+    /// Adds a measurement to the report, prints it, and saves the report.
+    func record(
+        _ measured: Measurement, _ scenario: String, _ system: String, size: Int? = nil, round: Int = 1, in report: inout FindingReport
+    ) {
+        report.add(measured, scenario, system, size: size, round: round)
+        save(report)
+        say("    \([scenario, system, measured.variant].filter { !$0.isEmpty }.joined(separator: ", ")): \(measured.line)")
     }
 
     /// Retries, because servers that are still running may create more files.

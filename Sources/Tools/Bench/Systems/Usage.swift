@@ -4,8 +4,8 @@ import Foundation
 package struct Usage {
     /// In microseconds.
     package var cpu: Double = 0
-    /// Bytes written to block devices.
-    package var written: Double = 0
+    /// Grows whenever a process changes a file. It counts whole folios, and so is no number of written bytes: see `BlockDevice`.
+    package var dirtiedBytes: Double = 0
     /// The largest resident set that any of the processes has had, in bytes.
     package var peakMemory: Double = 0
     /// The largest resident set now, and the most threads.
@@ -16,7 +16,7 @@ package struct Usage {
         for id in ids {
             let status = text(ofFile: "/proc/\(id)/status")
             cpu += Self.cpu(in: text(ofFile: "/proc/\(id)/stat"))
-            written += Self.field("write_bytes:", in: text(ofFile: "/proc/\(id)/io"))
+            dirtiedBytes += Self.field("write_bytes:", in: text(ofFile: "/proc/\(id)/io"))
             peakMemory = max(peakMemory, Self.field("VmHWM:", in: status) * 1024)
             memory = max(memory, Self.field("VmRSS:", in: status) * 1024)
             threads = max(threads, Self.field("Threads:", in: status))

@@ -81,7 +81,7 @@ package struct Wan: ParsableArguments {
             driver.settings = "reads: \(reads)\n"
             elections += try measure(reads, driver, on: testbed, into: &report)
         }
-        report.add(Measurement(try relay.stop().figures + [Figure("elections", elections)]), "relay", "relay")
+        testbed.record(Measurement(try relay.stop().figures + [Figure("elections", elections)]), "relay", "relay", in: &report)
         let figures = WanFigures(report)
         report.chart = figures.chart
         try pages?.write(figures)
@@ -96,19 +96,21 @@ package struct Wan: ParsableArguments {
         testbed.say("three datacenters serve with reads: \(reads); shards are led by dc1 and dc2")
         let rounds: UInt64 = driver.rounds()
         let spaces: [KeySpace] = try ["a", "b"].map { try KeySpace(count: keys, prefixes: [.init($0)]) }
-        for (shard, space) in spaces.enumerated() { try driver.load(space, at: shard).filling().run() }
+        for (shard, space) in spaces.enumerated() { try driver.load(space, at: shard).filling().runFill(say: testbed.say) }
         switch reads {
-        case .lease: try measureEachKind(spaces, driver, into: &report)
+        case .lease: try measureEachKind(spaces, driver, on: testbed, into: &report)
         case .everywhere:
             // A follower that is too far away gets no lease. That is a result too.
             _ = Deadline(20).wait { [1, 2].allSatisfy { driver.status($0)?.shards.first?.holdsReadLease == true } }
         }
-        try measureMix(spaces[0], reads, driver, into: &report)
+        try measureMix(spaces[0], reads, driver, on: testbed, into: &report)
         return max(0, Int(driver.rounds()) - Int(rounds))
     }
 
     /// All datacenters read and write the same keys of the first shard at once.
-    private func measureMix(_ keys: KeySpace, _ reads: Reads, _ driver: DecreeDriver, into report: inout FindingReport) throws {
+    private func measureMix(_ keys: KeySpace, _ reads: Reads, _ driver: DecreeDriver, on testbed: Testbed, into report: inout FindingReport)
+        throws
+    {
         func forwardedCount(_ node: Int) -> Int? { driver.status(node)?.shards.first?.forwardedReadCount }
         let before: [Int?] = (0..<3).map(forwardedCount)
         // There is no warm-up, since the nodes would count its reads too.
@@ -135,13 +137,14 @@ package struct Wan: ParsableArguments {
                 }
                 // A load does not tell errors of reads from those of writes.
                 let measured = Measurement(figures, errors: kind == .write ? result.errors : [:], variant: "\(reads)")
-                report.add(measured, WanFigures.scenario(kind), "Datacenter\(client + 1)")
+                testbed.record(measured, WanFigures.scenario(kind), "Datacenter\(client + 1)", in: &report)
             }
         }
     }
 
     /// Each shard's leader is the node with the same index.
-    private func measureEachKind(_ spaces: [KeySpace], _ driver: DecreeDriver, into report: inout FindingReport) throws {
+    private func measureEachKind(_ spaces: [KeySpace], _ driver: DecreeDriver, on testbed: Testbed, into report: inout FindingReport) throws
+    {
         var loads: [(kind: Kind, client: Int, shard: Int, load: Background<LoadOutcome>)] = []
         for (shard, keys) in spaces.enumerated() {
             for client in 0..<3 {
@@ -162,7 +165,8 @@ package struct Wan: ParsableArguments {
             let figures: [Figure] = Self.figures(
                 result.operations.first?.latency ?? LoadResult.Latency(), count: result.count,
                 bound: bound(kind, client: client, leader: shard))
-            report.add(Measurement(figures, errors: result.errors, variant: "shard\(shard + 1)"), "\(kind)", "Datacenter\(client + 1)")
+            let measured = Measurement(figures, errors: result.errors, variant: "shard\(shard + 1)")
+            testbed.record(measured, "\(kind)", "Datacenter\(client + 1)", in: &report)
         }
     }
 
