@@ -50,7 +50,7 @@ extension ClusterTests {
             [
                 ("clients values shards keys", 2, "p99"), ("loops", 2, "in a second of CPU"), ("idle", 10, "all restarted"),
                 ("overwrites", 900, "ledgers"), ("reader", 1, "tables"), ("backup", 1, "backup"), ("split", 1, "p99"), ("grow", 1, "p99"),
-                ("datacenter", 4, "after the loss"), ("large", 40, "longest wait"), ("machines", 6, "gain"),
+                ("datacenter", 4, "after the loss"), ("large", 40, "longest wait"),
             ], oneIn: 4))
     func eachScenarioOfTheClusterBenchmarkMeasuresAndLosesNothing(scenarios: String, size: Int, figure: String) throws {
         let options = "--scenarios \(scenarios) --sizes \(size) --seconds 0.3 --rest 0.1 --keys 40 --rate 20 --kills 1"
@@ -60,6 +60,16 @@ extension ClusterTests {
             #expect(figures.contains { $0.name == figure && $0.value > 0 }, "\(scenario): \(figures)")
             // The other bounds depend on the machine's speed.
             #expect(figures.filter { $0.unit == .count && !$0.isAllowed }.isEmpty)
+        }
+    }
+
+    @Test(.timeLimit(.minutes(3))) func theGainOfMoreMachinesIsTheRatioOfTheBusiestNodesTimes() throws {
+        let findings = try measure(ClusterBenchmark.parse(words("--scenarios machines --sizes 6 --seconds 0.3 --keys 40")).run).findings
+        try #require(findings.count == 8)
+        for (three, six) in zip(findings, findings.dropFirst(4)) {
+            // The kernel counts CPU time in ticks, and a starved node may get none.
+            let gain: Double? = six.figures[0].value > 0 ? three.figures[0].value / six.figures[0].value : nil
+            #expect(six.figures.first { $0.name == "gain" }?.value == gain)
         }
     }
 
