@@ -112,7 +112,7 @@ struct SnapshotDownloadTests {
     @Test func asManyChunksAreInFlightAsAReplicaTakes() throws {
         let node = try OneNode()
         #expect(try node.backUp() == [node.snapshot, node.snapshot])
-        #expect(node.inFlightMax == 8)
+        #expect(node.inFlightMax == 32)
     }
 
     @Test func aBusyReplicaGetsFewerReadsOfTheSameSnapshot() throws {

@@ -29,6 +29,12 @@ static inline long decree_read_without_waiting(int descriptor, void *bytes, size
     return preadv2(descriptor, &piece, 1, offset, 8);
 }
 
+// sync_file_range with SYNC_FILE_RANGE_WRITE for a whole file. It too is declared only with _GNU_SOURCE.
+static inline void decree_start_writing(int descriptor) {
+    extern int sync_file_range(int, __off64_t, __off64_t, unsigned);
+    sync_file_range(descriptor, 0, 0, 2);
+}
+
 static inline void decree_prefetch(const void *address) {
     __builtin_prefetch(address);
 }

@@ -59,6 +59,9 @@ package struct SimulatedFiles: StorageFileSystem {
         try storing("write", path) { () throws(DiskError) in try process.write(bytes, to: path, at: Int(offset)) }
     }
 
+    /// A crash may keep any unsynced write anyway.
+    package func startWriteback(_ path: String) {}
+
     package func sync(_ path: String) throws(StorageError) {
         try storing("sync", path) { () throws(DiskError) in try process.sync(path) }
     }

@@ -7,8 +7,10 @@ import DequeModule
 /// describes a snapshot that storage has ready. It is passed on only after its rows have been compared with the other replicas'
 /// (`SnapshotComparison`). Confined to its shard's thread.
 final class SnapshotExchange {
-    /// The limit on a backup's or an operator's requests that wait for the disk. It applies separately to making and to reading snapshots.
+    /// The limit on the snapshots that backups and operators wait for.
     static let pendingBackupRequestsMax = 8
+    /// The same for the chunks that they read. A backup far away needs this many to keep its link busy.
+    private static let pendingBackupReadsMax = 32
 
     private let replica: Replica
     var peers: [NodeID]
@@ -211,7 +213,7 @@ final class SnapshotExchange {
     func tryStartChunkRead(
         slot: Slot, offset: UInt64, checksForDamage isDoubted: Bool = false, completion: @escaping (SnapshotChunk?) -> Void
     ) -> Bool {
-        guard localChunkReadsByToken.count < Self.pendingBackupRequestsMax else { return false }
+        guard localChunkReadsByToken.count < Self.pendingBackupReadsMax else { return false }
         if isDoubted { snapshotStorage.recordVerificationResult(slot, .damageSuspected) }
         lastLocalReadToken += 1
         localChunkReadsByToken[lastLocalReadToken] = completion

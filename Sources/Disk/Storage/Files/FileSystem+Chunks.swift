@@ -1,3 +1,4 @@
+import DecreeCSQLite
 import DecreeSQLite
 import Glibc
 
@@ -68,6 +69,8 @@ extension FileSystem {
             }
         }
     }
+
+    func startWriteback(_ path: String) { try? Self.withOpenFile(path, O_WRONLY) { decree_start_writing($0) } }
 
     func sync(_ path: String) throws(StorageError) {
         try Self.withOpenFile(path, O_WRONLY) { (descriptor) throws(StorageError) in

@@ -56,6 +56,8 @@ struct SnapshotReceiver: Sendable {
             try fileSystem.sync(partialFilePath(offer.slot))
             incoming.syncedBytes = incoming.storedBytes
             try writeProgressFile(incoming)
+        } else if incoming.storedBytes.isMultiple(of: Self.bytesBetweenSyncs / 4) {
+            fileSystem.startWriteback(partialFilePath(offer.slot))
         }
         self.incoming = incoming
         return incoming.storedBytes

@@ -12,9 +12,9 @@ struct OfferedSnapshot {
     /// Making a snapshot of a large table takes a while.
     private static let makingSeconds: Int = 600
     private static let readingSeconds: Int = 30
-    /// A replica answers further reads with `BUSY` (`SnapshotExchange.pendingBackupRequestsMax`). These chunks are 2 MiB, far below the
+    /// A replica answers further reads with `BUSY` (`SnapshotExchange.pendingBackupReadsMax`). These chunks are 8 MiB, far below the
     /// node's limit for replies that its clients have not read.
-    private static let chunksInFlightMax: Int = 8
+    private static let chunksInFlightMax: Int = 32
 
     let slot: Slot
     let byteCount: UInt64

@@ -1,3 +1,6 @@
+// Several modules include the header of `stat`, and the compiler may assign its fields to this one.
+import CDispatch
+import CoreFoundation
 import DecreeProcesses
 import DecreeRandomness
 import Foundation

@@ -1,3 +1,6 @@
+// Several modules include the header of `stat`, and the compiler may assign its fields to this one.
+import CDispatch
+import CoreFoundation
 import Foundation
 
 /// A file or directory of a server. For a file it keeps the synced bytes that have been overwritten since, so its cost grows with the

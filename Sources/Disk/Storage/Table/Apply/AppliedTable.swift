@@ -136,7 +136,7 @@ struct AppliedTable: ~Copyable {
     /// Returns false if the scan is of no use any more.
     func tryRemembering(_ hints: [HintScan.Hint], from scan: HintScan) -> Bool {
         guard scan.path == path, scan.layoutNumber == rows.rowCache.rowIDHints.layoutNumber else { return false }
-        for hint in hints { rows.rowCache.rowIDHints.remember(hint.rowID, of: hint.keyHash) }
+        rows.rowCache.rowIDHints.remember(hints)
         return true
     }
 

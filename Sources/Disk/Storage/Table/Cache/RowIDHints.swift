@@ -10,6 +10,7 @@ struct RowIDHints {
     /// A page of the index has about this many keys. A scan is due once look-ups have read as many pages of it as the scan would.
     private static let keysPerIndexPage: UInt64 = 128
     private static let lookUpsBeforeScanMin: UInt64 = 1024
+    private static let hintsPrefetched: Int = 8
 
     private var layout: HintLayout = .none
     /// The slots, which are allocated at the first hint. A slot has the id in its low bits and the fingerprint above them, or is 0.
@@ -28,23 +29,26 @@ struct RowIDHints {
         layoutNumber += 1
     }
 
-    func probableRowID(of hash: UInt32) -> UInt64? {
-        let fingerprint: UInt64 = layout.fingerprint(of: hash)
-        return firstSlot(of: hash) { $0 != 0 && $0 >> layout.idBits == fingerprint }.map { self[$0] & layout.idMask }
-    }
+    func probableRowID(of hash: UInt32) -> UInt64? { search(for: hash).matching.map { self[$0] & layout.idMask } }
 
     mutating func remember(_ id: UInt64, of hash: UInt32) {
         guard layout.slotCount > 0, id <= layout.idMask else { return }
         if storage.isEmpty { storage = Array(repeating: 0, count: (layout.slotCount + Self.slotsSearched) * layout.slotBytes + 8) }
-        let fingerprint: UInt64 = layout.fingerprint(of: hash)
-        let slot: Int? = firstSlot(of: hash) { $0 != 0 && $0 >> layout.idBits == fingerprint } ?? firstSlot(of: hash) { $0 == 0 }
-        self[slot ?? layout.firstSlot(of: hash) + Int(id % UInt64(Self.slotsSearched))] = fingerprint << layout.idBits | id
+        let (matching, free) = search(for: hash)
+        let slot: Int = matching ?? free ?? layout.firstSlot(of: hash) + Int(id % UInt64(Self.slotsSearched))
+        self[slot] = layout.fingerprint(of: hash) << layout.idBits | id
+    }
+
+    mutating func remember(_ hints: [HintScan.Hint]) {
+        for (index, hint) in hints.enumerated() {
+            if index + Self.hintsPrefetched < hints.count { prefetchSlots(of: hints[index + Self.hintsPrefetched].keyHash) }
+            remember(hint.rowID, of: hint.keyHash)
+        }
     }
 
     /// Frees the slot of a removed row. Otherwise keys that come and go would crowd out those that stay.
     mutating func forget(_ id: UInt64, of hash: UInt32) {
-        let hint: UInt64 = layout.fingerprint(of: hash) << layout.idBits | id
-        if let slot = firstSlot(of: hash, where: { $0 == hint }) { self[slot] = 0 }
+        if let slot = search(for: hash).matching, self[slot] & layout.idMask == id { self[slot] = 0 }
     }
 
     mutating func countLookUpWithoutHint() { lookUpsWithoutHint? += 1 }
@@ -58,12 +62,25 @@ struct RowIDHints {
         return true
     }
 
-    @inline(__always) private func firstSlot(of hash: UInt32, where matches: (UInt64) -> Bool) -> Int? {
-        guard !storage.isEmpty else { return nil }
-        let (first, slotBytes, mask) = (layout.firstSlot(of: hash), layout.slotBytes, layout.slotMask)
+    /// Returns the first of a hash's slots that has its fingerprint. If there is none, it may return the first free one.
+    private func search(for hash: UInt32) -> (matching: Int?, free: Int?) {
+        guard !storage.isEmpty else { return (nil, nil) }
+        let (first, slotBytes, slotMask) = (layout.firstSlot(of: hash), layout.slotBytes, layout.slotMask)
+        let (wanted, fingerprintMask) = (layout.fingerprint(of: hash) << layout.idBits, slotMask & ~layout.idMask)
         return storage.withUnsafeBytes { bytes in
-            (first..<first + Self.slotsSearched).first { matches(Self.word(at: $0 &* slotBytes, in: bytes) & mask) }
+            var free: Int = .max
+            for slot in first..<first + Self.slotsSearched {
+                let hint: UInt64 = Self.word(at: slot &* slotBytes, in: bytes) & slotMask
+                if hint & fingerprintMask == wanted, hint != 0 { return (slot, nil) }
+                free = min(free, hint == 0 ? slot : .max)
+            }
+            return (nil, free < .max ? free : nil)
         }
+    }
+
+    private func prefetchSlots(of hash: UInt32) {
+        let offset: Int = layout.firstSlot(of: hash) * layout.slotBytes
+        storage.withUnsafeBytes { CPUPrefetch.bytes(at: $0.baseAddress.map { $0 + offset }, count: Self.slotsSearched * layout.slotBytes) }
     }
 
     private subscript(slot: Int) -> UInt64 {

@@ -86,8 +86,9 @@ extension TableFile {
             return .needsBatchWriteBeforeLastStep
         }
         let isDone: Bool? = try snapshotCopier?.copyReturningIsDone(pages: pages)
-        if isDone == false, (copied / SnapshotCopier.pagesPerStep + 1).isMultiple(of: SnapshotCopier.stepsPerSync) {
-            try environment.fileSystem.sync(path)
+        if isDone == false {
+            let isSyncDue: Bool = (copied / SnapshotCopier.pagesPerStep + 1).isMultiple(of: SnapshotCopier.stepsPerSync)
+            if isSyncDue { try environment.fileSystem.sync(path) } else { environment.fileSystem.startWriteback(path) }
         }
         guard isDone == true, let copyChecksums = snapshotCopier?.checksums else { return .hasMorePages }
         snapshotCopier = nil
