@@ -62,11 +62,11 @@ final class GuardedFile<File: ~Copyable>: Sendable {
             for retry in 0...retriesMax {
                 if retry > 0 { sched_yield() }
                 if let result = file.withLockIfAvailable({ file -> Result? in file == nil || isClosing ? nil : body(&file!, isCrowded) }) {
-                    if result == nil { retries.chargeFailedRetries(retry) }
+                    if result == nil, retriesMax > 0 { retries.chargeFailedRead(retries: retry) }
                     return result
                 }
             }
-            retries.chargeFailedRetries(retriesMax)
+            if retriesMax > 0 { retries.chargeFailedRead(retries: retriesMax) }
             return nil
         }
     }
