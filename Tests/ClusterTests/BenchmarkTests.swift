@@ -180,6 +180,18 @@ extension ClusterTests {
         #expect(complaint?.contains("of Decree has ended") == true, "it says \(complaint ?? "nothing")")
     }
 
+    @Test(.timeLimit(.minutes(2))) func aReportDoesNotReplaceAPipe() throws {
+        let pipe = NSTemporaryDirectory() + "decree-pipe-\(UUID().uuidString)"
+        try #require(mkfifo(pipe, 0o600) == 0)
+        defer { for suffix in ["", ".log"] { unlink(pipe + suffix) } }
+        let endpoint = "127.0.0.1:\(FreePorts.pick(1)[0])"
+        let benchmark = try ChildProcess(
+            [DecreeExecutable.path, "bench", "--endpoint", endpoint, "--json", pipe], standardError: pipe + ".log")
+        defer { benchmark.killAndWait() }
+        #expect(benchmark.wait(seconds: 60) == .exited(64))
+        #expect(try String(contentsOfFile: pipe + ".log", encoding: .utf8).contains("is not a regular file"))
+    }
+
     @Test(.timeLimit(.minutes(2))) func aBenchmarkThatIsInterruptedLeavesNothing() throws {
         let directory = NSTemporaryDirectory() + "decree-interrupted-\(UUID().uuidString)"
         try FileManager.default.createDirectory(atPath: "\(directory)/data", withIntermediateDirectories: true)

@@ -32,11 +32,13 @@ struct SnapshotServingTests {
         #expect(serving.retainedLogStarts(at: .zero + SnapshotServing.logRetentionAfterLastRequest) == [])
     }
 
-    @Test mutating func aWaitingPeerHearsOfProgressNowAndThen() {
+    /// A slow disk then reports too rarely to keep the peer from asking another replica.
+    @Test mutating func aWaitingPeerHearsOfEach64Steps() {
         _ = ask(0, request(0, of: 0))
         _ = ask(1, request(9))
-        let reports = (0..<100).flatMap { serving.snapshotMakingProgressed(at: .zero + .milliseconds(10 * $0)) }
-        #expect(reports == Array(repeating: .send(.snapshotInProgress, peers[0]), count: 4))
+        let reports = (1...130).map { _ in serving.snapshotMakingProgressed() }
+        #expect(reports.indices.filter { !reports[$0].isEmpty } == [63, 127])
+        #expect(reports[63] == [.send(.snapshotInProgress, peers[0])])
     }
 
     @Test mutating func whereThereIsNoneItIsSaid() {

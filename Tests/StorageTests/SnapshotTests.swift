@@ -7,6 +7,7 @@ import DecreeShardState
 import DecreeStorage
 import DecreeStorageFixtures
 import Foundation
+import Synchronization
 import Testing
 
 @Suite struct SnapshotTests {
@@ -224,21 +225,29 @@ import Testing
         from.close()
     }
 
-    /// The receiver takes the sums of the pages from the chunks, and does not read its file again.
-    @Test func aPageThatTheReceiversDiskHasChangedGivesNoAnswer() throws {
+    @Test func aSnapshotThatTheReceiversDiskHasChangedIsRefused() throws {
         let (sent, received) = (Recorder(), Recorder())
         let from = try filled(source, through: 200, sent, value: String(repeating: "v", count: 30_000))
         let to = try receiver.open(received, incarnation: 0xDEF)
         let offer = try transfer(from, sent, to: to)
         #expect(sent.seen.snapshotProgressCount > 5)
-        try editFile(receiver.path + "/snapshots/incoming-200.part") {
-            while let place = $0.firstRange(of: Array("key177".utf8)) { $0[place.lowerBound] ^= 1 }
-        }
+        try editFile(receiver.path + "/snapshots/incoming-200.part") { $0[3_000_000] ^= 1 }
         to.snapshots.install(slot: offer.slot, replayThrough: offer.slot)
-        to.table.read([.get(key: bytes("key177"))])
-        #expect(received.seen.installed.count == 1 && received.seen.answers.isEmpty)
+        #expect(received.seen.installed.isEmpty && received.seen.refusals.count == 1)
         to.close()
         from.close()
+    }
+
+    @Test func aCopyThatIsDeletedHalfWayFailsOnlyItsSnapshot() throws {
+        let recorder = Recorder()
+        let replica = try filled(source, through: 100, recorder, value: String(repeating: "v", count: 120_000))
+        replica.close()
+        let making = source.path + "/snapshots/making.sqlite"
+        let again = try source.open(recorder)
+        recorder.onSnapshotProgress.withLock { $0 = { unlink(making) } }
+        again.snapshots.findOrMakeSnapshot(atLeast: Slot(1), mustBeNew: true)
+        #expect(recorder.seen.offers == [nil] && recorder.seen.failures.isEmpty)
+        again.close()
     }
 
     @Test func anotherClustersSnapshotIsRefused() throws {

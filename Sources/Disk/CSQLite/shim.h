@@ -29,10 +29,10 @@ static inline long decree_read_without_waiting(int descriptor, void *bytes, size
     return preadv2(descriptor, &piece, 1, offset, 8);
 }
 
-// sync_file_range with SYNC_FILE_RANGE_WRITE for a whole file. It too is declared only with _GNU_SOURCE.
-static inline void decree_start_writing(int descriptor) {
+// sync_file_range with SYNC_FILE_RANGE_WRITE or SYNC_FILE_RANGE_WAIT_BEFORE. It too is declared only with _GNU_SOURCE.
+static inline int decree_write_back(int descriptor, long offset, long count, int only_waits) {
     extern int sync_file_range(int, __off64_t, __off64_t, unsigned);
-    sync_file_range(descriptor, 0, 0, 2);
+    return sync_file_range(descriptor, offset, count, only_waits ? 1 : 2);
 }
 
 static inline void decree_prefetch(const void *address) {

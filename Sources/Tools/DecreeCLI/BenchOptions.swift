@@ -90,6 +90,12 @@ struct ReportOptions: ParsableArguments {
     func check() throws(ExitFailure) {
         for path in [json, html].compactMap({ $0 }) {
             let folder = URL(fileURLWithPath: path).deletingLastPathComponent().path
+            // A report is saved by a rename, which would replace a link, a pipe or a device.
+            if let type = try? FileManager.default.attributesOfItem(atPath: Self.target(of: path))[.type] as? FileAttributeType,
+                type != .typeRegular
+            {
+                throw .usage("\(path) is not a regular file: name one, since a report is rewritten with each figure")
+            }
             guard access(folder, W_OK) == 0 else { throw .inputOutput("can't write \(path): \(String(cString: strerror(errno)))") }
         }
     }
@@ -115,7 +121,9 @@ struct ReportOptions: ParsableArguments {
     }
 
     func write(json jsonText: @autoclosure () throws -> String, html htmlText: @autoclosure () -> String) throws {
-        if let json { try OutputFile.write(jsonText(), to: json) }
-        if let html { try OutputFile.write(htmlText(), to: html) }
+        if let json { try OutputFile.write(jsonText(), to: Self.target(of: json)) }
+        if let html { try OutputFile.write(htmlText(), to: Self.target(of: html)) }
     }
+
+    private static func target(of path: String) -> String { URL(fileURLWithPath: path).resolvingSymlinksInPath().path }
 }

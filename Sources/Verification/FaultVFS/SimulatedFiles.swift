@@ -60,7 +60,7 @@ package struct SimulatedFiles: StorageFileSystem {
     }
 
     /// A crash may keep any unsynced write anyway.
-    package func startWriteback(_ path: String) {}
+    package func writeBehind(_ path: String, upTo end: UInt64) throws(StorageError) {}
 
     package func sync(_ path: String) throws(StorageError) {
         try storing("sync", path) { () throws(DiskError) in try process.sync(path) }

@@ -5,7 +5,7 @@ package import DecreeSQLite
 package import DecreeShardState
 package import DecreeStorage
 import Dispatch
-import Synchronization
+package import Synchronization
 import Testing
 
 /// Records everything that the stores report.
@@ -40,6 +40,7 @@ package final class Recorder: Sendable {
         package var expiries: [KeyExpiryReport] = []
     }
 
+    package let onSnapshotProgress = Mutex<@Sendable () -> Void>({})
     private let state = Mutex(Seen())
     private let receipt = DispatchSemaphore(value: 0)
     private let stall = DispatchSemaphore(value: 0)
@@ -52,6 +53,7 @@ package final class Recorder: Sendable {
     package var handlers: StorageHandlers {
         StorageHandlers(
             onCompletion: { event in
+                if case .snapshotMakingProgressed = event { self.onSnapshotProgress.withLock { $0() } }
                 self.state.withLock { seen in
                     switch event {
                     case .ledgerCommitted(let receipt): seen.receipts.append(receipt.upTo)

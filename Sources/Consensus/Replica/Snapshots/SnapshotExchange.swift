@@ -120,7 +120,7 @@ final class SnapshotExchange {
             // Ask the replicas now for the hashes of their rows at this slot, since they keep only those of recent slots. A replica holds
             // on to a hash once it was asked for it, so the later comparison finds it however long the snapshot takes to finish.
             for node in hashVoters?.voters ?? [] { messageTransport.send(.rowsHashWanted(slot: slot.rawValue), to: node) }
-        case .snapshotMakingProgressed: perform(serving.snapshotMakingProgressed(at: timing.now))
+        case .snapshotMakingProgressed: perform(serving.snapshotMakingProgressed())
         case .noDiskSpaceForSnapshot(let lacking):
             if recentDiskShortage == nil { onProblem(.noDiskSpaceForSnapshot(lacking)) }
             lastDiskShortage = (lacking, timing.now)

@@ -12,8 +12,9 @@ package struct SnapshotServing {
     /// How long the log entries that follow a snapshot are kept for the peer that fetches it, counted from that peer's last request.
     package static let logRetentionAfterLastRequest = TimeSpan.milliseconds(30_000)
 
-    /// A fraction of `SnapshotFetch.firstChunkTimeout`, so that a late report does no harm.
-    private static let progressReportInterval = TimeSpan.milliseconds(250)
+    /// A step copies 1 MiB. So a peer keeps waiting (`SnapshotFetch.firstChunkTimeout`) only for a copy of 32 MiB a second or more, and turns
+    /// from a slow disk to another replica.
+    private static let stepsPerProgressReport: Int = 64
 
     package enum Action: Hashable {
         /// Storage has to provide a snapshot at this slot or above. The caller has to report the result to `snapshotBecameReady`.
@@ -27,7 +28,7 @@ package struct SnapshotServing {
     private var peersByReadToken: [UInt64: NodeID] = [:]
     private var isSnapshotBeingPrepared = false
     private var lastReadToken: UInt64 = 0
-    private var nextProgressReportAt: Instant = .zero
+    private var makingStepCount: Int = 0
 
     private struct Requester {
         let node: NodeID
@@ -64,9 +65,9 @@ package struct SnapshotServing {
     }
 
     /// Tells the peers that wait for a snapshot that it is worth the wait.
-    package mutating func snapshotMakingProgressed(at now: Instant) -> [Action] {
-        guard now >= nextProgressReportAt else { return [] }
-        nextProgressReportAt = now + Self.progressReportInterval
+    package mutating func snapshotMakingProgressed() -> [Action] {
+        makingStepCount += 1
+        guard makingStepCount.isMultiple(of: Self.stepsPerProgressReport) else { return [] }
         return requesters.filter { $0.requests.first?.slot == 0 }.map { .send(.snapshotInProgress, $0.node) }
     }
 

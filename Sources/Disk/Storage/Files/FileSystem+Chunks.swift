@@ -70,7 +70,17 @@ extension FileSystem {
         }
     }
 
-    func startWriteback(_ path: String) { try? Self.withOpenFile(path, O_WRONLY) { decree_start_writing($0) } }
+    func writeBehind(_ path: String, upTo end: UInt64) throws(StorageError) {
+        let windowBytes: Int = 8 << 20
+        let start: Int = max(Int(end) - windowBytes, 0)
+        try Self.withOpenFile(path, O_WRONLY) { (descriptor) throws(StorageError) in
+            let isFine: Bool =
+                decree_write_back(descriptor, start, windowBytes, 0) == 0
+                && (start == 0 || decree_write_back(descriptor, max(start - windowBytes, 0), min(start, windowBytes), 1) == 0)
+            // Some sandboxes lack the call. The wait takes a write error from the file, so a later sync would not report it again.
+            guard isFine || [ENOSYS, EPERM, EINVAL].contains(errno) else { throw Self.errnoError("write", path) }
+        }
+    }
 
     func sync(_ path: String) throws(StorageError) {
         try Self.withOpenFile(path, O_WRONLY) { (descriptor) throws(StorageError) in

@@ -41,8 +41,9 @@ package protocol StorageFileSystem: Sendable {
     /// Cuts a file to no bytes, and keeps its inode. That is durable on return. A missing file is no error.
     func empty(_ path: String) throws(StorageError)
     func sync(_ path: String) throws(StorageError)
-    /// Has the disk begin with what was written, so that the next `sync` waits less. It promises nothing, and that sync reports any error.
-    func startWriteback(_ path: String)
+    /// For a file that grows: has the disk begin with the last few MiB before `end`, and waits for those before them. It makes nothing
+    /// durable, but leaves little to the next `sync`. One long sync would hold up the syncs of all ledgers.
+    func writeBehind(_ path: String, upTo end: UInt64) throws(StorageError)
     /// Renames `path` to `other`, and replaces any file there. The new name is durable after `syncDirectory` of the directory of `other`.
     func rename(_ path: String, to other: String) throws(StorageError)
     /// Makes `path` a symbolic link to the database `target`, and likewise for its `-wal`. The links are not durable. If a non-empty

@@ -11,8 +11,6 @@ struct SnapshotReceiver: Sendable {
     private let folderPath: String
     private let fileSystem: any StorageFileSystem
     private(set) var incoming: IncomingSnapshot?
-    /// Covers the first bytes of the incoming snapshot. It follows the chunks, unless an earlier process has stored some of them.
-    private var digest = SnapshotDigest()
 
     struct IncomingSnapshot: Hashable, Sendable {
         let offer: SnapshotOffer
@@ -49,33 +47,16 @@ struct SnapshotReceiver: Sendable {
             chunk.offset + UInt64(chunk.bytes.count) <= offer.byteCount
         else { return incoming?.storedBytes ?? 0 }
         try fileSystem.write(chunk.bytes, to: partialFilePath(offer.slot), at: chunk.offset)
-        let isAligned: Bool = chunk.bytes.count.isMultiple(of: PageChecksum.pageBytes)
-        if digest.byteCount == chunk.offset, isAligned { digest.add(chunk.bytes) }
         incoming.storedBytes += UInt64(chunk.bytes.count)
         if incoming.isComplete || incoming.storedBytes >= incoming.syncedBytes + Self.bytesBetweenSyncs {
             try fileSystem.sync(partialFilePath(offer.slot))
             incoming.syncedBytes = incoming.storedBytes
             try writeProgressFile(incoming)
         } else if incoming.storedBytes.isMultiple(of: Self.bytesBetweenSyncs / 4) {
-            fileSystem.startWriteback(partialFilePath(offer.slot))
+            try fileSystem.writeBehind(partialFilePath(offer.slot), upTo: incoming.storedBytes)
         }
         self.incoming = incoming
         return incoming.storedBytes
-    }
-
-    /// Returns the checksums of the complete file's pages, or nil if the file lacks the hash that the peer has named. It reads only those
-    /// bytes that `store` has not digested.
-    mutating func verifyReceivedFile(_ offer: SnapshotOffer) throws(StorageError) -> PageChecksums? {
-        var digest: SnapshotDigest = exchange(&digest, with: SnapshotDigest())
-        while digest.byteCount < offer.byteCount {
-            let before: UInt64 = digest.byteCount
-            digest.add(try fileSystem.read(partialFilePath(offer.slot), at: before, count: SnapshotChunk.bytesMax))
-            if digest.byteCount == before { return nil }
-        }
-        guard digest.hash.checksum == offer.fileHash, try fileSystem.byteCount(of: partialFilePath(offer.slot)) == offer.byteCount else {
-            return nil
-        }
-        return PageChecksums(PageMap(checksums: digest.pageChecksums))
     }
 
     /// Moves the completely received file to `path`, and ends the transfer.
@@ -88,7 +69,7 @@ struct SnapshotReceiver: Sendable {
     }
 
     mutating func discardTransfer() throws(StorageError) {
-        (incoming, digest) = (nil, SnapshotDigest())
+        incoming = nil
         try deleteStaleFiles()
     }
 
@@ -128,23 +109,5 @@ struct SnapshotReceiver: Sendable {
         else { return nil }
         let offer = SnapshotOffer(slot: slot, byteCount: numbers[1], fileHash: numbers[2])
         return IncomingSnapshot(offer: offer, storedBytes: numbers[3], syncedBytes: numbers[3])
-    }
-}
-
-/// The hash and the page checksums of the beginning of a snapshot's file.
-private struct SnapshotDigest: Sendable {
-    private(set) var byteCount: UInt64 = 0
-    private(set) var hash = ChecksumStream()
-    private(set) var pageChecksums: [UInt32] = []
-
-    /// Takes nothing more after a part of a page, with which only the last chunk ends.
-    mutating func add(_ chunk: [UInt8]) {
-        let pageBytes: Int = PageChecksum.pageBytes
-        guard byteCount.isMultiple(of: UInt64(pageBytes)) else { return }
-        hash.add(chunk)
-        byteCount += UInt64(chunk.count)
-        for start in stride(from: 0, through: chunk.count - pageBytes, by: pageBytes) {
-            pageChecksums.append(chunk[start..<start + pageBytes].withUnsafeBytes { PageChecksum.of($0, page: pageChecksums.count + 1) })
-        }
     }
 }

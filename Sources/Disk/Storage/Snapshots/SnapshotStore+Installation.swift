@@ -45,9 +45,13 @@ extension SnapshotStore {
         guard let incoming = state.receiver.incoming, incoming.offer.slot == slot, incoming.isComplete else {
             throw StorageError(.other, "the snapshot at slot \(slot) is incomplete")
         }
-        guard var checksums = try state.receiver.verifyReceivedFile(incoming.offer) else {
-            throw StorageError(.damaged, "the snapshot at slot \(slot) is not what the peer sent: its hash is another")
-        }
+        let offer = incoming.offer
+        var checksums = PageChecksums(PageMap(unknownBytes: offer.byteCount))
+        guard
+            try SnapshotHash.ofFile(
+                state.receiver.partialFilePath(slot), byteCount: offer.byteCount, environment.fileSystem, checksums: checksums)
+                == offer.fileHash
+        else { throw StorageError(.damaged, "the snapshot at slot \(slot) is not what the peer sent: its hash is another") }
         try state.receiver.moveReceivedFile(of: slot, to: path)
         let contents: VerifiedSnapshotMetadata
         if tableStateAtOpen.incarnation.isWitness {

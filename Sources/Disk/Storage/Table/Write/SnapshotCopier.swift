@@ -39,8 +39,6 @@ struct SnapshotCopier: ~Copyable {
     /// One step copies 1 MiB, so that the writer's other work does not wait long. Only the last step can be larger: it also copies the
     /// pages of the batch that was written just before it.
     static let pagesPerStep = 256
-    /// The copy is synced as it grows. One sync at its end would hold up the syncs of all ledgers for as long as the disk takes for it.
-    static let stepsPerSync: Int = 8
 
     /// Begins a copy to `path`, which must hold no data yet. The file there becomes a valid database only when the copy is complete.
     init(of table: borrowing Connection, to path: String, vfs: String?) throws(StorageError) {
@@ -86,9 +84,13 @@ extension TableFile {
             return .needsBatchWriteBeforeLastStep
         }
         let isDone: Bool? = try snapshotCopier?.copyReturningIsDone(pages: pages)
-        if isDone == false {
-            let isSyncDue: Bool = (copied / SnapshotCopier.pagesPerStep + 1).isMultiple(of: SnapshotCopier.stepsPerSync)
-            if isSyncDue { try environment.fileSystem.sync(path) } else { environment.fileSystem.startWriteback(path) }
+        // A sync would also write the earlier pages that each batch changes in the copy, again and again.
+        do throws(StorageError) {
+            if isDone == false { try environment.fileSystem.writeBehind(path, upTo: UInt64(copied * DatabaseKind.pageBytes)) }
+        } catch {
+            // The error ends only the copy: somebody may have deleted its file.
+            snapshotCopier = nil
+            return .ended(.failure(.other(error)))
         }
         guard isDone == true, let copyChecksums = snapshotCopier?.checksums else { return .hasMorePages }
         snapshotCopier = nil
