@@ -17,8 +17,9 @@ extension TableStore {
     ) {
         switch writer.copySnapshotStep(step, to: path) {
         case nil: return
-        case .hasMorePages:
+        case .hasMorePages(let isBehind):
             handlers.onCompletion(.snapshotMakingProgressed)
+            if isBehind { return copySnapshotStep(.next, to: path, then) }
             writer.executor.enqueue { [self] in copySnapshotStep(.next, to: path, then) }
         case .needsBatchWriteBeforeLastStep: writeBatchToCompleteSnapshot { [self] in copySnapshotStep(.last(atLeast: $0), to: path, then) }
         case .awaitsStalledBatchWrite:
