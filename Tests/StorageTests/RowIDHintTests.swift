@@ -2,10 +2,9 @@ import DecreeCommands
 import DecreeHashing
 import DecreeRows
 import DecreeSQLite
+import DecreeStorage
 import DecreeStorageFixtures
 import Testing
-
-@testable import DecreeStorage
 
 @Suite struct RowIDHintTests {
     private func hash(_ id: UInt64) -> UInt32 { UInt32(truncatingIfNeeded: Checksum.combine(1, id)) }
@@ -61,7 +60,7 @@ import Testing
         let keys = (1...1500).map { String(repeating: "k", count: 500) + "\($0)" }
         for key in keys { table.write("SET \(key) value") }
         try table.restart()
-        var scan = HintScan(of: FileReader(path: table.replicas.tablePath(), vfs: nil, checksums: nil), layoutNumber: 1)
+        var scan = HintScan(path: table.replicas.tablePath(), vfs: nil, checksums: nil, layoutNumber: 1)
         var steps: [[HintScan.Hint]] = []
         while !scan.isDone { steps.append(scan.step()) }
         #expect(steps.count == 2)

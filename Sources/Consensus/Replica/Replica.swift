@@ -331,7 +331,7 @@ final class Replica {
 
     /// Answers a short read of another node's client as this node's event loops answer those of their own: under the lease, and without a
     /// queue. Returns nil, without any effect, if `read` has to take it. That is so while it could overtake a read of its connection.
-    func answerAtOnce(_ query: Query, in pipeline: ReadPipeline.ID) -> Outcome? {
+    func answerInline(_ query: Query, in pipeline: ReadPipeline.ID) -> Outcome? {
         guard status.leads != nil, query.isOfClient, pipeline.connection != nil, !reads.mayHaveReads(in: pipeline),
             let outcome = tableForLeaseReads?.answer(query)
         else { return nil }

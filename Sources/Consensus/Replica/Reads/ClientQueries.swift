@@ -69,7 +69,7 @@ final class ClientQueries {
             let pipeline = connection == ConnectionID.nodeInternal.rawValue ? nil : ReadPipeline.ID(node: origin, connection: connection)
             if Command.query(query).concernsAllKeys {
                 allKeysReads.begin(query, for: id, in: pipeline)
-            } else if origin != ownNodeID, let pipeline, let outcome = replica.answerAtOnce(query, in: pipeline) {
+            } else if origin != ownNodeID, let pipeline, let outcome = replica.answerInline(query, in: pipeline) {
                 answer(id, with: outcome)
             } else {
                 replica.read(query, for: id, in: pipeline)

@@ -130,7 +130,8 @@ struct AppliedTable: ~Copyable {
     /// Returns a scan that the caller has to run, if look-ups have lacked hints for long enough.
     func claimHintScan() -> HintScan? {
         guard rows.rowCache.rowIDHints.claimScan(keyCount: rows.count) else { return nil }
-        return HintScan(of: rows.fileReader, layoutNumber: rows.rowCache.rowIDHints.layoutNumber)
+        return HintScan(
+            path: path, vfs: rows.fileReader.vfs, checksums: rows.fileReader.checksums, layoutNumber: rows.rowCache.rowIDHints.layoutNumber)
     }
 
     /// Returns false if the scan is of no use any more.

@@ -1,15 +1,20 @@
 /// How many slots `RowIDHints` has, and how it divides the bits of a slot between a row id and a *fingerprint*, the low bits of a key's hash.
-struct HintLayout: Hashable {
+package struct HintLayout: Hashable {
     /// The table's size, and the memory that its hints may take.
-    struct Demand {
+    package struct Demand {
         let keyCount: UInt64
         let largestID: UInt64
         let bytesMax: Int
-        /// The higher limit for a layout with room for all keys. Only then does the index of keys leave the kernel's cache to the rows.
+        /// The higher limit for a layout that holds all keys. Only then does the index of keys leave the kernel's cache to the rows.
         let bytesMaxForAllKeys: Int
+
+        package init(keyCount: UInt64, largestID: UInt64, bytesMax: Int, bytesMaxForAllKeys: Int) {
+            (self.keyCount, self.largestID) = (keyCount, largestID)
+            (self.bytesMax, self.bytesMaxForAllKeys) = (bytesMax, bytesMaxForAllKeys)
+        }
     }
 
-    static let none = HintLayout(slotCount: 0, slotBytes: 8, idBits: 0, hasRoomForAllKeys: false)
+    static let none = HintLayout(slotCount: 0, slotBytes: 8, idBits: 0, holdsAllKeys: false)
 
     /// With the fewest bits, about one look-up of an absent key in twenty reads another key's row.
     private static let fingerprintBits: (ample: Int, fewest: Int) = (16, 9)
@@ -19,7 +24,7 @@ struct HintLayout: Hashable {
     let slotCount: Int
     let slotBytes: Int
     let idBits: Int
-    let hasRoomForAllKeys: Bool
+    let holdsAllKeys: Bool
 
     var idMask: UInt64 { 1 << idBits - 1 }
     var slotMask: UInt64 { .max >> (64 - 8 * slotBytes) }
@@ -33,10 +38,10 @@ struct HintLayout: Hashable {
     func replacement(for demand: Demand) -> HintLayout? {
         let best: HintLayout = Self.best(for: demand)
         let isOutgrown: Bool =
-            hasRoomForAllKeys
-            ? demand.keyCount > slotCount - slotCount / 12 : best.hasRoomForAllKeys || best.slotCount > 2 * slotCount
+            holdsAllKeys
+            ? demand.keyCount > slotCount - slotCount / 12 : best.holdsAllKeys || best.slotCount > 2 * slotCount
         let isTooLarge: Bool =
-            byteCount > (hasRoomForAllKeys ? demand.bytesMaxForAllKeys : demand.bytesMax) || byteCount / 8 > best.byteCount
+            byteCount > (holdsAllKeys ? demand.bytesMaxForAllKeys : demand.bytesMax) || byteCount / 8 > best.byteCount
         return best != self && (isOutgrown || isTooLarge || demand.largestID > idMask) ? best : nil
     }
 
@@ -45,7 +50,7 @@ struct HintLayout: Hashable {
         let idBits: Int = max(UInt64.bitWidth - (largestID + largestID / 4).leadingZeroBitCount, 16)
         let (wide, narrow) = ((idBits + fingerprintBits.ample + 7) / 8, (idBits + fingerprintBits.fewest + 7) / 8)
         func layout(slots: Int, of slotBytes: Int, isForAll: Bool) -> HintLayout {
-            HintLayout(slotCount: min(slots, Int(UInt32.max)), slotBytes: slotBytes, idBits: idBits, hasRoomForAllKeys: isForAll)
+            HintLayout(slotCount: min(slots, Int(UInt32.max)), slotBytes: slotBytes, idBits: idBits, holdsAllKeys: isForAll)
         }
         // Each layout stays a little below its limit, so that a slowly falling limit does not replace it again and again.
         let (bytes, bytesForAll) = (demand.bytesMax / 32 * 31, demand.bytesMaxForAllKeys / 32 * 31)

@@ -1,12 +1,12 @@
 import DecreeRows
-import DecreeSQLite
+package import DecreeSQLite
 
 /// Reads the index of keys in the background, so that each key gets a hint (`RowIDHints`) before its first look-up. Each step opens the file
 /// anew, so a scan holds up no checkpoint, and no closing or replacing of the file.
-struct HintScan: Sendable {
-    struct Hint: Sendable {
-        let keyHash: UInt32
-        let rowID: UInt64
+package struct HintScan: Sendable {
+    package struct Hint: Sendable {
+        package let keyHash: UInt32
+        package let rowID: UInt64
     }
 
     /// The long reads of the shard wait for one step.
@@ -22,15 +22,15 @@ struct HintScan: Sendable {
     /// Nil at the end.
     private var nextKey: Key? = []
 
-    init(of file: FileReader, layoutNumber: Int) {
-        (path, vfs, checksums) = (file.path, file.vfs, file.checksums)
+    package init(path: String, vfs: String?, checksums: PageChecksums?, layoutNumber: Int) {
+        (self.path, self.vfs, self.checksums) = (path, vfs, checksums)
         self.layoutNumber = layoutNumber
     }
 
-    var isDone: Bool { nextKey == nil }
+    package var isDone: Bool { nextKey == nil }
 
     /// Returns the hints of the next keys. An error only ends the scan: hints are dispensable, and the table's own reads report damage.
-    mutating func step() -> [Hint] {
+    package mutating func step() -> [Hint] {
         var hints: [Hint] = []
         guard let first = nextKey.take(),
             let statements = try? ReadStatements(path: path, cacheBytes: Self.pageCacheBytes, vfs: vfs, checksums: checksums)

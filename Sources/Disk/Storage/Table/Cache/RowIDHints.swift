@@ -4,7 +4,7 @@
 ///
 /// Hints come from rows that leave the cache, and from a `HintScan`. A hint has only a few bits of its hash, so another `HintLayout` begins
 /// empty.
-struct RowIDHints {
+package struct RowIDHints {
     /// A hint lies in one of so many slots, from the one that its hash names.
     private static let slotsSearched: Int = 32
     /// A page of the index has about this many keys. A scan is due once look-ups have read as many pages of it as the scan would.
@@ -18,20 +18,22 @@ struct RowIDHints {
     /// How many rows were found only through the index. Nil once a scan has begun.
     private var lookUpsWithoutHint: UInt64? = 0
     /// Counts the layouts, so that a scan for an earlier one ends.
-    private(set) var layoutNumber: Int = 0
+    package private(set) var layoutNumber: Int = 0
 
-    var byteCount: Int { storage.count }
+    package init() {}
+
+    package var byteCount: Int { storage.count }
 
     /// Takes another layout if the present one no longer suits the table or the memory.
-    mutating func adapt(to demand: HintLayout.Demand) {
+    package mutating func adapt(to demand: HintLayout.Demand) {
         guard let next = layout.replacement(for: demand) else { return }
         (layout, storage, lookUpsWithoutHint) = (next, [], 0)
         layoutNumber += 1
     }
 
-    func probableRowID(of hash: UInt32) -> UInt64? { search(for: hash).matching.map { self[$0] & layout.idMask } }
+    package func probableRowID(of hash: UInt32) -> UInt64? { search(for: hash).matching.map { self[$0] & layout.idMask } }
 
-    mutating func remember(_ id: UInt64, of hash: UInt32) {
+    package mutating func remember(_ id: UInt64, of hash: UInt32) {
         guard layout.slotCount > 0, id <= layout.idMask else { return }
         if storage.isEmpty { storage = Array(repeating: 0, count: (layout.slotCount + Self.slotsSearched) * layout.slotBytes + 8) }
         let (matching, free) = search(for: hash)
@@ -47,15 +49,15 @@ struct RowIDHints {
     }
 
     /// Frees the slot of a removed row. Otherwise keys that come and go would crowd out those that stay.
-    mutating func forget(_ id: UInt64, of hash: UInt32) {
+    package mutating func forget(_ id: UInt64, of hash: UInt32) {
         if let slot = search(for: hash).matching, self[slot] & layout.idMask == id { self[slot] = 0 }
     }
 
-    mutating func countLookUpWithoutHint() { lookUpsWithoutHint? += 1 }
+    package mutating func countLookUpWithoutHint() { lookUpsWithoutHint? += 1 }
 
-    /// Returns true at most once for a layout that has room for all keys. The caller then has to start a scan.
-    mutating func claimScan(keyCount: UInt64) -> Bool {
-        guard layout.hasRoomForAllKeys, let lookUps = lookUpsWithoutHint,
+    /// Returns true at most once for a layout that holds all keys. The caller then has to start a scan.
+    package mutating func claimScan(keyCount: UInt64) -> Bool {
+        guard layout.holdsAllKeys, let lookUps = lookUpsWithoutHint,
             lookUps >= max(keyCount / Self.keysPerIndexPage, Self.lookUpsBeforeScanMin)
         else { return false }
         lookUpsWithoutHint = nil

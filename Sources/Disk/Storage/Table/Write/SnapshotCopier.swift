@@ -41,12 +41,7 @@ struct SnapshotCopier: ~Copyable {
     /// One step copies 1 MiB, so that the writer's other work does not wait long. Only the last step can be larger: it also copies the
     /// pages of the batch that was written just before it.
     static let pagesPerStep = 256
-    /// Copying so many pages takes about as long as a batch takes for one changed row.
-    private static let pagesOwedPerChange: Int = 4
-    private static let pagesOwedMax: Int = 64 * pagesPerStep
-
-    /// The pages to copy before the next batch. With one step between two batches, a copy under load would hardly get on.
-    private var pagesOwed: Int = 0
+    var pace = SnapshotCopyPace()
 
     /// Begins a copy to `path`, which must hold no data yet. The file there becomes a valid database only when the copy is complete.
     init(of table: borrowing Connection, to path: String, vfs: String?) throws(StorageError) {
@@ -61,13 +56,6 @@ struct SnapshotCopier: ~Copyable {
     }
 
     var copiedPageCount: Int { sqliteBackup.copiedPages }
-
-    mutating func recordBatch(changeCount: Int) { pagesOwed = min(pagesOwed + changeCount * Self.pagesOwedPerChange, Self.pagesOwedMax) }
-
-    fileprivate mutating func recordStepReturningIsBehind() -> Bool {
-        pagesOwed = max(pagesOwed - Self.pagesPerStep, 0)
-        return pagesOwed > 0
-    }
 
     /// Copies the next pages. Returns true once the copy is complete. It then equals the table as of its last commit.
     borrowing func copyReturningIsDone(pages: Int = pagesPerStep) throws(StorageError) -> Bool { try sqliteBackup.step(pages: pages) }
@@ -108,7 +96,7 @@ extension TableFile {
             return .ended(.failure(.other(error)))
         }
         guard isDone == true, let copyChecksums = snapshotCopier?.checksums else {
-            return .hasMorePages(isBehind: snapshotCopier?.recordStepReturningIsBehind() == true)
+            return .hasMorePages(isBehind: snapshotCopier?.pace.recordStepReturningIsBehind() == true)
         }
         snapshotCopier = nil
         return .ended(.success(FinishedTableCopy(state: state, checksums: copyChecksums)))

@@ -177,7 +177,7 @@ struct TableFile: ~Copyable {
             try transaction.commit()
             state = batch.state
             wasLastBatchFull = batch.hasReachedSizeLimit
-            snapshotCopier?.recordBatch(changeCount: batch.rowChanges.changedKeyAndElementCount)
+            snapshotCopier?.pace.recordBatch(changeCount: batch.rowChanges.changedKeyAndElementCount)
             if !batch.rowChanges.removedCollectionIDs.isEmpty { mayHaveOrphanedElements = true }
             return nil
         } catch {
