@@ -68,7 +68,7 @@ package struct StringList: RandomAccessCollection, Sendable {
     package struct Builder {
         private static let packedStringBytesMax: Int = 1024
         private static let expectedStringBytes: Int = 32
-        /// The first so many strings show how much room all will need.
+        /// The first so many strings show how much capacity all will need.
         private static let sampleCount: Int = 256
         private static let reservedBytesMax: Int = 64 << 20
 

@@ -91,7 +91,7 @@ extension TableFile {
         do throws(StorageError) {
             if isDone == false { try environment.fileSystem.writeBehind(path, upTo: UInt64(copied * DatabaseKind.pageBytes)) }
         } catch {
-            // The error ends only the copy: somebody may have deleted its file.
+            // The error ends only the copy, since its file may merely have been deleted.
             snapshotCopier = nil
             return .ended(.failure(.other(error)))
         }
