@@ -62,11 +62,11 @@ final class GuardedFile<File: ~Copyable>: Sendable {
             for retry in 0...retriesMax {
                 if retry > 0 { sched_yield() }
                 if let result = file.withLockIfAvailable({ file -> Result? in file == nil || isClosing ? nil : body(&file!, isCrowded) }) {
-                    if result == nil, retriesMax > 0 { retries.chargeFailedRead(retries: retry) }
+                    if result == nil { retries.chargeFailedRetries(retry) }
                     return result
                 }
             }
-            if retriesMax > 0 { retries.chargeFailedRead(retries: retriesMax) }
+            retries.chargeFailedRetries(retriesMax)
             return nil
         }
     }

@@ -1,11 +1,8 @@
 /// Limits how often an event loop spins on a table's mutex in order to answer a read itself. Spinning lets reads of cached keys overtake
 /// reads that wait for the disk. But if nearly all reads need the disk, it only keeps the loop from serving its sockets. So each read adds
-/// one retry to a budget, and unsuccessful retries are subtracted from it. Without a budget, a loop also leaves the file to the table's thread.
+/// one retry to a budget, and unsuccessful retries are subtracted from it.
 package struct LockRetryBudget {
     package static let retriesPerReadMax = 200
-    /// The least that a failed read costs, since it has probably started a disk read. In a flood of cold reads the loop then starts about as
-    /// many of those as the table's thread, which would otherwise idle.
-    private static let costOfFailedReadMin = 6
     private static let accumulatedRetriesMax = 64 * retriesPerReadMax
 
     private var remainingRetries = accumulatedRetriesMax
@@ -18,6 +15,6 @@ package struct LockRetryBudget {
         return remainingRetries >= Self.retriesPerReadMax ? Self.retriesPerReadMax : 0
     }
 
-    /// Charges the budget for a read that was granted its retries, has used `retries` of them, and still could not be answered.
-    package mutating func chargeFailedRead(retries: Int) { remainingRetries -= max(retries, Self.costOfFailedReadMin) }
+    /// Charges the budget for a read that retried the table's mutex `count` times and still could not be answered.
+    package mutating func chargeFailedRetries(_ count: Int) { remainingRetries -= count }
 }
