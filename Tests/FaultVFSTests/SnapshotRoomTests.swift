@@ -253,6 +253,19 @@ struct SnapshotRoomTests {
         #expect(files() == ["incoming-10.part"])
     }
 
+    @Test func aTransferIsAbandonedWhenASyncFindsTheDiskFull() throws {
+        let replica = try filled()
+        defer { replica.close() }
+        replica.snapshots.store(chunk(at: 0, of: 400_000))
+        machine.disk.watch { $0.path.hasSuffix(".part") ? .fullAtSync : nil }
+        replica.snapshots.store(chunk(at: 200_000, of: 400_000))
+        machine.disk.watch(nil)
+        runTimers()
+        #expect(reports.seen.storedUpTo == [200_000])
+        #expect(reports.seen.refusals == ["the disk is full"])
+        #expect(files() == [])
+    }
+
     @Test(arguments: [false, true]) func aTransferIsAbandonedWhenRoomShrinks(isSenderSilent: Bool) throws {
         let replica = try filled()
         defer { replica.close() }

@@ -96,6 +96,10 @@ package struct DiskProcess: Sendable {
             case .failedSync:
                 if let spoiled, action == .sync { return try spoiled(&state) }
                 throw .inputOutput
+            case .fullAtSync:
+                guard action == .sync else { return try body(&state) }
+                _ = try? spoiled?(&state)
+                throw .full
             case .lostWrite, .misdirectedWrite:
                 state.writeFault = fault
                 defer { state.writeFault = nil }

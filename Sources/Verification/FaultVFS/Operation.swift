@@ -29,6 +29,8 @@ package enum Fault: Hashable, Sendable {
     /// A sync fails, *and what it should have written counts as written from then on*, as in Linux. Later syncs succeed, and readers see the data. A
     /// loss of power takes it away, except for what had happened to reach the platter. Other calls fail as with `error`.
     case failedSync
+    /// Like `failedSync`, but the error is a full disk. File systems that allocate blocks late, such as NFS, report it at a sync.
+    case fullAtSync
     /// The machine stops during the call. Afterwards a write may be kept, dropped or torn, and a sync may be done in part. Nothing is answered from
     /// here on, until `SimulatedDisk.crash` starts the machine again.
     case powerLoss

@@ -94,6 +94,9 @@ extension SnapshotStore {
         } catch {
             guard error.kind == .full else { throw error }
             snapshotSpace.deleteSnapshotsNotInTransfer()
+            guard chunk.offset == 0 || state.receiver.incoming != nil else {
+                return try abandonTransfer(offer.slot, "the disk is full", &state)
+            }
             return .noDiskSpaceForSnapshot(DiskShortage(missingBytes: offer.byteCount - (state.receiver.incoming?.storedBytes ?? 0)))
         }
     }
