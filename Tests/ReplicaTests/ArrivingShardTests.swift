@@ -191,6 +191,26 @@ import Testing
         #expect(world.replies.count == 2 && middle.value("n") == "12")
     }
 
+    @Test(arguments: [false, true]) func aRefusedWriteIsNotRetriedBehindALaterOne(keysMoveOn: Bool) throws {
+        router.switchClusterMap(try Self.cluster([("low", "..m", nil), ("middle", "m..", "low")]), shards: [low, middle])
+        append("0", to: "n")
+        try run()
+        world.replies = []
+        append("1", to: "n")
+        append("2", to: "n")
+        try handOver(from: "m", low, middle)
+        try low.answer(1)
+        let receiver = middle.id.rawValue
+        try low.table.run(.transfer(.begin(receiver: receiver, KeyBounds(lower: bytes("m"), upper: nil))))
+        try low.table.run(.transfer(.takeBack(receiver: receiver, attempt: low.table.table.appliedUpTo)))
+        try low.answer(1)
+        if keysMoveOn { try handOver(from: "m", low, middle)() }
+        try run()
+        #expect((keysMoveOn ? middle : low).value("n") == "02")
+        let refusal = "the keys were moving, and a later command of this connection may have run first: nothing happened"
+        #expect(world.replies == [.outcome(.integer(2)), .failed(.unavailable(refusal))])
+    }
+
     @Test func aScanSkipsNoShardWhenAnEarlierOneIsRemoved() throws {
         try takeUpMap()
         for key in ["n", "x"] { append("1", to: key) }

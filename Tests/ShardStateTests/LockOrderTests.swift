@@ -140,18 +140,6 @@ private struct PipelinedShard {
         #expect(shard.late.map(\.outcome) == [.transaction([.integer(1), .integer(2)]), .integer(3)])
     }
 
-    @Test func noWritePassesAnEarlierOneThatWasRefusedDuringAHandOver() throws {
-        var shard = try PipelinedShard()
-        let moving = KeyBounds(lower: Array("m".utf8), upper: nil)
-        guard case .integers(let numbers) = try shard.apply(.transfer(.begin(receiver: 2, moving))) else { return }
-        let attempt = UInt64(try #require(numbers[0]))
-        try shard.apply(.transfer(.handOver(receiver: 2, attempt: attempt)))
-        #expect(try shard.send(.request("SET pointer 2")) == .failed(.keysElsewhere))
-        try shard.apply(.transfer(.takeBack(receiver: 2, attempt: attempt)))
-        let later = try shard.send(.request("DEL version"))
-        withKnownIssue("A pipeline can lose its order when a split begins again") { #expect(later == .failed(.keysElsewhere)) }
-    }
-
     @Test(arguments: [6, 7] as [UInt16]) func anOrderedCommandNeedsTheSeventhLevel(level: UInt16) throws {
         let command = SessionCommand(
             session: session, sequence: 2, answeredBelow: 0, previous: 1, isOrdered: true, mutation: try .request("INCR a"))

@@ -60,7 +60,7 @@ package enum Mutation: Sendable {
     }
 
     /// Whether it is a client's write or transaction within one shard.
-    var isFromClient: Bool {
+    package var isFromClient: Bool {
         switch self {
         case .write, .shared, .transaction: true
         default: false

@@ -121,8 +121,7 @@ package struct CallChecks: Sendable {
         return problems
     }
 
-    /// Writes of one process take effect in the order in which they were handed over, even if they belong to different sessions. Where the shard has taken
-    /// keys back, this need not hold for two that were unanswered at the same time (docs/internals/moving-keys.md).
+    /// Writes of one process take effect in the order in which they were handed over, even if they belong to different sessions.
     private func order(_ effective: [SessionCommand]) -> [String] {
         var handedOver: [String: ClientCall] = [:]
         var repeated: Set<String> = []
@@ -131,14 +130,10 @@ package struct CallChecks: Sendable {
         }
         var problems: [String] = []
         var last: [[UInt64]: ClientCall] = [:]
-        var hasTakenBack = false
         for command in effective {
-            if case .transfer(.takeBack) = command.mutation { hasTakenBack = true }
             guard let tag = command.mutation.tag, let call = handedOver[tag], !repeated.contains(tag) else { continue }
             let process = [UInt64(call.node.rawValue), call.boot]
-            if let before = last[process], before.number > call.number,
-                !hasTakenBack || before.invokedAt >= call.answeredAt ?? .distantFuture
-            {
+            if let before = last[process], before.number > call.number {
                 problems.append("order: #\(call.number) takes effect after #\(before.number), both handed over at \(call.node)")
             }
             last[process] = call

@@ -9,7 +9,8 @@ import DequeModule
 ///
 /// To find that shard, it asks the new shard and all earlier owners of the keys in parallel, so only the one that serves them has to be
 /// available. An earlier owner that has handed the keys over refuses commands without executing them. To keep the commands in order,
-/// refused ones are resent only after all commands in flight are answered, and later ones wait behind them.
+/// refused ones are resent only after all commands in flight are answered, and later ones wait behind them. A refused command
+/// that a later one has overtaken fails instead.
 final class MovingKeysRoute {
     /// The shard that was found to serve the keys, and the state of its splits and merges at that moment.
     private struct KeyLocation: Equatable {
@@ -25,6 +26,7 @@ final class MovingKeysRoute {
         let arrivalNumber: UInt64
         let arrivedAt: Instant
         var lastRefusingLocation: KeyLocation?
+        var isOvertaken: Bool = false
     }
 
     private struct CandidateShard {
@@ -60,6 +62,7 @@ final class MovingKeysRoute {
     /// have finished.
     private var undrainedOldRouteCount: Int = 0
     private var isSendingWaitingRequests: Bool = false
+    private var overtakingWatch = OvertakingWatch()
 
     /// With `isForLocalReads`, the route asks this node's own replicas instead of the leaders. A command fails if no shard has accepted it
     /// within `keyHandOverTimeout`.
@@ -131,6 +134,10 @@ final class MovingKeysRoute {
                 return
             } else if haveKeysArrived {
                 let request = waitingRequests.removeFirst()
+                if request.isOvertaken {
+                    request.completion(.failed(.overtakenDuringKeyMove))
+                    continue
+                }
                 servingShardExecutor.execute(
                     request.command, isLocal: isForLocalReads, connection: request.connection, completion: request.completion)
             } else if let holder = candidateShards.lastIndex(where: { !$0.isProbeThrottled }) {
@@ -147,7 +154,9 @@ final class MovingKeysRoute {
         // Do not resend a request that this shard has already refused, if its splits and merges have not progressed since. The shard still
         // serves this route's keys, so the refusal was about some other key that a script uses.
         guard request.lastRefusingLocation != location else { return request.completion(.keysElsewhere) }
+        guard !request.isOvertaken else { return request.completion(.failed(.overtakenDuringKeyMove)) }
         requestsInFlight += 1
+        if needsOrder(request) { overtakingWatch.recordSend(of: request.connection) }
         candidateShards[location.candidateShardIndex].executor().execute(
             request.command, isLocal: isForLocalReads, connection: request.connection
         ) {
@@ -170,10 +179,24 @@ final class MovingKeysRoute {
             // than an earlier write.
             waitingRequests.insert(
                 request, at: waitingRequests.firstIndex { $0.arrivalNumber > request.arrivalNumber } ?? waitingRequests.count)
-        } else {
-            request.completion(reply)
         }
+        if needsOrder(request), let taken = overtakingWatch.record(reply, to: request.arrivalNumber, of: request.connection) {
+            markRequests(of: request.connection, asOvertakenBy: taken)
+        }
+        if reply != .keysElsewhere { request.completion(reply) }
         sendWaitingRequests()
+    }
+
+    /// Reads after `READONLY` promise no order.
+    private func needsOrder(_ request: Request) -> Bool {
+        !isForLocalReads && OvertakingWatch.needsOrder(request.command, of: request.connection)
+    }
+
+    private func markRequests(of connection: ConnectionID, asOvertakenBy arrivalNumber: UInt64) {
+        for (index, request) in waitingRequests.enumerated()
+        where request.arrivalNumber < arrivalNumber && request.connection == connection && needsOrder(request) {
+            waitingRequests[index].isOvertaken = true
+        }
     }
 
     // MARK: Finding the shard that serves the keys
@@ -238,6 +261,9 @@ extension ServiceReply {
 }
 
 extension ServiceFailure {
+    static let overtakenDuringKeyMove: ServiceFailure = .unavailable(
+        "the keys were moving, and a later command of this connection may have run first: nothing happened")
+
     static func keyMoveTimedOut(to shard: String) -> ServiceFailure {
         .unavailable("the keys of shard \(shard) have been moving for too long: nothing happened")
     }
