@@ -122,7 +122,7 @@ bench: build ## measure writes and reads beside Redis, Valkey, Kvrocks and etcd,
 bench-recovery: build ## kill servers under load, and measure what clients see, beside the same systems (over 20 minutes; options: BENCH="--rounds 5")
 	.build/release/decree bench recovery --html bench-recovery.html --json bench-recovery.json $(BENCH)
 
-bench-docs: build ## measure all figures and plots of README.md and docs/performance.md, and rewrite them (2 hours; needs root, Valkey, Kvrocks and etcd)
+bench-docs: build ## measure all figures and plots of README.md and docs/performance.md, and rewrite them (90 minutes; needs root, Valkey, Kvrocks and etcd)
 	.build/release/decree bench overview --docs . --html bench-docs.html --json bench-docs.json $(BENCH)
 
 bench-counts: dependencies ## count what a command allocates, writes and syncs, and hold it against Benchmarks/thresholds.txt (options: COUNTS=update)

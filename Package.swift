@@ -162,7 +162,7 @@ let package = Package(
         library("Tools/Launch", ["Node", "Client"], unoptimized),
         .systemLibrary(name: "DecreeCEpoll", path: "Sources/Tools/CEpoll"),
         // A client of any server: it knows the protocol on the wire, and nothing of what is behind it.
-        library("Tools/Bench", ["Randomness", "Processes", "RESPWriter", "CEpoll", "ArgumentParser", "DequeModule"]),
+        library("Tools/Bench", ["Processes", "ClusterFile", "CEpoll", "ArgumentParser", "DequeModule"]),
         program("Tools/DecreeCLI", ["Undo", "Operator", "Launch", "Bench"], unoptimized),
 
         library("Verification/Linearizability"),

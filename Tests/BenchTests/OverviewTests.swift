@@ -36,23 +36,74 @@ final class OverviewTests {
             before
             <!-- measured: headline -->
 
-            | Decree's throughput relative to | Valkey | etcd |
-            | --- | ---: | ---: |
-            | `SET` | 1.5 × | – |
-            | `SET`, 3 ms more for each sync | – | – |
-            | `GET` | – | – |
-            | a rate limiter in Lua | – | – |
-            | `GET`, pipelines of 16 | – | – |
-            | `SET`, pipelines of 16 | – | – |
-            | a job queue in Lua | – | – |
-            | a script that reads one key | – | – |
-            | `SET`, in eight shards | – | – |
+            |  | Decree | relative to Valkey | relative to etcd |
+            | --- | ---: | ---: | ---: |
+            | `SET` | 300/s | 1.5 × | – |
+            | `SET`, 3 ms more for each sync | – | – | – |
+            | `GET` | – | – | – |
+            | a rate limiter in Lua | – | – | – |
+            | `GET`, pipelines of 16 | – | – | – |
+            | `SET`, pipelines of 16 | – | – | – |
+            | a job queue in Lua | – | – | – |
+            | a script that reads one key | – | – | – |
+            | `SET`, in eight shards | – | – | – |
 
             <!-- end -->
             after
 
             """
-        #expect(try read("README.md") == expected)
+        #expect(try read("README.md").hasPrefix(expected))
+    }
+
+    @Test("The headline, the table and the plot have the same rate for eight shards")
+    func eightShards() throws {
+        var report = FindingReport(title: "t", subtitle: "s", sections: [])
+        report.add(Measurement([Figure("throughput", 400, .perSecond)]), "writes/set", "Valkey")
+        report.add(Measurement([Figure("throughput", 100, .perSecond)]), "shards/set-8-shards", "Decree")
+        try publish(report)
+        #expect(try read("README.md").contains("eight shards | 100/s | 0.25 × |"))
+        #expect(try read("docs/performance.md").contains("eight shards | 100/s | 400/s |"))
+        #expect(try read("docs/plots/shards.svg").contains("8 shards 100/s"))
+    }
+
+    @Test("The README has the range of the gains of more machines")
+    func gain() throws {
+        try publish("machines", "machines", [4.46, 3.2, 3.8].map { ("set", Figure("gain", $0, .ratio)) })
+        #expect(try read("README.md").contains("[3.2 to 4.5 times"))
+    }
+
+    @Test("A whole run names its machine once, and a part by itself names its own")
+    func machine() throws {
+        try publish(FindingReport(title: "t", subtitle: "one machine", sections: []))
+        #expect(try read("docs/performance.md").ranges(of: "one machine").count == 1)
+        #expect(try !read("docs/performance.md").contains("another run"))
+        try publish(FindingReport(title: "t", subtitle: "a second machine", sections: []), parts: [.wan])
+        #expect(try read("docs/performance.md").ranges(of: "a second machine").count == 1)
+    }
+
+    @Test("An unfinished run says which figures are not its own")
+    func unfinished() throws {
+        try publish(.empty, parts: Overview.Part.allCases.filter { $0 != .steady })
+        #expect(try read("docs/performance.md").contains("from another run: `steady`."))
+    }
+
+    @Test("Restarts are shown at each size, also where etcd is quicker")
+    func restarts() throws {
+        var report = FindingReport(title: "t", subtitle: "s", sections: [])
+        for (part, size, etcd) in [("recovery", 10, 0.2), ("large-recovery", 100, 0.8)] {
+            for (system, seconds) in [("Decree", 0.4), ("etcd, Decree's timers", etcd)] {
+                report.add(Measurement([Figure("first write", seconds, .seconds)]), "\(part)/power", system, size: size)
+            }
+        }
+        try publish(report)
+        #expect(try read("docs/performance.md").contains("| Power cut | 2.00 |\n| Power cut | 0.50 |"))
+        #expect(try read("docs/plots/restart.svg").ranges(of: #"height="16.0""#).count == 4)
+    }
+
+    @Test("A plot fits a phone, however long its names are")
+    func width() throws {
+        try publish("recovery", "leader", [(String(repeating: "name ", count: 12), Figure("outage", 1, .seconds))])
+        #expect(try read("docs/plots/recovery.svg").contains(#"viewBox="0 0 400 "#))
     }
 
     @Test("A part by itself rewrites only its own block, which names its errors")
@@ -69,7 +120,7 @@ final class OverviewTests {
     func deviceCosts() throws {
         let figures = [("Decree", Figure("disk writes per operation", 0.025, .average))]
         try publish("memory", "large-get", figures, parts: [.memory])
-        #expect(try read("docs/performance.md").contains("| Decree | – | – | – | unknown | unknown | 0.025 | unknown | – |"))
+        #expect(try read("docs/performance.md").contains("| Decree | – | – | – | unknown | unknown | 0.025 | unknown |\n"))
     }
 
     @Test("A plot escapes names, and its bars are as long as their medians")
@@ -101,7 +152,7 @@ final class OverviewTests {
     @Test("Lost writes of all rounds are added up")
     func lostWrites() throws {
         try publish("recovery", "leader", [0, 1, 0].map { ("Decree", Figure("lost writes", $0, .count)) })
-        #expect(try read("docs/performance.md").contains("| Decree | – | 1 |"))
+        #expect(try read("docs/performance.md").contains("Decree: 1 of –"))
     }
 
     @Test("The page adds up the errors of all rounds, except those that kills cause", arguments: [("writes", true), ("recovery", false)])
@@ -125,7 +176,7 @@ final class OverviewTests {
         "Wrong options are refused",
         arguments: [
             ("--parts tables --docs .", "parts hashes"), ("--systems etcd --docs .", "need decree"), ("--systems other", "is no system"),
-            ("--rounds 0", "rounds"), ("--seconds nan", "seconds"), ("--keys 5", "keys"), ("--systems decree --docs /absent", "checkout"),
+            ("--rounds 0", "rounds"), ("--seconds 0", "seconds"), ("--keys 5", "keys"), ("--systems decree --docs /absent", "checkout"),
         ])
     func options(line: String, complaint: String) { #expect(refusal(line)?.contains(complaint) == true) }
 
@@ -142,9 +193,12 @@ final class OverviewTests {
     ) throws {
         var measured = FindingReport(title: "t", subtitle: "s", sections: [])
         for (system, figure) in figures { measured.add(Measurement([figure], errors: errors), scenario, system) }
-        let report = FindingReport(title: "t", subtitle: "s", sections: []).appending(measured, as: part, command: "c")
+        try publish(FindingReport(title: "t", subtitle: "s", sections: []).appending(measured, as: part, command: "c"), parts: parts)
+    }
+
+    private func publish(_ report: FindingReport, parts: [Overview.Part] = Overview.Part.allCases) throws {
         let delay: SyncDelay = try #require(try SyncDelay(microseconds: 3000))
-        let overview = OverviewFigures(report, options: try Overview.parse([]), delay: delay)
+        let overview = OverviewFigures(report, options: try Overview.parse(["--parts"] + parts.map(\.rawValue)), delay: delay)
         try GeneratedDocs(root: root).write(overview, measured: Set(parts))
     }
 

@@ -9,7 +9,7 @@ struct WorkloadTests {
     func names() throws {
         let names: [String] = try Workload.named(["hgetall", "all"]).map(\.name)
         #expect(names.prefix(3) == ["hgetall", "set", "set-pipelined"])
-        #expect(names.count == 14)
+        #expect(names.count == 15)
     }
 
     @Test(
@@ -22,6 +22,16 @@ struct WorkloadTests {
         let comparison = try Comparison.parse(["--systems", "decree"] + options.split(separator: " ").map(String.init))
         let testbed = Testbed(program: "/bin/false", directory: "/dev/null", say: { _ in })
         #expect { try comparison.run(on: testbed) } throws: { ($0 as? BenchFailure)?.isUsage == true }
+    }
+
+    @Test("A fill with MSET writes each key once, and repeats a write that fails")
+    func fillWithMSET() throws {
+        let count = Counter()
+        let requests: [String] = try run(keys: 3, answer: { _ in count.next() == 1 ? "-BUSY" : "+OK" }, { $0.keysPerWrite = 2 }).requests
+        #expect(
+            requests.map { $0.split(separator: " ").filter { $0.count != 3 }.joined(separator: " ") } == [
+                "MSET a0 a1", "MSET a0 a1", "MSET a2",
+            ])
     }
 
     @Test("A command gets its keys and numbers")

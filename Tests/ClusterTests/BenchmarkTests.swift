@@ -63,13 +63,23 @@ extension ClusterTests {
         }
     }
 
-    @Test(.timeLimit(.minutes(3))) func theGainOfMoreMachinesIsTheRatioOfTheBusiestNodesTimes() throws {
-        let findings = try measure(ClusterBenchmark.parse(words("--scenarios machines --sizes 6 --seconds 0.3 --keys 40")).run).findings
+    @Test(.timeLimit(.minutes(2))) func theRecoveryBenchmarkDoesNotWaitForAServerThatWantsAPassword() throws {
+        let server = "DECREE_PASSWORD=correct-horse '\(DecreeExecutable.path)' serve --data {dir} --port {port}"
+        let failure = #expect(throws: BenchFailure.self) {
+            try measure(Recovery.parse(words("--scenarios all") + ["--server", server]).run)
+        }
+        #expect(failure?.description.contains("sends no password") == true)
+        #expect(failure?.description.contains("waited") == false)
+    }
+
+    @Test(.timeLimit(.minutes(3))) func withoutAQuotaTheGainOfMoreMachinesIsTheRatioOfTheBusiestNodesTimes() throws {
+        let options = "--scenarios machines --sizes 6 --seconds 0.3 --keys 40 --quota 0"
+        let findings = try measure(ClusterBenchmark.parse(words(options)).run).findings
         try #require(findings.count == 8)
         for (three, six) in zip(findings, findings.dropFirst(4)) {
             // The kernel counts CPU time in ticks, and a starved node may get none.
             let gain: Double? = six.figures[0].value > 0 ? three.figures[0].value / six.figures[0].value : nil
-            #expect(six.figures.first { $0.name == "gain" }?.value == gain)
+            #expect(six.figures.first { $0.name == "estimated gain" }?.value == gain)
         }
     }
 
@@ -131,7 +141,7 @@ extension ClusterTests {
         let bars: [Int] = try GeneratedDocs.Chart.allCases.map { chart in
             try String(contentsOfFile: "\(root)/\(chart.path)", encoding: .utf8).ranges(of: "height=\"16.0\"").count
         }
-        #expect(bars == [6, 2, 6, 6, 12])
+        #expect(bars == [6, 2, 6, 4, 4, 12])
     }
 
     @Test(.timeLimit(.minutes(3))) func anOverviewKeepsTheTableOfAPartThoughTheNextPartFails() throws {
@@ -141,13 +151,13 @@ extension ClusterTests {
         try FileManager.default.createSymbolicLink(atPath: program, withDestinationPath: DecreeExecutable.path)
         var saved: [String] = []
         let testbed = Testbed(
-            program: program, directory: root, say: { if $0.contains("machines: decree bench") { unlink(program) } },
+            program: program, directory: root, say: { if $0.contains("idle: decree bench") { unlink(program) } },
             save: { saved = $0.findings.map(\.scenario) })
-        let overview = try Overview.parse(words("--systems decree --parts large machines --keys 100") + ["--docs", root])
+        let overview = try Overview.parse(words("--systems decree --parts large idle --keys 100") + ["--docs", root])
         #expect(throws: (any Error).self) { try overview.run(on: testbed) }
         let page = try String(contentsOfFile: "\(root)/docs/performance.md", encoding: .utf8)
         #expect(page.contains("| on 100 elements |"))
-        #expect(!page.contains("gain"))
+        #expect(!page.contains("idle shards"))
         #expect(Set(saved) == ["large/large"])
     }
 

@@ -3,6 +3,8 @@ package struct BenchFailure: Error, Hashable, Sendable, CustomStringConvertible 
     package let description: String
     /// Whether the request itself is at fault, and not the servers.
     package let isUsage: Bool
+    /// Whether another attempt would fail in the same way.
+    var isPermanent = false
 
     package init(_ description: String, isUsage: Bool = false) {
         self.description = description

@@ -43,14 +43,14 @@ struct LoadOptions: ParsableArguments {
     var wait = 0
 
     @Option(
-        help: ArgumentHelp("How long the load runs before it is measured.", valueName: "seconds"), transform: OptionValue.fractionalSeconds)
+        help: ArgumentHelp("How long the load runs before it is measured.", valueName: "seconds"), transform: TimeOption.seconds)
     var warmUp = 2.0
 
-    @Option(help: "How long the load is measured.", transform: OptionValue.fractionalSeconds)
+    @Option(help: "How long the load is measured.", transform: TimeOption.seconds)
     var seconds = 10.0
 
     @Option(
-        help: ArgumentHelp("An operation that takes longer has failed.", valueName: "seconds"), transform: OptionValue.fractionalSeconds)
+        help: ArgumentHelp("An operation that takes longer has failed.", valueName: "seconds"), transform: TimeOption.seconds)
     var timeout = 10.0
 
     @Option(help: "The random seed. The same one gives the same keys in the same order.")

@@ -15,10 +15,6 @@ enum OptionValue {
     /// A number without a unit is in seconds.
     static func seconds(_ text: String) throws -> Int { try time(text, in: .seconds, defaultUnit: .seconds) }
 
-    static func fractionalSeconds(_ text: String) throws -> Double {
-        Double(try time(text, in: .microseconds, defaultUnit: .seconds)) / 1e6
-    }
-
     /// Returns the seconds of a time that needs its unit: `--keep 7` may be meant as days.
     static func period(_ text: String) throws -> Int {
         let count: Int = try time(text, in: .seconds, defaultUnit: nil)

@@ -21,7 +21,7 @@ package struct Comparison: ParsableArguments {
     @Option(help: "How often each measurement is repeated; tables show medians.")
     var rounds: Int = 1
 
-    @Option(help: "How long each load is measured.")
+    @Option(help: "How long each load is measured.", transform: TimeOption.seconds)
     var seconds: Double = 4
 
     @Option(help: "How many keys there are. (default: 10000 for mixes; each workload has its own)")
@@ -85,9 +85,7 @@ package struct Comparison: ParsableArguments {
     private func measure(_ workloads: [Workload], _ drivers: [any SystemDriver], on testbed: Testbed, into report: inout FindingReport)
         throws
     {
-        let clusters: [Cluster] = try drivers.compactMap { driver in
-            try workloads.first { $0.runs(on: driver.peer) }.map { try filledCluster(for: $0, driver, on: testbed) }
-        }
+        let clusters: [Cluster] = try filledClusters(for: workloads, drivers, on: testbed)
         // The systems share a device, which would count the late writes of one for the load of the next.
         let sharesDevice: Bool = clusters.count > 1 && clusters[0].device != nil
         if sharesDevice { for cluster in clusters { cluster.waitForDeferredWrites() } }
@@ -106,28 +104,49 @@ package struct Comparison: ParsableArguments {
         }
     }
 
-    private func filledCluster(for workload: Workload, _ driver: any SystemDriver, on testbed: Testbed) throws -> Cluster {
-        testbed.say("\(driver.name): started and filled")
-        let cluster: Cluster = try testbed.start(sharded(driver, for: workload.dataset))
-        var fill: LoadSettings = try load(workload, driver, at: cluster.leader(), clients: 1).filling()
-        fill.command = workload.dataset.fill
-        // A system that is short of memory may stall its writers for long.
-        fill.timeout = 120
-        try fill.runFill(say: testbed.say)
-        // A fill does not wait for replicas. Their backlog would delay the first measured writes.
-        for node in cluster.nodes { try cluster.waitUntilCurrent(node) }
-        return cluster
+    /// Fills all systems at once, since one that waits for its syncs leaves the processors to the others.
+    private func filledClusters(for workloads: [Workload], _ drivers: [any SystemDriver], on testbed: Testbed) throws -> [Cluster] {
+        let dataset: Workload.Dataset = workloads[0].dataset
+        let clusters: [Cluster] = try drivers.filter { driver in workloads.contains { $0.runs(on: driver.peer) } }.map { driver in
+            testbed.say("\(driver.name): started and filled")
+            return try testbed.start((driver as? DecreeDriver)?.sharded(count: dataset.shards) { _ in "leader: dc1" } ?? driver)
+        }
+        let fills: [Background<LoadOutcome>] = try clusters.map { ($0.driver.name, try fill(of: $0, with: dataset)) }.map { name, fill in
+            Background { [say = testbed.say] in try fill.runFill(control: $0, say: { say("\(name): \($0)") }) }
+        }
+        defer { for fill in fills { fill.control.stop() } }
+        for (cluster, fill) in zip(clusters, fills) {
+            try cluster.wait("the fill", seconds: 86_400) { fill.isOver }
+            _ = try fill.result()
+            // A fill does not wait for replicas. Their backlog would delay the first measured writes.
+            for node in cluster.nodes { try cluster.waitUntilCurrent(node) }
+        }
+        return clusters
     }
 
-    private func sharded(_ driver: any SystemDriver, for dataset: Workload.Dataset) -> any SystemDriver {
-        guard var decree = driver as? DecreeDriver, let letters = dataset.shardLetters else { return driver }
-        decree.shards = letters.map { "keys: \"\($0)*\", leader: dc1" }
-        return decree
+    private func fill(of cluster: Cluster, with dataset: Workload.Dataset) throws -> LoadSettings {
+        var fill: LoadSettings = cluster.driver.load(try keySpace(of: dataset), at: try cluster.leader()).filling(
+            valueSize: dataset.valueSize)
+        fill.command = dataset.fill
+        fill.checksReplies = true
+        // A system that is short of memory may stall its writers for long.
+        fill.timeout = 120
+        // Across shards, an MSET would be a transaction.
+        if fill.peer == .redis, dataset.fill == nil, dataset.shards == 1, prefixes.count == 1 {
+            fill.keysPerWrite = max(1, min(100, 65_536 / max(1, dataset.valueSize)))
+            fill.pipeline = 1
+        }
+        return fill
+    }
+
+    private func keySpace(of dataset: Workload.Dataset) throws -> KeySpace {
+        try KeySpace(
+            count: dataset.keys,
+            prefixes: dataset.shards > 1 ? DecreeDriver.prefixes(ofShards: dataset.shards) : KeySpace.prefixes(prefixes))
     }
 
     private func load(_ workload: Workload, _ driver: any SystemDriver, at node: Int, clients: Int) throws -> LoadSettings {
-        let prefixes = try KeySpace.prefixes(workload.dataset.shardLetters ?? prefixes)
-        var load = driver.load(try KeySpace(count: workload.dataset.keys, prefixes: prefixes), at: node)
+        var load = driver.load(try keySpace(of: workload.dataset), at: node)
         load.rate = rate
         load.mix = workload.mix
         load.command = workload.command

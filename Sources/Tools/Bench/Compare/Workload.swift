@@ -6,8 +6,8 @@ package struct Workload: Sendable {
         var valueSize: Int = 256
         /// It is sent once for each key. Nil means SET.
         package var fill: CommandTemplate?
-        /// The first letters of the keys, if Decree is to have a shard for each. One node leads them all.
-        var shardLetters: String?
+        /// The number of Decree's shards that the keys are spread over. One node leads them all.
+        var shards: Int = 1
     }
 
     package let name: String
@@ -48,7 +48,10 @@ extension Workload {
         Workload(name: "set-pipelined", summary: "SET in batches of 16, with at most one wait for replicas each", mix: .set, batch: 16),
         Workload(
             name: "set-8-shards", summary: "SET of a random key, which Decree spreads over eight shards", mix: .set,
-            dataset: Dataset(keys: 100_000, shardLetters: "abcdefgh")),
+            dataset: Dataset(keys: 100_000, shards: 8)),
+        Workload(
+            name: "set-64-shards", summary: "SET of a random key, which Decree spreads over 64 shards", mix: .set,
+            dataset: Dataset(keys: 100_000, shards: 64)),
         Workload(name: "get", summary: "GET of a random key", mix: .get),
         Workload(name: "get-pipelined", summary: "GET in batches of 16", mix: .get, batch: 16),
         Workload(name: "mostly-reads", summary: "95 % GET and 5 % SET", mix: .mostlyReads),

@@ -56,6 +56,8 @@ package final class Background<Value: Sendable>: Sendable {
         }
     }
 
+    var isOver: Bool { running.wait(timeout: .now()) == .success }
+
     /// Waits until the work ends by itself.
     func result() throws -> Value {
         running.wait()

@@ -1,13 +1,16 @@
 extension LoadSettings {
     /// Runs the settings that `filling` has returned. After each interval it says how far the fill is, and asks `shouldStop`.
     @discardableResult
-    package func runFill(say: @escaping (String) -> Void, shouldStop: @escaping (LoadResult.Point) -> Bool = { _ in false })
+    package func runFill(
+        control: LoadControl = LoadControl(), say: @escaping (String) -> Void,
+        shouldStop: @escaping (LoadResult.Point) -> Bool = { _ in false }
+    )
         throws(BenchFailure) -> LoadOutcome
     {
-        let control = LoadControl()
         let verb: String = mix == .get ? "read" : "written"
         return try LoadLoop(self, control: control) { point in
-            say("\(Text.number(control.completedCount)) of \(Text.number(keys.count)) keys are \(verb), \(Text.number(point.perSecond))/s")
+            let (count, rate) = (min(control.completedCount * keysPerWrite, keys.count), point.perSecond * Double(keysPerWrite))
+            say("\(Text.number(count)) of \(Text.number(keys.count)) keys are \(verb), \(Text.number(rate))/s")
             if shouldStop(point) { control.stop() }
         }.run()
     }

@@ -43,6 +43,8 @@ package struct LoadSettings: Sendable {
     var checkedKeys: CheckedKeys?
     /// Visits each key once, in order.
     package var isFill = false
+    /// A fill with more than one writes them with MSET. It is not checked.
+    package var keysPerWrite = 1
     /// How long a client pauses after an error, in seconds.
     package var pause = 0.02
     /// Whether the load waits for pending operations at its end.

@@ -53,12 +53,13 @@ struct OperationSource {
 
     private mutating func nextOfFill() -> Int {
         if let key = again.popLast() { return key }
-        nextFilled += 1
-        return nextFilled - 1
+        nextFilled += settings.keysPerWrite
+        return nextFilled - settings.keysPerWrite
     }
 
     mutating func write(_ next: Next, _ dialect: Dialect, into queue: inout ByteQueue) {
         if let command = settings.command { return write(command, key: next.key, into: &queue) }
+        if settings.keysPerWrite > 1 { return writeMSET(from: next.key, into: &queue) }
         let start = next.request == .set && checkedValues == nil ? random.number(below: Self.valueStarts) : 0
         let keys = keys
         let size = settings.valueSize
@@ -84,11 +85,25 @@ struct OperationSource {
             case .number(let offset):
                 var digits = String(key + offset)
                 digits.withUTF8 { queue.append(bulk: $0) }
-            case .value:
-                let start: Int = random.number(below: Self.valueStarts)
-                valueBytes[start..<start + settings.valueSize].withUnsafeBufferPointer { queue.append(bulk: $0) }
+            case .value: writeValue(into: &queue)
             }
         }
+    }
+
+    private mutating func writeMSET(from first: Int, into queue: inout ByteQueue) {
+        let range = first..<min(first + settings.keysPerWrite, keys.count)
+        queue.append(text: "*")
+        queue.append(decimal: 1 + 2 * range.count)
+        queue.append(text: "\r\n$4\r\nMSET\r\n")
+        for key in range {
+            write(key: key, suffix: [], into: &queue)
+            writeValue(into: &queue)
+        }
+    }
+
+    private mutating func writeValue(into queue: inout ByteQueue) {
+        let start: Int = random.number(below: Self.valueStarts)
+        valueBytes[start..<start + settings.valueSize].withUnsafeBufferPointer { queue.append(bulk: $0) }
     }
 
     private mutating func write(key: Int, suffix: [UInt8], into queue: inout ByteQueue) {

@@ -99,8 +99,16 @@ package struct Server {
             guard case .value(let range) = reply else { return ((reply, nil), end) }
             return ((reply, Array(input[range])), end)
         }
-        if case .failure(let failure) = reply { return .failure(BenchFailure("\(endpoint) refuses \(name): \(failure.code)")) }
+        if case .failure(let failure) = reply { return .failure(refusal(of: name, code: failure.code)) }
         return .success(value)
+    }
+
+    private func refusal(of name: String, code: String) -> BenchFailure {
+        let needsLogin = code == "NOAUTH" || code == "NOPERM"
+        let advice = needsLogin ? ": the benchmark sends no password, so let the server take all commands without one" : ""
+        var failure = BenchFailure("\(endpoint) refuses \(name): \(code)\(advice)")
+        failure.isPermanent = needsLogin
+        return failure
     }
 
     /// Sends the bytes, and reads until `read` finds a complete answer. `read` returns the answer and its end.

@@ -4,18 +4,22 @@ import Foundation
 /// `<!-- measured: NAME -->` and `<!-- end -->`.
 package struct GeneratedDocs {
     package enum Block: String, CaseIterable {
-        case headline, setup, load, steady, scripts, tables, memory, recovery, damage, machines, wan, large, operations
+        case headline, gain, setup, rates, load, steady, tables, memory, recovery, damage, machines, idle, wan, large, operations
 
-        package var page: String { self == .headline ? "README.md" : "docs/performance.md" }
+        package var page: String { isInReadme ? "README.md" : "docs/performance.md" }
+
+        var isInReadme: Bool { self == .headline || self == .gain }
 
         var parts: Set<Overview.Part> {
             switch self {
-            case .headline, .setup, .load, .scripts: Overview.Part.comparisons
+            case .headline, .setup, .rates, .load: Overview.Part.comparisons
             case .steady: [.steady]
             case .tables: [.tables, .hashes]
             case .memory: [.memory]
-            case .machines: [.machines]
-            case .recovery, .damage: [.recovery]
+            case .gain, .machines: [.machines]
+            case .idle: [.idle]
+            case .recovery: [.recovery, .largeRecovery]
+            case .damage: [.damage]
             case .wan: [.wan]
             case .large: [.large]
             case .operations: [.operations]
@@ -24,15 +28,14 @@ package struct GeneratedDocs {
     }
 
     package enum Chart: String, CaseIterable {
-        case throughput, latency, shards, recovery, wan
+        case throughput, latency, shards, recovery, restart, wan
 
         package var path: String { "docs/plots/\(rawValue).svg" }
 
         var parts: Set<Overview.Part> {
             switch self {
-            case .throughput, .latency: Overview.Part.comparisons
-            case .shards: [.shards]
-            case .recovery: [.recovery]
+            case .throughput, .latency, .shards: Overview.Part.comparisons
+            case .recovery, .restart: Block.recovery.parts
             case .wan: [.wan]
             }
         }
@@ -59,16 +62,20 @@ package struct GeneratedDocs {
     /// Writes the blocks and plots whose parts are all among the `measured` ones.
     package func write(_ figures: OverviewFigures, measured: Set<Overview.Part>) throws {
         let charts = Chart.allCases.filter { $0.parts.isSubset(of: measured) }
-        try write({ $0.parts.isSubset(of: measured) ? figures.markdown($0) : nil }, charts.map { ($0, figures.chart($0)) })
+        try write(
+            { $0.parts.isSubset(of: measured) ? figures.markdown($0, measured: measured) : nil }, charts.map { ($0, figures.chart($0)) })
     }
 
     /// Leaves the other blocks and plots as they are.
-    func write(_ figures: WanFigures) throws { try write({ $0 == .wan ? figures.markdown : nil }, [(.wan, figures.chart)]) }
+    func write(_ figures: WanFigures, machine: String) throws {
+        try write({ $0 == .wan ? figures.markdown + "\n\n" + machine : nil }, [(.wan, figures.chart)])
+    }
 
     /// Writes those of the blocks `recovery` and `damage` that were measured.
     func write(_ figures: RecoveryFigures, blocks: [Block]) throws {
         let texts: [Block: String] = [.recovery: figures.markdown, .damage: figures.damageMarkdown]
-        try write({ blocks.contains($0) ? texts[$0] : nil }, blocks.contains(.recovery) ? [(.recovery, figures.chart)] : [])
+        let charts: [(Chart, BarChart)] = [(.recovery, figures.nodeChart), (.restart, figures.restartChart)]
+        try write({ blocks.contains($0) ? texts[$0] : nil }, blocks.contains(.recovery) ? charts : [])
     }
 
     /// Reads the pages again, since they may have been edited during the run.

@@ -4,11 +4,11 @@ import ArgumentParser
 package struct Overview: ParsableArguments {
     /// One run of another benchmark. In the report, its name prefixes the names of its scenarios.
     package enum Part: String, CaseIterable, ExpressibleByArgument {
-        case writes, slowWrites = "slow-writes", loads, latency, slowLatency = "slow-latency"
-        case steady, tables, hashes, memory, shards, machines, recovery, wan, large, operations
+        case writes, slowWrites = "slow-writes", loads, latency, slowLatency = "slow-latency", shards
+        case machines, idle, wan, large, operations, tables, hashes, memory, recovery, largeRecovery = "large-recovery", damage, steady
 
-        /// The docs describe one setup for all of these.
-        static let comparisons: Set<Part> = [.writes, .slowWrites, .loads, .latency, .slowLatency]
+        /// They share the headline. The run that measures them names its machine for the whole page.
+        static let comparisons: Set<Part> = [.writes, .slowWrites, .loads, .latency, .slowLatency, .shards]
 
         var delaysSyncs: Bool { self == .slowWrites || self == .slowLatency }
     }
@@ -32,10 +32,10 @@ package struct Overview: ParsableArguments {
     var rounds: Int = 3
 
     // Decree writes its tables every 5 s. A shorter load would leave that cost out.
-    @Option(help: "How long SET is measured. The other loads scale with it.")
+    @Option(help: "How long SET is measured. The other loads scale with it.", transform: TimeOption.seconds)
     var seconds: Double = 5
 
-    @Option(help: "How many keys there are. Restarts, large keys and tables, the backup and the split scale with it.")
+    @Option(help: "How many keys there are. Restarts, large keys and tables, idle shards, the backup and the split scale with it.")
     var keys: Int = 50_000
 
     @Option(help: "The first of 400 ports on 127.0.0.1.")
@@ -58,14 +58,16 @@ package struct Overview: ParsableArguments {
         let pages: GeneratedDocs? = try docs.map { try GeneratedDocs(root: $0) }
         let delay: SyncDelay = testbed.syncDelay ?? SyncDelay(nanoseconds: 2_000_000)
         if parts.contains(where: \.delaysSyncs) { _ = try DiskSupervisor(delay: delay) }
-        if parts.contains(.memory) { _ = try MemoryGroup(byteCount: memoryMiB << 20) }
+        if parts.contains(.memory) { _ = try ControlGroup(.memory(bytes: memoryMiB << 20)) }
+        // Without a quota the gain is only estimated, which the docs do not show.
+        if parts.contains(.machines), docs != nil { _ = try ControlGroup(.cpu(share: 1)) }
         var report = FindingReport(
             title: "Overview", subtitle: try Machine(testbed: testbed).description(drivers), sections: [],
             notes: [BlockDevice.note(for: testbed.directory)] + drivers.map { "\($0.name): \($0.guarantee) \($0.recovery)" })
         let start: UInt64 = Clock.now()
         var measured: Set<Part> = []
         for part in parts.distinct {
-            if let plan = try plan(part, on: testbed) {
+            if let plan = try plan(part, after: report, on: testbed) {
                 var partTestbed: Testbed = testbed
                 partTestbed.syncDelay = part.delaysSyncs ? delay : nil
                 let command: String = (["decree bench"] + plan.words + (part.delaysSyncs ? ["--sync-delay", delay.argument] : []))
@@ -89,14 +91,15 @@ package struct Overview: ParsableArguments {
     var memoryMiB: Int { max(128, (memoryKeys * 272 / 4) >> 20) }
     var steadySeconds: Double { 120 * seconds }
 
-    /// A quarter of the highest rate of Decree's `SET`s.
-    private func steadyRate(on testbed: Testbed) throws -> Int {
+    /// A quarter of the highest rate of Decree's `SET`s. It is measured now, unless the report has it.
+    private func steadyRate(after report: FindingReport, on testbed: Testbed) throws -> Int {
+        let known = report.findings.filter { $0.scenario == "writes/set" && $0.system == "Decree" }
         let line = "compare --rounds \(rounds) --systems decree --workloads set --keys \(keys) --seconds \(Text.short(seconds))"
         // This run is no part of the report, and must not replace what has been saved.
         var unsaved: Testbed = testbed
         unsaved.save = { _ in }
-        let rates = try plan(line, Comparison.run).run(unsaved).findings.figures("throughput").map(\.value)
-        return max(1, Int(rates.median / 4))
+        let findings = try known.isEmpty ? plan(line, Comparison.run).run(unsaved).findings : known
+        return max(1, Int(findings.figures("throughput").map(\.value).median / 4))
     }
 
     private func comparison(without others: Set<String> = [], rounds: Int) -> String {
@@ -104,37 +107,44 @@ package struct Overview: ParsableArguments {
     }
 
     /// Nil if none of the systems takes part.
-    private func plan(_ part: Part, on testbed: Testbed) throws -> Plan? {
+    private func plan(_ part: Part, after report: FindingReport, on testbed: Testbed) throws -> Plan? {
         let compare = comparison(rounds: rounds)
         let onDisk =
             comparison(without: Set(systems).subtracting(["decree", "kvrocks"]), rounds: rounds) + " --seconds \(Text.short(2 * seconds))"
         let short: String = Text.short(seconds / 4)
         let recovering: [String] = systems.distinct.filter { $0 != "kvrocks" }
+        let recovery: String = "recovery --systems " + Systems.withFailoverVariants(recovering).joined(separator: " ")
         let hasDecree: Bool = systems.contains("decree")
         switch part {
         case .writes, .slowWrites:
-            let workloads = part == .writes ? "set set-8-shards" : "set"
-            return try plan("\(compare) --workloads \(workloads) --keys \(keys) --seconds \(Text.short(seconds))", Comparison.run)
+            return try plan("\(compare) --workloads set --keys \(keys) --seconds \(Text.short(seconds))", Comparison.run)
         case .loads:
             let workloads: String = "get get-pipelined set-pipelined script-limiter script-queue script-read"
             return try plan("\(compare) --workloads \(workloads) --keys \(keys) --seconds \(short)", Comparison.run)
         case .latency, .slowLatency:
             return try plan("\(compare) --workloads set --clients 1 --keys 100 --seconds \(Text.short(seconds / 8))", Comparison.run)
         case .steady where hasDecree:
-            let load = "--keys \(keys) --seconds \(Text.short(steadySeconds)) --rate \(try steadyRate(on: testbed))"
-            return try plan("\(comparison(without: ["kvrocks"], rounds: 1)) --workloads set \(load)", Comparison.run)
+            let load = "--keys \(keys) --seconds \(Text.short(steadySeconds)) --rate \(try steadyRate(after: report, on: testbed))"
+            // That rate can be more than Kvrocks and etcd sustain. Their times would then be those of a queue.
+            return try plan("\(comparison(without: ["kvrocks", "etcd"], rounds: 1)) --workloads set \(load)", Comparison.run)
         case .tables where hasDecree: return try plan("\(onDisk) --workloads large-get large-set --keys \(tableKeys)", Comparison.run)
         case .hashes where hasDecree: return try plan("\(onDisk) --workloads large-hgetall --keys \(hashKeys)", Comparison.run)
         case .memory where hasDecree:
             return try plan("\(onDisk) --workloads large-get large-set --keys \(memoryKeys) --memory \(memoryMiB)", Comparison.run)
         case .recovery where !recovering.isEmpty:
-            let names: String = Systems.withFailoverVariants(recovering).joined(separator: " ")
-            let scenarios: String =
-                "--scenarios leader frozen all power follower wiped damage --sizes \(keys * 2) --keys \(keys * 2) --missed \(keys * 2 / 5)"
-            return try plan("recovery --rounds \(rounds) --systems \(names) \(scenarios)", Recovery.run)
+            // Elections wait for a random time, so they need rounds. Large data would only add a long fill to each.
+            let sizes: String = "--sizes \(keys / 5) --keys \(keys / 5)"
+            return try plan("\(recovery) --rounds \(rounds) --scenarios leader frozen all power \(sizes)", Recovery.run)
+        case .largeRecovery where !recovering.isEmpty:
+            let sizes: String = "--sizes \(keys * 2) --keys \(keys * 2) --missed \(keys * 2 / 5)"
+            return try plan("\(recovery) --scenarios all power follower wiped \(sizes)", Recovery.run)
+        case .damage where !recovering.isEmpty: return try plan("\(recovery) --scenarios damage --keys \(keys * 2)", Recovery.run)
         case .shards where hasDecree:
-            let sizes: String = "--sizes 1 8 64 --keys \(keys) --seconds \(Text.short(seconds))"
-            return try plan("cluster --rounds \(rounds) --scenarios shards \(sizes)", ClusterBenchmark.run)
+            let load: String = "--workloads set-8-shards set-64-shards --keys \(keys) --seconds \(Text.short(seconds))"
+            return try plan("compare --rounds \(rounds) --systems decree \(load)", Comparison.run)
+        case .idle where hasDecree:
+            let sizes: String = "--sizes \(min(max(10, keys / 50), 1000)) --keys \(keys / 50) --rest \(Text.short(4 * seconds))"
+            return try plan("cluster --scenarios idle \(sizes)", ClusterBenchmark.run)
         case .machines where hasDecree:
             return try plan("cluster --scenarios machines --keys \(keys * 2) --seconds \(Text.short(seconds))", ClusterBenchmark.run)
         case .wan where hasDecree:
@@ -145,7 +155,8 @@ package struct Overview: ParsableArguments {
         case .operations where hasDecree:
             let sizes: String = "--sizes \(max(1, keys / 1000)) --keys 100 --seconds \(short) --rest 0.1"
             return try plan("cluster --scenarios backup split \(sizes)", ClusterBenchmark.run)
-        case .steady, .tables, .hashes, .memory, .recovery, .shards, .machines, .wan, .large, .operations: return nil
+        case .steady, .tables, .hashes, .memory, .recovery, .largeRecovery, .damage, .shards, .machines, .idle, .wan, .large, .operations:
+            return nil
         }
     }
 

@@ -28,7 +28,7 @@ final class DamageWatch {
         values = CheckedValues(size: load.valueSize)
     }
 
-    /// Returns once the server is sound or has ended, or else after `seconds`.
+    /// Returns once the server is intact or has ended, or else after `seconds`.
     func observe(seconds: Double) -> State {
         var state = State.refusing
         _ = Deadline(seconds).wait(pollMilliseconds: 5) {

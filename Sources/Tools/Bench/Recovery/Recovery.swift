@@ -42,10 +42,12 @@ package struct Recovery: ParsableArguments {
     @Option(help: "The number of connections.")
     var clients: Int = 32
 
-    @Option(help: ArgumentHelp("How long a client waits for a write before it tries the next node.", valueName: "seconds"))
+    @Option(
+        help: ArgumentHelp("How long a client waits for a write before it tries the next node.", valueName: "seconds"),
+        transform: TimeOption.seconds)
     var timeout: Double = 10
 
-    @Option(help: ArgumentHelp("How long the follower is away, at least.", valueName: "seconds"))
+    @Option(help: ArgumentHelp("How long the follower is away, at least.", valueName: "seconds"), transform: TimeOption.seconds)
     var away: Double = 5
 
     @Option(help: ArgumentHelp("How many writes the follower misses.", valueName: "writes"))
@@ -55,13 +57,15 @@ package struct Recovery: ParsableArguments {
         parsing: .upToNextOption,
         help: ArgumentHelp(
             "Measure only Decree, with this round trip between its nodes: 60ms, or one for each pair: 30ms 60ms 90ms.", valueName: "time"),
-        transform: { Double($0.hasSuffix("ms") ? String($0.dropLast(2)) : $0) ?? -1 })
+        transform: TimeOption.milliseconds)
     var distance: [Double] = []
 
-    @Option(help: ArgumentHelp("How long random kills go on.", valueName: "seconds"))
+    @Option(help: ArgumentHelp("How long random kills go on.", valueName: "seconds"), transform: TimeOption.seconds)
     var killSeconds: Double = 20
 
-    @Option(help: ArgumentHelp("How long a damaged server gets to become sound by itself.", valueName: "seconds"))
+    @Option(
+        help: ArgumentHelp("How long a damaged server gets to become intact by itself.", valueName: "seconds"),
+        transform: TimeOption.seconds)
     var repairSeconds: Double = 10
 
     @Option(help: ArgumentHelp("A checkout of Decree, whose docs get the figures and the plot.", valueName: "dir"))

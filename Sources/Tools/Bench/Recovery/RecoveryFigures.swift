@@ -1,8 +1,17 @@
 /// Selects the figures of the recovery benchmark that its summary and the docs show.
 struct RecoveryFigures {
+    /// One scenario at one size. Which system restarts first can depend on the size, so each is shown.
+    private struct Case {
+        let scenario: Recovery.Scenario
+        let title: String
+        let meaning: String
+        let figure: String
+        let findings: [Finding]
+
+        func times(of system: String) -> [Double] { findings.filter { $0.system == system }.figures(figure).map(\.value) }
+    }
+
     let report: FindingReport
-    /// What an overview puts before the scenarios' names.
-    var prefix = ""
 
     /// The scenarios that have bars, and the figure that those show.
     static let timed: [(scenario: Recovery.Scenario, title: String, meaning: String, figure: String)] = [
@@ -14,58 +23,70 @@ struct RecoveryFigures {
         (.wiped, "Disk lost", "current after", "current after"),
     ]
 
-    var chart: BarChart {
-        let panels = Self.timed.map { scenario, title, meaning, figure in
-            let found = compared(in: scenario)
-            let bars: [BarChart.Bar] = found.map(\.system).distinct.compactMap { system in
-                let rounds = found.filter { $0.system == system }
-                let times = rounds.figures(figure).map(\.value)
-                let name = rounds[0].setup?.label ?? system
-                return times.isEmpty ? nil : BarChart.Bar(name: name, values: times, unit: .seconds, isHighlighted: system == "Decree")
-            }
-            return BarChart.Panel(title: "\(title)\(size(of: found)): \(meaning)", bars: bars)
-        }
-        let rounds = panels.flatMap(\.bars).map(\.values.count).max() ?? 1
-        let legend = rounds == 1 ? "Bars show one round." : "Bars and numbers are medians of \(rounds) rounds. Lines show their range."
-        return BarChart("Time to recover (less is better)", panels, legend: legend + " Each panel has its own scale.")
-    }
+    var chart: BarChart { chart("Time to recover") { _ in true } }
+    var nodeChart: BarChart { chart("Time to recover when one server fails") { !$0.restartsAll } }
+    var restartChart: BarChart { chart("Time to recover when all servers fail") { $0.restartsAll } }
 
     /// Decree's times as shares of etcd's with the same timers, and the lost writes.
     var markdown: String {
-        let shares: [[String]] = Self.timed.compactMap { scenario, title, _, figure in
-            let found = compared(in: scenario)
-            func median(_ system: String) -> Double { found.filter { $0.system == system }.figures(figure).map(\.value).median }
-            let share = median("Decree") / median(EtcdDriver.Timers.decree.system)
-            return share.isFinite ? [title + size(of: found), Text.plain(share, digits: 2)] : nil
+        let shares: [[String]] = cases.compactMap { timed in
+            let share = timed.times(of: "Decree").median / timed.times(of: EtcdDriver.Timers.decree.system).median
+            return share.isFinite ? [timed.title, Text.plain(share, digits: 2)] : nil
         }
         let all = Self.timed.flatMap { findings($0.scenario) }
         let losses = all.map(\.system).distinct.map { system in
-            [system] + ["acknowledged", "lost writes"].map { name in all.filter { $0.system == system }.figures(name).summary ?? "–" }
+            let counts = ["lost writes", "acknowledged"].map { name in all.filter { $0.system == system }.figures(name).summary ?? "–" }
+            return "\(system): \(counts[0]) of \(counts[1])"
         }
-        let tables = [
-            [["", "Decree's time relative to etcd with Decree's timers"]] + shares,
-            [["", "acknowledged writes", "of them lost"]] + losses,
-        ]
-        return (tables.filter { $0.count > 1 }.map(Text.markdownTable) + report.origin.prefix(1)).joined(separator: "\n\n")
+        let table = shares.isEmpty ? [] : [Text.markdownTable([["", "Decree's time relative to etcd with Decree's timers"]] + shares)]
+        return (table + ["Acknowledged writes that were lost: \(losses.joined(separator: "; "))."] + report.origin.prefix(1))
+            .joined(separator: "\n\n")
     }
 
     var damageMarkdown: String {
         let all = findings(.damage)
-        let columns = ["wrong answers", "refused reads", "exits", "replaced", "left on disk", "sound after"]
+        let columns = ["wrong answers", "refused reads", "replaced", "left on disk", "sound after"]
         let rows = all.map { [$0.system, $0.variant] }.distinct.map { names in
-            let rounds = all.filter { [$0.system, $0.variant] == names }
-            return names + ["\(rounds.count)"] + columns.map { rounds.figures($0).summary ?? "never" }
+            names + columns.map { all.filter { [$0.system, $0.variant] == names }.figures($0).summary ?? "never" }
         }
-        let table = Text.markdownTable([["one server" + size(of: all), "damage", "runs"] + columns] + rows)
-        return ([table] + report.origin.prefix(1)).joined(separator: "\n\n")
+        let table = Text.markdownTable(
+            [["one server" + size(of: all), "damage"] + columns.map { RecoveryReport.headings[$0] ?? $0 }] + rows)
+        let sums = all.map(\.round).max().flatMap { $0 > 1 ? ["The counts are sums of \($0) rounds."] : nil } ?? []
+        return ([table] + sums + report.origin.prefix(1)).joined(separator: "\n\n")
     }
 
-    private func findings(_ scenario: Recovery.Scenario) -> [Finding] { report.findings.filter { $0.scenario == "\(prefix)\(scenario)" } }
+    private func chart(_ title: String, shows: (Recovery.Scenario) -> Bool) -> BarChart {
+        let panels = cases.filter { shows($0.scenario) }.map { timed in
+            let bars: [BarChart.Bar] = timed.findings.map(\.system).distinct.compactMap { system in
+                let times = timed.times(of: system)
+                let name = timed.findings.first { $0.system == system }?.setup?.label ?? system
+                return times.isEmpty ? nil : BarChart.Bar(name: name, values: times, unit: .seconds, isHighlighted: system == "Decree")
+            }
+            return BarChart.Panel(title: "\(timed.title): \(timed.meaning)", bars: bars)
+        }
+        let rounds = panels.flatMap(\.bars).map(\.values.count)
+        let medians = rounds.max().flatMap {
+            $0 > 1 ? "A bar with a line is the median of \($0) rounds, and the line shows their range." : nil
+        }
+        let single = !rounds.contains(1) ? nil : medians == nil ? "Bars show one round." : "The others show one round."
+        let legend = [medians, single, "Each panel has its own scale."].compactMap(\.self).joined(separator: " ")
+        return BarChart(title + " (less is better)", panels, legend: legend)
+    }
 
-    /// A scenario's findings at its last size. The control may lose writes, so its times can't be compared.
-    private func compared(in scenario: Recovery.Scenario) -> [Finding] {
-        let all = findings(scenario).filter { $0.setup?.isControl != true }
-        return all.filter { $0.variant == all.last?.variant }
+    /// The control may lose writes, so its times can't be compared.
+    private var cases: [Case] {
+        Self.timed.flatMap { scenario, title, meaning, figure in
+            let all = findings(scenario).filter { $0.setup?.isControl != true }
+            return all.map(\.variant).distinct.map { variant in
+                let found = all.filter { $0.variant == variant }
+                return Case(scenario: scenario, title: title + size(of: found), meaning: meaning, figure: figure, findings: found)
+            }
+        }
+    }
+
+    /// An overview puts the name of a part before a scenario's.
+    private func findings(_ scenario: Recovery.Scenario) -> [Finding] {
+        report.findings.filter { $0.scenario == "\(scenario)" || $0.scenario.hasSuffix("/\(scenario)") }
     }
 
     private func size(of findings: [Finding]) -> String { findings.last?.setup.map { ", \(Text.number($0.keys)) keys" } ?? "" }

@@ -2,6 +2,11 @@ import Foundation
 
 /// Words the results of the recovery benchmark: the verdict, the tables' titles and the legend.
 struct RecoveryReport {
+    /// The words for figures whose names in JSON say too little.
+    static let headings: [String: String] = [
+        "acknowledged": "checked writes", "failed": "failed writes", "sound after": "intact after", "never sound": "never intact",
+    ]
+
     private let drivers: [any SystemDriver]
     /// The text beside each system's bars, by the system's name.
     private var labels: [String: String] = [:]
@@ -81,7 +86,7 @@ struct RecoveryReport {
 
     private static func harm(in figures: [Figure]) -> String {
         ["wrong answers", "refused reads", "exits", "never sound"].map { name in
-            "\(name) \(figures.filter { $0.name == name }.summary ?? "0")"
+            "\(headings[name] ?? name) \(figures.filter { $0.name == name }.summary ?? "0")"
         }.joined(separator: ", ")
     }
 
@@ -110,7 +115,7 @@ struct RecoveryReport {
                 "wrong answers: keys for which the damaged server gave a value that nobody wrote or, once current, an older one or none.",
                 "refused reads: keys for which it gave an error or no reply, once current. exits: runs in which it ended by itself.",
                 "replaced: runs in which it ended or did not serve, so that the benchmark emptied its directory and replaced it.",
-                "sound after: from its start until it is current and answers each key correctly. never sound: not within --repair-seconds.",
+                "intact after: from its start until it is current and answers each key correctly. never intact: not within --repair-seconds.",
                 "left on disk: runs after which the file still has the damage. blind: no file has the value in plain bytes.",
             ]
         case .kills: [outage]
@@ -136,9 +141,8 @@ struct RecoveryReport {
         let size = scenario.restartsAll ? "" : ", \(Text.number(options.keys)) keys"
         let variantTitle = scenario.restartsAll ? "keys" : scenario == .damage ? "damage" : ""
         var section = FindingReport.Section("\(scenario)", title + size, note: note, variantTitle: variantTitle)
-        section.headings = [
-            "acknowledged": "checked writes", "failed": "failed writes", "writes": scenario == .kills ? "write rate" : "writes at --rate",
-        ]
+        section.headings = headings
+        section.headings["writes"] = scenario == .kills ? "write rate" : "writes at --rate"
         return section
     }
 }

@@ -1,4 +1,4 @@
-/// Panels of horizontal bars, as an SVG file of its own. Scales are linear, and each bar shows its value.
+/// Panels of horizontal bars, for an SVG file, a page or a terminal. Scales are linear, and each bar shows its value.
 struct BarChart {
     struct Bar {
         let name: String
@@ -22,7 +22,6 @@ struct BarChart {
     }
 
     let title: String
-    /// Two panels share a row.
     let panels: [Panel]
     /// A line below the panels.
     private let legend: String?
@@ -36,44 +35,42 @@ struct BarChart {
         self.panels = panels.filter { !$0.bars.isEmpty }
     }
 
-    private static let margin: Double = 20
-    private static let valueWidth: Double = 96
-    private static let barWidth: Double = 228
-    private static let lineHeight: Double = 24
+    /// An image can't rearrange itself, so it has one column that fits a phone.
+    private static let width: Double = 400
+    private static let margin: Double = 12
+    private static let valueWidth: Double = 70
+    private static let lineHeight: Double = 20
+    /// The mean width of a character in a wide font, in font sizes.
+    private static let characterWidth: Double = 0.55
+    private static let fontSize: Double = 13
+    /// Longer names would leave too little for the bars, so they stand above them.
+    private static let besideNameLengthMax: Int = 26
 
     private var longestName: Int { panels.flatMap(\.bars).map(\.name.count).max() ?? 0 }
-    private var nameWidth: Double { max(76, 7 * Double(longestName)) }
-    private var panelWidth: Double { nameWidth + Self.barWidth + Self.valueWidth }
 
-    /// The background is opaque, since an image can't know whether its page is dark.
     var svg: String {
-        var parts: [String] = [Self.text(title, x: Self.margin, y: 28, #"font-size="16" font-weight="600""#)]
-        var top: Double = 60
-        for first in stride(from: 0, to: panels.count, by: 2) {
-            let row: ArraySlice<Panel> = panels[first...].prefix(2)
-            for (column, panel) in row.enumerated() {
-                let scaled: [Bar] = sharesScale ? panels.flatMap(\.bars) : panel.bars
-                let axis = Axis(scaled.flatMap(\.extent), .linear, label: Text.short)
-                parts += Self.draw(panel, on: axis, left: Self.margin + Double(column) * panelWidth, nameWidth: nameWidth, top: top)
-            }
-            top += Double(row.map(\.bars.count).max() ?? 0) * Self.lineHeight + 40
+        var top: Double = Self.margin
+        var parts: [String] = Self.paragraph(title, size: 15, #"font-weight="600""#, top: &top)
+        for panel in panels {
+            top += 10
+            parts += draw(panel, top: &top)
         }
         if let legend {
-            parts.append(Self.text(legend, x: Self.margin, y: top - 4, ##"fill="#5a6475""##))
-            top += 28
+            top += 10
+            parts += Self.paragraph(legend, ##"fill="#5a6475""##, top: &top)
         }
-        let width = Int(Self.margin + 2 * panelWidth)
-        let height = Int(top - 16)
-        return """
-            <svg xmlns="http://www.w3.org/2000/svg" width="\(width)" height="\(height)" viewBox="0 0 \(width) \(height)" role="img" \
-            font-family="system-ui, sans-serif" font-size="13" fill="#1d2430">
-            <title>\(HTML.escaped(title))</title>
-            <desc>\(HTML.escaped(description))</desc>
-            <rect width="\(width)" height="\(height)" rx="8" fill="#fff"/>
-            \(parts.joined(separator: "\n"))
-            </svg>
+        return Self.image(title, of: panels, parts, bottom: top, #" xmlns="http://www.w3.org/2000/svg""#)
+    }
 
-            """
+    /// Each panel is an image of its own, so that a wide window shows them side by side.
+    var html: String {
+        let images: [String] = panels.map { panel in
+            var top: Double = Self.margin
+            let parts: [String] = draw(panel, top: &top)
+            return Self.image(panel.title, of: [panel], parts, bottom: top)
+        }
+        return "<h3>\(HTML.escaped(title))</h3><div class=bars>\(images.joined())</div>"
+            + (legend.map { "<p>\(HTML.escaped($0))</p>" } ?? "")
     }
 
     /// The bars for a terminal.
@@ -91,27 +88,64 @@ struct BarChart {
         }
     }
 
-    /// The values as text, for screen readers and for diffs.
-    private var description: String {
-        panels.map { "\n\($0.title): " + $0.bars.map { "\($0.name) \($0.label)" }.joined(separator: "; ") + "." }.joined() + "\n"
+    /// The background is opaque, since an image can't know whether its page is dark. The description is for screen readers and for diffs.
+    private static func image(_ title: String, of panels: [Panel], _ parts: [String], bottom: Double, _ attributes: String = "") -> String {
+        let description = panels.map { "\n\($0.title): " + $0.bars.map { "\($0.name) \($0.label)" }.joined(separator: "; ") + "." }.joined()
+        let (width, height) = (Int(width), Int(bottom + margin))
+        return """
+            <svg\(attributes) width="\(width)" height="\(height)" viewBox="0 0 \(width) \(height)" role="img" \
+            font-family="system-ui, sans-serif" font-size="\(Int(fontSize))" fill="#1d2430">
+            <title>\(HTML.escaped(title))</title>
+            <desc>\(HTML.escaped(description))
+            </desc>
+            <rect width="\(width)" height="\(height)" rx="8" fill="#fff"/>
+            \(parts.joined(separator: "\n"))
+            </svg>
+
+            """
     }
 
-    private static func draw(_ panel: Panel, on axis: Axis, left: Double, nameWidth: Double, top: Double) -> [String] {
-        let origin: Double = left + nameWidth
-        func x(_ value: Double?) -> Double { origin + axis.share(value ?? 0) * barWidth }
-        var parts: [String] = [text(panel.title, x: left, y: top, #"font-weight="600""#)]
-        for (index, bar) in panel.bars.enumerated() {
-            let middle: Double = top + 20 + Double(index) * lineHeight
-            parts.append(text(bar.name, x: origin - 8, y: middle + 4.5, #"text-anchor="end""#))
-            parts.append(box(from: origin, to: x(bar.values.median), middle: middle, height: 16, bar.isHighlighted ? "#3b82f6" : "#b4bcc9"))
+    /// Moves `top` below the panel.
+    private func draw(_ panel: Panel, top: inout Double) -> [String] {
+        let axis = Axis((sharesScale ? panels.flatMap(\.bars) : panel.bars).flatMap(\.extent), .linear, label: Text.short)
+        let hasNamesAbove: Bool = longestName > Self.besideNameLengthMax
+        let origin: Double = Self.margin + (hasNamesAbove ? 0 : Double(longestName) * Self.fontSize * Self.characterWidth + 10)
+        let right: Double = Self.width - Self.margin
+        func x(_ value: Double?) -> Double { origin + axis.share(value ?? 0) * (right - Self.valueWidth - origin) }
+        var parts: [String] = Self.paragraph(panel.title, #"font-weight="600""#, top: &top)
+        for bar in panel.bars {
+            if hasNamesAbove { parts += Self.paragraph(bar.name, "", top: &top) }
+            let middle: Double = top + Self.lineHeight / 2
+            if !hasNamesAbove { parts.append(Self.text(bar.name, x: Self.margin, y: middle + 4.5, "")) }
+            let color: String = bar.isHighlighted ? "#3b82f6" : "#b4bcc9"
+            parts.append(Self.box(from: origin, to: x(bar.values.median), middle: middle, height: 16, color))
             if bar.range.count > 1 {
-                parts.append(box(from: x(bar.range.min()), to: x(bar.range.max()), middle: middle, height: 1.5, "#1d2430"))
+                parts.append(Self.box(from: x(bar.range.min()), to: x(bar.range.max()), middle: middle, height: 1.5, "#1d2430"))
             }
-            if let bound = bar.bound { parts.append(box(from: x(bound) - 1, to: x(bound) + 1, middle: middle, height: 22, "#c2410c")) }
+            if let bound = bar.bound { parts.append(Self.box(from: x(bound) - 1, to: x(bound) + 1, middle: middle, height: 19, "#c2410c")) }
             // Behind the line of the range, the median would look like the value at its end.
-            parts.append(text(bar.label, x: origin + barWidth + 8, y: middle + 4.5, #"text-anchor="start""#))
+            parts.append(Self.text(bar.label, x: right, y: middle + 4.5, #"text-anchor="end""#))
+            top += Self.lineHeight
         }
         return parts
+    }
+
+    /// Breaks the text into lines, since SVG does not. Moves `top` below them.
+    private static func paragraph(_ words: String, size: Double = fontSize, _ attributes: String, top: inout Double) -> [String] {
+        // Bold type is a tenth wider.
+        let lengthMax = Int((width - 2 * margin) / (size * characterWidth * 1.1))
+        var lines: [String] = []
+        for word in words.split(separator: " ") {
+            if let last = lines.last, last.count + word.count < lengthMax {
+                lines[lines.count - 1] += " " + word
+            } else {
+                lines.append(String(word))
+            }
+        }
+        return lines.map { line in
+            top += lineHeight
+            return text(line, x: margin, y: top - 6, #"font-size="\#(Int(size))" \#(attributes)"#)
+        }
     }
 
     private static func box(from left: Double, to right: Double, middle: Double, height: Double, _ color: String) -> String {

@@ -101,7 +101,7 @@ package struct FindingReport: Encodable {
 
     package var html: String {
         let tables: [String] = filled.map { HTML.section($0.title, note: $0.note, [HTML.table(table($0, $1))] + plots($1, of: $0)) }
-        let parts = [heading.isEmpty ? nil : HTML.list(heading), chart?.svg, origin.isEmpty ? nil : HTML.list(origin)].compactMap(\.self)
+        let parts = [heading.isEmpty ? nil : HTML.list(heading), chart?.html, origin.isEmpty ? nil : HTML.list(origin)].compactMap(\.self)
         let summary = parts.isEmpty ? [] : [HTML.section("Summary", parts)]
         return HTML.page(
             title: title, subtitle: subtitle, failures: failures,

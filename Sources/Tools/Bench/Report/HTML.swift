@@ -41,9 +41,12 @@ enum HTML {
     /// The first row contains the headings.
     static func table(_ rows: [[String]]) -> String {
         let head = rows.first.map { "<tr>" + $0.map { "<th>\(escaped($0))</th>" }.joined() + "</tr>\n" } ?? ""
-        let body = rows.dropFirst().map { "<tr>" + $0.map { "<td>\(escaped($0))</td>" }.joined() + "</tr>\n" }.joined()
+        let body = rows.dropFirst().map { "<tr>" + $0.map { "<td>\(cell($0))</td>" }.joined() + "</tr>\n" }.joined()
         return "<div class=scroll><table><thead>\(head)</thead><tbody>\(body)</tbody></table></div>\n"
     }
+
+    /// A narrow cell breaks its line, but not between a number and its unit.
+    private static func cell(_ text: String) -> String { escaped(text).replacing(#/(\d) /#) { "\($0.1)&nbsp;" } }
 
     private static let style = """
         :root{--ink:#1d2430;--soft:#667085;--line:#e4e7ec;--paper:#fff;--ground:#f5f6f8;
@@ -56,15 +59,17 @@ enum HTML {
         section{background:var(--paper);border:1px solid var(--line);border-radius:12px;padding:20px 22px;margin:20px 0}
         .failed{border:2px solid var(--c1)}.failed h2{color:var(--c1)}
         .cards{display:grid;grid-template-columns:repeat(auto-fit,minmax(150px,1fr));gap:14px}.cards b{display:block;font-size:24px;letter-spacing:-.02em}
-        .cards span{color:var(--soft);font-size:13px}.plots{display:grid;grid-template-columns:repeat(auto-fit,minmax(460px,1fr));gap:18px;margin-top:10px}
-        figure{margin:0;max-width:760px}figcaption{font-weight:600;font-size:14px;display:flex;justify-content:space-between;flex-wrap:wrap;gap:4px 16px}
+        .cards span{color:var(--soft);font-size:13px}.plots{display:grid;grid-template-columns:repeat(auto-fit,minmax(min(460px,100%),1fr));gap:18px;margin-top:10px}
+        .bars{display:grid;grid-template-columns:repeat(auto-fill,minmax(min(340px,100%),1fr));gap:10px;margin:8px 0 14px}
+        figure{margin:0;max-width:600px}figcaption{font-weight:600;font-size:14px;display:flex;justify-content:space-between;flex-wrap:wrap;gap:4px 16px}
         .legend{font-weight:400;color:var(--soft);display:flex;gap:14px;flex-wrap:wrap}.k::before{content:"";display:inline-block;width:14px;height:3px;
         border-radius:2px;margin-right:6px;vertical-align:middle;background:var(--c)}svg{width:100%;height:auto;display:block}
-        .grid{stroke:var(--line)}.tick{fill:var(--soft);font-size:16px;font-variant-numeric:tabular-nums}.mark{stroke:var(--soft);stroke-dasharray:3 3}
-        .marked{fill:var(--soft);font-size:16px}.line{fill:none;stroke:var(--c);stroke-width:1.8;stroke-linejoin:round}.dot{fill:var(--c)}.dashed{stroke-dasharray:5 5}
+        .grid{stroke:var(--line)}.tick{fill:var(--soft);font-size:12px;font-variant-numeric:tabular-nums}.mark{stroke:var(--soft);stroke-dasharray:3 3}
+        .marked{fill:var(--soft);font-size:12px}.line{fill:none;stroke:var(--c);stroke-width:1.8;stroke-linejoin:round}.dot{fill:var(--c)}.dashed{stroke-dasharray:5 5}
         .c0{--c:var(--c0)}.c1{--c:var(--c1)}.c2{--c:var(--c2)}.c3{--c:var(--c3)}.c4{--c:var(--c4)}.c5{--c:var(--c5)}
-        ul{margin:0;padding-left:18px}.scroll{overflow-x:auto}table{border-collapse:collapse;width:100%;font-size:14px;font-variant-numeric:tabular-nums;margin-top:10px}
-        th,td{text-align:right;padding:6px 10px;border-bottom:1px solid var(--line);white-space:nowrap}th{color:var(--soft);font-weight:500}
-        td:last-child{white-space:normal}th:first-child,td:first-child{text-align:left;padding-left:0}tr:last-child td{border-bottom:0}
+        ul{margin:0;padding-left:18px;overflow-wrap:anywhere}.scroll{overflow-x:auto}table{border-collapse:collapse;width:100%;font-size:14px;font-variant-numeric:tabular-nums;margin-top:10px}
+        th,td{text-align:right;padding:6px;border-bottom:1px solid var(--line)}th{color:var(--soft);font-weight:500;vertical-align:bottom}
+        th:first-child,td:first-child{text-align:left;padding-left:0;position:sticky;left:0;background:var(--paper)}tr:last-child td{border-bottom:0}
+        @media(max-width:560px){header,main{padding-inline:8px}section{padding:14px 10px}.tick,.marked{font-size:17px}}
         """
 }

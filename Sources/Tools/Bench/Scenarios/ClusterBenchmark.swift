@@ -35,10 +35,10 @@ package struct ClusterBenchmark: ParsableArguments {
     @Option(help: "How often each measurement is repeated; tables show medians.")
     var rounds: Int = 1
 
-    @Option(help: "How long each load is measured, also before and after a change.")
+    @Option(help: "How long each load is measured, also before and after a change.", transform: TimeOption.seconds)
     var seconds: Double = 3
 
-    @Option(help: ArgumentHelp("How long a cluster without load is watched.", valueName: "seconds"))
+    @Option(help: ArgumentHelp("How long a cluster without load is watched.", valueName: "seconds"), transform: TimeOption.seconds)
     var rest: Double = 30
 
     @Option(help: "How many keys there are.")
@@ -49,6 +49,12 @@ package struct ClusterBenchmark: ParsableArguments {
 
     @Option(help: "How often a node and decree apply are killed while the cluster grows.")
     var kills: Int = 4
+
+    @Option(
+        help: ArgumentHelp(
+            "The most of a core that each node gets in the scenario machines. With 0, or without root, the gain is only estimated.",
+            valueName: "percent"))
+    var quota: Double = 10
 
     @Option(parsing: .upToNextOption, help: "The types of the large keys.")
     var types: [LargeKey.Kind] = LargeKey.Kind.allCases
@@ -61,6 +67,7 @@ package struct ClusterBenchmark: ParsableArguments {
     package func run(on testbed: Testbed) throws -> FindingReport {
         try require(rounds >= 1 && keys >= 1 && rate >= 1 && kills >= 0, "rounds, keys and rate: at least 1; kills: at least 0")
         try require([seconds, rest].allSatisfy { $0 > 0 && $0 <= 10_000 }, "seconds and rest: above 0, up to 10000")
+        try require(quota == 0 || (1...100).contains(quota), "quota: 0, or 1 to 100 % of a core")
         for (_, unit, _, allowed) in scenarios.map(\.plan) {
             try require(sizes.allSatisfy(allowed.contains), "sizes: \(allowed.lowerBound) to \(allowed.upperBound) \(unit)")
         }

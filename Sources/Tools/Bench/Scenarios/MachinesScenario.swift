@@ -1,17 +1,21 @@
 import DecreeProcesses
+import Foundation
 
-/// Estimates how much more load a cluster takes if it has more machines.
+/// Measures how much more load a cluster takes if it has more machines.
 ///
-/// All nodes share this machine's cores, so their rates say nothing about that. On machines of their own, the node with the most CPU time
-/// for an operation of the cluster would set the rate. The gain is the ratio of those times, with three nodes and with more.
+/// All nodes share this machine's cores. So each gets the same small quota of CPU time, which stands for a machine of its own. The gain is
+/// the ratio of the rates with more nodes and with three. Without a quota it is estimated from the CPU time of the busiest node, which
+/// would set the rate.
 struct MachinesScenario {
     let options: ClusterBenchmark
     let testbed: Testbed
     let driver: DecreeDriver
     let record: RecordRow
 
-    static let busiest: String = "CPU of the busiest node per operation"
     static let gain: String = "gain"
+    static let quota: String = "share of a core"
+    /// The part of all cores that the nodes may get together. The load generators need the rest.
+    private static let nodesShareMax: Double = 0.6
 
     private typealias Load = (name: String, mix: Mix, pipeline: Int)
 
@@ -23,20 +27,41 @@ struct MachinesScenario {
     static func rowName(_ load: String, isBaseline: Bool) -> String { "\(load), \(isBaseline ? "three nodes" : "all nodes")" }
 
     func run(nodes count: Int) throws {
-        var baselines: [String: Double] = [:]
+        let share: Double? = share(ofEach: count)
+        var baselines: [String: (rate: Double, time: Double)] = [:]
         for nodes in [3, count] {
             let keys = try KeySpace(count: options.keys, prefixes: DecreeDriver.prefixes(ofShards: nodes / 3 * 2))
             let cluster: Cluster = try filledCluster(nodes: nodes, keys)
             defer { cluster.kill(cluster.nodes) }
+            if let share {
+                // With its quota, a node would spend the first loads on the fill's writes.
+                cluster.waitForDeferredWrites()
+                try cluster.limitCPU(toShare: share)
+            }
             for load in Self.loads {
                 let runs = try (0..<Self.runCount).map { try measure(load, keys, on: cluster, run: $0) }
-                let time: Double = runs.map(\.microseconds).median
-                var figures: [Figure] = [Figure(Self.busiest, time, .microseconds)]
-                if let baseline = baselines[load.name], time > 0 { figures.append(Figure(Self.gain, baseline / time, .ratio)) }
-                baselines[load.name] = time
+                let (rate, time) = (runs.map(\.rate).median, runs.map(\.microseconds).median)
+                var figures: [Figure] = [Figure("CPU of the busiest node per operation", time, .microseconds)]
+                if let share { figures += [Figure(Self.quota, share * 100, .percent), Figure("throughput", rate, .perSecond)] }
+                let gain: Double? = baselines[load.name].map { share == nil ? $0.time / time : rate / $0.rate }
+                if let gain, gain.isFinite { figures.append(Figure(share == nil ? "estimated gain" : Self.gain, gain, .ratio)) }
+                baselines[load.name] = (rate, time)
                 let errors: [String: Int] = runs.reduce([:]) { $0.merging($1.errors, uniquingKeysWith: +) }
                 record(Self.rowName(load.name, isBaseline: nodes == 3), Measurement(figures, errors: errors))
             }
+        }
+    }
+
+    /// The part of a core that each node gets. Nil if there is no quota.
+    private func share(ofEach count: Int) -> Double? {
+        guard options.quota > 0 else { return nil }
+        let share = min(options.quota / 100, Self.nodesShareMax * Double(ProcessInfo.processInfo.activeProcessorCount) / Double(count))
+        do {
+            _ = try ControlGroup(.cpu(share: share))
+            return share
+        } catch {
+            testbed.say("The gain is only estimated, from CPU times: \(error)")
+            return nil
         }
     }
 
@@ -60,7 +85,7 @@ struct MachinesScenario {
 
     /// Each node has its own load generator, whose clients use the keys of all shards.
     private func measure(_ load: Load, _ keys: KeySpace, on cluster: Cluster, run: Int) throws -> (
-        microseconds: Double, errors: [String: Int]
+        rate: Double, microseconds: Double, errors: [String: Int]
     ) {
         let ids: [Int32] = cluster.processes.values.map(\.identifier)
         let before: [Double] = ids.map { Usage([$0]).cpu }
@@ -82,6 +107,6 @@ struct MachinesScenario {
         guard completed > 0, !cluster.hasEndedNode else {
             throw BenchFailure("\(load.name) on \(ids.count) nodes has no success, or a node has ended (\(Text.errors(errors)))")
         }
-        return (busiest / Double(completed), errors)
+        return (outcomes.map(\.result.perSecond).reduce(0, +), busiest / Double(completed), errors)
     }
 }

@@ -12,10 +12,13 @@ final class Cluster {
     /// The subcommand that `run` has started, and its log.
     private var subcommand: (process: ChildProcess, log: String)?
     private let syncDelay: SyncDelay?
+    private let say: (String) -> Void
     /// The device of the servers' files. Nil if its I/Os can't be counted.
     let device: BlockDevice?
     /// One for each node, if their memory is limited.
-    private let memoryGroups: [MemoryGroup]?
+    private let memoryGroups: [ControlGroup]?
+    /// The kernel removes a group only once its server has ended, so they live as long as the cluster.
+    private var cpuGroups: [ControlGroup] = []
     /// Nil unless syncs are delayed, or the power is to be cut.
     private(set) var disk: DiskSupervisor?
 
@@ -28,7 +31,8 @@ final class Cluster {
         for endpoint in driver.endpoints { try Self.requireFree(endpoint, for: driver) }
         self.driver = driver
         syncDelay = testbed.syncDelay
-        memoryGroups = try testbed.memoryBytes.map { limit in try driver.endpoints.map { _ in try MemoryGroup(byteCount: limit) } }
+        say = testbed.say
+        memoryGroups = try testbed.memoryBytes.map { limit in try driver.endpoints.map { _ in try ControlGroup(.memory(bytes: limit)) } }
         directory = "\(testbed.directory)/system-\(driver.name.lowercased().filter { $0.isASCII && ($0.isLetter || $0.isNumber) })"
         try FileManager.default.createDirectory(atPath: directory, withIntermediateDirectories: true)
         device = BlockDevice(holding: directory)
@@ -93,6 +97,15 @@ final class Cluster {
         disk = try syncDelay.map { try DiskSupervisor(delay: $0) }
     }
 
+    /// Limits each running node to a part of one core's time.
+    func limitCPU(toShare share: Double) throws(BenchFailure) {
+        for process in processes.values {
+            let group = try ControlGroup(.cpu(share: share))
+            cpuGroups.append(group)
+            try group.add(process.identifier)
+        }
+    }
+
     /// Stops a node's process while `body` runs. Its connections stay open.
     func freeze(_ node: Int, during body: () throws -> Void) rethrows {
         processes[node]?.signal(SIGSTOP)
@@ -131,22 +144,30 @@ final class Cluster {
 
     /// Waits until every writable node has acknowledged a write, and every node is in contact with a leader and has caught up.
     func waitUntilWritable() throws {
-        for endpoint in driver.writableEndpoints {
-            var refusal = ""
-            try wait("a write (\(refusal))", seconds: 60) {
-                do {
-                    try write(through: endpoint)
-                    return true
-                } catch {
-                    refusal = "\(error)"
-                    return false
-                }
-            }
-        }
+        for endpoint in driver.writableEndpoints { try waitForWrite(through: endpoint) }
         for node in nodes { try waitUntilCurrent(node) }
         // Such a system would be compared at full speed with systems that are slowed down.
         if syncDelay != nil, driver.isDurable, disk?.totals.count == 0 {
             throw BenchFailure("can't delay the syncs of \(driver.name): it has acknowledged writes without fsync or fdatasync")
+        }
+    }
+
+    private func waitForWrite(through endpoint: Endpoint) throws {
+        let secondsMax = 60.0
+        var silence: Deadline? = Deadline(10)
+        var refusal = ""
+        try wait("a write (\(refusal))", seconds: secondsMax) {
+            do {
+                try write(through: endpoint)
+                return true
+            } catch let failure as BenchFailure where !failure.isPermanent {
+                refusal = "\(failure)"
+            }
+            if silence?.isPast == true {
+                silence = nil
+                say("\(driver.name) takes no write yet, and gets up to \(Text.short(secondsMax)) s: \(refusal)")
+            }
+            return false
         }
     }
 
@@ -185,11 +206,11 @@ final class Cluster {
     }
 
     /// Polls a condition. Throws an error after the timeout, or as soon as a server has ended by itself.
-    func wait(_ what: @autoclosure () -> String, seconds: Double = 300, until condition: () -> Bool) throws {
+    func wait(_ what: @autoclosure () -> String, seconds: Double = 300, until condition: () throws -> Bool) throws {
         var lastLines: String { nodes.map { Self.lastLine(log($0)) }.joined(separator: " | ") }
         let holds = try Deadline(seconds).wait(pollMilliseconds: 5) {
             if let subcommand, case .exited(1...)? = subcommand.process.poll() { throw BenchFailure(String(Self.lastLine(subcommand.log))) }
-            guard let ended = processes.first(where: { $0.value.poll() != nil }) else { return condition() }
+            guard let ended = processes.first(where: { $0.value.poll() != nil }) else { return try condition() }
             let advice = ended.value.poll() == .exited(0) ? " without an error (a server has to stay in the foreground)" : ""
             throw BenchFailure("node \(ended.key + 1) of \(driver.name) has ended\(advice): \(lastLines)")
         }

@@ -10,13 +10,13 @@ package struct Testbed {
     var syncDelay: SyncDelay?
     /// The memory of each server, with the kernel's cache of its files. Nil sets no limit.
     var memoryBytes: Int?
-    /// Reports progress.
-    let say: (String) -> Void
+    /// Reports progress, from any thread.
+    let say: @Sendable (String) -> Void
     /// Gets the report so far after each measurement, so that an interrupted benchmark keeps its figures.
     var save: (FindingReport) -> Void
 
     package init(
-        program: String, directory: String, syncDelay: SyncDelay? = nil, say: @escaping (String) -> Void,
+        program: String, directory: String, syncDelay: SyncDelay? = nil, say: @escaping @Sendable (String) -> Void,
         save: @escaping (FindingReport) -> Void = { _ in }
     ) {
         self.program = program

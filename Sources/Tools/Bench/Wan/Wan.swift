@@ -14,16 +14,19 @@ package struct Wan: ParsableArguments {
 
     @Option(
         parsing: .upToNextOption,
-        help: ArgumentHelp("Round trips between datacenters 1 and 2, 1 and 3, 2 and 3.", valueName: "milliseconds"))
+        help: ArgumentHelp("Round trips between datacenters 1 and 2, 1 and 3, 2 and 3.", valueName: "milliseconds"),
+        transform: TimeOption.milliseconds)
     var rtt: [Double] = [30, 60, 90]
 
-    @Option(help: ArgumentHelp("The largest random extra delay, in each direction.", valueName: "milliseconds"))
+    @Option(
+        help: ArgumentHelp("The largest random extra delay, in each direction.", valueName: "milliseconds"),
+        transform: TimeOption.milliseconds)
     var jitter: Double = 0
 
     @Option(help: ArgumentHelp("The share of datagrams that are dropped.", valueName: "percent"))
     var loss: Double = 0
 
-    @Option(help: "How long each of the three loads is measured.")
+    @Option(help: "How long each of the three loads is measured.", transform: TimeOption.seconds)
     var seconds: Double = 20
 
     @Option(help: ArgumentHelp("The rate of each kind of operation, for each datacenter and shard.", valueName: "per-second"))
@@ -84,7 +87,7 @@ package struct Wan: ParsableArguments {
         testbed.record(Measurement(try relay.stop().figures + [Figure("elections", elections)]), "relay", "relay", in: &report)
         let figures = WanFigures(report)
         report.chart = figures.chart
-        try pages?.write(figures)
+        try pages?.write(figures, machine: Machine(testbed: testbed).description([driver]))
         return report
     }
 

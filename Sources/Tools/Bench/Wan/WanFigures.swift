@@ -22,17 +22,14 @@ struct WanFigures {
             sharesScale: true)
     }
 
+    /// The plot has the medians.
     var markdown: String {
-        let head: [String] = ["clients in", "`reads`", "read", "p99", "reads \(Self.forwarded)", "write", "p99"]
         let lines: [[String]] = Wan.Reads.allCases.flatMap { reads in
             zip(rows(.read, reads), rows(.write, reads)).map { read, write -> [String] in
-                [
-                    read.system, "`\(reads)`", median(read), cell("p99", read), cell(Self.forwarded, read), median(write),
-                    cell("p99", write),
-                ]
+                [read.system, "`\(reads)`", cell("p99", read), cell("p99", write)]
             }
         }
-        return Text.markdownTable([head] + lines)
+        return Text.markdownTable([["clients in", "`reads`", "p99 of reads", "p99 of writes"]] + lines)
     }
 
     /// One for each datacenter.
@@ -54,5 +51,4 @@ struct WanFigures {
 
     private func value(_ name: String, _ row: Finding) -> Double? { row.figures.first { $0.name == name }?.value }
     private func cell(_ name: String, _ row: Finding) -> String { row.figures.filter { $0.name == name }.summary ?? "–" }
-    private func median(_ row: Finding) -> String { "\(cell("p50", row)) (\(Text.short((value("bound", row) ?? 0) / 1000)))" }
 }

@@ -1,0 +1,59 @@
+import Foundation
+
+/// A cgroup that limits the memory or the CPU time of one server.
+package final class ControlGroup {
+    package enum Limit {
+        /// The kernel's cache of the server's files counts against it.
+        case memory(bytes: Int)
+        /// A part of one core's time, from 0 to 1.
+        case cpu(share: Double)
+
+        /// The CPU time that a server gets at once. A larger slice would make it pause so long that its peers elect a leader.
+        private static let sliceMicroseconds = 2000
+
+        fileprivate var controller: Substring { if case .memory = self { "memory" } else { "cpu" } }
+
+        /// Returns the folder that gets the group, and the group's files with their values. `membership` is the text of `/proc/self/cgroup`.
+        package func layout(membership: String) -> (parent: String, files: KeyValuePairs<String, String>) {
+            let own = membership.split(separator: "\n").map { $0.split(separator: ":", maxSplits: 2) }
+                .first { $0.count == 3 && $0[1].split(separator: ",").contains(controller) }
+            // In the second version of cgroups, only the root may have both processes and limited children.
+            let parent = "/sys/fs/cgroup" + (own.map { "/\(controller)\($0[2])" } ?? "")
+            switch self {
+            case .memory(let bytes): return (parent, own == nil ? ["memory.max": "\(bytes)"] : ["memory.limit_in_bytes": "\(bytes)"])
+            case .cpu(let share):
+                let (slice, period) = (Self.sliceMicroseconds, Int((Double(Self.sliceMicroseconds) / share).rounded()))
+                if own == nil { return (parent, ["cpu.max": "\(slice) \(period)"]) }
+                return (parent, ["cpu.cfs_period_us": "\(period)", "cpu.cfs_quota_us": "\(slice)"])
+            }
+        }
+    }
+
+    private let path: String
+
+    init(_ limit: Limit) throws(BenchFailure) {
+        let (parent, files) = limit.layout(membership: text(ofFile: "/proc/self/cgroup"))
+        path = "\(parent)/decree-bench-\(UUID().uuidString)"
+        let problem = "can't limit \(limit.controller) with the cgroup \(path)"
+        guard mkdir(path, 0o755) == 0 else { throw BenchFailure("\(problem): \(Socket.lastError): run as root, outside a container") }
+        guard files.allSatisfy({ set($0.key, to: $0.value) }) else {
+            throw BenchFailure("\(problem): \(Socket.lastError): enable that controller in \(parent)/cgroup.subtree_control")
+        }
+        // Each version of cgroups has one of these files, unless the kernel lacks swap.
+        if case .memory = limit { _ = set("memory.swap.max", to: "0") || set("memory.swappiness", to: "0") }
+    }
+
+    deinit { rmdir(path) }
+
+    /// The words in front of a server's command. A node reads its memory limit when it starts, so it has to be in the group by then.
+    var launcher: [String] { ["/bin/sh", "-c", #"echo $$ > "$0" && exec "$@""#, "\(path)/cgroup.procs"] }
+
+    /// Moves a running process into the group.
+    func add(_ process: Int32) throws(BenchFailure) {
+        guard set("cgroup.procs", to: "\(process)") else { throw BenchFailure("can't move a server into \(path): \(Socket.lastError)") }
+    }
+
+    private func set(_ name: String, to value: String) -> Bool {
+        (try? FileHandle(forWritingAtPath: "\(path)/\(name)")?.write(contentsOf: Data(value.utf8))) != nil
+    }
+}
