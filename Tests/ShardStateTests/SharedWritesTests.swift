@@ -18,10 +18,11 @@ private struct SharingShard {
 
     init() throws { try apply(.openSession(timeToLive: 1000)) }
 
-    @discardableResult mutating func apply(_ mutation: Mutation, sequence: UInt64? = nil) throws -> Outcome {
+    @discardableResult mutating func apply(_ mutation: Mutation, sequence: UInt64? = nil, isOrdered: Bool = false) throws -> Outcome {
         slot += 1
         let command = SessionCommand(
-            session: session, sequence: sequence ?? slot, answeredBelow: 0, mutation: mutation, time: time, answerBytesMax: 1 << 20,
+            session: session, sequence: sequence ?? slot, answeredBelow: 0, isOrdered: isOrdered, mutation: mutation, time: time,
+            answerBytesMax: 1 << 20,
             workMax: workMax, rules: .newest)
         var events: [ApplyEvent] = []
         let outcome = try table.apply(try SessionCommand(bytes: command.bytes), slot: slot, stamp: 0) { event, _ in events.append(event) }
@@ -76,6 +77,34 @@ private struct SharingShard {
         #expect(try shard.read("EXISTS c") == .failed(.locked))
         try shard.apply(.step(workMax: 20, unlocksFlushes: true))
         #expect(shard.late == [.transaction(Array(repeating: .integer(1), count: 7))])
+    }
+
+    @Test(arguments: ["EXPIRE # 9", "SETBIT # 5 1"], [false, true]) func changesOfManyLongStringsTakeSteps(line: String, haveWaited: Bool)
+        throws
+    {
+        var shard = try SharingShard()
+        let keys = (0..<12).map { "k\($0)" }
+        for key in keys { try shard.apply(.request("SETRANGE \(key) 1000000 x")) }
+        shard.workMax = 400
+        let writes = try keys.map { try Mutation.request(line.replacing("#", with: $0)) }
+        if haveWaited {
+            try shard.lock("DEL " + keys.joined(separator: " "))
+            for write in writes { try shard.apply(write, isOrdered: true) }
+            try shard.apply(.twoPhase(.abort(transaction)))
+        } else {
+            let effects = Transaction(conditions: [], commands: writes.map { .mutation($0) }, reply: [0])
+            #expect(try shard.apply(.transaction(effects)) == .failed(.deferred))
+        }
+        #expect(shard.written.count < 9)
+        for _ in 0..<12 { try shard.apply(.step(workMax: 400, unlocksFlushes: true)) }
+        #expect(shard.written == writes)
+    }
+
+    @Test func manyChangesOfOneLongStringAreShort() throws {
+        var shard = try SharingShard()
+        try shard.apply(.request("SETRANGE k 16000000 x"))
+        let writes = try (0..<100).map { Command.mutation(try .request("SETBIT k \($0) 1")) }
+        #expect(try shard.apply(.transaction(Transaction(conditions: [], commands: writes))) != .failed(.deferred))
     }
 
     /// Its node sends the whole entry again, so none of its writes may have happened.

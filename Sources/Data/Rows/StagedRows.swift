@@ -83,6 +83,7 @@ package struct StagedRows: Rows {
             // What a string grows by is work too: one bit may make megabytes.
             let keptBytes: Int = try limit.countsWholeStrings || state(of: key)?.kind != nil ? 0 : length(of: key) ?? 0
             try limit.spend(Work.write + Work.ofBytes(max(value.count - keptBytes, 0)))
+            if limit.countsKeptBytes, !isChanged(key) { try limit.spend(Work.ofKeptBytes(keptBytes)) }
         }
         try putString(key, value, expiry, slot)
     }

@@ -8,6 +8,7 @@ struct CommandRun {
     private let slot: UInt64
     private(set) var progress: CommandProgress
     private(set) var workLeft: Int
+    private var lastChargedKey: Key?
 
     init(_ command: SessionCommand, slot: UInt64, _ progress: consuming CommandProgress, workLeft: Int) {
         self.command = command
@@ -26,7 +27,9 @@ struct CommandRun {
         let isFirst = try exchange(&progress.lastStep, with: step) == 0 && !goesWriteByWrite(interpreter, over: rows)
         if isFirst, rows.isTraced { try report(.willWrite(command.mutation, slot: slot, position: nil), &rows) }
         if isFirst, let outcome = try performIfShort(isAtOwnSlot: step == slot, &interpreter, on: &rows, report: report) {
-            if step != slot { try report(.wrote(command.mutation, slot: slot, isLast: true, isRefused: outcome.isRefusal), &rows) }
+            guard step != slot else { return outcome }
+            if case .write(let write) = command.mutation { try chargeKeptString(of: write, in: rows) }
+            try report(.wrote(command.mutation, slot: slot, isLast: true, isRefused: outcome.isRefusal), &rows)
             return outcome
         }
         interpreter.followRules(of: command)
@@ -34,6 +37,7 @@ struct CommandRun {
         switch command.mutation {
         case .write(let write):
             let outcome = try proceed(write, &interpreter, on: &rows)
+            if step != slot { try chargeKeptString(of: write, in: rows) }
             // Most commands finish in their own entry, and need no report.
             if step != slot || outcome == nil {
                 try report(.wrote(command.mutation, slot: slot, isLast: outcome != nil, isRefused: outcome?.isRefusal == true), &rows)
@@ -64,7 +68,7 @@ struct CommandRun {
     ) throws -> Outcome? {
         // A write without a limit in its entry has the rules of an earlier release, or is always short.
         if case .write = command.mutation, command.workMax != nil, interpreter.serves(command.mutation, rules: command.rules) { return nil }
-        let limit = WorkLimit(workLeft, countsWholeStrings: command.rules < .fourth)
+        let limit = WorkLimit(workLeft, countsWholeStrings: command.rules < .fourth, countsKeptBytes: command.rules >= .seventh)
         defer { workLeft = limit.workLeft - 2 * Work.lookUp - Work.write }
         guard case .transaction(let transaction) = command.mutation, command.workMax != nil else {
             return try interpreter.perform(command, slot: slot, on: &rows, limit: command.workMax == nil ? nil : limit)
@@ -100,6 +104,15 @@ struct CommandRun {
         return outcome
     }
 
+    /// Keeps a step from bringing any number of long strings into the table's batch. Both marks in the guard mean feature level 7.
+    private mutating func chargeKeptString(of write: AnyWrite, in rows: some ReadableRows) throws {
+        guard command.isOrdered || command.rules >= .seventh, exchange(&lastChargedKey, with: write.firstKey) != write.firstKey else {
+            return
+        }
+        guard let state = try rows.state(of: write.firstKey), state.kind == nil else { return }
+        workLeft -= Work.ofKeptBytes(try rows.length(of: write.firstKey) ?? 0)
+    }
+
     /// A script has seen the result of its writes already. So a write goes in steps only if it then does the same as in one go.
     private mutating func proceed(inTransaction write: AnyWrite, _ interpreter: inout Interpreter, on rows: inout some Rows) throws
         -> Outcome?
@@ -132,6 +145,7 @@ struct CommandRun {
                         .willWrite(.write(write), slot: slot, position: transaction.position(ofCommandAt: progress.doneCount)), &rows)
                 }
                 outcome = try proceed(inTransaction: write, &interpreter, on: &rows)
+                try chargeKeptString(of: write, in: rows)
                 try report(.wrote(.write(write), slot: slot, isLast: outcome != nil, isRefused: outcome?.isRefusal == true), &rows)
             case .mutation: preconditionFailure("a transaction has no other mutations than writes")
             }
