@@ -299,6 +299,15 @@ private final class Leader: ProcedurePort {
         #expect(view.timeLimit.current == .milliseconds(2500))
     }
 
+    @Test func aShortRequestTimeoutAllowsFewerKeysInOvertime() throws {
+        let limit = ScriptTimeLimit(initial: .milliseconds(100), growthMax: .milliseconds(700))
+        let row = FoundRow(content: .string([1]), expiresAt: nil)
+        for _ in 0..<10_000 { limit.recordKeyRead(row) }
+        #expect(limit.current == .milliseconds(800))
+        limit.recordKeyRead(row)
+        #expect(limit.current == .milliseconds(100))
+    }
+
     @Test(arguments: [(100, false, 3200), (4000, true, 3200), (4000, false, 4200)])
     func onlyStoredDataEarnsOvertime(count: Int, listsKeys: Bool, milliseconds: Int64) throws {
         let leader = try leaderWithLongScript(count: count, listsKeys: listsKeys)

@@ -1,5 +1,5 @@
 package import DecreePaxos
-import DecreeRows
+package import DecreeRows
 import Synchronization
 
 /// How long one run of a slow script may take (docs/internals/scripts.md). The limit grows with each stored key or element that the script
@@ -20,15 +20,16 @@ package final class ScriptTimeLimit: Sendable {
 
     /// What reading one key or element adds to the limit. It is several times what such a read takes on a busy machine.
     private static let growthPerRow = TimeSpan(nanoseconds: 250_000)
-    /// A script that reads more keys than this falls back to the initial limit. To apply its log entry, the table checks each of those
-    /// keys for changes, and serves nobody else meanwhile. This many take about a second.
-    private static let keyReadsMax = 250_000
 
     private let initial: TimeSpan
+    /// A script that reads more keys than this falls back to the initial limit. To apply its log entry, the table checks each of those
+    /// keys for changes, and serves nobody else meanwhile. That takes about 4 µs for a key, and has to end well within a request timeout.
+    private let keyReadsMax: Int64
     private let state: Mutex<State>
 
     package init(initial: TimeSpan, growthMax: TimeSpan) {
         self.initial = initial
+        keyReadsMax = min(250_000, initial.nanoseconds / 10_000)
         state = Mutex(State(growthMax: growthMax))
     }
 
@@ -36,10 +37,10 @@ package final class ScriptTimeLimit: Sendable {
     var growth: TimeSpan { state.withLock { min(Self.growthPerRow * $0.storedRowCount, $0.growthMax) } }
 
     /// Counts one key that the script has read. `row` is nil if the key does not exist.
-    func recordKeyRead(_ row: FoundRow?) {
+    package func recordKeyRead(_ row: FoundRow?) {
         state.withLock { state in
             state.keyReadCount += 1
-            if state.keyReadCount > Self.keyReadsMax { state.growthMax = .zero }
+            if state.keyReadCount > keyReadsMax { state.growthMax = .zero }
             if row != nil { state.keyHitCount += 1 }
             if case .collection(let collection)? = row?.content { state.totalCollectionCardinality &+= collection.count }
         }
