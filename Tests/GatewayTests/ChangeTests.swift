@@ -51,6 +51,17 @@ import Testing
         #expect(!client.service.reportsChanges)
     }
 
+    @Test func aKeyFindsItsPrefixAmongAsManyAsAClientMayHave() throws {
+        let client = try tracker("BCAST", "PREFIX", "z")
+        try client.send(request(["CLIENT", "TRACKING", "ON", "BCAST"] + (1..<10_000).flatMap { ["PREFIX", "\($0):"] }))
+        #expect(try client.received() == "+OK\r\n")
+        #expect(try client.ask("CLIENT", "TRACKING", "ON", "BCAST", "PREFIX", "a").hasPrefix("-ERR a client may track at most"))
+        for key in ["1:", "77:x", "9999:x", "z", "zz", "", "0", "77", "a", "{"] {
+            client.gateway.keysChanged(change(key, .string("set")))
+            #expect(try client.received() == (key.contains(":") || key.hasPrefix("z") ? invalidated(key) : ""), "\(key)")
+        }
+    }
+
     @Test func manyStaleShardsShareTheirInvalidations() throws {
         let client = try tracker("BCAST")
         for _ in 0..<100 { client.gateway.keysChanged(nil) }

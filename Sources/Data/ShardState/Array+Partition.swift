@@ -1,6 +1,6 @@
 extension Array {
     /// A binary search for the first element that satisfies `isInSecondPart`. All later ones have to satisfy it too.
-    func partitioningIndex(where isInSecondPart: (Element) -> Bool) -> Int {
+    package func partitioningIndex(where isInSecondPart: (Element) -> Bool) -> Int {
         var range = indices
         while !range.isEmpty {
             let middle = range.lowerBound + range.count / 2

@@ -13,7 +13,7 @@ struct ClientTracking {
             /// The keys that the client reads are tracked, except right after `CLIENT CACHING NO`.
             case optOut
             /// All keys with one of the prefixes are tracked, whether the client has read them or not.
-            case broadcast(prefixes: [[UInt8]])
+            case broadcast(BroadcastPrefixes)
         }
 
         var kind: Kind
@@ -41,7 +41,7 @@ struct ClientTracking {
     }
 
     private var trackedKeys = TrackedKeyIndex()
-    private var broadcastPrefixesByClient: [UInt64: [[UInt8]]] = [:]
+    private var broadcastPrefixesByClient: [UInt64: BroadcastPrefixes] = [:]
     /// Each tracking client's options, as they were when it turned tracking on.
     private(set) var modesByClient: [UInt64: Mode] = [:]
     /// The ACL user of each tracking client whose ACL rules forbid some keys, by the client's id.
@@ -54,7 +54,7 @@ struct ClientTracking {
 
     var keyCount: Int { trackedKeys.clientsByKey.count }
     var clientKeyPairCount: Int { trackedKeys.clientKeyPairCount }
-    var prefixCount: Int { Set(broadcastPrefixesByClient.values.joined()).count }
+    var prefixCount: Int { Set(broadcastPrefixesByClient.values.lazy.flatMap(\.all)).count }
 
     /// Sets a client's tracking options. A nil `mode` ends its tracking.
     mutating func set(_ mode: Mode?, for client: UInt64, of user: User?) {
@@ -87,7 +87,7 @@ struct ClientTracking {
             }
         }
         guard let prefixes = broadcastPrefixesByClient[client] else { return changed }
-        return changed.filter { key in prefixes.contains { key.starts(with: $0) } }
+        return changed.filter(prefixes.matches)
     }
 
     /// Returns the tracked keys beyond `keysMax`, which the caller evicts by invalidating them. A `keysMax` of 0 allows any number, as in
@@ -118,10 +118,7 @@ struct ClientTracking {
         var invalidations = read.map { (client: $0.key, keys: $0.value) }
         // Clients in broadcast mode get one invalidation message for each matching prefix, as in Redis.
         for (client, prefixes) in broadcastPrefixesByClient where client != writer {
-            for prefix in prefixes {
-                let named = keys.filter { $0.starts(with: prefix) }
-                if !named.isEmpty { invalidations.append((client, named)) }
-            }
+            invalidations += prefixes.groups(of: keys).map { (client, $0) }
         }
         guard !keyRestrictedUsersByClient.isEmpty else { return invalidations }
         return invalidations.compactMap { client, keys -> (client: UInt64, keys: [[UInt8]])? in

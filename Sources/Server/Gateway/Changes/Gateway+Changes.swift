@@ -107,7 +107,7 @@ extension Gateway {
             case .optOut: mode.cachingChoice != false
             // Even in broadcast mode, the keys of a read are tracked until its reply. If their invalidation overtakes the reply, it can
             // then be sent again after the reply.
-            case .broadcast(let prefixes): keys?.contains { key in prefixes.contains { key.starts(with: $0) } } ?? true
+            case .broadcast(let prefixes): keys?.contains(where: prefixes.matches) ?? true
             }
         mode.cachingChoice = nil
         client.tracking = mode

@@ -45,9 +45,9 @@ enum TrackingCommands {
         case .everyKeyRead: flags = ["on"]
         case .optIn: flags = ["on", "optin"]
         case .optOut: flags = ["on", "optout"]
-        case .broadcast(let all):
+        case .broadcast(let tracked):
             flags = ["on", "bcast"]
-            prefixes = all
+            prefixes = tracked.all
         }
         if let next = client.tracking?.cachingChoice { flags.append(next ? "caching-yes" : "caching-no") }
         if client.tracking?.ignoresOwnWrites == true { flags.append("noloop") }
@@ -108,8 +108,9 @@ enum TrackingCommands {
         let before = client.tracking?.kind
         let kind: ClientTracking.Mode.Kind
         if isBroadcast {
-            let earlier: [[UInt8]] = if case .broadcast(let prefixes)? = before { prefixes } else { [] }
-            kind = .broadcast(prefixes: try mergedBroadcastPrefixes(earlier, prefixes))
+            var tracked = if case .broadcast(let earlier)? = before { earlier } else { BroadcastPrefixes() }
+            try tracked.add(prefixes)
+            kind = .broadcast(tracked)
         } else {
             kind = isOptIn ? .optIn : isOptOut ? .optOut : .everyKeyRead
         }
@@ -124,23 +125,5 @@ enum TrackingCommands {
             ClientTracking.Mode(
                 kind: kind, redirectClientID: redirect, ignoresOwnWrites: ignoresOwnWrites, noLoopScriptToken: gateway.parser.random()))
         return .reply(.ok)
-    }
-
-    /// Returns the client's earlier `BCAST` prefixes with the new ones added, and throws if any two overlap. With no prefix at all, the
-    /// result is the empty prefix, which matches all keys.
-    private static func mergedBroadcastPrefixes(_ earlier: [[UInt8]], _ prefixes: [[UInt8]]) throws(RequestError) -> [[UInt8]] {
-        let known = Set<[UInt8]>(earlier)
-        let all: [[UInt8]] = prefixes.isEmpty && earlier.isEmpty ? [[]] : earlier + prefixes.filter { !known.contains($0) }
-        // Find overlapping prefixes by sorting: if any two overlap, then two adjacent ones do. Comparing all pairs would stall the event
-        // loop.
-        let order: [Int] = all.indices.sorted { all[$0].lexicographicallyPrecedes(all[$1]) }
-        for (shorter, longer) in zip(order, order.dropFirst()) where all[longer].starts(with: all[shorter]) {
-            let new = String(decoding: all[max(shorter, longer)], as: UTF8.self)
-            let old = String(decoding: all[min(shorter, longer)], as: UTF8.self)
-            let (one, two, which) = min(shorter, longer) < earlier.count ? (new, old, "an existing") : (old, new, "another provided")
-            throw RequestError(
-                "ERR Prefix '\(one)' overlaps with \(which) prefix '\(two)'. Prefixes for a single client must not overlap.")
-        }
-        return all
     }
 }

@@ -1,0 +1,47 @@
+import DecreeCommands
+import DecreeRESP
+import DecreeRows
+import DecreeShardState
+
+/// The prefixes that a client has given to `CLIENT TRACKING … BCAST`. No two overlap, so a key has at most one, and a search finds it.
+struct BroadcastPrefixes: Hashable {
+    /// Each change sorts all prefixes on an event loop, and their memory counts for no client.
+    private static let countMax: Int = 10_000
+    private static let bytesMax: Int = 1 << 20
+
+    /// Ascending.
+    private(set) var all: [Bytes] = []
+
+    /// With no prefix at all, the set gets the empty prefix, which matches all keys.
+    mutating func add(_ prefixes: [Bytes]) throws(RequestError) {
+        let known = Set<Bytes>(all)
+        let merged: [Bytes] = prefixes.isEmpty && all.isEmpty ? [[]] : all + prefixes.filter { !known.contains($0) }
+        guard merged.count <= Self.countMax, merged.reduce(0, { $0 + $1.count }) <= Self.bytesMax else {
+            throw RequestError("ERR a client may track at most 10,000 prefixes, of 1 MiB together: use fewer and shorter ones")
+        }
+        // If any two prefixes overlap, then two adjacent ones do.
+        let order: [Int] = merged.indices.sorted { merged[$0].lexicographicallyPrecedes(merged[$1]) }
+        for (shorter, longer) in zip(order, order.dropFirst()) where merged[longer].starts(with: merged[shorter]) {
+            let new = String(decoding: merged[max(shorter, longer)], as: UTF8.self)
+            let old = String(decoding: merged[min(shorter, longer)], as: UTF8.self)
+            let (one, two, which) = min(shorter, longer) < all.count ? (new, old, "an existing") : (old, new, "another provided")
+            throw RequestError(
+                "ERR Prefix '\(one)' overlaps with \(which) prefix '\(two)'. Prefixes for a single client must not overlap.")
+        }
+        all = order.map { merged[$0] }
+    }
+
+    func matches(_ key: Key) -> Bool { index(ofPrefixOf: key) != nil }
+
+    /// The keys that match, in one group for each prefix.
+    func groups(of keys: [Key]) -> [[Key]] {
+        var groups: [Int: [Key]] = [:]
+        for key in keys { if let index = index(ofPrefixOf: key) { groups[index, default: []].append(key) } }
+        return groups.sorted { $0.key < $1.key }.map(\.value)
+    }
+
+    private func index(ofPrefixOf key: Key) -> Int? {
+        let end: Int = all.partitioningIndex { key.lexicographicallyPrecedes($0) }
+        return end > 0 && key.starts(with: all[end - 1]) ? end - 1 : nil
+    }
+}
