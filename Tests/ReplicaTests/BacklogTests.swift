@@ -128,6 +128,38 @@ import Testing
         #expect(try write(on: connection).orderedPredecessor == waiting.id)
     }
 
+    @Test func noWriteOfANewSessionPassesOneThatWaitsInTheLog() throws {
+        let (clock, leader, connection) = (try LoneShard(), NodeID(rawValue: 2), ConnectionID(rawValue: 5))
+        var sent: [CommandID] = []
+        var replies: [ServiceReply] = []
+        let clients = ShardClients(clock.server.settings, clock) { message, _ in
+            if case .propose(let session, let sequence, _, _) = message { sent.append(CommandID(session: session, sequence: sequence)) }
+        }
+        func write() {
+            clients.execute(.mutation(set("k", "1")), of: connection) { replies.append($0) }
+            clients.flushBatchedWrites()
+        }
+        func answer(_ id: CommandID?, _ outcome: Outcome) throws {
+            let id = try #require(id)
+            clients.received(.outcome(session: id.session, sequence: id.sequence, outcome), from: leader)
+        }
+        clients.raiseFeatureLevel(to: .newest)
+        clients.updateLeader(leader, isNotMember: false)
+        write()
+        try answer(sent.last, .done)
+        let waiting = sent.last
+        try answer(waiting, .failed(.deferred))
+        write()
+        try answer(sent.last, .failed(.noSession))
+        clock.now = clock.now + .milliseconds(100)
+        clients.tick()
+        write()
+        #expect(replies.count == 2 && replies.allSatisfy { "\($0)".contains("still waits") })
+        try answer(waiting, .done)
+        write()
+        #expect(replies.count == 3 && sent.last?.session != waiting?.session)
+    }
+
     @Test func anyNumberOfWritesPassesOneThatWaitsAtTheLeader() throws {
         let (clock, leader) = (try LoneShard(), NodeID(rawValue: 2))
         var sent: [SessionCommand] = []

@@ -39,6 +39,11 @@ struct DeferredWrites {
         return last.sequence
     }
 
+    /// Whether a client's write waits in a session other than `session`. A later write could not name it, and might overtake it.
+    func hasWrite(of connection: ConnectionID, outside session: SessionID?) -> Bool {
+        !writes.isEmpty && connection.isRealClientConnection && lastWriteByConnection[connection].map { $0.session != session } == true
+    }
+
     private var outcomePollInterval: TimeSpan { min(timeout / 4, .milliseconds(1000)) }
 
     func waitingCommands(at now: Instant) -> [WaitingCommand] {

@@ -120,6 +120,9 @@ final class ShardClient {
     func write(_ mutation: Mutation, of connection: ConnectionID, completion: @escaping Completion) {
         if let refusal = limits.tooLargeError(of: .mutation(mutation)) { return completion(.failed(refusal)) }
         guard remainingWriteCapacity > 0 else { return completion(.failed(clientErrors.queueFull)) }
+        guard !deferredWrites.hasWrite(of: connection, outside: session.id) else {
+            return completion(.failed(clientErrors.behindFormerSession))
+        }
         openSessionIfNeeded()
         if pendingWrites.nextNumber - max(pendingWrites.lowestUnansweredNumber, lastKeepSession.queued) >= Sessions.outcomesMax / 2,
             featureLevel >= .v7
@@ -424,14 +427,21 @@ final class ShardClient {
         if awaitsAnswers, timing.now < until { scheduleRetry() } else { replaceSession() }
     }
 
-    /// Drops the expired session. Writes that may have been applied fail as indeterminate, and the others are retried in a new session.
+    /// Drops the expired session. Writes that may have been applied fail as indeterminate, and the others are retried in a new session
+    /// if that keeps their order.
     private func replaceSession() {
-        var failed: [Completion] = []
+        var failed: [(completion: Completion, failure: ServiceFailure)] = []
         var retries: [PendingWrite] = []
         for number in pendingWrites.unansweredNumbers {
             guard let write = pendingWrites.remove(number), let completion = write.completion else { continue }
             write.wasRefusedForExpiredSession = false
-            if write.possiblyAppliedSendCount > 0 { failed.append(completion) } else { retries.append(write) }
+            if write.possiblyAppliedSendCount > 0 {
+                failed.append((completion, clientErrors.indeterminate))
+            } else if deferredWrites.hasWrite(of: write.connection, outside: nil) {
+                failed.append((completion, clientErrors.behindFormerSession))
+            } else {
+                retries.append(write)
+            }
         }
         dropSession()
         if !retries.isEmpty {
@@ -439,7 +449,7 @@ final class ShardClient {
             for write in retries { _ = pendingWrites.append(write) }
         }
         resendAll()
-        for completion in failed { completion(.failed(clientErrors.indeterminate)) }
+        for (completion, failure) in failed { completion(.failed(failure)) }
     }
 
     // MARK: Leader changes, retries and deadlines

@@ -28,5 +28,9 @@ struct ShardClientErrors {
             "shard \(shardName) has too many sessions, since nodes have restarted too often; they expire within minutes: nothing happened")
     }
 
+    var behindFormerSession: ServiceFailure {
+        .unavailable("an earlier write of this connection still waits in shard \(shardName): nothing happened")
+    }
+
     var diskFull: ServiceFailure { .diskFull(in: shardName) }
 }
