@@ -1,3 +1,4 @@
+import DecreeCommands
 import DecreeGateway
 import DecreeReplica
 import DecreeSharding
@@ -218,6 +219,24 @@ import Testing
         #expect(first.gateway.connectedClientCount == 1)
         try first.channel.close().wait()
         #expect(try TestClient(beside: first).ask("PING") == "+PONG\r\n")
+    }
+
+    @Test(arguments: [nil, true, false] as [Bool?]) func aStopWaitsOnlyForABlockedClientsPop(findsElement: Bool?) throws {
+        let client = try TestClient()
+        if findsElement == true { _ = try client.ask("RPUSH", "q", "x") }
+        client.service.answersAtOnce = false
+        try client.send("BLPOP q 0\r\n")
+        if findsElement != nil {
+            client.service.replies = [.outcome(.integer(1))]
+            client.service.answer()
+        }
+        var isStopped = false
+        GatewayServer(client.gateway).stop().assumeIsolated().whenComplete { _ in isStopped = true }
+        client.channel.embeddedEventLoop.run()
+        #expect(isStopped == (findsElement == nil))
+        client.service.answer()
+        #expect(try client.received() == (findsElement == true ? "*2\r\n$1\r\nq\r\n$1\r\nx\r\n" : ""))
+        #expect(!client.isConnected && isStopped)
     }
 
     @Test func aStopLetsOutstandingRepliesGoOutAndTakesNothingNew() throws {

@@ -217,7 +217,7 @@ package final class Gateway: LoopMember {
             deadline.cancel()
             completion(())
         }
-        for handler in connections { handler.closeGracefully() }
+        for handler in connections { handler.closeForStop() }
         completeShutdownIfIdle?()
     }
 

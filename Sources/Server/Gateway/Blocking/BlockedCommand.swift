@@ -62,6 +62,7 @@ final class BlockedCommand {
     /// immediately, because the leader may have reserved it for a client that blocked earlier.
     private static let gracePeriodAfterTimeout: TimeAmount = .milliseconds(250)
     private static let putBackAttemptsMax: Int = 600
+    static let nodeStops = RequestError("UNAVAILABLE this node stops: nothing happened")
 
     private let gateway: Gateway
     private let timeoutMilliseconds: Int64

@@ -137,6 +137,9 @@ struct ActionDispatcher {
             handler.waitingRequests.endBlocking()
             switch result {
             case .success(let reply): handler.commandCompleted(sequence, reply, isQuery: false)
+            // The connection closes without a reply, as in Redis. Workers then reconnect, but many of them end at an error.
+            case .failure(let error) where error.text == BlockedCommand.nodeStops.text:
+                handler.commandCompleted(sequence, withGatewayReply: .written([]))
             case .failure(let error): handler.commandCompleted(sequence, withGatewayReply: .error(error.text))
             }
         }

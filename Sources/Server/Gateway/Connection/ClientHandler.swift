@@ -211,6 +211,12 @@ package final class ClientHandler: ChannelDuplexHandler {
         scheduleProcessing()
     }
 
+    /// Like `closeGracefully`, but a blocked command does not wait for an element any longer.
+    func closeForStop() {
+        closeGracefully()
+        waitingRequests.blockedCommand?.abortWait(BlockedCommand.nodeStops)
+    }
+
     func endThrottling() {
         flowControl.endThrottling()
         processRequestsAndReplies()
