@@ -4,7 +4,7 @@ import DecreeInvariants
 ///
 /// `step` takes an input and returns what the driver has to do. There is no I/O, clock or randomness in here. So a test can copy, compare
 /// and explore states, and the simulator and the server run the same code. The types in `State/` each guard one part of the state, and
-/// `Group` coordinates them. docs/protocol.md describes the whole protocol, and where it departs from the papers.
+/// `Group` coordinates them. docs/internals/paxos.md describes the whole protocol, and where it departs from the papers.
 package struct Group: Hashable, Sendable {
     package let identity: ReplicaIdentity
     package internal(set) var settings: Settings

@@ -13,7 +13,7 @@ final class FlushWorkload: NodeWorkload {
 
     override func start() {
         space.repeating(needsNewestLevel: true) { [self] program, connection in
-            // Each flush makes a merge begin again, so one that takes longer than the pause between two would never end (docs/limits.md).
+            // Each flush makes a merge begin again, so one that takes longer than the pause between two would never end (docs/shards.md).
             if space.run.isMergeLate { try program.sleep { !space.run.isMergeLate || !program.simulation.isUnderLoad } }
             let keys = (0..<space.run.plan.familyCount).map { space.key(space.run.newTag("k"), family: $0) }
             let written = zip(keys, try connection.send(keys.map { Request(["SET", $0, "1"]) })).filter(\.1.isDone).map(\.0)
