@@ -153,6 +153,15 @@ extension ClusterTests {
         }
     }
 
+    @Test(.timeLimit(.minutes(2))) func aStartWithoutEnoughOpenFilesNamesTheirLimit() async throws {
+        try await withCluster { cluster in
+            for limit in [12, 16, 20] {
+                let command = ["sh", "-c", "ulimit -n \(limit); exec \"$0\" \"$@\""] + cluster.command(cluster.nodes[0])
+                try expectOneLine(of: command, containing: "too many open files; raise its limit", cluster)
+            }
+        }
+    }
+
     /// Expects the command to end by itself, with a failure and one line that gives the reason.
     private func expectOneLine(of command: [String], containing text: String, _ cluster: Cluster) throws {
         let (ending, output) = try Program.run(command, seconds: 20)

@@ -22,6 +22,8 @@ struct SQLiteError: CustomStringConvertible {
     /// SQLite's extended result code (<https://www.sqlite.org/rescode.html>).
     let code: Int32
     let message: String
+    /// Set if SQLite could not open a file for a lack of descriptors.
+    private(set) var descriptorShortage: DescriptorShortage?
 
     init(code: Int32, message: String) {
         self.code = code
@@ -48,6 +50,7 @@ struct SQLiteError: CustomStringConvertible {
         let isOutOfSpace = systemError == ENOSPC || systemError == EDQUOT
         let allocatesSpace = code == Self.write || code == Self.sharedMemorySize || code & 0xFF == SQLITE_CANTOPEN
         self.init(code: isOutOfSpace && allocatesSpace ? SQLITE_FULL : code, message: message)
+        if code & 0xFF == SQLITE_CANTOPEN { descriptorShortage = DescriptorShortage(errorNumber: systemError) }
     }
 
     /// A person's own view or index fails like this if it needs a newer SQLite, or a function that only the shell has.

@@ -78,6 +78,13 @@ package struct StorageError: Error, Hashable, Sendable, CustomStringConvertible 
         return statvfs(directory, &status) == 0 && status.f_files > 0 && status.f_favail < 4
     }
 
+    private static func causeAndAdvice(of error: SQLiteError) -> String {
+        if let shortage = error.descriptorShortage { return "\(shortage)" }
+        // SQLite drops the cause of an error in one of its layers. The failed call has closed its files, so a few descriptors are free again.
+        if let shortage = DescriptorShortage(needing: 4) { return "\(error), probably because \(shortage)" }
+        return "\(error); check the disk and the file's permissions"
+    }
+
     /// Describes an error that SQLite reported for the file at `path`.
     init(_ error: SQLiteError, path: String) {
         switch error.kind {
@@ -92,7 +99,7 @@ package struct StorageError: Error, Hashable, Sendable, CustomStringConvertible 
         case .inputOutput where error.mayBeFailedCreation && Self.lacksInodes(beside: path):
             self.init(.full, "\(path): the disk has no room for more files (inodes); delete other files there and try again")
         case .inputOutput where error.code == SQLiteError.indexMismatch: self.init(.inputOutput, "\(path): \(error); start again")
-        case .inputOutput: self.init(.inputOutput, "\(path): \(error); check the disk and the file's permissions, then start again")
+        case .inputOutput: self.init(.inputOutput, "\(path): \(Self.causeAndAdvice(of: error)), then start again")
         case .other, .foreign, .inUse, .newerVersion, .interrupted: self.init(.other, "\(path): \(error)")
         }
     }

@@ -93,7 +93,8 @@ struct FileSystem: StorageFileSystem {
     private static let rewriteChunkBytes = 1 << 16
 
     static func errnoError(_ action: String, _ path: String) -> StorageError {
-        StorageError(
-            errno == ENOSPC || errno == EDQUOT ? .full : .inputOutput, "can't \(action) \(path): \(String(cString: strerror(errno)))")
+        let number = errno
+        let cause = DescriptorShortage(errorNumber: number)?.description ?? String(cString: strerror(number))
+        return StorageError(number == ENOSPC || number == EDQUOT ? .full : .inputOutput, "can't \(action) \(path): \(cause)")
     }
 }
