@@ -45,9 +45,10 @@ import Testing
 
     @Test func whatIsNoTextIsSaidToBeNone() throws {
         let latin: [UInt8] = Array("cluster: Z".utf8) + [0xFC] + Array("rich\n".utf8)
+        #expect(try load(latin) == "is not UTF-8, but perhaps Latin-1: save the file as UTF-8")
         let half: [UInt8] = Self.bytes([0xFEFF] + Array(Self.text.utf16), isLittleEndian: true).dropLast()
         let wide: [UInt8] = [0xFF, 0xFE, 0, 0] + Self.text.utf8.flatMap { (byte) -> [UInt8] in [byte, 0, 0, 0] }
-        for bytes: [UInt8] in [latin, half, wide, [0x1F, 0x8B, 8, 0, 0, 0], [0xFF, 0xFE, 0, 0xD8]] {
+        for bytes: [UInt8] in [half, wide, [0x1F, 0x8B, 8, 0, 0, 0], [0xFF, 0xFE, 0, 0xD8]] {
             #expect(try load(bytes) == "is neither UTF-8 nor UTF-16 text: is it the right file? Then save it as UTF-8")
         }
     }

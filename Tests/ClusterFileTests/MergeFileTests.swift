@@ -57,7 +57,7 @@ import Testing
         (["a: { keys: ..m, into: a }", "b: { keys: m.. }"], "name the shard whose keys come next"),
         (["a: { keys: ..m, into: b }", "b: { keys: m..t, into: a }"], "into"),
         (["a: { keys: ..m, removed: true }", "b: { keys: '*' }"], "its keys would be lost"),
-        (["a: { keys: ..m, into: b, removed: no }", "b: { keys: '*' }"], "write true"),
+        (["a: { keys: ..m, into: b, removed: maybe }", "b: { keys: '*' }"], "write true"),
         (["a: { keys: ..g, into: b }", "b: { keys: ..m, into: c, removed: true }", "c: { keys: '*' }"], "remove that one too"),
     ])
     func aFileThatDoesNotAddUpIsRefused(shards: [String], text: String) {

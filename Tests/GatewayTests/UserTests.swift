@@ -45,6 +45,11 @@ private let wrongPassword = "-WRONGPASS invalid username-password pair or user i
         ("user a >secret >secret bad", 1, "user a: rule 3: there is no such rule"),
         ("user a off\nuser a on nopass", 2, "user a has a line already"),
         ("user a ~* ~b", 1, "user a: '~b': all keys are allowed already: begin with resetkeys"),
+        ("user a off # gone", 1, "user a: rule 2: a comment needs a line of its own: here, # begins a password's hash of 64 digits"),
+        (
+            "user a off user b off", 1,
+            "user a: rule 2: each user needs a line of its own; in a cluster file, write 'users: |', since '>' joins lines"
+        ),
         ("user a #12", 1, "user a: rule 1: a password's hash has 64 digits, 0 to 9 and a to f: SHA-256"),
     ])
     func whatIsWrongIsSaid(text: String, line: Int, problem: String) throws {

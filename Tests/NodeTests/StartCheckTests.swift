@@ -49,6 +49,41 @@ import Testing
         #expect(try check(cluster(["A"], ["*"]), node: "x") == (["PROBLEM  FILE has no node 'x': the nodes are n0"], 78))
     }
 
+    /// The findings about access that are not simply `ok`, for a cluster file with `setting` and these files beside it.
+    private func accessFindings(_ setting: String, _ files: [String: String] = [:]) async throws -> [String] {
+        let folder = NSTemporaryDirectory() + "decree-check-\(UUID().uuidString)/"
+        try FileManager.default.createDirectory(atPath: folder, withIntermediateDirectories: true)
+        defer { try? FileManager.default.removeItem(atPath: folder) }
+        for (name, text) in files.merging(["c": cluster(["A"], ["*"]) + setting], uniquingKeysWith: +) {
+            try Data(text.utf8).write(to: URL(filePath: folder + name))
+        }
+        var check = StartCheck(configurationPath: folder + "c", nodeName: nil, directory: nil)
+        await check.addAccess(configurationPath: folder + "c", nodeName: nil)
+        return check.findings.filter { $0.severity != .intact }.map { $0.description.replacing(folder, with: "") }
+    }
+
+    @Test(arguments: ["", "# later\n", "user a off >secret\n"]) func usersThatLetNobodyInAreNamed(users: String) async throws {
+        #expect(try await accessFindings("users-file: u", ["u": users]).map { $0.prefix(30) } == ["note     u: no user can log in"])
+    }
+
+    @Test(arguments: [
+        ("user a on password-file=p", "secret \r\n", "note     the password in p ends with a blank"),
+        ("user a on password-file=p", "sec\u{200B}ret", "note     the password in p has a zero-width space (U+200B) in column 4"),
+        ("user a on >secret\u{A0}~*", "", "note     u:1: has a no-break space (U+00A0) in column 18"),
+        ("user\u{A0}a on >secret", "", "PROBLEM  u:1: has a no-break space (U+00A0) in column 5"),
+    ])
+    func whatAnEditorHidesIsNamed(users: String, password: String, start: String) async throws {
+        let findings = try await accessFindings("users-file: u", ["u": users, "p": password])
+        #expect(findings.contains { $0.hasPrefix(start) }, "\(findings)")
+        #expect(!findings.joined().contains("secret"))
+    }
+
+    @Test func trueIsNoPathUnlessItExists() async throws {
+        #expect(try await accessFindings("tls: true") == ["PROBLEM  c: tls: 'true' is no path: name the folder of the certificates"])
+        #expect(try await accessFindings("users-file: on") == ["PROBLEM  c: users-file: 'on' is no path: name the file of the users"])
+        #expect(try await accessFindings("users-file: on", ["on": "user a on nopass"]) == [])
+    }
+
     @Test func aNodeMakesOnlyItsOwnDirectory() throws {
         let (findings, code) = try check(cluster(["A"], ["*"]), node: "n0", data: "/nowhere/n0")
         #expect(findings.contains("PROBLEM  /nowhere is missing: make it first, since a node makes only its own directory"), "\(findings)")

@@ -1,5 +1,6 @@
 import DecreeGateway
 import DecreeSharding
+import Yams
 
 /// The fields for TLS and ACL users.
 extension ClusterFile {
@@ -8,8 +9,11 @@ extension ClusterFile {
 
     /// `tls: FOLDER`, or `tls: { certificates: FOLDER, plain: accept|refuse, clients: anybody|certified }`
     static func encryption(from fields: inout YAMLFields) throws(ConfigurationProblem) -> EncryptionSettings? {
-        if fields.isText("tls"), let folder = try fields.optionalText("tls") {
-            return EncryptionSettings(folder: folder, acceptsPlain: false, clientsNeedCertificates: false)
+        guard !fields.isNull("tls") else { throw fields.problem("tls", "has no value: name the folder of the certificates, or write none") }
+        if fields.isText("tls") {
+            return try fields.optionalText("tls").map {
+                EncryptionSettings(folder: $0, acceptsPlain: false, clientsNeedCertificates: false)
+            }
         }
         guard var tls = try fields.optionalMapping("tls") else { return nil }
         let settings = EncryptionSettings(
@@ -21,13 +25,19 @@ extension ClusterFile {
 
     /// `users: |` and a line for each, or `users-file: PATH`.
     static func users(from fields: inout YAMLFields) throws(ConfigurationProblem) -> UsersSource? {
+        if let field = ["users", "users-file"].first(where: fields.isNull) {
+            throw fields.problem(field, "has no value: fill it in, or write none")
+        }
         let text = try fields.optionalText("users")
         let path = try fields.optionalText("users-file")
         guard let text else { return path.map { .file($0) } }
         guard path == nil else { throw fields.problem("users-file", "users stand in this file already: keep one of the two") }
-        // In YAML, " #" begins a comment anywhere but in a block of text.
-        guard text.contains("\n") else { throw fields.problem("users", "write 'users: |', and each user on a line below, indented") }
-        let firstLine = (fields.problem("users", "").line ?? 0) + 1
+        // In YAML, " #" begins a comment, unless it stands in quotes or in a block of text.
+        let style = fields.style(of: "users")
+        guard style != .plain || text.contains("\n") else {
+            throw fields.problem("users", "write 'users: |', and each user on a line below, indented")
+        }
+        let firstLine = (fields.problem("users", "").line ?? 0) + (style == .literal || style == .folded ? 1 : 0)
         do { _ = try Users.passwordSources(in: text) } catch {
             throw ConfigurationProblem(file: fields.file, line: firstLine + error.lineNumber - 1, text: "users: \(error.message)")
         }

@@ -22,6 +22,7 @@ import Yams
 /// `tls: { certificates, plain, clients }`, `users` or `users-file`,
 /// `limits: { key-bytes, value-bytes, log-slots, log-bytes, snapshots, disk-reserve, cache-bytes }`.
 /// An unknown field is refused, since it would be a typing error that silently does nothing.
+/// `YAMLForms` has the values that count as leaving a field out.
 package enum ClusterFile {
     /// What `decree apply` has written down about a shard.
     private struct Memory {
@@ -36,6 +37,15 @@ package enum ClusterFile {
 
     /// `file` is the name that error messages use.
     package static func parse(_ text: String, file: String) throws(ConfigurationProblem) -> ClusterDescription {
+        do { return try cluster(from: text, file: file) } catch {
+            throw InvisibleCharacters(in: text, file: file).explaining(error) { cleaned in
+                do throws(ConfigurationProblem) { _ = try cluster(from: cleaned, file: file) } catch { return error }
+                return nil
+            }
+        }
+    }
+
+    private static func cluster(from text: String, file: String) throws(ConfigurationProblem) -> ClusterDescription {
         let source = YAMLSource(file: file)
         var fields = try source.root(of: text)
         let name = try fields.text("cluster")
@@ -80,6 +90,9 @@ package enum ClusterFile {
         // A single colon separates a port. An IPv6 address has at least two colons.
         return host.count(where: { $0 == ":" }) == 1 ? nil : (try? Address(text: "[\(host)]:1"))?.host
     }
+
+    /// Whether YAML takes the word for true.
+    package static func isAffirmation(_ word: String) -> Bool { ["true", "yes", "on"].contains(word.lowercased()) }
 
     private static func node(from fields: inout YAMLFields, number: Int) throws(ConfigurationProblem) -> NodeDescription {
         guard number <= ClusterDescription.nodeNumberMax else {
@@ -142,7 +155,7 @@ package enum ClusterFile {
 
     private static func isMarked(_ field: String, _ fields: inout YAMLFields) throws(ConfigurationProblem) -> Bool {
         guard let text = try fields.optionalText(field) else { return false }
-        guard text.lowercased() == "true" else { throw fields.problem(field, "write true, or leave the field out") }
+        guard isAffirmation(text) else { throw fields.problem(field, "write true or false") }
         return true
     }
 

@@ -134,7 +134,9 @@ package struct ClusterRows: Hashable, Sendable {
     }
 
     private static func fields(_ node: Yams.Node?) -> [(name: String, value: Yams.Node)] {
-        node?.mapping?.map { (name: $0.key.scalar?.string ?? "", value: $0.value) } ?? []
+        let all = (node?.mapping.flatMap(YAMLForms.pairs) ?? []).map { (name: $0.key.scalar?.string ?? "", value: $0.value) }
+        // Releases before 0.7.0 take any word for a delimiter. Their maps may have that row, and have to read back unchanged.
+        return all.filter { !YAMLForms.isUnset($1, of: $0) || $0 == "family-delimiter" && $1.scalar?.string != "" }
     }
 
     /// Releases before 0.5.0 read the map too. They know no fractions, and times only as `300ms`, `5s` or `2m`.

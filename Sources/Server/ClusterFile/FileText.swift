@@ -11,9 +11,19 @@ package enum FileText {
         do { bytes = try file.read(upToCount: byteCountMax + 1) ?? Data() } catch { throw problem("can't be read: is it a file?") }
         guard bytes.count <= byteCountMax else { throw problem("is larger than \(byteCountMax) bytes; is it the right file?") }
         guard let text = decode(Array(bytes)) else {
+            if let line = lineWithLegacyEncoding(in: bytes) {
+                throw ConfigurationProblem(file: path, line: line, text: "is not UTF-8, but perhaps Latin-1: save the file as UTF-8")
+            }
             throw problem("is neither UTF-8 nor UTF-16 text: is it the right file? Then save it as UTF-8")
         }
         return text
+    }
+
+    /// Returns the number of the first line that is not UTF-8. Nil if the bytes have a zero, and so are no text of one byte a character.
+    private static func lineWithLegacyEncoding(in bytes: Data) -> Int? {
+        guard !bytes.contains(0) else { return nil }
+        let lines = bytes.split(separator: UInt8(ascii: "\n"), omittingEmptySubsequences: false)
+        return lines.firstIndex { String(validating: $0, as: UTF8.self) == nil }.map { $0 + 1 }
     }
 
     /// Nil if the bytes have none of these forms.

@@ -11,8 +11,11 @@ struct YAMLFields {
         self.path = path
         self.source = source
         guard let mapping = node.mapping else { throw source.problem(at: path, "must have fields, as 'name: value' or { name: value }") }
+        guard let merged = YAMLForms.pairs(of: mapping) else {
+            throw source.problem(at: path, "'<<' takes fields, as in <<: *name, from at most \(YAMLForms.mergedMappingsMax) places")
+        }
         var pairs: [(name: String, value: Yams.Node)] = []
-        for (key, value) in mapping {
+        for (key, value) in merged {
             guard let name = key.scalar?.string else { throw source.problem(at: path, "the name of a field must be a plain word") }
             source.note(Self.join(path, name), line: key.mark?.line ?? value.mark?.line)
             pairs.append((name, value))
@@ -28,13 +31,19 @@ struct YAMLFields {
     /// Whether the field is there, and has no fields of its own.
     func isText(_ field: String) -> Bool { pairs.contains { $0.name == field && $0.value.scalar != nil } }
 
+    /// Whether the field is there without a value, or with `null`.
+    func isNull(_ field: String) -> Bool { pairs.contains { $0.name == field && YAMLForms.isNull($0.value) } }
+
+    /// How the field's text is written: plain, in quotes, or as a block.
+    func style(of field: String) -> Yams.Node.Scalar.Style? { pairs.first { $0.name == field }?.value.scalar?.style }
+
     func problem(_ text: String) -> ConfigurationProblem { source.problem(at: path, text) }
 
     func problem(_ field: String, _ text: String) -> ConfigurationProblem { source.problem(at: Self.join(path, field), text) }
 
     mutating func optionalText(_ field: String) throws(ConfigurationProblem) -> String? {
         guard let value = take(field) else { return nil }
-        guard let text = value.scalar?.string, !text.isEmpty else { throw problem(field, "must be one plain value") }
+        guard let text = value.scalar?.string else { throw problem(field, "must be one plain value") }
         return text
     }
 
@@ -85,6 +94,7 @@ struct YAMLFields {
     }
 
     func missing(_ field: String) -> ConfigurationProblem {
+        if isNull(field) { return problem(field, "has no value") }
         if let other = pairs.first(where: { !known.contains($0.name) && isNear($0.name, field) }) {
             return problem(other.name, "is not known here: did you mean '\(field)'?")
         }
@@ -98,7 +108,7 @@ struct YAMLFields {
 
     private mutating func take(_ field: String) -> Yams.Node? {
         known.append(field)
-        return pairs.first { $0.name == field }?.value
+        return pairs.first { $0.name == field && !YAMLForms.isUnset($0.value, of: field) }?.value
     }
 
     private static func join(_ path: String, _ field: String) -> String { path.isEmpty ? field : "\(path).\(field)" }

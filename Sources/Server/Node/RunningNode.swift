@@ -4,6 +4,7 @@ import DecreeNodeDirectory
 package import DecreeReplica
 import DecreeScripting
 package import DecreeShardState
+import DecreeSQLite
 package import DecreeSharding
 import DecreeStatus
 import Foundation
@@ -67,6 +68,11 @@ package final class RunningNode: Sendable {
                 to \(usualMax)
                 """)
         }
+        // SwiftNIO traps if an event loop can't open its descriptors. The HTTP port has a loop too.
+        if let shortage = DescriptorShortage(needing: (loopCount + 1) * OpenFiles.openedByLoop) {
+            storage.close()
+            throw .inputOutput("the event loops can't start: \(shortage)")
+        }
         let requests = NodeRequests()
         let disk = DiskUsage(directory: directory, shardNames: cluster.shards.map(\.name), log: log)
         let scripts = ScriptEngine(cluster: cluster, wallClockMicroseconds: WallClock.microseconds) { log.notice("\($0)") }
@@ -85,6 +91,8 @@ package final class RunningNode: Sendable {
         if let sentinel = node.sentinel { log.notice("answering as a Sentinel on \(sentinel)") }
         if let socket = node.socket { log.notice("accepting clients at \(socket.path), mode \(socket.modeText)") }
         if users.hasNoConfiguredUsers { log.notice("no users are defined: \(AccessFiles.openText(node))") }
+        if users.locksEverybodyOut { log.warning("\(AccessFiles.lockOutText)") }
+        for warning in AccessFiles.warnings(of: cluster, at: configurationPath) { log.warning("\(warning)") }
         settings = cluster.settings
         self.storage = storage
         self.log = log
@@ -141,7 +149,8 @@ package final class RunningNode: Sendable {
             async let _: Void = users.watch()
             await access.watch { change in
                 switch change {
-                case .users(let files):
+                case .users(let files, let warnings):
+                    for warning in warnings { log.warning("\(warning)") }
                     do throws(ExitFailure) {
                         try await users.use(files: files)
                         requests.usersChanged()

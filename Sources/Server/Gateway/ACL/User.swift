@@ -158,7 +158,8 @@ extension UserDefinition {
                 // the rest of a password with a space, and must not reach the log.
                 let isShown: Bool =
                     "+-~%&".contains(words[index].first ?? " ") && !words[index - 1...index].joined().contains { "><".contains($0) }
-                throw RuleProblem("user \(redactedName): \(isShown ? "'\(words[index])'" : "rule \(index - 1)"): \(error.text)")
+                let cause: String = Self.layoutMistake(at: words[index]) ?? error.text
+                throw RuleProblem("user \(redactedName): \(isShown ? "'\(words[index])'" : "rule \(index - 1)"): \(cause)")
             }
         }
         // An enabled user without a password can't log in, so reject the line as a mistake. But accept it if Redis or Valkey generated it,
@@ -166,6 +167,14 @@ extension UserDefinition {
         if isEnabled, !acceptsAnyPassword, passwordHashes.isEmpty, Self.rulesTypicalOfACLSave.isDisjoint(with: words) {
             throw RuleProblem("user \(redactedName) is on and has no password: write one as #HASH, or nopass, or off")
         }
+    }
+
+    /// Explains a refused word that was probably not meant as a rule. A comment stays an error, since skipping the rest of the line after
+    /// a mistyped hash could drop rules that take rights away.
+    private static func layoutMistake(at word: String) -> String? {
+        if word == "user" { return "each user needs a line of its own; in a cluster file, write 'users: |', since '>' joins lines" }
+        guard word.first == "#", word.count == 1 || word.count < 32 && !word.dropFirst().allSatisfy(\.isHexDigit) else { return nil }
+        return "a comment needs a line of its own: here, # begins a password's hash of 64 digits"
     }
 
     private mutating func apply(_ rule: String, readingPasswordWith read: PasswordSource.Reader) throws(RuleProblem) {

@@ -88,6 +88,11 @@ package struct Users: Sendable {
 
     package var needsLogin: Bool { unauthenticatedClientUser == nil }
 
+    /// Whether no user can log in, because each is `off` or has no password.
+    package var locksEverybodyOut: Bool {
+        !byName.values.contains { $0.isEnabled && ($0.acceptsAnyPassword || !$0.passwordHashes.isEmpty) }
+    }
+
     /// Whether ACLs can deny anything. False only if the sole user is `default` with all rights and no password, as when no users are
     /// defined.
     package var restrictsAnybody: Bool { byName.count > 1 || needsLogin || unauthenticatedClientUser?.isUnrestricted != true }

@@ -18,6 +18,9 @@ struct AccessFindings {
         guard let settings = cluster.encryption else {
             return findings + (AccessFiles.monitoringProblem(of: cluster).map { [CheckFinding.problem(.configuration($0))] } ?? [])
         }
+        do throws(ConfigurationProblem) {
+            try AccessFiles.refuseAffirmation(settings.folder, of: "tls", naming: "folder of the certificates", in: configurationPath)
+        } catch { return findings + [.problem(.configuration("\(error)"))] }
         let folder: String = AccessFiles.path(settings.folder, besides: configurationPath)
         let present: [NodeDescription] = cluster.nodes.filter {
             FileManager.default.isReadableFile(atPath: CertificatePaths(folder: folder, node: $0.name).key)
@@ -28,19 +31,11 @@ struct AccessFindings {
             + (absent.isEmpty ? [] : [.note("\(folder) has no key of \(NameList.text(absent)) to read: check there, with --node")])
     }
 
-    /// The findings do not show the password, since it may be meant as it stands.
-    func ofPlaceholders() -> [CheckFinding] {
-        guard let text = try? UsersText(of: cluster, at: configurationPath) else { return [] }
-        return text.placeholderLines.map {
-            .note("\(text.path):\($0): '>$…' is the password itself, with its $: for a variable, write password-env=NAME")
-        }
-    }
-
     private func ofUsers() -> [CheckFinding] {
         var findings: [CheckFinding] = []
         if case .file(let name)? = cluster.users {
             let path: String = AccessFiles.path(name, besides: configurationPath)
-            guard FileManager.default.isReadableFile(atPath: path) else {
+            guard FileManager.default.isReadableFile(atPath: path) || ClusterFile.isAffirmation(name) else {
                 return [.note("\(path) can't be read here: no node starts without it")]
             }
             findings = [.intact("the users of \(path) can be read")]
@@ -50,6 +45,7 @@ struct AccessFindings {
             text = try UsersText(of: cluster, at: configurationPath)
             _ = try text?.passwordSources()
         } catch { return [.problem(.configuration("\(error)"))] }
+        if let text, text.locksEverybodyOut { return [.note("\(text.path): \(AccessFiles.lockOutText)")] }
         do throws(ConfigurationProblem) { _ = try text?.users() } catch { findings.append(.note("no node would start here: \(error)")) }
         return findings
     }

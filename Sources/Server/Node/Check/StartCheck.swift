@@ -43,7 +43,7 @@ package struct StartCheck {
     package mutating func addAccess(configurationPath: String, nodeName: String?) async {
         guard let cluster = try? ClusterFile.cluster(at: configurationPath) else { return }
         let access = AccessFindings(cluster: cluster, configurationPath: configurationPath)
-        findings += access.ofPlaceholders()
+        findings += AccessFiles.warnings(of: cluster, at: configurationPath).map(CheckFinding.note)
         guard let nodeName else { return findings += await access.ofAllNodes() }
         guard let node = cluster.node(named: nodeName) else { return }
         findings += await access.of(node).filter { !findings.contains($0) }
@@ -63,13 +63,15 @@ package struct StartCheck {
         _ configurationPath: String, _ cluster: ClusterDescription, _ node: NodeDescription, directory: String?
     ) throws(ExitFailure) -> CheckFinding {
         let (files, users) = try AccessFiles.read(configurationPath, cluster, node)
+        var effective = users
         if let directory {
-            let effective = (try NodeUsers.copy(in: directory) ?? UserChanges()).applied(to: users)
+            effective = (try NodeUsers.copy(in: directory) ?? UserChanges()).applied(to: users)
             let protections = Protections(directory: directory)
             try protections.checkUsers(files: users, users: effective)
             try protections.checkEncryption(cluster.encryption, users: effective)
         }
         let encryption = files.encryption == nil ? "connections are not encrypted" : "connections are encrypted"
+        if effective.locksEverybodyOut { return .note("\(encryption), and \(AccessFiles.lockOutText)") }
         return users.hasNoConfiguredUsers
             ? .note("\(encryption), and \(AccessFiles.openText(node))") : .intact("\(encryption), and clients need a user")
     }

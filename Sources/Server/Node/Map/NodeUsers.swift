@@ -119,6 +119,7 @@ actor NodeUsers {
         do { try protections.record(files: files) } catch { log.error("\(Protections.unrecordedText): \(error)") }
         await useCurrent()
         log.notice("the users have been read again")
+        if changes.applied(to: files).locksEverybodyOut { log.warning("\(AccessFiles.lockOutText)") }
         guard !changes.changedUserNames.isEmpty else { return }
         log.warning(
             "ACL SETUSER or DELUSER overrides the files for \(changes.changedUserNames.prefix(8).joined(separator: ", ")), until ACL LOAD")

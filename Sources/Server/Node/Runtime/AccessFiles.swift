@@ -19,6 +19,7 @@ struct AccessFiles: Sendable {
             encryption = nil
             return
         }
+        try Self.refuseAffirmation(settings.folder, of: "tls", naming: "folder of the certificates", in: configurationPath)
         let folder = Self.path(settings.folder, besides: configurationPath)
         do throws(EncryptionProblem) { encryption = try Encryption(settings, folder: folder, node: node) } catch {
             throw ConfigurationProblem(file: configurationPath, line: nil, text: "tls: \(error)")
@@ -37,6 +38,24 @@ struct AccessFiles: Sendable {
 
     /// The warning for a cluster without users.
     static func openText(_ node: NodeDescription) -> String { "everybody who reaches \(node.client) may read and write everything" }
+
+    static let lockOutText = "no user can log in, so every client and tool is refused: add a user that is on and has a password"
+
+    /// Warns of what is valid in the cluster file, the users' file and the passwords, but is probably a mistake.
+    static func warnings(of cluster: ClusterDescription, at configurationPath: String) -> [String] {
+        var paths = [configurationPath]
+        if case .file(let name)? = cluster.users { paths.append(path(name, besides: configurationPath)) }
+        let invisible = paths.flatMap { InvisibleCharacters(in: (try? FileText.read($0)) ?? "", file: $0).warnings.prefix(3) }
+        return invisible.map(\.description) + ((try? UsersText(of: cluster, at: configurationPath))?.passwordWarnings ?? [])
+    }
+
+    /// Refuses `true` in the place of a path, unless a file of that name exists: earlier releases advised making one.
+    static func refuseAffirmation(_ name: String, of field: String, naming subject: String, in configurationPath: String)
+        throws(ConfigurationProblem)
+    {
+        guard ClusterFile.isAffirmation(name), access(path(name, besides: configurationPath), F_OK) != 0 else { return }
+        throw ConfigurationProblem(file: configurationPath, line: nil, text: "\(field): '\(name)' is no path: name the \(subject)")
+    }
 
     /// A relative path in the cluster file is relative to that file's folder.
     static func path(_ path: String, besides configurationPath: String) -> String {
@@ -63,7 +82,7 @@ struct AccessFiles: Sendable {
 
     /// The result of a reload.
     enum Change: Sendable {
-        case users(Users)
+        case users(Users, warnings: [String])
         case certificates
         case problem(String)
     }
@@ -87,8 +106,8 @@ struct AccessFiles: Sendable {
             userPaths = pathsOfUsers()
             userStamps = userPaths.map(FileStamp.init)
             do throws(ConfigurationProblem) {
-                let users: Users = try users(try ClusterFile.load(path: configurationPath))
-                await changed(.users(users))
+                let cluster = try ClusterFile.load(path: configurationPath)
+                await changed(.users(try users(cluster), warnings: Self.warnings(of: cluster, at: configurationPath)))
             } catch { await changed(.problem("the users stay as they were: \(error)")) }
         }
     }

@@ -11,6 +11,9 @@ package struct OpenFiles: Hashable, Sendable {
     /// Reserved for each event loop but the first: what it waits with, and its pipe.
     private static let reservedPerLoop = 6
 
+    /// What SwiftNIO opens for an event loop: the descriptors of epoll, of an event and of a timer.
+    static let openedByLoop = 3
+
     package let limit: Int
 
     package init(limit: Int) { self.limit = limit }
