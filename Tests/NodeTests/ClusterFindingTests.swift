@@ -166,6 +166,13 @@ import Testing
         #expect(try findings([nil, nil, status("dc3", role: "follower", paths: ["dc1": "down"])])[0].hasPrefix("failure"))
     }
 
+    @Test func aBrokenLinkIsNotBlamedOnThePortAlone() throws {
+        let reports = [
+            status("dc1", role: "leader", paths: ["dc2": "down"]), status("dc2", role: "follower"), status("dc3", role: "follower"),
+        ]
+        #expect(try findings(reports, withAdvice: true).contains { $0.contains("peer port") && $0.contains("MTU") })
+    }
+
     @Test func aStallIsTheCauseOfAMissingLeader() throws {
         let stall = #""stall": "a reader, process 7 (sqlite3), keeps a transaction open on ledger.sqlite","#
         let reports = ["dc1", "dc2", "dc3"].map { status($0, role: "follower", leader: nil, more: $0 == "dc1" ? stall : "") }

@@ -91,9 +91,9 @@ import Testing
         let half = try cluster([answer(1, isNew: true, level: 1), answer(2, isNew: false, level: 1)]).table()
         #expect(half.contains("half upgraded: dc2 (0.1.0) still to come; what is new in 0.2.0 is used once every node has it\n"))
         let whole = try cluster([answer(1, isNew: true, level: 1), answer(2, isNew: true, level: 1)]).table()
-        #expect(whole.contains("upgraded to 0.2.0; shards use what is new in it once every node has answered their leaders\n"))
+        #expect(whole.contains("\nshards use all features of 0.2.0 once every node has answered their leaders\n"))
         let raised = try cluster([answer(1, isNew: true, level: 2), answer(2, isNew: true, level: 2)]).table()
-        #expect(!raised.contains("upgraded") && raised.contains("level 2 "))
+        #expect(!raised.contains("features") && raised.contains("level 2 "))
     }
 
     @Test func aReplicaThatDoesNotVoteSaysWhy() throws {

@@ -396,7 +396,8 @@ package struct ClusterDiagnosis {
                     weight: .warning, text: "Not everything passes between \(Self.name(of: node)) and its peer: \(way).",
                     advice: peer.path == "down" && document.transport.dropped["foreignCluster", default: 0] > 0
                         ? "They may have other shards in their files. A new node needs those of DECREE CONFIG, with its line added:, or --join."
-                        : "Open the peer port between them, for UDP and TCP, in both directions."))
+                        : "The nodes can't tell why. Check that the peer port is open for UDP and TCP, in both directions. "
+                            + "If it is, the network may drop large packets: try ping -M do -s 1472, and lower the MTU if that fails."))
         }
         return findings
     }

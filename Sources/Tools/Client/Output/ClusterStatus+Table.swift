@@ -70,7 +70,7 @@ extension ClusterStatus {
 
     private func hasReplica(of shard: String) -> Bool { nodes.contains { replica(of: shard, on: $0.name)?.hasReplica == true } }
 
-    /// What an upgrade still waits for; nil if none is under way.
+    /// What the shards wait for before they use the newest feature level. Nil if they use it.
     private var upgrade: String? {
         let answers = nodes.compactMap(\.status)
         guard let newest = answers.max(by: { $0.supportedLevel < $1.supportedLevel }) else { return nil }
@@ -80,7 +80,8 @@ extension ClusterStatus {
             return "half upgraded: \(names) still to come; what is new in \(newest.version) is used once every node has it"
         }
         guard shardNames.contains(where: { hasReplica(of: $0) && level(of: $0) < newest.supportedLevel }) else { return nil }
-        return "upgraded to \(newest.version); shards use what is new in it once every node has answered their leaders"
+        // A new cluster begins at a low feature level too, and the status can't tell it from an upgraded one.
+        return "shards use all features of \(newest.version) once every node has answered their leaders"
     }
 }
 
