@@ -67,6 +67,12 @@ struct SlowLog {
         case ("hello", _): shown = 2
         case ("acl", "setuser"): shown = 3
         case ("config", "set"): shown = 3
+        case ("sentinel", "set"), ("sentinel", "config"): shown = 3
+        case ("migrate", _): shown = arguments.indices.first { ["auth", "auth2"].contains(word($0)) }.map { $0 + 1 } ?? arguments.count
+        // These commands have another command as their arguments.
+        case ("acl", "dryrun"): return arguments.prefix(3) + withoutSecrets(Array(arguments.dropFirst(3)))
+        case ("command", "getkeys"), ("command", "getkeysandflags"):
+            return arguments.prefix(2) + withoutSecrets(Array(arguments.dropFirst(2)))
         default: return arguments
         }
         return arguments.enumerated().map { $0 < shown ? $1 : Array("(redacted)".utf8) }
