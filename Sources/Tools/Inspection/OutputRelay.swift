@@ -1,16 +1,16 @@
 import DecreeClusterFile
 import Foundation
 
-/// Passes the output of the `sqlite3` shell on to a file. The shell itself ignores a write that fails, so on a full disk it would exit
-/// with 0 after a part of the answer.
+/// Passes the output of the `sqlite3` shell on to a file or a terminal. The shell itself ignores a write that fails, so on a full disk it
+/// would exit with 0 after a part of the answer. Older shells also print control bytes raw, which a terminal would obey.
 struct OutputRelay {
     /// The end of the pipe that the shell writes.
     let input: Int32
     private let output: Int32
 
-    /// Nil unless standard output is a file or a device. The shell has to see a terminal itself, and a pipe has a reader that reports.
-    static func ifNeeded() throws(ExitFailure) -> OutputRelay? {
-        guard isatty(STDOUT_FILENO) == 0, lseek(STDOUT_FILENO, 0, SEEK_CUR) >= 0 else { return nil }
+    /// Nil for a pipe, whose reader reports its own errors, and for a shell that prompts: that one edits its lines on the terminal.
+    static func ifNeeded(isInteractive: Bool) throws(ExitFailure) -> OutputRelay? {
+        guard isatty(STDOUT_FILENO) == 1 ? !isInteractive : lseek(STDOUT_FILENO, 0, SEEK_CUR) >= 0 else { return nil }
         var ends: [Int32] = [-1, -1]
         guard pipe(&ends) == 0, ends.allSatisfy({ fcntl($0, F_SETFD, FD_CLOEXEC) == 0 }) else {
             throw OutputFile.failure("make", "a pipe for sqlite3")
@@ -23,10 +23,13 @@ struct OutputRelay {
         close(input)
         defer { close(output) }
         var buffer = [UInt8](repeating: 0, count: 64 << 10)
-        while case let count = read(output, &buffer, 64 << 10), count != 0 {
+        var filter = isatty(STDOUT_FILENO) == 1 ? TerminalFilter() : nil
+        while true {
+            let count = read(output, &buffer, 64 << 10)
             if count < 0, errno == EINTR { continue }
-            guard count > 0 else { throw OutputFile.failure("read", "the output of sqlite3") }
-            try OutputFile.write(Array(buffer[..<count]), to: STDOUT_FILENO, named: "standard output")
+            guard count >= 0 else { throw OutputFile.failure("read", "the output of sqlite3") }
+            try OutputFile.write(filter?.escape(buffer[..<count]) ?? Array(buffer[..<count]), to: STDOUT_FILENO, named: "standard output")
+            if count == 0 { return }
         }
     }
 }

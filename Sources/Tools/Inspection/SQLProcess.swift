@@ -34,7 +34,7 @@ final class SQLProcess: Sendable {
         let commands: [String] = [".bail on", ".read /proc/self/fd/\(ends[0])"] + ending
         // If the parent process has had this signal ignored, the kernel drops the exit code of the shell.
         signal(SIGCHLD, SIG_DFL)
-        let relay = try OutputRelay.ifNeeded()
+        let relay = try OutputRelay.ifNeeded(isInteractive: Self.isInteractive(arguments))
         let process: pid_t
         do {
             defer { close(ends[0]) }
@@ -56,6 +56,20 @@ final class SQLProcess: Sendable {
         return status & 0x7F == 0 ? status >> 8 & 0xFF : 128 + status & 0x7F
     }
 
+    /// Whether the shell will prompt for queries, because it has none among its arguments.
+    static func isInteractive(_ arguments: [String]) -> Bool {
+        let valueCounts = [
+            "cmd": 1, "escape": 1, "init": 1, "lookaside": 2, "maxsize": 1, "mmap": 1, "newline": 1, "nonce": 1, "nullvalue": 1,
+            "pagecache": 2, "separator": 1, "vfs": 1,
+        ]
+        var rest = arguments[...]
+        while let argument = rest.popFirst() {
+            guard argument.hasPrefix("-") else { return false }
+            rest = rest.dropFirst(valueCounts[String(argument.drop { $0 == "-" })] ?? 0)
+        }
+        return isatty(STDIN_FILENO) == 1
+    }
+
     private func spawn(_ words: [String], output: Int32?) throws(ExitFailure) -> pid_t {
         var actions = posix_spawn_file_actions_t()
         posix_spawn_file_actions_init(&actions)
@@ -72,7 +86,8 @@ final class SQLProcess: Sendable {
             return code
         }
         guard code == 0 else {
-            throw .unavailable("can't run sqlite3: \(String(cString: strerror(code))); install the package of that name")
+            let advice = code == ENOENT ? "; install the package of that name" : ""
+            throw .unavailable("can't run sqlite3: \(String(cString: strerror(code)))\(advice)")
         }
         return process
     }

@@ -48,7 +48,9 @@ package struct SQLShell {
             try prepare(named, of: parts, key: lookUp?.key, readsLogs: readsLogs, scratch)
         }
         let script: String = ".timeout 5000\n" + (statements + ["PRAGMA query_only = ON"]).map { $0 + ";\n" }.joined()
-        if arguments.isEmpty, isatty(STDIN_FILENO) == 1 { printNow("SELECT * FROM guide; lists the views.") }
+        if SQLProcess.isInteractive(arguments), isatty(STDOUT_FILENO) == 1 {
+            printNow("SELECT * FROM guide; lists the views. An older sqlite3 prints control bytes raw here: .mode tcl escapes them.")
+        }
         let code: Int32 = try shell.run(on: file ?? ":memory:", after: script, arguments)
         let moved = parts.filter { source.isRunning && $0.table.haveKeysMoved }
         for part in moved { printWarning("\(part.table.name) has moved keys meanwhile, so an answer may lack them or have them twice") }
