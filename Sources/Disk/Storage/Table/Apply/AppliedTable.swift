@@ -634,7 +634,7 @@ struct AppliedTable: ~Copyable {
             if case .step = command.mutation { return .longCommandStep }
             if case .failed(.takesLong) = outcome { eventRecorder.didApplyLongRead = eventRecorder.areClientsWaiting }
             if command.mutation.bringsFlush {
-                eventRecorder.queueNoticeOfFlushCommand(in: nonRowState.tableState.owner.shardName, at: slot, outcome)
+                eventRecorder.queueNoticeOfFlushCommand(in: nonRowState.tableState.owner.shardName, at: slot, stamp, outcome)
             }
             return AppliedCommand(
                 session: command.session, sequence: command.sequence, outcome: outcome,

@@ -20,6 +20,7 @@ final class ApplyEventRecorder {
     private var lastNotifiedKeyBySlot: [UInt64: Key] = [:]
 
     private var operatorNotices: [String] = []
+    private var flushNotices = FlushNotices()
     private var changedTransactionRecords: [TransactionID: OpenTransaction?] = [:]
     /// Set when the next report to the replica has to list all open cross-shard transactions, and not only the changes. That is needed
     /// after the table was opened or replaced.
@@ -71,15 +72,11 @@ final class ApplyEventRecorder {
             ? TransactionRecordChanges(all: all()) : TransactionRecordChanges(changed)
     }
 
-    /// Queues a message for the operator with the slot of a `FLUSHALL` or `FLUSHDB`, which is needed to restore the keys. The message tells
-    /// the operator to act fast: a node's own directory can't be restored to that slot once its log is compacted beyond its snapshots.
-    func queueNoticeOfFlushCommand(in shard: String, at slot: Slot, _ outcome: Outcome) {
+    /// Queues a message for the operator with the slot of a `FLUSHALL` or `FLUSHDB`, which is needed to restore the keys.
+    func queueNoticeOfFlushCommand(in shard: String, at slot: Slot, _ stamp: Stamp, _ outcome: Outcome) {
         if case .failed(let failure) = outcome, failure != .deferred { return }
-        guard areClientsWaiting else { return }
-        operatorNotices.append(
-            "FLUSHALL or FLUSHDB at slot \(slot): if decree backup --follow has covered it, decree restore --from ITS-DIRECTORY "
-                + "--before \(shard):\(slot) --out NEW-DIRECTORY has the keys; otherwise stop one node at once, before it "
-                + "compacts its log, and try its directory as --from. Failing that, they may be only in earlier backups")
+        guard areClientsWaiting, let line = flushNotices.record(in: shard, at: slot, unixMilliseconds: stamp.rawValue) else { return }
+        operatorNotices.append(line)
     }
 
     /// Removes and returns the queued messages for the operator, which go to the node's log output.
