@@ -32,8 +32,8 @@ private final class Leader: ProcedurePort {
     private(set) var outcomes: [String: Outcome] = [:]
     var scriptKillCallCount = 0
 
-    init(supportedLevel: FeatureLevel = .newest) throws {
-        shard = try LoneShard(supportedLevel: supportedLevel)
+    init(supportedLevel: FeatureLevel = .newest, limits: ShardLimits = ShardLimits()) throws {
+        shard = try LoneShard(limits: limits, supportedLevel: supportedLevel)
         shard.procedurePort = self
         shard.run()
     }
@@ -609,6 +609,28 @@ private final class Leader: ProcedurePort {
         shard.run()
         #expect(reply == .outcome(.transaction([.values(Array(repeating: elements[0], count: 30_000)), .integer(1)])))
         #expect(shard.commands.allSatisfy { $0.count < 10_000 })
+    }
+
+    @Test(arguments: [2000, 3000]) func aTransactionThatWouldMakeOthersTimeOutIsRefused(milliseconds: Int64) throws {
+        var limits = ShardLimits()
+        limits.loggedOutcomeBytesMax = 64
+        let leader = try Leader(limits: limits)
+        for _ in 0..<300 { _ = leader.ask(.mutation(.request("RPUSH list ?", Array(repeating: [1], count: 100)))) }
+        let parts: [Command] = [.query(.request("LRANGE list 0 -1")), .mutation(.request("DEL list"))]
+        leader.send("long", .transaction(Transaction(conditions: [], commands: parts)))
+        leader.shard.run(for: .milliseconds(milliseconds))
+        leader.encoding?()
+        leader.settle()
+        #expect((leader.outcomes["long"] == .failed(.answersTooLarge)) == (milliseconds > 2500))
+        #expect(leader.ask(.query(.request("LLEN list"))) == .integer(milliseconds > 2500 ? 30_000 : 0))
+    }
+
+    @Test func aLongTransactionThatUsesAWholeDatabaseRunsBesideTheLog() throws {
+        let leader = try Leader()
+        for _ in 0..<300 { _ = leader.ask(.mutation(.request("RPUSH list ?", Array(repeating: [1], count: 100)))) }
+        let parts: [Command] = [.mutation(push("list")), .query(.request("LPOS list none")), .query(.count)]
+        leader.send("long", .transaction(Transaction(conditions: [], commands: parts)))
+        withKnownIssue("Some long transactions hold up their shard") { #expect(leader.encoding != nil) }
     }
 
     /// Without the correction that the leader adds to `KEEPTTL`, only a string would keep its TTL.

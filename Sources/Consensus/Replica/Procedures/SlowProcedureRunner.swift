@@ -239,7 +239,10 @@ final class SlowProcedureRunner {
         if case .longTransaction(let long) = run.call.body,
             !replica.limits.allowsLoggedOutcome(byteCount: effects.reply?.count ?? 0, areReplicasNearby: replica.areAllFollowersNearby)
         {
-            return proposeWhole(long, of: run)
+            // Each replica would take as long as this run did, and other clients would time out meanwhile.
+            if lastProgressAt - run.startedAt < requestTimeout / 2 { return proposeWhole(long, of: run) }
+            answerWithError(run.waiter, CommandFailure.answersTooLarge.errorText, or: .answersTooLarge)
+            return releaseScriptThread()
         }
         if effects.isReadOnly, run.isViewLinearizable, !usage.includesUnappliedWrites, !usage.includesUnloggedExpiry {
             // The run has taken effect when its view was opened, as a read does. So later changes of its keys don't matter.
