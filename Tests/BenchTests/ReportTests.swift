@@ -61,6 +61,13 @@ struct ReportTests {
         #expect(FindingReport.empty.unfinished(because: "no server starts").html.contains("<li>no server starts</li>"))
     }
 
+    @Test("A page lists errors below their table, where a narrow window shows them")
+    func errors() {
+        var report = emptyReport()
+        report.add(Measurement([], errors: ["BUSY": 2]), "leader", "A")
+        #expect(report.html.contains("<li>Errors of A: BUSY 2</li>"))
+    }
+
     @Test("Notes stand in the text, the JSON and the page")
     func notes() {
         let report = FindingReport(title: "t", subtitle: "s", sections: [], notes: ["A: no failover"])

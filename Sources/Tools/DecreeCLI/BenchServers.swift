@@ -68,7 +68,7 @@ struct BenchOverview: ParsableCommand {
         abstract: "Measure all figures of the manual: throughput, latency and recovery beside other stores, shards, and operations.",
         discussion: """
             Runs compare, recovery, wan and cluster, and prints the command of each part. Only the slow parts \
-            have --sync-delay, which is 2ms by default. Fails, and writes no more into the docs, if a key or a write is lost.
+            have --sync-delay, which is 2ms by default. If a part loses a key or a write, the docs do not get it, and the command fails.
             """)
 
     @OptionGroup var benchmark: Overview

@@ -67,6 +67,7 @@ package struct Overview: ParsableArguments {
         let start: UInt64 = Clock.now()
         var measured: Set<Part> = []
         for part in parts.distinct {
+            let failureCount: Int = report.failures.count
             if let plan = try plan(part, after: report, on: testbed) {
                 var partTestbed: Testbed = testbed
                 partTestbed.syncDelay = part.delaysSyncs ? delay : nil
@@ -76,9 +77,9 @@ package struct Overview: ParsableArguments {
                 testbed.say("\(Int(Clock.seconds(Clock.now() - start))) s, \(part.rawValue): \(command)")
                 report = report.appending(try plan.run(partTestbed), as: part.rawValue, command: command)
             }
-            measured.insert(part)
-            // A failed check must not become a published figure.
-            if report.failures.isEmpty { try pages?.write(OverviewFigures(report, options: self, delay: delay), measured: measured) }
+            // A failed check must not become a published figure. Nor may it cost the figures of the other parts.
+            if report.failures.count == failureCount { measured.insert(part) }
+            try pages?.write(OverviewFigures(report, options: self, delay: delay), measured: measured)
         }
         testbed.say("\(Int(Clock.seconds(Clock.now() - start))) s: all parts are measured")
         return report

@@ -92,7 +92,7 @@ package struct FindingReport: Encodable {
     }
 
     package var text: String {
-        let tables: [String] = filled.map { "\($0.title)\n" + Text.table(table($0, $1)) }
+        let tables: [String] = filled.map { "\($0.title)\n" + Text.table(table($0, $1, showsErrors: true)) }
         let head = [heading, chart?.lines ?? [], origin].filter { !$0.isEmpty }.map { $0.joined(separator: "\n") + "\n" }
         return (head + tables + (notes.isEmpty ? [] : ["Notes\n" + notes.map { "- \($0)\n" }.joined()])).joined(separator: "\n")
     }
@@ -100,12 +100,21 @@ package struct FindingReport: Encodable {
     package var json: String { JSON.text(self) }
 
     package var html: String {
-        let tables: [String] = filled.map { HTML.section($0.title, note: $0.note, [HTML.table(table($0, $1))] + plots($1, of: $0)) }
+        let tables: [String] = filled.map { section, rows in
+            // As a column, the errors would push a table out of the window.
+            let errors: [String] = rows.filter { !$0.errors.isEmpty }.map { "Errors of \(Self.name($0[0])): \(Text.errors($0.errors))" }
+            let parts: [String] = [HTML.table(table(section, rows, showsErrors: false))] + (errors.isEmpty ? [] : [HTML.list(errors)])
+            return HTML.section(section.title, note: section.note, parts + plots(rows, of: section))
+        }
         let parts = [heading.isEmpty ? nil : HTML.list(heading), chart?.html, origin.isEmpty ? nil : HTML.list(origin)].compactMap(\.self)
         let summary = parts.isEmpty ? [] : [HTML.section("Summary", parts)]
         return HTML.page(
             title: title, subtitle: subtitle, failures: failures,
             summary + tables + (notes.isEmpty ? [] : [HTML.section("Notes", [HTML.list(notes)])]))
+    }
+
+    private static func name(_ finding: Finding) -> String {
+        finding.variant.isEmpty ? finding.system : "\(finding.system), \(finding.variant)"
     }
 
     // Tables
@@ -120,10 +129,10 @@ package struct FindingReport: Encodable {
         }.filter { !$0.1.isEmpty }
     }
 
-    private func table(_ section: Section, _ rows: [Row]) -> [[String]] {
+    private func table(_ section: Section, _ rows: [Row], showsErrors: Bool) -> [[String]] {
         let columns = rows.joined().flatMap(\.figures).map(\.name).distinct
         let hasVariants = !section.variantTitle.isEmpty
-        let hasErrors = rows.joined().contains { !$0.errors.isEmpty }
+        let hasErrors = showsErrors && rows.joined().contains { !$0.errors.isEmpty }
         func line(_ name: String, _ variant: String, _ cells: [String], _ errors: String) -> [String] {
             [name] + (hasVariants ? [variant] : []) + cells + (hasErrors ? [errors] : [])
         }
@@ -142,8 +151,7 @@ package struct FindingReport: Encodable {
 
     private func plots(_ rows: [Row], of section: Section) -> [String] {
         let timelines = rows.compactMap(\.last).filter { !$0.timeline.isEmpty }.map { finding in
-            let name = finding.variant.isEmpty ? finding.system : "\(finding.system), \(finding.variant)"
-            return "<h3>\(HTML.escaped(name))</h3>" + HTML.grid(LoadReport.plotsOverTime(finding.timeline, marks: finding.marks))
+            "<h3>\(HTML.escaped(Self.name(finding)))</h3>" + HTML.grid(LoadReport.plotsOverTime(finding.timeline, marks: finding.marks))
         }
         return
             (rows.compactMap { $0[0].variantNumber }.distinct.count > 1 ? [HTML.grid(plotsOverVariants(rows, section.variantTitle))] : [])

@@ -67,7 +67,7 @@ enum HTML {
         .grid{stroke:var(--line)}.tick{fill:var(--soft);font-size:12px;font-variant-numeric:tabular-nums}.mark{stroke:var(--soft);stroke-dasharray:3 3}
         .marked{fill:var(--soft);font-size:12px}.line{fill:none;stroke:var(--c);stroke-width:1.8;stroke-linejoin:round}.dot{fill:var(--c)}.dashed{stroke-dasharray:5 5}
         .c0{--c:var(--c0)}.c1{--c:var(--c1)}.c2{--c:var(--c2)}.c3{--c:var(--c3)}.c4{--c:var(--c4)}.c5{--c:var(--c5)}
-        ul{margin:0;padding-left:18px;overflow-wrap:anywhere}.scroll{overflow-x:auto}table{border-collapse:collapse;width:100%;font-size:14px;font-variant-numeric:tabular-nums;margin-top:10px}
+        ul{margin:0;padding-left:18px;overflow-wrap:anywhere}.scroll{overflow-x:auto}.scroll+ul{margin-top:10px;font-size:14px}table{border-collapse:collapse;width:100%;font-size:14px;font-variant-numeric:tabular-nums;margin-top:10px}
         th,td{text-align:right;padding:6px;border-bottom:1px solid var(--line)}th{color:var(--soft);font-weight:500;vertical-align:bottom}
         th:first-child,td:first-child{text-align:left;padding-left:0;position:sticky;left:0;background:var(--paper)}tr:last-child td{border-bottom:0}
         @media(max-width:560px){header,main{padding-inline:8px}section{padding:14px 10px}.tick,.marked{font-size:17px}}

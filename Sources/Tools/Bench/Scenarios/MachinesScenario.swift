@@ -96,6 +96,8 @@ struct MachinesScenario {
             settings.pipeline = load.pipeline
             settings.isBatched = load.pipeline > 1
             settings.checksReplies = true
+            // A node with a small quota takes long to answer the first commands.
+            settings.warmUp = options.seconds / 4
             settings.seconds = options.seconds
             settings.seed = UInt64(run * ids.count + node + 1)
             return settings.start()
