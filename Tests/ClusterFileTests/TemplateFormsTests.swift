@@ -26,7 +26,6 @@ import Testing
         for shard in ["removed: false", "witnesses: []", "leader: ''", "nodes: null"] { try expectSame(text(shard: shard), as: text()) }
         for setting in [
             "limits:", "limits: null", "reads:", "idle-timeout: none", "keyspace-events: none", "keyspace-events: ''", "family-delimiter:",
-            "tls: false", "tls: off", "tls: 'no'", "users: none", "users-file: false",
         ] { try expectSame(text(setting), as: text()) }
         try expectSame(text("limits:\n  snapshots: 2\n  log-slots:"), as: text("limits: { snapshots: 2 }"))
     }
@@ -39,11 +38,15 @@ import Testing
     }
 
     @Test func anEmptyValueDropsNoProtectionAndHidesNoMistake() {
-        #expect(problem(text("tls:")) == "c:6: tls: has no value: name the folder of the certificates, or write none")
-        #expect(problem(text("users: |")) == "c:6: users: has no value: fill it in, or write none")
-        #expect(problem(text("users-file: null")) == "c:6: users-file: has no value: fill it in, or write none")
+        #expect(problem(text("tls:")) == "c:6: tls: has no value: name the folder of the certificates, or leave the field out")
+        #expect(problem(text("users: |")) == "c:6: users: has no value: fill it in, or leave the field out")
+        #expect(problem(text("users-file: null")) == "c:6: users-file: has no value: fill it in, or leave the field out")
         #expect(problem(text().replacing("datacenter: A", with: "datacenter: ''")) == "c:3: nodes.n.datacenter: has no value")
         #expect(problem(text("limtis:"))?.hasPrefix("c:6: limtis: is not known here") == true)
+    }
+
+    @Test func aFolderNamedFalseKeepsItsCertificatesInUse() throws {
+        #expect(try ParsedFile(text: text("tls: false")).cluster.encryption?.folder == "false")
     }
 
     @Test(arguments: ["|-\n  user a off", ">-\n  user a off", "'user a off'"]) func oneUserNeedsNoLineEnd(users: String) throws {

@@ -78,10 +78,12 @@ import Testing
         #expect(!findings.joined().contains("secret"))
     }
 
-    @Test func trueIsNoPathUnlessItExists() async throws {
-        #expect(try await accessFindings("tls: true") == ["PROBLEM  c: tls: 'true' is no path: name the folder of the certificates"])
-        #expect(try await accessFindings("users-file: on") == ["PROBLEM  c: users-file: 'on' is no path: name the file of the users"])
-        #expect(try await accessFindings("users-file: on", ["on": "user a on nopass"]) == [])
+    @Test(arguments: ["true", "false", "on", "none"]) func aSwitchIsNoPathUnlessItExists(word: String) async throws {
+        for (field, subject) in [("tls", "folder of the certificates"), ("users-file", "file of the users")] {
+            let expected = "PROBLEM  c: \(field): '\(word)' is no path: name the \(subject), or leave the field out"
+            #expect(try await accessFindings("\(field): \(word)") == [expected])
+        }
+        #expect(try await accessFindings("users-file: \(word)", [word: "user a on nopass"]) == [])
     }
 
     @Test func aNodeMakesOnlyItsOwnDirectory() throws {

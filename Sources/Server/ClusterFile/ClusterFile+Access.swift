@@ -9,7 +9,9 @@ extension ClusterFile {
 
     /// `tls: FOLDER`, or `tls: { certificates: FOLDER, plain: accept|refuse, clients: anybody|certified }`
     static func encryption(from fields: inout YAMLFields) throws(ConfigurationProblem) -> EncryptionSettings? {
-        guard !fields.isNull("tls") else { throw fields.problem("tls", "has no value: name the folder of the certificates, or write none") }
+        guard !fields.isNull("tls") else {
+            throw fields.problem("tls", "has no value: name the folder of the certificates, or leave the field out")
+        }
         if fields.isText("tls") {
             return try fields.optionalText("tls").map {
                 EncryptionSettings(folder: $0, acceptsPlain: false, clientsNeedCertificates: false)
@@ -26,7 +28,7 @@ extension ClusterFile {
     /// `users: |` and a line for each, or `users-file: PATH`.
     static func users(from fields: inout YAMLFields) throws(ConfigurationProblem) -> UsersSource? {
         if let field = ["users", "users-file"].first(where: fields.isNull) {
-            throw fields.problem(field, "has no value: fill it in, or write none")
+            throw fields.problem(field, "has no value: fill it in, or leave the field out")
         }
         let text = try fields.optionalText("users")
         let path = try fields.optionalText("users-file")

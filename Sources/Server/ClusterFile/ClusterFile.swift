@@ -91,8 +91,10 @@ package enum ClusterFile {
         return host.count(where: { $0 == ":" }) == 1 ? nil : (try? Address(text: "[\(host)]:1"))?.host
     }
 
-    /// Whether YAML takes the word for true.
-    package static func isAffirmation(_ word: String) -> Bool { ["true", "yes", "on"].contains(word.lowercased()) }
+    /// Whether the word turns something on or off in other programs' files.
+    package static func isSwitchWord(_ word: String) -> Bool { isAffirmation(word) || YAMLForms.negations.contains(word.lowercased()) }
+
+    private static func isAffirmation(_ word: String) -> Bool { ["true", "yes", "on"].contains(word.lowercased()) }
 
     private static func node(from fields: inout YAMLFields, number: Int) throws(ConfigurationProblem) -> NodeDescription {
         guard number <= ClusterDescription.nodeNumberMax else {

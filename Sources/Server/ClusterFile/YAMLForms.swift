@@ -9,8 +9,9 @@ enum YAMLForms {
     /// Merges can nest, so a short file could otherwise stand for billions of fields.
     static let mergedMappingsMax = 64
 
-    private static let negations: Set<String> = ["false", "no", "off", "none"]
-    /// An empty value here is more likely an unfilled template than a wish to do without the protection.
+    static let negations: Set<String> = ["false", "no", "off", "none"]
+    /// No value turns these off. An empty one is more likely an unfilled template. And earlier releases took `false` for a path, so an
+    /// upgrade would drop the protection.
     private static let protections: Set<String> = ["tls", "users", "users-file"]
     /// In these fields any word is a value. A node may be named `no`, for example.
     private static let names: Set<String> = ["cluster", "datacenter", "keys", "leader", "from", "into"]
@@ -44,7 +45,7 @@ enum YAMLForms {
         guard let word = value.scalar?.string.lowercased() else {
             return ["witnesses", "added"].contains(field) && value.sequence?.isEmpty == true
         }
-        if protections.contains(field) { return negations.contains(word) }
+        if protections.contains(field) { return false }
         if word.isEmpty { return true }
         if word == "~" { return !["cluster", "datacenter", "family-delimiter"].contains(field) }
         return word == "null" ? !names.contains(field) : switches.contains(field) && negations.contains(word)

@@ -19,7 +19,7 @@ struct AccessFiles: Sendable {
             encryption = nil
             return
         }
-        try Self.refuseAffirmation(settings.folder, of: "tls", naming: "folder of the certificates", in: configurationPath)
+        try Self.refuseSwitchWord(settings.folder, of: "tls", naming: "folder of the certificates", in: configurationPath)
         let folder = Self.path(settings.folder, besides: configurationPath)
         do throws(EncryptionProblem) { encryption = try Encryption(settings, folder: folder, node: node) } catch {
             throw ConfigurationProblem(file: configurationPath, line: nil, text: "tls: \(error)")
@@ -49,12 +49,13 @@ struct AccessFiles: Sendable {
         return invisible.map(\.description) + ((try? UsersText(of: cluster, at: configurationPath))?.passwordWarnings ?? [])
     }
 
-    /// Refuses `true` in the place of a path, unless a file of that name exists: earlier releases advised making one.
-    static func refuseAffirmation(_ name: String, of field: String, naming subject: String, in configurationPath: String)
+    /// Refuses `true` or `false` in the place of a path, unless a file of that name exists: earlier releases advised making one.
+    static func refuseSwitchWord(_ name: String, of field: String, naming subject: String, in configurationPath: String)
         throws(ConfigurationProblem)
     {
-        guard ClusterFile.isAffirmation(name), access(path(name, besides: configurationPath), F_OK) != 0 else { return }
-        throw ConfigurationProblem(file: configurationPath, line: nil, text: "\(field): '\(name)' is no path: name the \(subject)")
+        guard ClusterFile.isSwitchWord(name), access(path(name, besides: configurationPath), F_OK) != 0 else { return }
+        throw ConfigurationProblem(
+            file: configurationPath, line: nil, text: "\(field): '\(name)' is no path: name the \(subject), or leave the field out")
     }
 
     /// A relative path in the cluster file is relative to that file's folder.

@@ -15,7 +15,7 @@ struct UsersText {
         case .text(let text, let firstLine)?: self.init(path: configurationPath, text: text, firstLine: firstLine)
         case .file(let name)?:
             let path: String = AccessFiles.path(name, besides: configurationPath)
-            try AccessFiles.refuseAffirmation(name, of: "users-file", naming: "file of the users", in: configurationPath)
+            try AccessFiles.refuseSwitchWord(name, of: "users-file", naming: "file of the users", in: configurationPath)
             self.init(path: path, text: try FileText.read(path), firstLine: 1)
         }
     }
