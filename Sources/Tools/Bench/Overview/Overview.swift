@@ -114,7 +114,9 @@ package struct Overview: ParsableArguments {
             comparison(without: Set(systems).subtracting(["decree", "kvrocks"]), rounds: rounds) + " --seconds \(Text.short(2 * seconds))"
         let short: String = Text.short(seconds / 4)
         let recovering: [String] = systems.distinct.filter { $0 != "kvrocks" }
-        let recovery: String = "recovery --systems " + Systems.withFailoverVariants(recovering).joined(separator: " ")
+        func recovery(without other: String? = nil) -> String {
+            "recovery --systems " + Systems.withFailoverVariants(recovering).filter { $0 != other }.joined(separator: " ")
+        }
         let hasDecree: Bool = systems.contains("decree")
         switch part {
         case .writes, .slowWrites:
@@ -135,11 +137,12 @@ package struct Overview: ParsableArguments {
         case .recovery where !recovering.isEmpty:
             // Elections wait for a random time, so they need rounds. Large data would only add a long fill to each.
             let sizes: String = "--sizes \(keys / 5) --keys \(keys / 5)"
-            return try plan("\(recovery) --rounds \(rounds) --scenarios leader frozen all power \(sizes)", Recovery.run)
+            return try plan("\(recovery()) --rounds \(rounds) --scenarios leader frozen all power \(sizes)", Recovery.run)
         case .largeRecovery where !recovering.isEmpty:
             let sizes: String = "--sizes \(keys * 2) --keys \(keys * 2) --missed \(keys * 2 / 5)"
-            return try plan("\(recovery) --scenarios all power follower wiped \(sizes)", Recovery.run)
-        case .damage where !recovering.isEmpty: return try plan("\(recovery) --scenarios damage --keys \(keys * 2)", Recovery.run)
+            // Filling etcd takes most of the time, so it runs only with the quicker of its timers.
+            return try plan("\(recovery(without: "etcd")) --scenarios all power follower wiped \(sizes)", Recovery.run)
+        case .damage where !recovering.isEmpty: return try plan("\(recovery()) --scenarios damage --keys \(keys * 2)", Recovery.run)
         case .shards where hasDecree:
             let load: String = "--workloads set-8-shards set-64-shards --keys \(keys) --seconds \(Text.short(seconds))"
             return try plan("compare --rounds \(rounds) --systems decree \(load)", Comparison.run)

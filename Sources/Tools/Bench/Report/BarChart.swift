@@ -108,15 +108,16 @@ struct BarChart {
     /// Moves `top` below the panel.
     private func draw(_ panel: Panel, top: inout Double) -> [String] {
         let axis = Axis((sharesScale ? panels.flatMap(\.bars) : panel.bars).flatMap(\.extent), .linear, label: Text.short)
-        let hasNamesAbove: Bool = longestName > Self.besideNameLengthMax
-        let origin: Double = Self.margin + (hasNamesAbove ? 0 : Double(longestName) * Self.fontSize * Self.characterWidth + 10)
+        let nameLength: Int = panels.flatMap(\.bars).map(\.name.count).filter { $0 <= Self.besideNameLengthMax }.max() ?? 0
+        let origin: Double = Self.margin + Double(nameLength) * Self.fontSize * Self.characterWidth + 10
         let right: Double = Self.width - Self.margin
         func x(_ value: Double?) -> Double { origin + axis.share(value ?? 0) * (right - Self.valueWidth - origin) }
         var parts: [String] = Self.paragraph(panel.title, #"font-weight="600""#, top: &top)
         for bar in panel.bars {
-            if hasNamesAbove { parts += Self.paragraph(bar.name, "", top: &top) }
+            let isNameAbove: Bool = bar.name.count > nameLength
+            if isNameAbove { parts += Self.paragraph(bar.name, "", top: &top) }
             let middle: Double = top + Self.lineHeight / 2
-            if !hasNamesAbove { parts.append(Self.text(bar.name, x: Self.margin, y: middle + 4.5, "")) }
+            if !isNameAbove { parts.append(Self.text(bar.name, x: Self.margin, y: middle + 4.5, "")) }
             let color: String = bar.isHighlighted ? "#3b82f6" : "#b4bcc9"
             parts.append(Self.box(from: origin, to: x(bar.values.median), middle: middle, height: 16, color))
             if bar.range.count > 1 {
