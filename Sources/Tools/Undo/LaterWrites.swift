@@ -1,4 +1,5 @@
 import DecreeBackup
+import DecreeClient
 import DecreeCommands
 import DecreeImport
 import DecreePaxos

@@ -266,6 +266,29 @@ extension ClusterTests {
             }
         }
 
+        @Test(.timeLimit(.minutes(3))) func aDraftInABackupIsNeitherPutBackNorExported() async throws {
+            try await withCluster(try Cluster(nodeCount: 1, shards: whole)) { cluster in
+                try cluster.startAll()
+                cluster.insist("MSET", "kept", "1", "decree-restore:8123456789abcdef", "half")
+                try cluster.script("decree backup --out saved --endpoint \(cluster.nodes[0].client)", says: "")
+                cluster.insist("FLUSHALL")
+                try cluster.restoreKeys("*", "--yes", from: cluster.directory + "/saved")
+                #expect(cluster.insist("KEYS", "*").items.map(\.text) == ["kept"])
+                try cluster.script("decree export --from saved --out dump.rdb", says: "has 1 key ")
+            }
+        }
+
+        @Test(.timeLimit(.minutes(3))) func anIndexThatOnlyTheShellKnowsIsNamed() async throws {
+            try await withCluster(try Cluster(nodeCount: 1, shards: whole)) { cluster in
+                try cluster.startAll()
+                cluster.insist("SET", "kept", "1")
+                try cluster.script("decree backup --out saved --endpoint \(cluster.nodes[0].client)", says: "")
+                try cluster.script("sqlite3 saved/*.sqlite 'CREATE INDEX mine ON key_values (sha3(value))'", says: "")
+                try cluster.script("decree export --from saved --out dump.rdb", endsWith: 74, says: #"its index "mine" needs a function"#)
+                try cluster.script("sqlite3 saved/*.sqlite 'DROP INDEX mine'; decree export --from saved --out dump.rdb", says: "has 1 key")
+            }
+        }
+
         @Test(.timeLimit(.minutes(3))) func keysThatExpireMeanwhileEndNoRestore() async throws {
             try await withCluster(try Cluster(nodeCount: 1, shards: whole)) { cluster in
                 try cluster.startAll()

@@ -23,6 +23,24 @@ enum ManualSchemaAdditions {
         }
     }
 
+    /// Throws if an added index needs a function or a collation that this SQLite library lacks. SQLite can't check such a file, and its
+    /// error would pass for damage.
+    static func requireUsableIndexes(_ connection: borrowing Connection) throws(StorageError) {
+        let prefix = "index "
+        for addition in try connection.rows(selectAdditionsSQL, { $0.text(0) }) where addition.hasPrefix(prefix) {
+            do throws(StorageError) {
+                // Compiling the statement looks the functions up. It is never run.
+                _ = try connection.prepare("REINDEX \(addition.dropFirst(prefix.count))")
+            } catch {
+                guard ["unknown function", "no such collation"].contains(where: { error.description.contains($0) }) else { throw error }
+                throw StorageError(
+                    .other,
+                    "\(connection.path) can't be checked: its \(addition) needs a function or a collation that Decree's SQLite lacks. "
+                        + "Drop that index with the program that made it")
+            }
+        }
+    }
+
     /// Drops all added indexes and statistics, and returns whether there were any. If a lock or a full disk prevents that, it returns
     /// false, and they stay until the next call.
     @discardableResult

@@ -61,7 +61,9 @@ package struct PastKeys: SavedKeys {
         for (path, ranges) in tables {
             let rows = try BackupRows(path: path, scratchPath: "\(scratch)/migrated.copy")
             libraries(rows.functionLibraries)
-            try rows.forEachKey(where: { key in ranges.contains { $0.contains(key) } && filter.matches(key) }, body)
+            // A backup that was made during a `restore --keys` may hold that tool's half-built value, which is no user's key.
+            try rows.forEachKey(
+                where: { key in ranges.contains { $0.contains(key) } && filter.matches(key) && !ToolKeys.isDraft(key) }, body)
         }
     }
 }

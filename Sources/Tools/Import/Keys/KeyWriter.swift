@@ -1,4 +1,4 @@
-import DecreeClient
+package import DecreeClient
 import DecreeClusterFile
 import DecreeRDB
 import DecreeRESP

@@ -28,8 +28,9 @@ package struct TableFingerprint: Codable, Hashable, Sendable {
 
     /// Returns whether the rows and schema of the file at `path` match this fingerprint. It reads all rows, and throws if any is damaged.
     package func matchesRowsInFile(_ path: String) throws(StorageError) -> Bool {
-        _ = try VerifiedSnapshotMetadata(path: path, vfs: nil)
         let connection = try Database.connect(path, .immutable, vfs: nil)
+        try ManualSchemaAdditions.requireUsableIndexes(connection)
+        _ = try VerifiedSnapshotMetadata(path: path, vfs: nil)
         try TableCheck.requireExpectedPageSize(connection)
         return try TableFingerprint(connection).rows == rows
     }

@@ -5,7 +5,7 @@ package struct ToolKeys {
     private static let draftLabel = "decree-restore:"
     private static let markLabel = "decree-undo:"
     private static let digitCount = 16
-    static let draftPattern: String = "*" + draftLabel + String(repeating: "[0-9a-f]", count: digitCount)
+    package static let draftPattern: String = "*" + draftLabel + String(repeating: "[0-9a-f]", count: digitCount)
 
     /// No other run has the same.
     private let digits = String(UInt64.random(in: 1 << 63 ... .max), radix: 16)
@@ -13,9 +13,9 @@ package struct ToolKeys {
     package init() {}
 
     /// A large value is built under this name, and then renamed.
-    var draft: Bytes { Bytes(word: Self.draftLabel + digits) }
+    package var draft: Bytes { Bytes((Self.draftLabel + digits).utf8) }
     /// Each transaction of an undo ends with a `DEL` of this key, which never exists. That tells it from other writes in the log.
-    var mark: Bytes { Bytes(word: Self.markLabel + digits) }
+    package var mark: Bytes { Bytes((Self.markLabel + digits).utf8) }
 
     package func isOwnMark(_ key: Key) -> Bool { Database.name(of: key).suffix(mark.count).elementsEqual(mark) }
     package static func isMark(_ key: Key) -> Bool { has(markLabel, key) }
