@@ -102,6 +102,13 @@ extension ClusterTests {
             cluster.expect(jobs == ["1", "2", "3", "4", "5", nil], "the pops get \(jobs)")
             let events = (0..<5).map { _ in try? listener.reply().items.last?.text }
             cluster.expect(events == ["rpush", "lpop", "rpop", "lpop", "del"], "the events are \(events)")
+
+            // Beside another command, the pops of a key have one event.
+            let pop = "LMPOP 2 a-jobs b-jobs LEFT"
+            let lines = "RPUSH b-jobs 1 2 3,MULTI,\(pop),\(pop),SET a 3,EXEC,DEL b-jobs".split(separator: ",")
+            for line in lines { _ = try client.ask(line.split(separator: " ").map(String.init)) }
+            let later = (0..<3).map { _ in try? listener.reply().items.last?.text }
+            cluster.expect(later == ["rpush", "lpop", "del"], "around a transaction the events are \(later)")
         }
     }
 

@@ -236,6 +236,20 @@ import Testing
             ])
     }
 
+    /// Moving all directories away would lose the keys of the other shard.
+    @Test(arguments: [false, true]) func aShardThatCannotBeginBesideAnotherIsCalledOff(hasOtherShard: Bool) throws {
+        let reports = try zip(["dc1", "dc2", "dc3"], ["unborn", "stranger", "stranger"]).map { node, role in
+            let report = status(node, role: role, leader: nil)
+            let serving = status(node, role: node == "dc1" ? "leader" : "follower").replacing("shard1", with: "shard2")
+            let start = try #require(serving.range(of: #""shards": ["#)).upperBound
+            let end = try #require(serving.range(of: "}],")).lowerBound
+            return hasOtherShard ? report.replacing(#""shards": ["#, with: #""shards": [\#(serving[start...end]),"#) : report
+        }
+        let finding = try #require(findings(reports, withAdvice: true).first { $0.contains("shard1 can't begin") })
+        #expect(finding.contains("call the split off") == hasOtherShard)
+        #expect(finding.contains("move the data directory of each away") != hasOtherShard)
+    }
+
     @Test func readyIsWhoReachesTheLeaderAndIsCurrent() throws {
         let fresh = #""stalenessMilliseconds": 100,"#
         #expect(try missing(status("dc1", role: "leader")) == [])

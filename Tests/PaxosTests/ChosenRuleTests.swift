@@ -105,6 +105,19 @@ import Testing
         #expect(fixture[n1].lastSlot == last, "what it holds already comes again")
     }
 
+    @Test(arguments: [3000, Int.max]) func aFollowerWhoseTableLagsHoldsABoundedNumberOfBytes(laggingBytesMax: Int) throws {
+        var settings = Settings()
+        settings.laggingBytesMax = laggingBytesMax
+        var fixture = try Fixture(settings: settings)
+        try fixture.elect(n1)
+        fixture.stuck = [n3]
+        for _ in 0..<10 {
+            fixture.propose([String(repeating: "a", count: 1000)], at: n1)
+            try fixture.settle()
+        }
+        #expect((fixture[n3].load.logBytes < 5000) == (laggingBytesMax == 3000))
+    }
+
     /// As long as other acknowledgements are missing, nothing waits for the leader's own write.
     @Test func aLeadersOwnWriteMayChooseOnceOthersHaveAcknowledged() throws {
         var fixture = try Fixture(leader: n1)

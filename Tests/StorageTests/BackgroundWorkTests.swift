@@ -162,6 +162,19 @@ import Testing
         #expect(try StoredTable(path: table.replicas.tablePath()).refusedCommands()[Slot(table.slot)] == .commands([1, 3]))
     }
 
+    @Test func refusalsAreKeptFor131072Slots() throws {
+        let replicas = Replicas()
+        let refused = { (slot: UInt64) in entry(slot, .request("SET absent 1 XX"), answeredBelow: slot) }
+        let replica = try replicas.open()
+        replica.table.apply([opening, refused(2), refused(3)])
+        for _ in 0..<4 { replicas.executor.runDelayed() }
+        let noOp = Entry(ballot: opening.entry.ballot, stamp: refused(3).entry.stamp, content: .noOperation)
+        replica.table.apply((4..<131_074).map { SlottedEntry(slot: Slot($0), entry: noOp) } + [refused(131_074)])
+        replica.close()
+        #expect(try shell(replicas.tablePath(), "SELECT slot FROM refusals") == "3\n131074")
+        #expect(try StoredTable(path: replicas.tablePath()).refusedCommands().refusalsUnknownUpTo == Slot(2))
+    }
+
     @Test func aRepeatedSettlingReportsTheWritesThatItCancels() throws {
         let table = try DrivenTable()
         let part = Transaction(conditions: [], commands: [.mutation(.request("SET locked 1"))])

@@ -1,12 +1,12 @@
 import DecreeNodeDirectory
 import DecreePaxos
 import DecreeSQLite
-import DecreeSharding
+package import DecreeSharding
 import DecreeStorage
 import Foundation
 
 /// Deletes the directories of replicas that their groups do without, and sets aside those that can't be used. The node holds its lock.
-struct ReplicaFolders: Sendable {
+package struct ReplicaFolders: Sendable {
     let directory: String
     private let files: any StorageFileSystem = StorageEnvironment.onRealFileSystem().fileSystem
 
@@ -15,7 +15,7 @@ struct ReplicaFolders: Sendable {
     /// A failing disk would otherwise fill up with the copies of one shard.
     private static let setAsideMax = 3
 
-    init(in directory: String) { self.directory = directory }
+    package init(in directory: String) { self.directory = directory }
 
     var held: HeldReplicas { HeldReplicas(in: directory) }
 
@@ -54,7 +54,7 @@ struct ReplicaFolders: Sendable {
     }
 
     /// A directory on a volume of its own stays, or the next replica would be on another disk.
-    func canSetAside(_ shard: ShardDescription) -> Bool {
+    package func canSetAside(_ shard: ShardDescription) -> Bool {
         let count = ReplicaPaths.setAside(in: directory).count { ReplicaPaths.isReplica("\($0)/\(shard.folder)") }
         return count < Self.setAsideMax && files.fileIdentity(of: path(of: shard))?.device == files.fileIdentity(of: directory)?.device
     }

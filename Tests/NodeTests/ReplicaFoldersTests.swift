@@ -1,0 +1,35 @@
+import DecreeNode
+import DecreeNodeDirectory
+import DecreePaxos
+import DecreeSharding
+import Foundation
+import Testing
+
+@Suite final class ReplicaFoldersTests {
+    private let directory = NSTemporaryDirectory() + "decree-folders-\(UUID())"
+    private let shard = ShardDescription(
+        id: ShardID(name: "a"), name: "a", keys: KeyRange(lower: [], upper: nil, text: "*"), preferredLeader: nil)
+
+    init() throws { try FileManager.default.createDirectory(atPath: directory, withIntermediateDirectories: true) }
+
+    deinit { try? FileManager.default.removeItem(atPath: directory) }
+
+    private func makeReplica(_ folder: String) throws {
+        try FileManager.default.createDirectory(atPath: "\(directory)/\(folder)", withIntermediateDirectories: true)
+        try Data([1]).write(to: URL(fileURLWithPath: "\(directory)/\(folder)/ledger.sqlite"))
+    }
+
+    @Test func atMostThreeReplicasOfAShardAreSetAside() throws {
+        for folder in ["a", "\(ReplicaPaths.setAsidePrefix)0/other"] { try makeReplica(folder) }
+        for count in 1...3 {
+            try makeReplica("\(ReplicaPaths.setAsidePrefix)\(count)/a")
+            #expect(ReplicaFolders(in: directory).canSetAside(shard) == (count < 3))
+        }
+    }
+
+    /// `/proc` stands for the volume, since it is another file system on every machine.
+    @Test func aReplicaOnAVolumeOfItsOwnIsNotSetAside() throws {
+        try FileManager.default.createSymbolicLink(atPath: directory + "/a", withDestinationPath: "/proc")
+        #expect(!ReplicaFolders(in: directory).canSetAside(shard))
+    }
+}
