@@ -204,6 +204,70 @@ import Testing
         #expect(try machine.environment.fileSystem.byteCount(of: "/node/shard1/ledger.sqlite-wal") ?? 0 < 1 << 20)
     }
 
+    /// Applies scattered deletes while there is much space, and then leaves 2 MiB for their batch.
+    private func stallBatch(of deletes: [String]) throws -> OpenReplica {
+        try run(fill: (10_000..<11_800).map { "SET \($0) " + String(repeating: "x", count: 1200) }, deletes: [])
+        machine.disk.setCapacity(bytes: 1 << 30)
+        let replica = try open()
+        let entries = zip(UInt64(1802)..., deletes).map { entry($0, .request($1), answeredBelow: $0) }
+        replica.ledger.commit(LedgerWrite(number: 1, entries: entries, chosenUpTo: Slot(UInt64(1801 + entries.count))))
+        replica.table.apply(entries)
+        machine.disk.setCapacity(bytes: machine.disk.usedBytes + 2 << 20)
+        for _ in 0..<20 { executor.runDelayed() }
+        try #require(reports.seen.stalls.last?.cause == .diskFull)
+        return replica
+    }
+
+    @Test func aBatchThatHasLostItsSpaceIsWrittenAfterAReopening() throws {
+        try stallBatch(of: commands("DEL", namesOfEach: 20, distance: 3)).close()
+        #expect(reports.seen.oversizedBatchesAfter.first == Slot(1801))
+        try #require(rowCount(of: "key_values") == 1800)
+        try open().close()
+        #expect(try rowCount(of: "key_values") == 1200)
+        #expect(reports.seen.failures.isEmpty)
+    }
+
+    @Test func aSingleEntryAsksForNoReopening() throws {
+        try stallBatch(of: commands("DEL", namesOfEach: 600, distance: 3)).close()
+        #expect(reports.seen.oversizedBatchesAfter.isEmpty)
+    }
+
+    /// Half of a replica's share of the reserve is 512 KiB.
+    @Test(arguments: [true, false]) func onAFullDiskShrinkingKeepsToAShareOfTheReserve(isOfElements: Bool) throws {
+        try openBeforeShrinking(isOfElements: isOfElements).close()
+        machine.disk.setCapacity(bytes: machine.disk.usedBytes + 32 << 20)
+        let replica = try open(reserve: 64 << 20, replicaCount: 64)
+        defer { replica.close() }
+        for _ in 0..<200 { executor.runDelayed() }
+        #expect(try machine.environment.fileSystem.byteCount(of: tablePath) ?? 0 < 9 << 20)
+        let logBytes = try machine.environment.fileSystem.byteCount(of: tablePath + "-wal") ?? 0
+        withKnownIssue("Many shards use up the reserve of a full disk") { #expect(logBytes < 512 << 10) }
+    }
+
+    /// Each table's write-ahead log keeps the space of its last batch.
+    @Test func manyShardsTakeDeletesOnAFullDisk() throws {
+        let fill = (10_000..<10_200).map { "SET \($0) " + String(repeating: "x", count: 1200) }
+        let requests = fill + commands("DEL", count: 30, namesOfEach: 1, distance: 6)
+        let entries = [opening] + zip(UInt64(2)..., requests).map { entry($0, .request($1), answeredBelow: $0) }
+        func apply(_ part: [SlottedEntry], to replica: OpenReplica) {
+            replica.ledger.commit(LedgerWrite(number: 1, entries: part, chosenUpTo: part[part.count - 1].slot))
+            replica.table.apply(part)
+        }
+        let replicas = try (1...16).map { number in
+            let first = try open(replicaCount: 16, shard: "shard\(number)")
+            apply(entries.dropLast(30), to: first)
+            first.close()
+            return try open(replicaCount: 16, shard: "shard\(number)")
+        }
+        defer { for replica in replicas { replica.close() } }
+        machine.disk.setCapacity(bytes: machine.disk.usedBytes + 2 << 20)
+        for replica in replicas {
+            apply(entries.suffix(30), to: replica)
+            for _ in 0..<4 { executor.runDelayed() }
+        }
+        withKnownIssue("Many shards use up the reserve of a full disk") { #expect(reports.seen.stalls.isEmpty) }
+    }
+
     /// A quarter of the reserve is enough for 1,638 changes, and an eighth of that for 204.
     @Test func aReplicaKeepsToItsShareOfTheReserve() throws {
         machine.disk.setCapacity(bytes: 8 << 20)

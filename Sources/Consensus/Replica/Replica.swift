@@ -635,7 +635,7 @@ final class Replica {
             .noDiskSpaceForSnapshot,
             .snapshotReadyToSend, .snapshotChunkRead,
             .snapshotBytesStored,
-            .snapshotRefused, .tableJobDone, .tableWriteBlockedByReader, .fileDamaged:
+            .snapshotRefused, .tableJobDone, .tableWriteBlockedByReader, .tableBatchOutgrewDisk, .fileDamaged:
             break
         }
     }

@@ -60,6 +60,10 @@ package final class ShardServer: CommandExecutor {
     /// the table.
     package var onFileDamaged: (String) -> Void = { _ in }
 
+    /// Called with the slot of the table's file if the next batch does not fit on the disk, and smaller ones might. The node may then close
+    /// the replica and open it again.
+    package var onBatchOutgrewDisk: (Slot) -> Void = { _ in }
+
     /// Called for problems with tables and snapshots that an operator should know of.
     package var onProblem: (ShardProblem) -> Void = { _ in }
 
@@ -257,6 +261,7 @@ package final class ShardServer: CommandExecutor {
             clientQueries.openTransactionsChanged()
             clientProposals.procedureScheduler?.locksWereReleased()
         case .tableWriteBlockedByReader: clientProposals.procedureScheduler?.interruptRunThatBlocksTable()
+        case .tableBatchOutgrewDisk(let slot): onBatchOutgrewDisk(slot)
         case .fileDamaged(let reason): onFileDamaged(reason)
         case .entriesApplied(let slot, _): keyChangeReporting.recordApplied(upTo: slot)
         case .periodicTableHashReady(let hash): tableHashExchange.tableWasHashed(hash)

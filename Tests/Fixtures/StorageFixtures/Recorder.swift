@@ -37,6 +37,7 @@ package final class Recorder: Sendable {
         package var rowsHashes: [TableHash?] = []
         package var droppedReadCount = 0
         package var hasWaitedForReader = false
+        package var oversizedBatchesAfter: [Slot] = []
         package var expiries: [KeyExpiryReport] = []
     }
 
@@ -69,6 +70,7 @@ package final class Recorder: Sendable {
                     case .readsAnswered(let answers): seen.answers += answers
                     case .readsDropped(let count): seen.droppedReadCount += count
                     case .tableWriteBlockedByReader: seen.hasWaitedForReader = true
+                    case .tableBatchOutgrewDisk(let slot): seen.oversizedBatchesAfter.append(slot)
                     case .keyExpiryReported(let expiry): seen.expiries.append(expiry)
                     case .tableDurable(let upTo): seen.durableUpTo.append(upTo)
                     case .snapshotSlotDetermined(let slot): seen.sealed.append(slot)

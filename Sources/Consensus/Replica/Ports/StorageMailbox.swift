@@ -113,7 +113,7 @@ package struct AwaitedCompletions: Hashable, Sendable {
         case .ledgerEntriesRead, .periodicTableHashReady, .requestedTableHashReady, .readsAnswered, .readsDropped, .longReadAnswered,
             .readThroughLogAnswered, .longCommandNeedsStep,
             .transactionRecordsChanged,
-            .keyExpiryReported, .tableDurable, .tableWriteBlockedByReader, .freeSpaceChanged,
+            .keyExpiryReported, .tableDurable, .tableWriteBlockedByReader, .tableBatchOutgrewDisk, .freeSpaceChanged,
             .snapshotSlotDetermined, .snapshotMakingProgressed, .noDiskSpaceForSnapshot, .snapshotReadyToSend,
             .snapshotChunkRead, .snapshotBytesStored, .snapshotInstalled, .snapshotRefused, .tableJobDone, .rowsViewOpened, .fileDamaged:
             true

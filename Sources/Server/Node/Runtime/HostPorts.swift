@@ -23,7 +23,7 @@ package protocol HostPort: AnyObject {
     /// Opens the files of an empty replica.
     func addReplica(_ ordinal: Int, of groups: NodeGroups, isWitness: Bool, completion: @escaping (Result<Void, StorageError>) -> Void)
     /// Stops the timers of a closed server, and closes its files.
-    func closeReplica(_ ordinal: Int, of groups: NodeGroups, because reason: String, completion: @escaping () -> Void)
+    func closeReplica(_ ordinal: Int, of groups: NodeGroups, because cause: ClosingCause, completion: @escaping () -> Void)
     /// Opens them again. A failure that `ReopeningResult` does not cover ends the process, as it would end a start.
     func reopenReplica(_ ordinal: Int, of groups: NodeGroups, completion: @escaping (ReopeningResult) -> Void)
     func canSetAside(_ shard: ShardDescription) -> Bool
@@ -34,6 +34,13 @@ package protocol HostPort: AnyObject {
 
     func perform(_ request: NodeRequest, completion: @escaping (AdministrationReply) -> Void)
     func log(_ text: String, about shard: ShardDescription)
+}
+
+/// Why a replica is closed and opened again while its node runs.
+package enum ClosingCause {
+    case damage(String)
+    /// The files are intact. The opening applies the batch's entries again, in batches that are sized for the present free space.
+    case oversizedBatch
 }
 
 package enum ReopeningResult: Sendable {

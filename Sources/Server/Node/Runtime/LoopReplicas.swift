@@ -139,8 +139,12 @@ extension LoopReplicas: HostPort {
         parts.storage.removeReplica(ofShard: ordinal, of: groups, keepsFiles: keepsFiles, completion: endServer(ordinal, completion))
     }
 
-    func closeReplica(_ ordinal: Int, of groups: NodeGroups, because reason: String, completion: @escaping () -> Void) {
-        NodeLog.of(groups.all[ordinal].name, parts.log).error("\(reason); the replica stops, to check its files or to make them again")
+    func closeReplica(_ ordinal: Int, of groups: NodeGroups, because cause: ClosingCause, completion: @escaping () -> Void) {
+        let log = NodeLog.of(groups.all[ordinal].name, parts.log)
+        switch cause {
+        case .damage(let reason): log.error("\(reason); the replica stops, to check its files or to make them again")
+        case .oversizedBatch: log.warning("the pending writes no longer fit on the disk; the replica opens again, to write them in parts")
+        }
         let closed = endServer(ordinal) { (_: Void) in completion() }
         parts.storage.closeReplica(ofShard: ordinal) { closed(()) }
     }

@@ -1,7 +1,7 @@
-import DecreePaxos
+package import DecreePaxos
 
 /// Delays the openings of a replica whose table fails again and again. Each may read the whole table, or fetch a snapshot.
-struct ReopeningPace {
+package struct ReopeningPace {
     /// A person in the `sqlite3` shell may change a table a few times in a row.
     private static let undelayedCount = 3
     private static let firstDelay = TimeSpan.milliseconds(250)
@@ -11,6 +11,15 @@ struct ReopeningPace {
 
     private var count = 0
     private var lastAt = Instant.zero
+    private var slotBeforeOversizedBatch: Slot?
+
+    package init() {}
+
+    /// Returns whether to reopen the replica for a batch that does not fit on the disk. `slot` is that of the table's file. If the file has
+    /// not advanced since the last such reopening, smaller batches have not helped, and the replica waits for free space instead.
+    package mutating func claimReopening(forBatchAfter slot: Slot) -> Bool {
+        exchange(&slotBeforeOversizedBatch, with: slot) != slot
+    }
 
     mutating func nextDelay(at now: Instant) -> TimeSpan {
         if now - lastAt > Self.memory { count = 0 }

@@ -135,7 +135,15 @@ package final class ShardHost {
         }
         server.onFileDamaged = { [weak self, weak server] reason in
             self?.port.after(.zero) { [weak self, weak server] in
-                if let server, self?.table.servers[ordinal] === server { self?.reopen(ordinal, because: reason) }
+                if let server, self?.table.servers[ordinal] === server { self?.reopen(ordinal, because: .damage(reason)) }
+            }
+        }
+        server.onBatchOutgrewDisk = { [weak self, weak server] slot in
+            self?.port.after(.zero) { [weak self, weak server] in
+                guard let self, let server, table.servers[ordinal] === server, changes[ordinal] == nil else { return }
+                if reopenings[ordinal, default: ReopeningPace()].claimReopening(forBatchAfter: slot) {
+                    reopen(ordinal, because: .oversizedBatch)
+                }
             }
         }
         table.set(server, at: ordinal)
@@ -147,11 +155,11 @@ package final class ShardHost {
     }
 
     /// To its group this is a crash and a start of one replica. The opening checks or repairs its files.
-    private func reopen(_ ordinal: Int, because reason: String) {
+    private func reopen(_ ordinal: Int, because cause: ClosingCause) {
         guard begin(ordinal, { _ in }) else { return }
         table.reopening.insert(ordinal)
         stopServer(ordinal)
-        port.closeReplica(ordinal, of: groups, because: reason) { [weak self] in self?.openAgain(ordinal) }
+        port.closeReplica(ordinal, of: groups, because: cause) { [weak self] in self?.openAgain(ordinal) }
     }
 
     private func openAgain(_ ordinal: Int) {

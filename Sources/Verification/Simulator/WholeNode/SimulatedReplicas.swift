@@ -73,8 +73,11 @@ extension SimulatedReplicas: HostPort {
         }
     }
 
-    func closeReplica(_ ordinal: Int, of groups: NodeGroups, because reason: String, completion: @escaping () -> Void) {
-        node.tableFailed(reason)
+    func closeReplica(_ ordinal: Int, of groups: NodeGroups, because cause: ClosingCause, completion: @escaping () -> Void) {
+        switch cause {
+        case .damage(let reason): node.tableFailed(reason)
+        case .oversizedBatch: simulation.note("\(node.id) closes a replica whose batch does not fit on the disk")
+        }
         process.close(simulation.ordinal(of: groups.all[ordinal].id))
         afterDiskDelay(completion)
     }

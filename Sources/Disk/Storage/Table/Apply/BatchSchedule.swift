@@ -101,9 +101,14 @@ struct BatchSchedule {
     /// the node: they may write at the same time, and a write-ahead log keeps the space even of a failed transaction.
     mutating func limitBatchToDiskSpace(freeBytes: UInt64?) {
         let free = freeBytes ?? .max
-        let usable = max(free / 2, limits.diskReserve.batchBudgetBytesOnFullDisk) / UInt64(nodeMemoryBudget.replicaCount)
-        guaranteedDiskQuotaInChanges = max(Int(usable / Self.diskBytesPerRowChangeMax), Self.diskQuotaFloorInChanges)
+        guaranteedDiskQuotaInChanges = Self.guaranteedDiskQuota(freeBytes: free, limits, nodeMemoryBudget)
         spareDiskSpaceInChanges = Int((free - min(free, limits.diskReserve.lowSpaceThresholdBytes)) / 2 / Self.diskBytesPerRowChangeMax)
+    }
+
+    /// Returns how many changes a batch may have if all replicas of the node write one at the same time.
+    static func guaranteedDiskQuota(freeBytes free: UInt64, _ limits: StorageLimits, _ nodeMemoryBudget: WriteMemoryBudget) -> Int {
+        let usable = max(free / 2, limits.diskReserve.batchBudgetBytesOnFullDisk) / UInt64(nodeMemoryBudget.replicaCount)
+        return max(Int(usable / Self.diskBytesPerRowChangeMax), Self.diskQuotaFloorInChanges)
     }
 
     private var diskQuotaInChanges: Int { max(guaranteedDiskQuotaInChanges, spareDiskSpaceInChanges / dirtyReplicaCountOnNode) }

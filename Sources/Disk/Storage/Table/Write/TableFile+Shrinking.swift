@@ -5,6 +5,8 @@ extension TableFile {
     /// How many free pages one step gives back to the file system. That delays a batch no longer than copying the next pages of a snapshot
     /// does.
     private static let pagesPerShrinkStep = 256
+    /// A step may change this many pages however many replicas share the disk, so that it makes progress.
+    private static let pagesPerStepMin = 64
     /// A file can give back all of its free pages in one step only if at most this many of its pages are in use.
     private static let oneStepShrinkUsedPagesMax: Int64 = 16_384
 
@@ -15,18 +17,22 @@ extension TableFile {
 
     /// Performs one step of shrinking the file. It first deletes elements of removed collections, and then gives free pages back to the
     /// file system. With `isLowOnSpace` it goes on until no free page is left. Otherwise it keeps some for new rows.
-    mutating func shrink(isLowOnSpace: Bool) throws(StorageError) -> ShrinkStepResult {
+    ///
+    /// A write-ahead log keeps the disk space of its largest step. So while space is low, the node's `replicaCount` replicas divide the
+    /// size of one step among them.
+    mutating func shrink(isLowOnSpace: Bool, replicaCount: Int) throws(StorageError) -> ShrinkStepResult {
         guard pendingBatches.isEmpty else { return .notNeeded }
         if try hasOrphanedElements() {
             if let step = resultIfShrinkingIsBlocked { return step }
-            return try deleteSomeOrphanedElements()
+            return try deleteSomeOrphanedElements(pagesMax: stepPages(upTo: walTruncationThresholdFrames, replicaCount: replicaCount))
         }
         // Restore incremental auto-vacuum, in case an earlier process ended in the middle of `releaseAllFreePages`.
         if try connection.integer("PRAGMA auto_vacuum") == Self.fullAutoVacuumMode { try connection.execute(Self.incrementalVacuumPragma) }
         guard try hasManyFreePages(isLowOnSpace: isLowOnSpace) else { return .notNeeded }
         if let step = resultIfShrinkingIsBlocked { return step }
+        let pages = stepPages(upTo: Self.pagesPerShrinkStep, replicaCount: replicaCount)
         try canShrinkInOneStep() && !isLowOnSpace
-            ? releaseAllFreePages() : connection.execute("PRAGMA incremental_vacuum(\(Self.pagesPerShrinkStep))")
+            ? releaseAllFreePages() : connection.execute("PRAGMA incremental_vacuum(\(pages))")
         return try hasManyFreePages(isLowOnSpace: isLowOnSpace) ? .needsMoreSteps : .finished
     }
 
@@ -44,9 +50,14 @@ extension TableFile {
         return mayHaveOrphanedElements
     }
 
-    private borrowing func deleteSomeOrphanedElements() throws(StorageError) -> ShrinkStepResult {
+    private borrowing func stepPages(upTo pages: Int, replicaCount: Int) -> Int {
+        guard replicaCount > 1, walLimit.isDiskSpaceLow(connection) else { return pages }
+        return min(pages, max(walTruncationThresholdFrames / replicaCount, Self.pagesPerStepMin))
+    }
+
+    private borrowing func deleteSomeOrphanedElements(pagesMax: Int) throws(StorageError) -> ShrinkStepResult {
         let transaction = try connection.begin()
-        var remover = ElementRemover(pagesMax: walTruncationThresholdFrames)
+        var remover = ElementRemover(pagesMax: pagesMax)
         try remover.deleteSomeBetweenBatches(connection)
         try transaction.commit()
         return .needsMoreSteps

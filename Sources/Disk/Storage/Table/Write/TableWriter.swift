@@ -7,7 +7,8 @@ import Synchronization
 /// maintains the file: it makes checkpoints, copies snapshots, gives free pages back to the file system (*shrinking*), and verifies page
 /// checksums (*scrubbing*). It closes the file of an idle table until its next use.
 ///
-/// A file lock, a reader or a full disk can *stall* a batch. Nothing was written then, and the writer waits and tries again.
+/// A file lock, a reader or a full disk can *stall* a batch. Nothing was written then, and the writer waits and tries again. A batch
+/// can't be divided, since it holds only the newest value of each row. So if one is too large for the disk, the writer reports that.
 final class TableWriter: Sendable {
     let executor: any StorageExecutor
     let handlers: StorageHandlers
@@ -47,6 +48,8 @@ final class TableWriter: Sendable {
     /// write to each of a thousand shards would keep all their tables open.
     private static let writeRateStillCountedAsIdle: (batchCount: Int, time: TimeSpan) = (3, .milliseconds(1000))
     private static let startupMaintenanceDelay = TimeSpan.milliseconds(40_000)
+    /// A batch counts as too large for the disk only after this wait. The disk may be full for a moment, and a reopening costs an election.
+    private static let oversizedBatchWaitMilliseconds = 2000
     static let stalledWriteRetryInterval = TimeSpan.milliseconds(Int64(Database.busyTimeoutMilliseconds))
 
     init(
@@ -182,6 +185,17 @@ final class TableWriter: Sendable {
         let stall = StorageStall(path: path, waitedMilliseconds: milliseconds, cause: named)
         stallReportSchedule.withLock { $0.lastReport = stall }
         handlers.onStall(stall)
+        if stallCause == .diskFull, milliseconds >= Self.oversizedBatchWaitMilliseconds { reportBatchIfOversized() }
+    }
+
+    /// Reports the stalled batch if its entries would be divided among several batches on a full disk.
+    private func reportBatchIfOversized() {
+        let quota = BatchSchedule.guaranteedDiskQuota(freeBytes: 0, environment.limits, environment.writeMemoryBudget)
+        let slot: Slot?? = file.perform { (file) throws(StorageError) in
+            guard let batch = file.pendingBatches.first, batch.state.appliedUpTo > file.committedUpTo.next else { return nil }
+            return batch.rowChanges.changedKeyAndElementCount > quota ? file.committedUpTo : nil
+        }
+        if let slot, let slot { handlers.onCompletion(.tableBatchOutgrewDisk(after: slot)) }
     }
 
     var lastReportedStall: StorageStall? { stallReportSchedule.withLock { $0.lastReport } }
@@ -211,7 +225,9 @@ final class TableWriter: Sendable {
         executor.enqueue(after: Self.shrinkStepInterval) { [weak self] in
             guard let self, !file.isClosing else { return }
             isShrinkingScheduled.store(false, ordering: .relaxed)
-            let result = file.performCatchingFullOrBusy { (file) throws(StorageError) in try file.shrink(isLowOnSpace: isLowOnSpace) }
+            let result = file.performCatchingFullOrBusy { (file) throws(StorageError) in
+                try file.shrink(isLowOnSpace: isLowOnSpace, replicaCount: environment.writeMemoryBudget.replicaCount)
+            }
             // Shrinking needs some free space before it can free any, so free the disk space that the node keeps in reserve. The next batch
             // or `checkpointDespiteFullDisk` starts shrinking again.
             if case .failure(let error)? = result, error.kind == .full { releaseDiskReserve() }
