@@ -128,8 +128,8 @@ package struct Overview: ParsableArguments {
             return try plan("\(compare) --workloads set --clients 1 --keys 100 --seconds \(Text.short(seconds / 8))", Comparison.run)
         case .steady where hasDecree:
             let load = "--keys \(keys) --seconds \(Text.short(steadySeconds)) --rate \(try steadyRate(after: report, on: testbed))"
-            // That rate can be more than Kvrocks and etcd sustain. Their times would then be those of a queue.
-            return try plan("\(comparison(without: ["kvrocks", "etcd"], rounds: 1)) --workloads set \(load)", Comparison.run)
+            // That rate can be more than Kvrocks sustains. Its times would then be those of a queue.
+            return try plan("\(comparison(without: ["kvrocks"], rounds: 1)) --workloads set \(load)", Comparison.run)
         case .tables where hasDecree: return try plan("\(onDisk) --workloads large-get large-set --keys \(tableKeys)", Comparison.run)
         case .hashes where hasDecree: return try plan("\(onDisk) --workloads large-hgetall --keys \(hashKeys)", Comparison.run)
         case .memory where hasDecree:
