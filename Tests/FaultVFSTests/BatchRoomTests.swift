@@ -241,7 +241,7 @@ import Testing
         for _ in 0..<200 { executor.runDelayed() }
         #expect(try machine.environment.fileSystem.byteCount(of: tablePath) ?? 0 < 9 << 20)
         let logBytes = try machine.environment.fileSystem.byteCount(of: tablePath + "-wal") ?? 0
-        withKnownIssue("Many shards use up the reserve of a full disk") { #expect(logBytes < 512 << 10) }
+        #expect(logBytes < 512 << 10)
     }
 
     /// Each table's write-ahead log keeps the space of its last batch.

@@ -31,7 +31,7 @@ extension TableFile {
         guard try hasManyFreePages(isLowOnSpace: isLowOnSpace) else { return .notNeeded }
         if let step = resultIfShrinkingIsBlocked { return step }
         let pages = stepPages(upTo: Self.pagesPerShrinkStep, replicaCount: replicaCount)
-        try canShrinkInOneStep() && !isLowOnSpace
+        try canShrinkInOneStep() && !isLowOnSpace && !walLimit.isDiskSpaceLow(connection)
             ? releaseAllFreePages() : connection.execute("PRAGMA incremental_vacuum(\(pages))")
         return try hasManyFreePages(isLowOnSpace: isLowOnSpace) ? .needsMoreSteps : .finished
     }
