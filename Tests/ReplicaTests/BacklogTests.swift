@@ -58,19 +58,26 @@ import Testing
 
     @Test func aRefusedTransactionSendsNoWriteOfAnotherConnectionAgain() throws {
         let (clock, leader) = (try LoneShard(), NodeID(rawValue: 2))
-        var sent: [(session: SessionID, sequence: UInt64)] = []
+        var sent: [(session: SessionID, sequence: UInt64, previous: UInt64)] = []
         let clients = ShardClients(clock.server.settings, clock) { message, _ in
-            if case .propose(let session, let sequence, _, _) = message { sent.append((session, sequence)) }
+            if case .propose(let session, let sequence, let previous, _) = message { sent.append((session, sequence, previous)) }
         }
         clients.updateLeader(leader, isNotMember: false)
-        for number: UInt64 in 2...3 { clients.execute(.mutation(set("k", "1")), of: ConnectionID(rawValue: number)) { _ in } }
+        for number: UInt64 in [2, 3, 2] { clients.execute(.mutation(set("k", "1")), of: ConnectionID(rawValue: number)) { _ in } }
         let session = try #require(sent.first).session
         clients.received(.outcome(session: session, sequence: 1, .done), from: leader)
         clients.received(.outcome(session: session, sequence: 2, .failed(.takesLong)), from: leader)
         clock.now = clock.now + .milliseconds(100)
         clients.tick()
         #expect(sent.count { $0.sequence == 2 } == 2)
-        withKnownIssue("A long transaction makes its node send other writes again") { #expect(sent.count { $0.sequence == 3 } == 1) }
+        #expect(sent.count { $0.sequence == 3 } == 1)
+        #expect(sent.filter { $0.sequence == 4 }.map(\.previous) == [3, 2], "the same connection's write follows the one sent last")
+        clients.received(.refused(session: session, sequence: 3, .notLeader(nil)), from: leader)
+        clock.now = clock.now + .milliseconds(100)
+        clients.tick()
+        #expect(sent.last?.sequence == 2)
+        clients.received(.outcome(session: session, sequence: 2, .transaction([])), from: leader)
+        #expect(sent.count { $0.sequence == 3 } == 2)
     }
 
     @Test(arguments: [1, 100_000]) func aSilentLeaderHoldsBackOnlyWritesThatMayFillTheLink(byteCount: Int) throws {

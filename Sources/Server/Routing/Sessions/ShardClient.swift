@@ -78,6 +78,11 @@ final class ShardClient {
     private var deferredWrites: DeferredWrites
     let pendingQueries: PendingQueries
     private var retryAt: Instant?
+    /// The connections whose writes the retry has to send again. Nil stands for all.
+    private var connectionsToRetry: Set<ConnectionID>?
+    /// Whether this leader has refused a transaction as too long. Only then does it keep track of later writes during a retry
+    /// (`SessionOrder`), so that those of other connections need not be sent again.
+    private var allowsPartialRetries: Bool = false
     /// Whether the leader has refused a write for lack of disk space since the last retry.
     private var leaderReportedDiskFull: Bool = false
 
@@ -154,6 +159,8 @@ final class ShardClient {
         session = .none
         pendingWrites = PendingRequestRing()
         lastKeepSession = (0, 0)
+        allowsPartialRetries = false
+        connectionsToRetry = nil
     }
 
     private func queueKeepSession() {
@@ -178,12 +185,21 @@ final class ShardClient {
     private func handleLeaderChange() {
         sendWindow = .max
         leaderReportedDiskFull = false
+        allowsPartialRetries = false
         resendAll()
     }
 
-    private func resendAll(exceptBelowSequence taken: UInt64 = 0) {
+    private func resendAll() { resend(in: WriteSendPass(from: pendingWrites.lowestUnansweredNumber)) }
+
+    private func retryAtSameLeader() {
+        let first: UInt64 = pendingWrites.lowestUnansweredNumber
+        let partial: WriteSendPass? = connectionsToRetry.map { sendPass.repeated(from: first, for: $0) }
+        resend(in: partial ?? WriteSendPass(from: first, skipResendBelowSequence: sendPass.skipResendBelowSequence))
+    }
+
+    private func resend(in pass: WriteSendPass) {
         retryAt = nil
-        sendPass = WriteSendPass(from: pendingWrites.lowestUnansweredNumber, skipResendBelowSequence: taken)
+        sendPass = pass
         for number in pendingWrites.unansweredNumbers { pendingWrites[number]?.isQueuedAtLeader = false }
         sendPendingWrites()
         pendingQueries.leader = leader
@@ -214,7 +230,7 @@ final class ShardClient {
             let isOrdered = featureLevel >= .v7 && write.connection.isRealClientConnection
             let lastDeferred = isOrdered ? deferredWrites.lastSequence(of: write.connection, in: id) : 0
             let previous = sendPass.recordSend(write, in: pendingWrites, lastDeferred: lastDeferred, at: featureLevel)
-            if number < sendPass.skipResendBelowSequence, write.possiblyAppliedSendCount > 0 { continue }
+            if sendPass.skips(write, at: number) { continue }
             var mutation = write.mutationForNextAttempt(at: featureLevel)
             if write.keepsSession, featureLevel >= .v7, number > pendingWrites.lowestUnansweredNumber {
                 mutation = .keepSession(unanswered: Array(pendingWrites.unansweredNumbers.prefix { $0 < number }))
@@ -298,12 +314,13 @@ final class ShardClient {
             if outcome == .failed(.sessionFull), featureLevel >= .v7, pendingWrites.hasGaps, pendingWrites[lastKeepSession.queued] == nil {
                 queueKeepSession()
             }
-            // Send everything again. If a transaction was too long, the leader now runs it by itself. Resending also makes space in a
+            if outcome == .failed(.takesLong) { allowsPartialRetries = true }
+            // Send again. If a transaction was too long, the leader now runs it by itself. Resending everything makes space in a
             // session whose store of outcomes is full, since each command tells the shard which outcomes it can drop.
             // `possiblyAppliedSendCount` is not decremented: both the leader and this node's replica can report this failure, which would
             // count it twice.
             sendPass.skipResendBelowSequence = 0
-            scheduleRetry()
+            scheduleRetry(onlyFor: allowsPartialRetries && outcome != .failed(.sessionFull) ? write.connection : nil)
         case .failed(.deferred):
             removeWrite(answered: sequence)
             if let id = session.id { deferredWrites.add(write, as: CommandID(session: id, sequence: sequence), at: timing.now) }
@@ -463,7 +480,9 @@ final class ShardClient {
         if leaderSearch.switchLeaderIfDifferent(named) { handleLeaderChange() }
     }
 
-    private func scheduleRetry() {
+    private func scheduleRetry(onlyFor connection: ConnectionID? = nil) {
+        if retryAt == nil { connectionsToRetry = [] }
+        if let connection { connectionsToRetry?.insert(connection) } else { connectionsToRetry = nil }
         guard retryAt == nil else { return }
         retryAt = timing.now + Self.retryDelayAfterRefusal
         pendingQueries.leader = nil
@@ -522,7 +541,7 @@ final class ShardClient {
             if exchange(&leaderReportedDiskFull, with: false) { failWritesThatNeedDiskSpace() }
             let before = leader
             leaderSearch.chooseLeaderForRetry(at: now)
-            resendAll(exceptBelowSequence: leader == before ? sendPass.skipResendBelowSequence : 0)
+            if leader == before { retryAtSameLeader() } else { resendAll() }
             replaceSessionIfExpired()
         } else if retryAt == nil, now >= resendDueAt {
             if mayHaveCongestedLink { shrinkSendWindow() }

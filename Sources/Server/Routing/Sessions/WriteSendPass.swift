@@ -14,6 +14,8 @@ struct WriteSendPass {
     /// The leader accepted the writes below this sequence number before it refused one as busy, so this pass skips them. Sending them twice
     /// would do harm if the session then expired: the client could no longer tell whether they were applied.
     var skipResendBelowSequence: UInt64
+    /// If only some connections have to send again, this pass skips the writes of all others that the pass before has sent.
+    private var partial: (connections: Set<ConnectionID>, sentBelow: UInt64)?
     /// The sequence number from which writes count against the limit on writes in flight. All earlier writes are answered, or the leader
     /// has reported them as queued.
     private(set) var sendWindowStartSequence: UInt64
@@ -30,6 +32,20 @@ struct WriteSendPass {
         nextSequenceToSend = first
         sendWindowStartSequence = first
         self.skipResendBelowSequence = skipResendBelowSequence
+    }
+
+    /// The pass that follows this one, and sends again only the writes of `connections`.
+    func repeated(from first: UInt64, for connections: Set<ConnectionID>) -> WriteSendPass {
+        var next = WriteSendPass(from: first)
+        next.partial = (connections, nextSequenceToSend)
+        return next
+    }
+
+    /// Whether the leader has the write already, so that this pass does not send it.
+    func skips(_ write: PendingWrite, at number: UInt64) -> Bool {
+        guard write.possiblyAppliedSendCount > 0 else { return false }
+        return number < skipResendBelowSequence
+            || partial.map { number < $0.sentBelow && !$0.connections.contains(write.connection) } == true
     }
 
     mutating func advanceSendWindowStart(in writes: PendingRequestRing<PendingWrite>) {
@@ -57,7 +73,9 @@ struct WriteSendPass {
         invariant(writes[number] === write, "a run sends writes in the order of their sequence numbers")
         nextSequenceToSend += 1
         write.predecessorSequence = nil
-        let message: UInt64 = exchange(&lastSentSequence, with: number)
+        let message: UInt64 = lastSentSequence
+        // The leader may have applied a skipped write meanwhile, and would then refuse a message that names it.
+        if partial == nil || !skips(write, at: number) { lastSentSequence = number }
         guard write.completion != nil else { return (message, level >= .v4 ? 0 : lastSequenceWithStoredOutcome) }
         if case .twoPhase = write.mutation {
             write.predecessorSequence = 0
