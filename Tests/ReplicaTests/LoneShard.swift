@@ -25,6 +25,8 @@ private final class MemoryView: RowsView {
     }
 
     func answer(_ query: Query, _ machine: StateMachine) throws -> Outcome { try machine.answer(query, from: readable()) }
+
+    func withRows<Value>(_ body: (any ReadableRows) throws -> Value) throws -> Value { try body(readable()) }
 }
 
 /// A shard server whose ports are controlled by the test. Its group has either one member, which leads by itself, or three. In that case

@@ -591,7 +591,10 @@ private final class Leader: ProcedurePort {
         for number in 0..<5 { leader.send("long \(number)", .transaction(Transaction(conditions: [], commands: parts)), connection: 1) }
         leader.send("other", set("other", "1"))
         leader.shard.releaseCommits()
-        leader.shard.run(for: .milliseconds(1000))
+        for _ in 0..<20 {
+            leader.shard.run(for: .milliseconds(50))
+            leader.encoding.take()?()
+        }
         #expect(leader.answered == ["other"] + (0..<5).map { "long \($0)" })
     }
 
@@ -621,16 +624,55 @@ private final class Leader: ProcedurePort {
         leader.shard.run(for: .milliseconds(milliseconds))
         leader.encoding?()
         leader.settle()
-        #expect((leader.outcomes["long"] == .failed(.answersTooLarge)) == (milliseconds > 2500))
+        #expect((leader.outcomes["long"] == .failed(.tooMuchWork)) == (milliseconds > 2500))
         #expect(leader.ask(.query(.request("LLEN list"))) == .integer(milliseconds > 2500 ? 30_000 : 0))
     }
 
-    @Test func aLongTransactionThatUsesAWholeDatabaseRunsBesideTheLog() throws {
+    private func leaderWithLongList() throws -> Leader {
         let leader = try Leader()
         for _ in 0..<300 { _ = leader.ask(.mutation(.request("RPUSH list ?", Array(repeating: [1], count: 100)))) }
+        for line in ["RPUSH ids 1 2", "SET weight1 9", "SET weight2 3"] { _ = leader.ask(.mutation(.request(line))) }
+        return leader
+    }
+
+    @Test func aLongTransactionThatUsesAWholeDatabaseRunsBesideTheLog() throws {
+        let leader = try leaderWithLongList()
+        let scan: Command = .query(.scan(after: 0, count: 10, pattern: bytes("weight*"), kind: nil, in: .first))
+        let parts: [Command] = [
+            .mutation(push("new")), .query(.request("LPOS list none")), .query(.count), scan, .mutation(.request("FLUSHDB")),
+            .mutation(push("after")), .query(.count),
+        ]
+        leader.send("long", .transaction(Transaction(conditions: [], commands: parts)))
+        #expect(leader.answered.isEmpty && leader.ask(.query(.count)) == .integer(4))
+        leader.encoding.take()?()
+        leader.settle()
+        guard case .transaction(let outcomes?)? = leader.outcomes["long"] else { return #expect(leader.outcomes["long"] == .done) }
+        #expect(outcomes[2...3] == [.integer(5), .page(next: 0, keys: [bytes("weight1"), bytes("weight2")])])
+        #expect(outcomes[6] == .integer(1) && leader.ask(.query(.count)) == .integer(1))
+        let logged = try leader.shard.commands.compactMap { try Command.mutation(SessionCommand(bytes: $0).mutation).asTransaction }
+        #expect(logged.last { $0.reply != nil }?.preconditions?.keySet != nil)
+    }
+
+    @Test func theKeysThatAPatternFindsAreConditionsOfALongTransaction() throws {
+        let leader = try leaderWithLongList()
+        let parts: [Command] = [.mutation(push("list")), .query(.request("LPOS list none")), .query(.request("SORT_RO ids BY weight*"))]
+        leader.send("long", .transaction(Transaction(conditions: [], commands: parts)))
+        leader.encoding.take()?()
+        leader.settle()
+        guard case .transaction(let outcomes?)? = leader.outcomes["long"] else { return #expect(leader.outcomes["long"] == .done) }
+        #expect(outcomes.last == .values([bytes("2"), bytes("1")]))
+        let logged = try leader.shard.commands.compactMap { try Command.mutation(SessionCommand(bytes: $0).mutation).asTransaction }
+        #expect(logged.last { $0.reply != nil }?.expected.contains { $0.key == bytes("weight2") } == true)
+    }
+
+    @Test func aTransactionOnAWholeDatabaseEndsBeforeOtherWritesTimeOut() throws {
+        let leader = try leaderWithLongList()
         let parts: [Command] = [.mutation(push("list")), .query(.request("LPOS list none")), .query(.count)]
         leader.send("long", .transaction(Transaction(conditions: [], commands: parts)))
-        withKnownIssue("Some long transactions hold up their shard") { #expect(leader.encoding != nil) }
+        leader.send("other", set("other", "1"))
+        leader.shard.run(for: .milliseconds(3500))
+        #expect(leader.outcomes["long"] == .failed(.tooMuchWork) && leader.answered.contains("other"))
+        #expect(leader.ask(.query(.request("LLEN list"))) == .integer(30_000))
     }
 
     /// Without the correction that the leader adds to `KEEPTTL`, only a string would keep its TTL.

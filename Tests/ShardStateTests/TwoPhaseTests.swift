@@ -11,14 +11,16 @@ private struct Participant {
     private var sequence: UInt64 = 0
     var time: UInt64 = 1000
     var workMax: UInt16 = 10_000
+    var rules: EntryRules = .third
 
     init() throws { try apply(.openSession(timeToLive: 1000)) }
 
     @discardableResult mutating func apply(_ mutation: Mutation) throws -> Outcome {
         sequence += 1
         let command = SessionCommand(
-            session: SessionID(node: 1, random: 1), sequence: sequence, answeredBelow: 0, mutation: mutation, time: time,
-            answerBytesMax: 1 << 20, workMax: workMax)
+            session: SessionID(node: 1, random: 1), sequence: sequence, answeredBelow: 0,
+            isOrdered: rules >= .seventh && mutation.isFromClient, mutation: mutation, time: time,
+            answerBytesMax: 1 << 20, workMax: workMax, rules: rules)
         #expect(try SessionCommand(bytes: command.bytes).mutation == mutation)
         var (late, refused) = (late, refusedSlots)
         defer { (self.late, refusedSlots) = (late, refused) }
@@ -61,6 +63,34 @@ private func value(_ text: String) -> Outcome { .value(Array(text.utf8)) }
         try shard.commit(1)
         #expect(shard.late == [.integer(2)])
         #expect(try shard.send("GET n") == value("2"))
+    }
+
+    /// A transaction may do 64 times the work of a step in one go. Earlier feature levels have no such bound.
+    private func shardWithList(of count: Int, rules: EntryRules) throws -> Participant {
+        var shard = try Participant()
+        for _ in 0..<count / 100 { try shard.send("RPUSH list " + Array(repeating: "x", count: 100).joined(separator: " ")) }
+        (shard.workMax, shard.rules) = (50, rules)
+        return shard
+    }
+
+    @Test(arguments: [2000, 4000], [EntryRules.fifth, .seventh]) func aPartThatCannotTakeStepsIsBounded(count: Int, rules: EntryRules)
+        throws
+    {
+        var shard = try shardWithList(of: count, rules: rules)
+        let isRefused = count > 3200 && rules == .seventh
+        #expect(try (shard.prepare(1, "SET k 1", "LPOS list none") == .refused(.failed(.tooMuchWork))) == isRefused)
+        #expect(try shard.send("GET k") == (isRefused ? .value(nil) : .failed(.locked)))
+    }
+
+    @Test(arguments: [2000, 4000]) func aLongTransactionThatHasWaitedIsBounded(count: Int) throws {
+        var shard = try shardWithList(of: count, rules: .seventh)
+        try shard.prepare(1, "SET k 1")
+        let long = Transaction(conditions: [], commands: try ["INCR k", "LPOS list none"].map(command))
+        #expect(try shard.apply(.transaction(long)) == .failed(.deferred))
+        try shard.commit(1)
+        for _ in 0..<3 { try shard.apply(.step(workMax: 50, unlocksFlushes: false)) }
+        #expect(shard.late.contains(.failed(.tooMuchWorkAfterWaiting)) == (count > 3200))
+        #expect(try shard.send("GET k") == value(count > 3200 ? "1" : "2"))
     }
 
     @Test func aCancelRefusesOnlyWhatWaitsForLocks() throws {

@@ -255,11 +255,12 @@ package struct Interpreter: Hashable, Sendable {
         let isShort: Bool = Self.hasShortAnswers(part, within: copy.answerBytesMax)
         do {
             let (outcome, _) = try copy.stage(
-                part, slot: slot, over: rows, limit: isShort ? command.workMax.map { WorkLimit(Int($0)) } : nil)
+                part, slot: slot, over: rows,
+                limit: isShort ? command.workMax.map { WorkLimit(Int($0)) } : command.makeLimitOfUndividedWork())
             guard case .transaction(let outcomes?) = outcome else { return .refused(outcome) }
             return .prepared(slot: slot, outcomes: outcomes)
         } catch is TooMuchWork {
-            return .prepared(slot: slot, outcomes: nil)
+            return isShort ? .prepared(slot: slot, outcomes: nil) : .refused(.failed(.tooMuchWork))
         }
     }
 

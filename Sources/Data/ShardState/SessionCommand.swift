@@ -49,6 +49,12 @@ package struct SessionCommand: Hashable, Sendable {
     /// The command that this one has to wait with, if any.
     package var orderedPredecessor: CommandID? { isOrdered && previous != 0 ? CommandID(session: session, sequence: previous) : nil }
 
+    /// Bounds a transaction that can't take steps, since all other keys of the shard wait for it. With the usual `workMax` this is 1.5
+    /// million units. Nil below feature level 7.
+    func makeLimitOfUndividedWork() -> WorkLimit? {
+        rules >= .seventh ? workMax.map { WorkLimit(64 * Int($0), countsWholeStrings: false, countsKeptBytes: true) } : nil
+    }
+
     /// Below feature level 3 such a transaction is like any other.
     var isPipelinedRead: Bool {
         if answerBytesMax != nil, case .transaction(let transaction) = mutation { transaction.isPipelinedRead } else { false }

@@ -314,6 +314,7 @@ package struct StateMachine: Hashable, Sendable {
     package func outcome(of transaction: Transaction, under command: SessionCommand, over rows: any ReadableRows, limit: WorkLimit?) throws
         -> Outcome
     {
+        guard interpreter.serves(command.mutation, rules: command.rules) else { return .failed(.keysElsewhere) }
         var interpreter = interpreter
         interpreter.followRules(of: command)
         return try interpreter.stage(transaction, slot: 0, over: StagedRows(over: rows), limit: limit).0

@@ -46,10 +46,11 @@ public struct DecreeError: Error, Hashable, Sendable, CustomStringConvertible {
         // An earlier attempt of the same command may have been applied.
         case .noSession, .alreadyAnswered: self.init(.indeterminate, "the node's session with the shard has ended")
         case .sessionFull, .outOfOrder, .expiryPending, .keysElsewhere, .transferOutdated, .shardNotEmpty, .locked, .takesLong, .conflict,
-            .undecided, .clocksDisagree, .resetBlocked:
+            .undecided, .clocksDisagree, .resetBlocked, .tooMuchWorkAfterWaiting:
             self.init(.unavailable, "the shard has not taken the command: nothing has happened")
         case .deferred: self.init(.indeterminate, "the command waits in the shard's log")
         case .answersTooLarge: self.init(.refused, "the answers of this transaction are too large: nothing has happened")
+        case .tooMuchWork: self.init(.refused, "this transaction would hold up a shard for too long: nothing has happened")
         case .wrongKind: self.init(.refused, "the key has another kind of value")
         case .notAnInteger, .overflow, .valueTooLarge, .notADecimal, .notFinite, .noSuchKey, .comparisonTooLarge, .noLibrary,
             .libraryExists,

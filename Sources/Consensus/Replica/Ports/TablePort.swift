@@ -67,4 +67,6 @@ package protocol RowsView: AnyObject, Sendable {
     func elements(in range: ElementRange, of collection: UInt64, limit: Int) throws -> [Element]
     /// Answers a query from these rows and the state machine of the same moment. Keys expire as of the log's time.
     func answer(_ query: Query, _ machine: StateMachine) throws -> Outcome
+    /// `body` has to be short, since closing the view waits for it.
+    func withRows<Value: Sendable>(_ body: (any ReadableRows) throws -> Value) throws -> Value
 }

@@ -43,6 +43,12 @@ final class ProcedureCall: Sendable {
         }
     }
 
+    /// What even its first run has to claim.
+    var initialClaim: ReadWriteSet {
+        if case .longTransaction(let long) = body, long.usesWholeDatabase { return .allKeys(isExclusive: true) }
+        return ReadWriteSet(declaredKeys, isExclusive: true)
+    }
+
     /// Whether the versions of some keys decide the result. Rows that are not applied yet have no version.
     var watchesKeys: Bool {
         switch body {

@@ -100,6 +100,14 @@ package final class ScriptTableView: Sendable {
         }
     }
 
+    /// Reads rows that the run does not name, under the condition that no key is made or removed before its entry.
+    func readKeyspace<Value: Sendable>(_ body: (any ReadableRows) throws -> Value) throws -> Value {
+        try read { rows, usage in
+            if usage.preconditions.keySet == nil { try useAllKeys(of: rows, &usage) }
+            return try rows.withRows(body)
+        }
+    }
+
     /// Ends the view's read transaction. Further reads throw.
     package func close() { state.withLock { $0.rows = nil } }
 

@@ -114,7 +114,7 @@ final class SlowProcedureRunner {
         if elapsed >= requestTimeout / 2, elapsed < limit { lastProgressAt = now }
         // The engine stops a script at its limit by itself. Answer here only some time later, in case its thread hangs.
         guard elapsed >= limit + requestTimeout / 10 else { return }
-        answerWithError(run.waiter, "ERR the script has run for more than half of request-timeout: nothing was written")
+        answerWithError(run.waiter, "ERR the script has run for more than half of request-timeout: nothing was written", or: .tooMuchWork)
     }
 
     /// Whether a script has waited too long. The wait counts only from when another slow script or a long command last made progress, since
@@ -131,8 +131,10 @@ final class SlowProcedureRunner {
 
     private func makeTimeLimit(for call: ProcedureCall, claiming keys: ReadWriteSet) -> ScriptTimeLimit {
         // A transaction has no loops, so it needs no low limit to catch an endless one.
-        if case .longTransaction = call.body { return ScriptTimeLimit(initial: requestTimeout * 4, growthMax: .zero) }
-        // The limit stays low for a script that holds up all writes of the shard. It also does below feature level 6: the client's node
+        if case .longTransaction = call.body, !keys.usesWholeDatabase {
+            return ScriptTimeLimit(initial: requestTimeout * 4, growthMax: .zero)
+        }
+        // The limit stays low for a run that holds up all writes of the shard. It also does below feature level 6: the client's node
         // may be of an older release, which gives up at its timeout.
         let grows: Bool = replica.status.level >= .v6 && !keys.usesWholeDatabase
         return ScriptTimeLimit(initial: requestTimeout / 2, growthMax: grows ? requestTimeout / 2 * 7 : .zero)
@@ -149,7 +151,7 @@ final class SlowProcedureRunner {
         // Below feature level 3 a retry is a new command, whose failed runs the leader can't know. So the first run claims all keys.
         var keys: ReadWriteSet = replica.status.level >= .v3 ? claim.keys : .allKeys(isExclusive: true)
         keys.formUnion(waiter.summary.readWriteSet)
-        keys.formUnion(ReadWriteSet(call.declaredKeys, isExclusive: true))
+        keys.formUnion(call.initialClaim)
         let limit: ScriptTimeLimit = makeTimeLimit(for: call, claiming: keys)
         waitQueue.startScript(waiter, claiming: keys, isExclusive: claim.isExclusive, timeLimit: limit)
         let writer: ProposalSummary? = replica.proposals.newestProposal(toAwaitBy: call, claiming: keys)
@@ -178,7 +180,6 @@ final class SlowProcedureRunner {
             waitQueue.setState(.awaitsKeyUnlock, of: run.waiter)
             return releaseScriptThread()
         }
-        if case .longTransaction(let long) = run.call.body, long.usesWholeDatabase { return proposeWhole(long, of: run) }
         let view = ScriptTableView(
             rows, machine, at: time, level: replica.status.level, timeLimit: run.timeLimit, claimedKeys: keys, unappliedRows: unapplied)
         run.phase = .reads(view)
@@ -241,7 +242,7 @@ final class SlowProcedureRunner {
         {
             // Each replica would take as long as this run did, and other clients would time out meanwhile.
             if lastProgressAt - run.startedAt < requestTimeout / 2 { return proposeWhole(long, of: run) }
-            answerWithError(run.waiter, CommandFailure.answersTooLarge.errorText, or: .answersTooLarge)
+            answerWithError(run.waiter, CommandFailure.tooMuchWork.errorText, or: .tooMuchWork)
             return releaseScriptThread()
         }
         if effects.isReadOnly, run.isViewLinearizable, !usage.includesUnappliedWrites, !usage.includesUnloggedExpiry {

@@ -61,6 +61,10 @@ package enum CommandFailure: UInt8, Error, Hashable, Sendable {
     case clocksDisagree = 49
     /// A split, a merge or another reset is in the way of a clock reset.
     case resetBlocked = 50
+    /// The transaction can't take steps, and would hold up all other keys of its shard for too long.
+    case tooMuchWork = 51
+    /// The same, but only because it has waited for its keys. Sent again, it runs at the leader.
+    case tooMuchWorkAfterWaiting = 52
 
     package var errorText: String {
         switch self {
@@ -70,6 +74,9 @@ package enum CommandFailure: UInt8, Error, Hashable, Sendable {
         case .notFinite: "ERR increment would produce NaN or Infinity"
         case .clocksDisagree: "ERR the clocks of the shard's nodes differ by more than a second: nothing happened, synchronise them first"
         case .resetBlocked: "BUSY a split, a merge or another clock reset is under way: nothing happened, try again after it"
+        case .tooMuchWork: "ERR the transaction would hold up a shard for too long: nothing happened, send its long commands alone"
+        case .tooMuchWorkAfterWaiting:
+            "BUSY the transaction is long, and other commands were using its keys: nothing happened, send it again"
         case .noSuchKey: "ERR no such key"
         case .keysElsewhere: "TRYAGAIN the keys are moving to another shard: nothing happened"
         case .transferOutdated: "ERR the keys have begun to move again: nothing happened"

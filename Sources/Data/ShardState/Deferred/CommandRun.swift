@@ -84,11 +84,17 @@ struct CommandRun {
             }
             let bytesMax = command.answerBytesMax.map(Int.init) ?? .max
             guard Interpreter.hasShortAnswers(transaction, within: bytesMax) else {
-                // Only a command at its own slot can be refused: later ones of its connection must not have been applied.
-                if isAtOwnSlot, command.isOrdered, command.rules >= .seventh { return .failed(.takesLong) }
+                guard command.isOrdered else { return try interpreter.perform(command, slot: slot, on: &rows) }
+                // Only a command at its own slot can go to the leader: later ones of its connection must not have been applied.
+                if isAtOwnSlot, command.rules >= .seventh { return .failed(.takesLong) }
                 // Leave no work for other commands in this step. Otherwise several such transactions could follow each other without a break.
-                if command.isOrdered { limit.workLeft = -Int(UInt32.max) }
-                return try interpreter.perform(command, slot: slot, on: &rows)
+                limit.workLeft = -Int(UInt32.max)
+                do {
+                    return try interpreter.perform(command, slot: slot, on: &rows, limit: command.makeLimitOfUndividedWork())
+                } catch is TooMuchWork {
+                    interpreter.absentKeys = absentKeys
+                    return .failed(.tooMuchWorkAfterWaiting)
+                }
             }
             // Its conditions hold, and its keys are locked from here on. The attempt has used up this turn.
             progress.time = transaction.preconditions?.time ?? progress.time

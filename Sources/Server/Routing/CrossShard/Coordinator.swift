@@ -195,10 +195,10 @@ extension ServiceReply {
 
     static func scriptError(_ text: String) -> ServiceReply { .outcome(.value(Procedure.reply(error: text))) }
 
-    /// Whether the request or its answer was too large. Nothing has happened, and a smaller request may succeed.
+    /// Whether the request, its work or its answer was too large. Nothing has happened, and a smaller request may succeed.
     var isTooLarge: Bool {
         switch self {
-        case .failed(.tooLarge), .outcome(.failed(.answersTooLarge)): true
+        case .failed(.tooLarge), .outcome(.failed(.answersTooLarge)), .outcome(.failed(.tooMuchWork)): true
         default: false
         }
     }

@@ -18,7 +18,9 @@ final class ClientConnection {
     private(set) var number = 0
 
     /// The errors after which nothing has happened, and which any request may get during faults.
-    private static let refusals = ["UNAVAILABLE", "BUSY ", "DISKFULL", "STALE", "TRYAGAIN", "ERR the script has run for"]
+    private static let refusals = [
+        "UNAVAILABLE", "BUSY ", "DISKFULL", "STALE", "TRYAGAIN", "ERR the script has run for", "ERR the transaction would hold up",
+    ]
 
     init(_ program: Program, database: Int = 0, at node: SimulatedNode? = nil, login: [String]? = nil, readsLocally: Bool = false) {
         self.program = program

@@ -61,6 +61,10 @@ final class TableView: RowsView {
         try reportingErrors { try $0.answer(query, at: ReadTime(), machine) }
     }
 
+    func withRows<Value: Sendable>(_ body: (any ReadableRows) throws -> Value) throws -> Value {
+        try reportingErrors { (rows: borrowing OverlaidRows) in try body(copy rows) }
+    }
+
     private func reportingErrors<Value: Sendable>(_ read: (borrowing OverlaidRows) throws -> Value) throws -> Value {
         do { return try rows.withLock { try read($0) } } catch {
             onFailure(StorageError(reading: error, path: path))

@@ -1,0 +1,88 @@
+import DecreeCommands
+import DecreeRows
+import DecreeShardState
+
+/// What the quick and the slow way of running a procedure both offer.
+protocol KeyedRows {
+    var time: UInt64 { get }
+    var featureLevel: UInt16 { get }
+    func row(of key: Key) throws -> FoundRow?
+    func element(at subkey: Bytes, of collection: UInt64) throws -> Bytes?
+    func elements(in range: ElementRange, of collection: UInt64, limit: Int) throws -> [Element]
+    func answer(_ query: Query) throws -> Outcome
+}
+
+extension ScriptTableView: KeyedRows {}
+
+extension BudgetedRows: KeyedRows {
+    var time: UInt64 { expiryClockMilliseconds }
+}
+
+/// The rows on which the leader runs a `LongTransaction`. It records those that the outcome rests on, since they become the conditions of
+/// the log entry.
+final class RecordedRows: ReadableRows {
+    private(set) var all: [ProcedureResult.KeyAndRow] = []
+    let count: UInt64
+    let others: OtherDatabases
+    let largestID: UInt64
+
+    private var rowsByKey: [Key: FoundRow?] = [:]
+    private let source: any KeyedRows
+    private let keyspace: ScriptTableView?
+    /// Only a pattern of `SORT` reads the values of keys that the transaction does not name. A flush or a scan merely lists them, which
+    /// the condition on the shard's set of keys covers.
+    private let readsUnnamedValues: Bool
+
+    /// A command that uses a whole database needs `keyspace`.
+    init(for command: Command, in source: some KeyedRows, keyspace: ScriptTableView?) throws {
+        self.source = source
+        self.keyspace = keyspace
+        readsUnnamedValues = command.hasKeyPatterns
+        (count, others, largestID) = try keyspace?.readKeyspace { ($0.count, $0.others, $0.largestID) } ?? (0, OtherDatabases(), 0)
+        for key in command.keys.all where rowsByKey[key] == nil { _ = try record(key) }
+    }
+
+    private func record(_ key: Key) throws -> FoundRow? {
+        let row: FoundRow? = try source.row(of: key).flatMap { isDue($0.expiresAt, at: time) ? nil : $0 }
+        rowsByKey[key] = .some(row)
+        all.append((key, row))
+        return row
+    }
+
+    private func readKeyspace<Value: Sendable>(_ body: (any ReadableRows) throws -> Value) throws -> Value {
+        guard let keyspace else { throw ScriptTableView.Failure.unreadable }
+        return try keyspace.readKeyspace(body)
+    }
+
+    var time: UInt64 { source.time }
+    /// Staged rows number their new collections themselves.
+    var nextCollection: UInt64 { 0 }
+
+    func found(at key: Key, reading byteCount: Int) throws -> FoundRow? {
+        if let row = rowsByKey[key] { return row }
+        return try readsUnnamedValues ? record(key) : readKeyspace { try $0.found(at: key, reading: byteCount) }
+    }
+
+    func value(of key: Key) throws -> Bytes? { try string(of: key, reading: .max)?.bytes }
+    func string(of key: Key, reading byteCount: Int) throws -> StringValue? { try found(at: key, reading: byteCount)?.string() }
+    func length(of key: Key) throws -> Int? { try string(of: key, reading: 0)?.count }
+    func collection(of key: Key) throws -> Collection? { try found(at: key, reading: 0)?.collection() }
+
+    func state(of key: Key) throws -> KeyState? {
+        try found(at: key, reading: 0).map { KeyState(modifiedSlot: 0, expiresAt: $0.expiresAt, kind: $0.content.kind) }
+    }
+
+    func element(at subkey: Bytes, of collection: UInt64) throws -> Bytes? { try source.element(at: subkey, of: collection) }
+
+    func elements(in range: ElementRange, of collection: UInt64, limit: Int) throws -> [Element] {
+        try source.elements(in: range, of: collection, limit: limit)
+    }
+
+    func keys(after id: UInt64, limit: Int) throws -> [(id: UInt64, key: Key)] { try readKeyspace { try $0.keys(after: id, limit: limit) } }
+
+    func keys(in database: Database, after id: UInt64, limit: Int) throws -> [(id: UInt64, key: Key)] {
+        try readKeyspace { try $0.keys(in: database, after: id, limit: limit) }
+    }
+
+    func keys(withPrefix prefix: Bytes, limit: Int) throws -> [Key]? { try readKeyspace { try $0.keys(withPrefix: prefix, limit: limit) } }
+}
