@@ -110,8 +110,11 @@ final class Monitor {
 
     private func sample() {
         parts.disk.refresh()
-        report().assumeIsolated().whenSuccess { [self] report in
-            history.add(report.gateway.latencyMetrics)
+        let future = report()
+        // A report from the cache is up to a second old.
+        let time = latest?.askedAt ?? eventLoop.now
+        future.assumeIsolated().whenSuccess { [self] report in
+            history.add(report.gateway.latencyMetrics, at: time)
             for peer in report.status.peers {
                 downSince[peer.node] = peer.path == "down" ? downSince[peer.node] ?? Self.timeText() : nil
             }

@@ -1,59 +1,65 @@
-import DecreeGateway
+package import DecreeGateway
 import DecreeMeasurements
+package import NIOCore
 
 /// The rate and latency of this node's commands in the last ten minutes.
-struct TrafficHistory {
-    /// The time between two samples.
+package struct TrafficHistory {
+    private struct Sample {
+        let metrics: CommandLatencyMetrics
+        let time: NIODeadline
+
+        /// Divides by the time that has really passed, since a sample may come from a cached report, or be left out.
+        func rate(since earlier: Sample, of histogram: (CommandLatencyMetrics) -> DurationHistogram) -> NodeTraffic.Rate {
+            NodeTraffic.Rate(histogram(metrics).since(histogram(earlier.metrics)), seconds: Double((time - earlier.time).nanoseconds) / 1e9)
+        }
+    }
+
+    /// The usual time between two samples.
     static let stepSeconds = 5
     private static let samplesMax = 10 * 60 / stepSeconds + 1
     /// What is shown for a single shard covers this many steps: one minute.
     private static let recentSteps = 12
 
-    private var samples: [CommandLatencyMetrics] = []
+    private var samples: [Sample] = []
 
-    /// Adds one step's sample, and drops the oldest if the history is full.
-    mutating func add(_ times: CommandLatencyMetrics) {
+    package init() {}
+
+    /// Adds one step's sample, and drops the oldest if the history is full. `time` is when the metrics were read.
+    package mutating func add(_ metrics: CommandLatencyMetrics, at time: NIODeadline) {
         if samples.count == Self.samplesMax { samples.removeFirst() }
-        samples.append(times)
+        samples.append(Sample(metrics: metrics, time: time))
     }
 
-    func report(shardNames: [String]) -> NodeTraffic {
+    package func report(shardNames: [String]) -> NodeTraffic {
         guard let last = samples.last, let start = samples.suffix(Self.recentSteps + 1).first else { return NodeTraffic() }
-        let seconds = Double(min(samples.count - 1, Self.recentSteps) * Self.stepSeconds)
-        let steps = zip(samples, samples.dropFirst()).map { earlier, later in
-            NodeTraffic.Rate(
-                later.readWriteAndScriptHistogram.since(earlier.readWriteAndScriptHistogram), seconds: Double(Self.stepSeconds))
+        let steps = zip(samples, samples.dropFirst()).map { earlier, later in later.rate(since: earlier) { $0.readWriteAndScriptHistogram }
         }
         var shards: [String: NodeTraffic.Rate] = [:]
         if shardNames.count <= CommandLatencyMetrics.shardsWithOwnHistogramsMax {
             for (ordinal, name) in shardNames.enumerated() {
-                shards[name] = NodeTraffic.Rate(
-                    last.readWriteAndScriptHistogram(shard: ordinal).since(start.readWriteAndScriptHistogram(shard: ordinal)),
-                    seconds: seconds)
+                shards[name] = last.rate(since: start) { $0.readWriteAndScriptHistogram(shard: ordinal) }
             }
         }
-        return NodeTraffic(
-            stepSeconds: Self.stepSeconds, steps: steps,
-            recent: NodeTraffic.Rate(last.readWriteAndScriptHistogram.since(start.readWriteAndScriptHistogram), seconds: seconds),
-            shards: shards)
+        let recent = last.rate(since: start) { $0.readWriteAndScriptHistogram }
+        return NodeTraffic(stepSeconds: Self.stepSeconds, steps: steps, recent: recent, shards: shards)
     }
 }
 
 /// A node's part of the cluster's traffic, as its page and those of the other nodes show it.
-struct NodeTraffic: Codable, Hashable, Sendable {
-    struct Rate: Codable, Hashable, Sendable {
-        var commandsPerSecond = 0.0
+package struct NodeTraffic: Codable, Hashable, Sendable {
+    package struct Rate: Codable, Hashable, Sendable {
+        package var commandsPerSecond = 0.0
         /// Nil while there are no commands.
         var p99Milliseconds: Double?
     }
 
     var stepSeconds = 0
     /// The oldest is the first.
-    var steps: [Rate] = []
+    package var steps: [Rate] = []
     /// Of the last minute.
-    var recent = Rate()
+    package var recent = Rate()
     /// Of the last minute, by the shard's name.
-    var shards: [String: Rate] = [:]
+    package var shards: [String: Rate] = [:]
 }
 
 extension NodeTraffic.Rate {
