@@ -31,12 +31,24 @@ package struct OutputFile: ~Copyable {
     package borrowing func write(_ bytes: [UInt8]) throws(ExitFailure) { try Self.write(bytes, to: descriptor, named: partPath) }
 
     package static func write(_ bytes: [UInt8], to descriptor: Int32, named path: String) throws(ExitFailure) {
-        var written = 0
-        while written < bytes.count {
-            let count = bytes.withUnsafeBytes { Glibc.write(descriptor, $0.baseAddress.map { $0 + written }, bytes.count - written) }
-            guard count > 0 else { throw failure("write", path) }
-            written += count
+        guard tryWrite(bytes, to: descriptor) else { throw failure("write", path) }
+    }
+
+    /// Writes all bytes, or returns false with the cause in `errno`. It waits for a pipe or a terminal that is full, even if another
+    /// program has made that non-blocking.
+    @discardableResult package static func tryWrite(_ bytes: [UInt8], to descriptor: Int32) -> Bool {
+        var rest = bytes[...]
+        while !rest.isEmpty {
+            let count = rest.withUnsafeBytes { Glibc.write(descriptor, $0.baseAddress, $0.count) }
+            if count > 0 {
+                rest = rest.dropFirst(count)
+            } else {
+                guard count < 0, errno == EAGAIN || errno == EINTR else { return false }
+                var request = pollfd(fd: descriptor, events: Int16(POLLOUT), revents: 0)
+                poll(&request, 1, -1)
+            }
         }
+        return true
     }
 
     package consuming func finish() throws(ExitFailure) {

@@ -89,7 +89,7 @@ struct BenchEcho: ParsableCommand {
 
 /// Prints progress to standard error, so that it does not mix with the results.
 func printProgress(_ line: String) {
-    try? FileHandle.standardError.write(contentsOf: Data((line + "\n").utf8))
+    OutputFile.tryWrite(Array((line + "\n").utf8), to: STDERR_FILENO)
 }
 
 /// Reports a failed measurement in one line, as all commands do: as wrong usage, or as an unavailable service.

@@ -18,12 +18,9 @@ package enum ProcessSetup {
     /// Has to run before anything else is opened. The parent process may have closed the standard streams. The next file would then get one of their
     /// descriptors, and log lines would be written into it.
     package static func openStandardStreams() {
-        while true {
-            let descriptor = open("/dev/null", O_RDWR)
-            guard 0...STDERR_FILENO ~= descriptor else {
-                close(descriptor)
-                return
-            }
+        for descriptor in STDIN_FILENO...STDERR_FILENO where fcntl(descriptor, F_GETFD) < 0 {
+            // Writes to standard output still have to fail, or a backup that went nowhere would be a success.
+            _ = open("/dev/null", descriptor == STDERR_FILENO ? O_WRONLY : O_RDONLY)
         }
     }
 

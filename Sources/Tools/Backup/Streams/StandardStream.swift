@@ -44,18 +44,16 @@ package struct StandardStream {
         while filled < count {
             let got: Int = bytes.withUnsafeMutableBytes { Glibc.read(descriptor, $0.baseAddress?.advanced(by: filled), count - filled) }
             if got == 0 { break }
-            if got > 0 { filled += got } else { try wait(for: POLLIN, to: "read") }
+            if got > 0 { filled += got } else { try waitForInput() }
         }
         bytes.removeLast(count - filled)
         return bytes
     }
 
     package func write(_ bytes: [UInt8]) throws(ExitFailure) {
-        var sent: Int = 0
-        while sent < bytes.count {
-            let put: Int = bytes.withUnsafeBytes { Glibc.write(descriptor, $0.baseAddress?.advanced(by: sent), bytes.count - sent) }
-            if put >= 0 { sent += put } else { try wait(for: POLLOUT, to: "write") }
-        }
+        guard !OutputFile.tryWrite(bytes, to: descriptor) else { return }
+        guard errno == EPIPE else { throw OutputFile.failure("write", "the stream") }
+        throw .inputOutput("the reader has closed the stream before its end: discard what it has got")
     }
 
     package func write(fileAt path: String) throws(ExitFailure) {
@@ -74,11 +72,10 @@ package struct StandardStream {
         guard fsync(descriptor) == 0 || errno == EINVAL else { throw OutputFile.failure("sync", "the stream") }
     }
 
-    /// Follows a failed call. Another process that shares the descriptor may have made it non-blocking.
-    private func wait(for event: Int32, to verb: String) throws(ExitFailure) {
-        guard errno != EPIPE else { throw .inputOutput("the reader has closed the stream before its end: discard what it has got") }
-        guard errno == EAGAIN || errno == EINTR else { throw OutputFile.failure(verb, "the stream") }
-        var request: pollfd = pollfd(fd: descriptor, events: Int16(event), revents: 0)
+    /// Follows a failed read. Another process that shares the descriptor may have made it non-blocking.
+    private func waitForInput() throws(ExitFailure) {
+        guard errno == EAGAIN || errno == EINTR else { throw OutputFile.failure("read", "the stream") }
+        var request: pollfd = pollfd(fd: descriptor, events: Int16(POLLIN), revents: 0)
         _ = poll(&request, 1, -1)
     }
 }

@@ -27,28 +27,11 @@ package enum StandardOutput {
     }
 
     fileprivate static func put(_ text: String) {
-        guard !isReserved.load(ordering: .relaxed) else {
-            try? FileHandle.standardError.write(contentsOf: Data(text.utf8))
-            return
-        }
-        var rest = Array(text.utf8)[...]
-        while !rest.isEmpty {
-            let count = rest.withUnsafeBytes { Glibc.write(STDOUT_FILENO, $0.baseAddress, $0.count) }
-            if count < 0, errno == EINTR { continue }
-            // Another program may have made the pipe non-blocking.
-            if count < 0, errno == EAGAIN {
-                var output = pollfd(fd: STDOUT_FILENO, events: Int16(POLLOUT), revents: 0)
-                poll(&output, 1, -1)
-                continue
-            }
-            guard count >= 0 else {
-                // A reader such as `head` has all that it wants.
-                guard errno != EPIPE else { return }
-                let failure = OutputFile.failure("write", "standard output")
-                return firstFailure.withLock { $0 = $0 ?? failure }
-            }
-            rest = rest.dropFirst(count)
-        }
+        guard !isReserved.load(ordering: .relaxed) else { return _ = OutputFile.tryWrite(Array(text.utf8), to: STDERR_FILENO) }
+        // After `EPIPE`, a reader such as `head` has all that it wants.
+        guard !OutputFile.tryWrite(Array(text.utf8), to: STDOUT_FILENO), errno != EPIPE else { return }
+        let failure = OutputFile.failure("write", "standard output")
+        firstFailure.withLock { $0 = $0 ?? failure }
     }
 }
 
@@ -61,5 +44,5 @@ package func printNow(_ text: String) {
 /// Prints one line to standard error.
 package func printWarning(_ line: String) {
     let text: String = LogLine.json(line, isWarning: true) ?? "decree: \(PrintableText.line(line))"
-    try? FileHandle.standardError.write(contentsOf: Data((text + "\n").utf8))
+    OutputFile.tryWrite(Array((text + "\n").utf8), to: STDERR_FILENO)
 }
