@@ -64,6 +64,9 @@ extension ClusterTests {
             let words = ["replace", "--endpoint", "\(cluster.nodes[0].client)", "--node", wiped.name, "--wait", "1"]
             let run = try Program.run([DecreeExecutable.path] + words, seconds: 90)
             cluster.expect(run.ending == .exited(69) && run.output.contains("low: has no leader"), "decree replace: \(run)")
+            // Now only the map says that the node belongs to the shard.
+            cluster.kill([cluster.nodes[3]])
+            try cluster.script("decree \(words.joined(separator: " "))", endsWith: 69, says: "dc3 does not vote in low")
         }
     }
 }

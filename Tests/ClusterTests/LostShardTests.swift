@@ -27,6 +27,7 @@ extension ClusterTests {
                 cluster.expect(metrics.contains(#"decree_shard_keys_unserved{shard="high"} 1"#), "no alert would fire")
                 guard !isSourceRemoved else { return }
 
+                try cluster.script("decree apply --config applied.yaml --wait 1", endsWith: 69, says: "no step can change that")
                 let backup = ["backup", "--endpoint", "\(first.client)", "--out", cluster.directory + "/backup"]
                 let refusal = try cluster.decree(backup, endsWith: 69)
                 cluster.expect(refusal.contains("--without-majority"), refusal)

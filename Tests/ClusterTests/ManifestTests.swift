@@ -35,6 +35,8 @@ extension ClusterTests {
                     }
                 }
                 try orchestrator.expectNothingLeftToDo()
+                // The last reads of the history then go to the restored cluster.
+                try orchestrator.backUpAndRestore()
                 load.expectRightAnswers(cluster, manifest)
             }
         }

@@ -41,7 +41,7 @@ extension ClusterTests {
         let settings = "tls: { certificates: certificates, clients: certified }\ncluster-mode: emulated"
         try await withCluster(try Cluster(nodeCount: 1, shards: Self.oneShard, settings: settings)) { cluster in
             let (folder, foreign) = (cluster.directory + "/certificates", cluster.directory + "/foreign")
-            for words in [[folder], [folder, "--client", "ops"], [foreign, "--client", "ops"]] {
+            for words in [[folder], [folder, "--client", "ops"], [foreign], [foreign, "--client", "ops"]] {
                 _ = try Program.run([DecreeExecutable.path, "certificates", "--config", cluster.configuration, "--out"] + words)
             }
             try cluster.startAll()
@@ -69,6 +69,16 @@ extension ClusterTests {
             try run(["status", "--certificate", foreign + "/ops.pem"] + endpoint, endsWith: 69, "refuses this client's certificate")
             try run(["status", "--key", foreign + "/ops.key"] + endpoint + own, endsWith: 78, "does not belong")
             try run(["status", "--certificate", folder + "/none.pem"] + endpoint, endsWith: 78, "none.pem")
+
+            // With another authority, the node refuses the certificate that the continuous backup has begun with.
+            let follow = [DecreeExecutable.path, "backup", "--follow", "--out", cluster.followed] + endpoint + trusting + own
+            let follower = try ChildProcess(follow, standardError: cluster.followed + ".log")
+            defer { follower.killAndWait() }
+            cluster.awaitFollower()
+            cluster.kill(cluster.nodes)
+            try cluster.script("cp foreign/* certificates", says: "")
+            try cluster.startAll()
+            cluster.awaitFollower()
         }
     }
 

@@ -52,8 +52,13 @@ extension ClusterTests {
             try cluster.decree(balance)
             let isSpread = Deadline(30).wait { Set(["sa", "sb", "sc"].compactMap(cluster.leader)).count == 3 }
             cluster.expect(isSpread, "one node leads several shards")
+            // A sparse file makes an empty shard look large. It has no middle, so the advice to split it can't be carried out.
+            try cluster.script("for shard in dc?/sc; do truncate -s 1100M $shard/snapshots/filler; done", says: "")
             try cluster.decree(balance + ["--split", "sa"])
             cluster.expect(cluster.leader(of: "sa-2") != nil, "the shard is not split")
+            let isAdvised = try Deadline(30).wait { try cluster.decree(balance.dropLast()).contains("sc: split it") }
+            cluster.expect(isAdvised, "no split is advised")
+            cluster.expect(try cluster.decree(balance, endsWith: 69).contains("sc has no middle"), "the cause is not named")
             let text = try String(contentsOfFile: cluster.configuration, encoding: .utf8)
             cluster.expect(text.contains("# all at first") && text.contains("from: sa"), text)
             try (text + "reads: quorum\n").write(toFile: cluster.configuration, atomically: true, encoding: .utf8)

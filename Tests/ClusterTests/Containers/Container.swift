@@ -25,8 +25,7 @@ struct Container: Sendable {
 
     func start() throws {
         unlink(processFile)
-        let isolated = ["unshare", "--mount", "--pid", "--kill-child", "bash", "-ec", setup, "setup"]
-        try cluster.start(node, with: node.prefix + isolated + asUser(spec.entrypoint + spec.arguments))
+        try cluster.start(node, with: isolated(spec.entrypoint + spec.arguments, processFile: processFile))
     }
 
     func stop() throws {
@@ -39,10 +38,18 @@ struct Container: Sendable {
 
     func removeVolume() throws { try FileManager.default.removeItem(atPath: volume) }
 
-    /// Runs a command in the container, as `kubectl exec` does.
-    func run(_ words: [String]) throws -> (ending: ChildProcess.Ending, output: String) {
+    /// Runs a command in the container, as `kubectl exec` does. `output` is a file of this machine for its standard output.
+    func run(_ words: [String], output: String? = nil) throws -> (ending: ChildProcess.Ending, output: String) {
         guard let processID else { throw HarnessFailure(description: "\(spec.name) does not run") }
-        return try Program.run(["nsenter", "--target", "\(processID)", "--mount", "--pid", "--net", "--root"] + asUser(words))
+        let redirection = output.map { ["sh", "-c", #"exec "$@" >"$0""#, $0] } ?? []
+        let entering = ["nsenter", "--target", "\(processID)", "--mount", "--pid", "--net", "--root"]
+        return try Program.run(redirection + entering + asUser(words), seconds: 120)
+    }
+
+    /// Runs another container with the same volume, as `docker compose run` does. `input` is a file of this machine for its standard input.
+    func runBeside(_ arguments: [String], variables: [String] = [], input: String) throws -> (ending: ChildProcess.Ending, output: String) {
+        let words = isolated(["env"] + variables + spec.entrypoint + arguments, processFile: processFile + ".beside")
+        return try Program.run(["sh", "-c", #"exec "$@" <"$0""#, input] + words, seconds: 120)
     }
 
     /// One success counts, whatever the manifest's threshold. So the next fault comes as early as it can.
@@ -70,6 +77,11 @@ struct Container: Sendable {
         return ending
     }
 
+    private func isolated(_ words: [String], processFile: String) -> [String] {
+        node.prefix + ["unshare", "--mount", "--pid", "--kill-child", "bash", "-ec", setup(processFile: processFile), "setup"]
+            + asUser(words)
+    }
+
     private func asUser(_ words: [String]) -> [String] {
         let ids = spec.user.components(separatedBy: ":")
         // A change of user would clear the signal that ends the process together with `unshare`.
@@ -79,7 +91,7 @@ struct Container: Sendable {
     }
 
     /// The mounts exist only in the container's namespace, and go with it.
-    private var setup: String {
+    private func setup(processFile: String) -> String {
         """
         umask 022
         root=\(Self.quoted(volume + ".root")) volume=\(Self.quoted(volume)) program=\(Self.quoted(DecreeExecutable.path))

@@ -64,6 +64,25 @@ final class Orchestrator {
         }
     }
 
+    /// Follows docs/containers.md, "Backup and restore".
+    func backUpAndRestore() throws {
+        let (file, scratch) = (cluster.directory + "/backup.tar", "TMPDIR=/var/lib/decree")
+        func require(_ run: (ending: ChildProcess.Ending, output: String)) throws {
+            try #require(run.ending == .exited(0), "\(run.output)")
+        }
+        try require(containers[0].run(["env", scratch, "decree", "backup", "--out", "-"], output: file))
+        try require(containers[0].runBeside(["verify", "-"], variables: [scratch], input: file))
+        for container in containers {
+            try container.crash()
+            try container.removeVolume()
+        }
+        for container in containers {
+            try require(container.runBeside(["restore", "--from", "-", "--config", "/etc/decree/cluster.yaml"], input: file))
+        }
+        for container in containers { try start(container) }
+        try publishAndWaitUntilReady()
+    }
+
     func expectNothingLeftToDo() throws {
         var status = (ending: ChildProcess.Ending.exited(1), output: "")
         let isHealthy = try Deadline(60).wait(pollMilliseconds: 500) {
