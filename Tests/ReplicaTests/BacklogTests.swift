@@ -95,6 +95,23 @@ import Testing
         #expect(sent.count { $0.sequence == 2 } > 1 && (sent.count { $0.sequence == 21 } > 1) == (byteCount == 1))
     }
 
+    @Test(arguments: [(1, 5), (400_000, 3), (5_000_000, 2)]) func aLargeWriteGetsTimeToCrossANarrowLink(byteCount: Int, copies: Int) throws
+    {
+        let (clock, leader) = (try LoneShard(), NodeID(rawValue: 2))
+        var sent: [(session: SessionID, sequence: UInt64)] = []
+        let clients = ShardClients(clock.server.settings, clock) { message, _ in
+            if case .propose(let session, let sequence, _, _) = message { sent.append((session, sequence)) }
+        }
+        clients.updateLeader(leader, isNotMember: false)
+        clients.execute(.mutation(set("k", String(repeating: "v", count: byteCount))), of: .nodeInternal) { _ in }
+        clients.received(.outcome(session: try #require(sent.first).session, sequence: 1, .done), from: leader)
+        for _ in 0..<49 {
+            clock.now = clock.now + .milliseconds(100)
+            clients.tick()
+        }
+        #expect(sent.count { $0.sequence == 2 } == copies)
+    }
+
     @Test func aRefusedSessionFailsItsBacklogAndTheNextWriteOpensAnother() throws {
         let (clock, leader) = (try LoneShard(), NodeID(rawValue: 2))
         var sessions: [SessionID] = []

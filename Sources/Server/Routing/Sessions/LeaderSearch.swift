@@ -30,7 +30,7 @@ struct LeaderSearch {
         self.peers = peers
     }
 
-    private var isAskingPeers: Bool { if case .askingPeers = leaderInfoSource { true } else { false } }
+    var isAskingPeers: Bool { if case .askingPeers = leaderInfoSource { true } else { false } }
 
     /// Records the leader that this node's replica reports. Returns true if the client has to resend its commands, as after a change of
     /// leader. If the replica is no member of the group and knows no leader, the search starts with the first peer.

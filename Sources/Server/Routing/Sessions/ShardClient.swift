@@ -12,6 +12,8 @@ import DecreeSharding
 /// applied are not applied again: the shard answers them from the outcomes that it stores for the session.
 final class ShardClient {
     private static let uncongestedBytesMax: Int = 128 << 10
+    /// What a narrow link is assumed to carry.
+    private static let bytesPerMillisecondMin: Int = 200
     /// The delay before a retry after a refusal.
     private static let retryDelayAfterRefusal = TimeSpan.milliseconds(10)
     /// While the leader keeps reporting the oldest write as queued, that write's timeout is extended, by at most this many request
@@ -78,6 +80,8 @@ final class ShardClient {
     private var deferredWrites: DeferredWrites
     let pendingQueries: PendingQueries
     private var retryAt: Instant?
+    /// Until then, overdue writes may still be on their way over a narrow link. A second copy would only hold up what follows them.
+    private var resendPostponedUntil = Instant.zero
     /// The connections whose writes the retry has to send again. Nil stands for all.
     private var connectionsToRetry: Set<ConnectionID>?
     /// Whether this leader has refused a transaction as too long. Only then does it keep track of later writes during a retry
@@ -199,6 +203,7 @@ final class ShardClient {
 
     private func resend(in pass: WriteSendPass) {
         retryAt = nil
+        resendPostponedUntil = .zero
         sendPass = pass
         for number in pendingWrites.unansweredNumbers { pendingWrites[number]?.isQueuedAtLeader = false }
         sendPendingWrites()
@@ -495,7 +500,7 @@ final class ShardClient {
             min(retryAt ?? .distantFuture, nextWriteTimeoutAt), min(deferredWrites.nextOutcomePollAt, pendingQueries.nextTickAt))
         // Leave `resendDueAt` out while a retry is scheduled. `tick` ignores it then, so it would stay in the past and wake the event
         // loop endlessly.
-        if retryAt == nil { deadline = min(deadline, resendDueAt) }
+        if retryAt == nil { deadline = min(deadline, max(resendDueAt, resendPostponedUntil)) }
         return min(deadline, nextKeepAliveAt)
     }
 
@@ -543,20 +548,27 @@ final class ShardClient {
             leaderSearch.chooseLeaderForRetry(at: now)
             if leader == before { retryAtSameLeader() } else { resendAll() }
             replaceSessionIfExpired()
-        } else if retryAt == nil, now >= resendDueAt {
-            if mayHaveCongestedLink { shrinkSendWindow() }
-            leaderSearch.skipSilentLeader()
-            resendAll()
+        } else if retryAt == nil, now >= max(resendDueAt, resendPostponedUntil) {
+            resendOverdueCommands(at: now)
         }
         if now >= nextKeepAliveAt { queueKeepSession() }
         sendPendingWrites()
     }
 
-    /// With only a few bytes in flight, the leader is silent for another reason. A small window would then only keep other connections'
-    /// writes behind a slow pipeline, since a session sends in order.
-    private var mayHaveCongestedLink: Bool {
+    private func resendOverdueCommands(at now: Instant) {
         let sent = pendingWrites.unansweredNumbers.prefix { [end = sendPass.nextSequenceToSend] in $0 < end }
-        return sent.reduce(0) { $0 + (pendingWrites[$1]?.encodedByteCount ?? 0) } > Self.uncongestedBytesMax
+        let byteCount: Int = sent.reduce(0) { $0 + (pendingWrites[$1]?.encodedByteCount ?? 0) }
+        // A node without a replica has no other way to notice that the leader is gone. Any node leaves time for a second attempt.
+        if !leaderSearch.isAskingPeers, leader != localNode {
+            let transit: TimeSpan = min(.milliseconds(Int64(byteCount / Self.bytesPerMillisecondMin)), requestTimeout / 5 * 3)
+            resendPostponedUntil = resendDueAt + (max(transit, resendTimeout) - resendTimeout)
+            guard now >= resendPostponedUntil else { return }
+        }
+        // With only a few bytes in flight, the leader is silent for another reason. A small window would then only keep other connections'
+        // writes behind a slow pipeline, since a session sends in order.
+        if byteCount > Self.uncongestedBytesMax { shrinkSendWindow() }
+        leaderSearch.skipSilentLeader()
+        resendAll()
     }
 
     /// After the leader has reported a full disk, fails all writes that need disk space and are not in flight. The leader would refuse them
