@@ -123,28 +123,40 @@ import Testing
         #expect(!deferred.lock(row) && deferred.use(Array("source".utf8)))
     }
 
-    @Test(arguments: ["ZPOPMIN z 90", "ZPOPMAX z 200", "LPOP l 90", "RPOP l 200"]) func aScriptsLongPopGoesInStepsAndTakesTheSame(
-        pop: String
-    ) throws {
+    private static let fieldList = "FIELDS 60 " + (20..<80).map { "f\($0)" }.joined(separator: " ")
+
+    @Test(arguments: [
+        "ZPOPMIN z 90", "ZPOPMAX z 200", "LPOP l 90", "RPOP l 200", "SPOP s 1025", "HGETDEL h " + fieldList,
+        "HGETEX h PX 9000 " + fieldList,
+        "XREADGROUP GROUP g c COUNT 40 STREAMS x >", "XREADGROUP GROUP g c STREAMS x >",
+        "XCLAIM x g c 0 " + (1...40).map { "\($0)-1" }.joined(separator: " ") + " FORCE",
+    ])
+    func aScriptsLongPopGoesInStepsAndTakesTheSame(pop: String) throws {
         let client = try TestClient()
         func mutation(_ line: String) throws -> Mutation { .write(try #require(try commands(line, client).first?.write)) }
+        func words(_ count: Int, _ word: (Int) -> String = String.init) -> String { (0..<count).map(word).joined(separator: " ") }
+        let write = try mutation(pop)
+        // The stream's entries exceed what one answer takes.
+        let entries = (1...60).map { "XADD x \($0)-1 f " + String(repeating: "v", count: pop.hasSuffix("c STREAMS x >") ? 10_000 : 1) }
+        let fill =
+            ["RPUSH l " + words(100), "SADD s " + words(1100), "HSET h " + words(100) { "f\($0) v" }] + entries + ["XGROUP CREATE x g 0"]
         var shards = [Shard(workMax: 20), Shard(workMax: nil)]
         for index in shards.indices {
             shards[index].rules = .seventh
             let workMax = shards[index].workMax.take()
             try shards[index].apply(.openSession(timeToLive: 1000), slot: 1)
             try shards[index].apply(mutation("ZADD z " + (0..<100).map { "\($0 % 7) m\($0)" }.joined(separator: " ")), slot: 2)
-            try shards[index].apply(mutation("RPUSH l " + (0..<100).map(String.init).joined(separator: " ")), slot: 3)
+            try shards[index].apply(.transaction(Transaction(conditions: [], commands: fill.map { .mutation(try mutation($0)) })), slot: 3)
             shards[index].workMax = workMax
-            try shards[index].apply(.transaction(Transaction(conditions: [], commands: [.mutation(mutation(pop))], reply: [1])), slot: 4)
+            try shards[index].apply(.transaction(Transaction(conditions: [], commands: [.mutation(write)], reply: [1])), slot: 4)
         }
         var slot: UInt64 = 4
         while shards[0].machine.deferred.wantsStep, slot < 1000 {
             slot += 1
-            try shards[0].apply(.step(workMax: 20), slot: slot)
+            try shards[0].apply(.step(workMax: 100), slot: slot)
         }
         #expect(slot > 8 && shards[0].outcomes[4] == .value([1]))
-        for case .query(let query) in try commands("ZRANGE z 0 -1", client) + commands("LRANGE l 0 -1", client) {
+        for case .query(let query) in try commands("ZRANGE z 0 -1;LRANGE l 0 -1;SMEMBERS s;HGETALL h;XINFO STREAM x FULL COUNT 0", client) {
             #expect(try shards[0].machine.answer(query, from: shards[0].rows) == shards[1].machine.answer(query, from: shards[1].rows))
         }
     }

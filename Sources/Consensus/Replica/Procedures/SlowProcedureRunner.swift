@@ -27,6 +27,8 @@ final class SlowProcedureRunner {
         /// The correction from `DECREE RESETCLOCK` that was in force when the script read the time. It is saved, since another reset may
         /// change it during the run.
         var clockResetOffset: ClockOffset = .zero
+        /// The feature level of the view. The log entry gets its rules, since the writes may act differently under later ones.
+        var level: FeatureLevel = .v1
         /// The engine's count of `SCRIPT KILL` calls when the script began. Only a later call kills this run, and not one that came while
         /// the script waited.
         var scriptKillCallsAtStart: Int = 0
@@ -184,6 +186,7 @@ final class SlowProcedureRunner {
             rows, machine, at: time, level: replica.status.level, timeLimit: run.timeLimit, claimedKeys: keys, unappliedRows: unapplied)
         run.phase = .reads(view)
         run.startedAt = replica.timing.now
+        run.level = replica.status.level
         run.clockResetOffset = replica.expiry.totalClockSetback
         run.scriptKillCallsAtStart = scriptEngine.scriptKillCallCount
         run.isViewLinearizable = run.call.mayBeAnsweredAsRead(from: machine) && replica.holdsLeaseAndKnowsGroupClock
@@ -269,7 +272,7 @@ final class SlowProcedureRunner {
     /// Proposes a script's result that has very many keys. The script's thread encodes the log entry, and the leader treats it as a write
     /// of all keys. If the event loop went through the keys, it would miss its heartbeats, and the next leader would run the script again.
     private func proposeLargeResult(_ result: ProcedureResult, of run: Run, _ preconditions: Preconditions) {
-        scriptEngine.runOnScriptThread { [call = run.call, offset = run.clockResetOffset, level = replica.status.level] in
+        scriptEngine.runOnScriptThread { [call = run.call, offset = run.clockResetOffset, level = run.level] in
             call.makeLogCommand(result.transactionWithReadChecks, preconditions, offset, at: level).bytes
         } completion: { [weak self] entry in
             guard let self else { return }
@@ -290,7 +293,7 @@ final class SlowProcedureRunner {
     }
 
     private func propose(_ effects: Transaction, of run: Run, _ preconditions: Preconditions, written: [Key: FoundRow?]? = nil) {
-        let entry: [UInt8] = run.call.makeLogCommand(effects, preconditions, run.clockResetOffset, at: replica.status.level).bytes
+        let entry: [UInt8] = run.call.makeLogCommand(effects, preconditions, run.clockResetOffset, at: run.level).bytes
         replica.extendLeaseForLargeCommand(byteCount: entry.count)
         guard isWanted(run) else { return }
         let summary = written == nil ? nil : ProposalSummary(entry)

@@ -84,6 +84,9 @@ package protocol WriteOperation: DataOperation {
     /// Whether it may answer with many elements. If those can't reach the client, its changes are dropped: a pop would lose the elements.
     var mayAnswerManyElements: Bool { get }
 
+    /// Whether `proceed` changes the same elements as `apply`, from feature level 7 on. A script has seen the result of `apply`.
+    var hasSameEffectInSteps: Bool { get }
+
     /// Whether it removes keys that it does not name.
     var isFlush: Bool { get }
 
@@ -229,6 +232,7 @@ extension WriteOperation {
     package var onlyAdds: Bool { false }
     package var hasShortAnswer: Bool { !keyUses.contains { $0.access == .readWrite } }
     package var mayAnswerManyElements: Bool { false }
+    package var hasSameEffectInSteps: Bool { true }
     package var isFlush: Bool { false }
     package var isShort: Bool { false }
     package var inlineKey: Key? { nil }

@@ -25,13 +25,9 @@ extension Popped {
 /// A write that takes elements from the first of its keys that exists.
 package protocol PopOperation: WriteOperation {
     var keys: [Key] { get set }
-    /// Whether a long pop of this kind takes the same elements in steps as in one go.
-    var takesSameElementsInSteps: Bool { get }
 }
 
 extension PopOperation {
-    package var takesSameElementsInSteps: Bool { false }
-
     /// Nil if it has taken nothing.
     package func source(of outcome: Outcome) -> Key? { Popped(outcome, from: keys).flatMap { $0.values.isEmpty ? nil : keys[$0.keyIndex] } }
 }

@@ -106,7 +106,6 @@ struct ListPop: PopOperation {
     var code: OperationCode { .collection(71) }
     var onlyRemoves: Bool { true }
     var mayAnswerManyElements: Bool { count > 1 }
-    var takesSameElementsInSteps: Bool { true }
 
     mutating func operands(_ coder: inout OperandCoder) {
         coder.keys(&keys, .readWrite)

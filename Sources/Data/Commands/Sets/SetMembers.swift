@@ -79,6 +79,14 @@ struct SetPop: WriteOperation {
     var code: OperationCode { .collection(32) }
     var onlyRemoves: Bool { true }
     var mayAnswerManyElements: Bool { count > 1 }
+    /// A smaller pop draws each member by itself, unless it takes steps.
+    var hasSameEffectInSteps: Bool { count > 1024 }
+
+    /// A long pop takes the members from a random hash on, and then those from the beginning.
+    private var rangesOfLongPop: [ElementRange] {
+        let start = MemberSubkey.from(seed)
+        return [ElementRange(from: start, to: MemberSubkey.all.upper), ElementRange(from: MemberSubkey.all.lower, to: start)]
+    }
 
     mutating func operands(_ coder: inout OperandCoder) {
         coder.key(&key, .readWrite)
@@ -89,24 +97,39 @@ struct SetPop: WriteOperation {
 
     func apply(to rows: inout some Rows, in context: OperationContext) throws -> Outcome {
         guard var set = try OpenCollection(existing: key, .set, in: rows) else { return isSingle ? .value(nil) : .values([]) }
-        var draw = MemberDraw(set.header, seed: seed, withValues: true)
-        let drawn =
-            isSingle ? try draw.next(from: rows).map { [$0] } ?? [] : try draw.distinct(Int(clamping: count), from: rows, in: context)
-        guard let drawn else { return .failed(.answersTooLarge) }
+        guard let drawn = try draw(from: set.header, in: rows, context) else { return .failed(.answersTooLarge) }
         for member in drawn { try set.removeMember(member, from: &rows) }
         try set.finish(in: &rows, slot: context.slot)
         let members = drawn.map { MemberSubkey.member($0.subkey) }
         return isSingle ? .value(members.first) : .values(members)
     }
 
-    /// A long pop takes the members from a random hash on (phase 0), and then those from the beginning (phase 1).
+    /// Nil if the members can't fit into an answer.
+    private func draw(from set: Collection, in rows: some ReadableRows, _ context: OperationContext) throws -> [Element]? {
+        guard hasSameEffectInSteps, !isSingle, context.rules >= .seventh else {
+            var draw = MemberDraw(set, seed: seed, withValues: true)
+            return isSingle
+                ? try draw.next(from: rows).map { [$0] } ?? [] : try draw.distinct(Int(clamping: count), from: rows, in: context)
+        }
+        var budget: AnswerBudget = context.budget
+        var drawn: [Element] = []
+        for range in rangesOfLongPop where drawn.count < count {
+            try rows.forEachElement(in: range, of: set) { member in
+                try budget.spend(BoundedAnswer.byteCount(of: MemberSubkey.memberLength(member.subkey)))
+                drawn.append(member)
+                return drawn.count < count
+            }
+        }
+        return drawn
+    }
+
+    /// Phase n reads the nth range.
     func proceed(_ progress: inout WriteProgress, on rows: inout some Rows, in context: OperationContext) throws -> Outcome? {
         let work = Work.lookUp + Work.write
         guard !isSingle, let set = try rows.collection(of: key, .set), !progress.isShortPop(count, from: set, work: 3 * work) else {
             return try apply(to: &rows, in: context)
         }
-        let start = MemberSubkey.from(seed)
-        let ranges = [ElementRange(from: start, to: MemberSubkey.all.upper), ElementRange(from: MemberSubkey.all.lower, to: start)]
+        let ranges: [ElementRange] = rangesOfLongPop
         while progress.phase < ranges.count {
             let isRead = try progress.readPopped(ranges[progress.phase], of: set, in: rows, valueCount: Int(count)) {
                 [MemberSubkey.member($0.subkey)]

@@ -187,7 +187,6 @@ struct SortedSetPop: PopOperation {
     var code: OperationCode { .collection(52) }
     var onlyRemoves: Bool { true }
     var mayAnswerManyElements: Bool { count > 1 }
-    var takesSameElementsInSteps: Bool { true }
 
     mutating func operands(_ coder: inout OperandCoder) {
         coder.keys(&keys, .readWrite)

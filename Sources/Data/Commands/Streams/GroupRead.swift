@@ -35,6 +35,8 @@ package struct GroupRead: WriteOperation {
     package var name: String { countsRedelivery ? "group read again" : "group read" }
     package var variants: [GroupRead] { [GroupRead(), GroupRead(countsRedelivery: true)] }
     package var mayAnswerManyElements: Bool { true }
+    /// Otherwise a full answer ends at another entry.
+    package var hasSameEffectInSteps: Bool { keys.count == 1 && !readsPending }
 
     package mutating func operands(_ coder: inout OperandCoder) {
         coder.keys(&keys, .readWrite)
@@ -129,7 +131,7 @@ package struct GroupRead: WriteOperation {
                 try isPending
                 ? pendingAnswer(element.streamID, rows.entry(element.streamID, of: stream)).byteCount : element.streamEntryByteCount
             // Earlier steps can't be undone if the answer turns out too large.
-            page.isAnswerFull = byteCount + size >= (isPending ? bytesMax - 128 : bytesMax / 2 - 64 * keys.count)
+            page.isAnswerFull = byteCount + size >= (isPending ? bytesMax - 128 : bytesOfNewEntriesMax(in: context))
             guard !page.isAnswerFull else { return false }
             page.count = page.count + 1
             page.last = element.streamID
@@ -142,13 +144,18 @@ package struct GroupRead: WriteOperation {
         return page
     }
 
+    private func bytesOfNewEntriesMax(in context: OperationContext) -> Int {
+        min(Outcome.bytesMax, context.answerBytesMax) / 2 - 64 * keys.count
+    }
+
     private func deliverNew(_ open: inout OpenGroup, _ rows: inout some Rows, in context: OperationContext) throws -> [Outcome] {
         var entries: [Element] = []
         var byteCount = 0
         if let first = open.state.last.next {
             try rows.forEachElement(in: StreamSubkey.entries(first, .last), of: open.stream.header) {
-                entries.append($0)
                 byteCount += $0.streamEntryByteCount
+                if context.rules >= .seventh, !entries.isEmpty, byteCount >= bytesOfNewEntriesMax(in: context) { return false }
+                entries.append($0)
                 // What does not fit comes with the next command.
                 return entries.count < count ?? .max && byteCount < min(Outcome.bytesMax, context.answerBytesMax) / 2
             }

@@ -124,13 +124,17 @@ struct CommandRun {
         -> Outcome?
     {
         guard write.mayAnswerManyElements else { return try proceed(write, &interpreter, on: &rows) }
-        if command.rules >= .seventh, (write.operation as? any PopOperation)?.takesSameElementsInSteps == true {
+        if command.rules >= .seventh, write.operation.hasSameEffectInSteps {
             // Steps estimate the answer's size in another way. If they find it too large, they have removed nothing.
             let outcome: Outcome? = try proceed(write, &interpreter, on: &rows)
-            guard outcome == .failed(.answersTooLarge) else { return outcome }
+            if outcome != .failed(.answersTooLarge) {
+                workLeft -= outcome?.byteCount ?? 0
+                return outcome
+            }
         }
         let outcome: Outcome = try interpreter.perform(write, slot: slot, on: &rows)
-        workLeft = workLeft - 16 * Work.write
+        // The size of the answer stands for the work, which nothing has counted.
+        workLeft -= 16 * Work.write + (command.rules >= .seventh ? outcome.byteCount : 0)
         try interpreter.absentKeys.forgetWritten(by: .write(write), in: rows)
         return outcome
     }
