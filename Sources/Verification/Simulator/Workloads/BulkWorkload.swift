@@ -4,6 +4,9 @@ import DecreeVirtualWorld
 /// An owner sends commands that take many steps. Each adds or removes whole blocks of elements, so other clients that read and write the
 /// same keys meanwhile must never see a part of a block. The owner checks each reply, and the audit checks what is left.
 final class BulkWorkload: NodeWorkload {
+    /// Tests and planted bugs name lower seeds.
+    private static let firstPatternSeed: UInt64 = 500_000
+
     /// The keys of the latest rounds.
     private var watched: [(key: String, kind: BulkKind)] = []
     /// The last steps of the rounds that were carried out completely.
@@ -44,6 +47,7 @@ final class BulkWorkload: NodeWorkload {
             if steps.isEmpty, !expires, finished.count < 20 { finished += sent.suffix(1) }
         }
         guard kind != .strings else { return }
+        if program.simulation.options.seed >= Self.firstPatternSeed { try sortByPattern(program, connection) }
         try restore(one, as: other, program, connection)
         if !expires { try copyAndMark(one, program, connection) }
     }
@@ -57,6 +61,18 @@ final class BulkWorkload: NodeWorkload {
     private func check(_ step: BulkStep, _ response: Response, _ program: Program) throws {
         guard let expected: [String] = step.reply, let words: [String] = response.values.last?.words else { return }
         try program.expect(words.sorted() == expected.sorted(), "steps: \(step.commands[0].prefix(4)) gives \(words), and not \(expected)")
+    }
+
+    /// A pattern may name any key, so the leader runs this transaction with a claim on all keys.
+    private func sortByPattern(_ program: Program, _ connection: ClientConnection) throws {
+        let key: String = space.newKey("sorted")
+        let names: [String] = blocks[0..<2]
+        guard try connection.send(Request(["MSET"] + names.flatMap { [key + ":" + $0, "-" + $0] })).isDone else { return }
+        let commands: [[String]] = [["RPUSH", key] + names, ["SORT", key, "BY", key + ":*"], ["DEL", key]]
+        let response: Response = try connection.send(Request(.transaction, keys: [key], commands))
+        guard response.isDone else { return }
+        let sorted: [String] = response.values[1].words
+        try program.expect(sorted == names.reversed(), "steps: a transaction sorts \(key) by its weights as \(sorted)")
     }
 
     private func restore(_ source: String, as target: String, _ program: Program, _ connection: ClientConnection) throws {
