@@ -14,15 +14,15 @@ import Testing
     /// The state after a killed process, with all writes still in the logs. The table's log has also been copied to its database file.
     private func killedRun(_ script: ReplicaScript) throws -> ReplicaRun {
         var run = try ReplicaRun(seed: 1, script: script)
-        let failure = run.play(closing: false) { environment in
-            let table = try? Connection(path: Self.table, access: .readWrite, busyTimeout: 0, vfs: environment.vfs)
-            // A connection does not know of the log before its first read.
-            #expect((try? table?.integer("SELECT applied_up_to FROM state")) != nil)
-            let checkpoint = try? table?.checkpoint(.passive)
-            #expect(checkpoint.map { $0.isComplete && $0.frames > 0 } == true)
-        }
-        #expect(failure == nil)
+        #expect(run.play(closing: false) == nil)
         try run.machine.kill()
+        let table = try Connection(path: Self.table, access: .readWrite, busyTimeout: 0, vfs: run.machine.vfs.name)
+        // A connection does not know of the log before its first read.
+        try table.execute("SELECT applied_up_to FROM state")
+        let checkpoint = try table.checkpoint(.passive)
+        #expect(checkpoint.isComplete)
+        #expect(checkpoint.frames > 0)
+        try table.skipCheckpointAtClosing()
         return run
     }
 

@@ -59,8 +59,8 @@ struct ReplicaRun {
     }
 
     /// Continues the script to its end or to the first failure: an error when opening, or the first failure that the stores report. If
-    /// `closing` is false, the process is killed at the end, after `last`.
-    mutating func play(closing: Bool = true, last: (StorageEnvironment) -> Void = { _ in }) -> StorageError? {
+    /// `closing` is false, the process is killed at the end.
+    mutating func play(closing: Bool = true) -> StorageError? {
         var reports = Recorder()
         isStalled = false
         do throws(StorageError) {
@@ -106,7 +106,6 @@ struct ReplicaRun {
                     return nil
                 }
             }
-            last(machine.environment)
             if !closing { machine.disk.kill() }
             replica.close()
             return nil

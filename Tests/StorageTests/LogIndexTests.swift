@@ -27,8 +27,9 @@ import Testing
     private var path: String { directory.path + "/file.sqlite" }
     private static let versions = "SELECT group_concat(DISTINCT version) || ' in ' || count(*) FROM rows"
 
-    private func connect() throws -> Connection {
+    private func connect(isGuarded: Bool = true) throws -> Connection {
         let connection = try Connection(path: path, access: .readWrite, busyTimeout: 0, vfs: LayeredVFS.plain)
+        if isGuarded { connection.excludeOtherCheckpoints() }
         _ = try connection.text("PRAGMA journal_mode = WAL")
         return connection
     }
@@ -45,6 +46,18 @@ import Testing
         #expect(try connection.checkpoint(.passive).isComplete)
     }
 
+    /// Commits versions 2 and 3, and then damages the index.
+    private func update(_ writer: borrowing Connection, causing damage: Damage) throws {
+        let formerLog = try fileContents(path + "-shm")
+        try writer.execute("UPDATE rows SET version = 2")
+        let formerCommit = try fileContents(path + "-shm")
+        try writer.execute("UPDATE rows SET version = 3")
+        writer.releaseCache()
+        try editFile(path + "-shm") { damage.apply(to: &$0, older: (formerCommit, formerLog)) }
+    }
+
+    private func verdict() throws -> LogIndexVerdict { try Connection(path: path, access: .readOnly, busyTimeout: 0).auditLogIndex() }
+
     @Test(arguments: Damage.allCases, [true, false]) func nothingIsOutdatedOrLost(damage: Damage, readsFirst: Bool) throws {
         // This connection keeps the index beyond the writer's end, as a shell does.
         let holder = try Connection(path: path, access: .readWrite, busyTimeout: 0)
@@ -52,12 +65,7 @@ import Testing
             let writer = try connect()
             try fill(writer)
             try holder.execute("SELECT 1 FROM other")
-            let formerLog = try fileContents(path + "-shm")
-            try writer.execute("UPDATE rows SET version = 2")
-            let formerCommit = try fileContents(path + "-shm")
-            try writer.execute("UPDATE rows SET version = 3")
-            writer.releaseCache()
-            try editFile(path + "-shm") { damage.apply(to: &$0, older: (formerCommit, formerLog)) }
+            try update(writer, causing: damage)
             do throws(StorageError) {
                 if readsFirst, let versions = try writer.text(Self.versions) { #expect(versions == "3 in 40") }
                 _ = try writer.checkpoint(.passive)
@@ -81,8 +89,76 @@ import Testing
             try editFile(path + "-shm") { Damage.allCopied.apply(to: &$0, older: (Data(), Data())) }
             _ = try other.checkpoint(.truncate)
         }
-        let versions = try connect().text(Self.versions)
-        withKnownIssue("Other programs trust a damaged -shm") { #expect(versions == "2 in 40") }
+        #expect(try connect().text(Self.versions) == "2 in 40")
+    }
+
+    @Test(arguments: Damage.allCases) func aShellsCheckpointChangesNoFile(damage: Damage) throws {
+        let writer = try connect()
+        try fill(writer)
+        try update(writer, causing: damage)
+        let before = try [path, path + "-wal"].map(fileContents)
+        // Through some damage the shell can't read the schema.
+        _ = try? shell(path, "PRAGMA wal_checkpoint(PASSIVE); PRAGMA wal_checkpoint(TRUNCATE)")
+        #expect(try [path, path + "-wal"].map(fileContents) == before)
+        try writer.rebuildLogIndexIfDamaged()
+        #expect(try shell(path, Self.versions).hasPrefix("3 in 40"))
+    }
+
+    /// The connections of one process share their locks.
+    @Test func aClosedWriterKeepsNobodyFromCheckpointing() throws {
+        let other = try Connection(path: path, access: .readWrite, busyTimeout: 0)
+        do {
+            let writer = try connect()
+            try fill(writer)
+            try writer.execute("UPDATE rows SET version = 2")
+            try other.execute("SELECT 1 FROM other")
+            #expect(try !other.checkpoint(.passive).isComplete)
+        }
+        #expect(try other.checkpoint(.truncate).isComplete)
+    }
+
+    @Test func readersOfManyCommitsLeaveTheWriterItsCheckpoints() throws {
+        let writer = try connect()
+        try fill(writer)
+        func read(from version: Int) throws {
+            guard version < 8 else { return #expect(try !writer.checkpoint(.truncate).isComplete) }
+            try writer.execute("UPDATE rows SET version = \(version)")
+            let reader = try Connection(path: path, access: .readOnly, busyTimeout: 0)
+            try reader.execute("BEGIN; SELECT 1 FROM other")
+            try read(from: version + 1)
+            #expect(try reader.text(Self.versions) == "\(version) in 40")
+        }
+        try read(from: 2)
+        #expect(try shell(path, "PRAGMA wal_checkpoint(TRUNCATE)").hasPrefix("1|"))
+        #expect(try writer.checkpoint(.truncate).isComplete)
+    }
+
+    @Test(arguments: Damage.allCases) func anAuditFindsDamageAndTheWriterRebuildsTheIndex(damage: Damage) throws {
+        let writer = try connect()
+        try fill(writer)
+        try update(writer, causing: damage)
+        #expect(try verdict() == (damage == .olderCopy ? .lacksCommit : .damaged))
+        try writer.rebuildLogIndexIfDamaged()
+        #expect(try verdict() == .intact)
+        #expect(try writer.checkpoint(.truncate).isComplete)
+        #expect(try writer.text(Self.versions) == "3 in 40")
+    }
+
+    /// The longest log has two regions in its index.
+    @Test(arguments: [
+        "SELECT 1", "UPDATE rows SET version = 2", "BEGIN; UPDATE rows SET version = 2", "BEGIN; UPDATE rows SET version = 2; ROLLBACK",
+        "UPDATE rows SET version = 2; PRAGMA wal_checkpoint(TRUNCATE)", "DELETE FROM rows; VACUUM; PRAGMA wal_checkpoint",
+        "INSERT INTO other VALUES (zeroblob(17 << 20)); UPDATE rows SET version = 2",
+    ])
+    func anIntactIndexPassesTheAuditAndStays(sql: String) throws {
+        let writer = try connect()
+        try fill(writer)
+        try writer.execute("PRAGMA cache_size = 5; \(sql)")
+        #expect(try verdict() == .intact)
+        guard !writer.isInTransaction else { return }
+        let index = try fileContents(path + "-shm")
+        try writer.rebuildLogIndexIfDamaged()
+        #expect(try fileContents(path + "-shm") == index)
     }
 
     @Test func aWriterCommitsNothingAfterItHasMissedItsOwnFrames() throws {
@@ -108,12 +184,13 @@ import Testing
         #expect(try writer.text(Self.versions) == "3 in 40")
     }
 
-    @Test(arguments: [
-        "PRAGMA wal_checkpoint(PASSIVE)", "PRAGMA wal_checkpoint(TRUNCATE)", "INSERT INTO other VALUES (1)", "VACUUM",
-        "PRAGMA wal_checkpoint(RESTART); INSERT INTO other VALUES (1)",
-    ])
-    func theWorkOfAnotherProgramIsNoDamage(sql: String) throws {
-        let writer = try connect()
+    @Test(
+        arguments: [
+            "PRAGMA wal_checkpoint(PASSIVE)", "PRAGMA wal_checkpoint(TRUNCATE)", "INSERT INTO other VALUES (1)", "VACUUM",
+            "PRAGMA wal_checkpoint(RESTART); INSERT INTO other VALUES (1)",
+        ], [true, false])
+    func theWorkOfAnotherProgramIsNoDamage(sql: String, isGuarded: Bool) throws {
+        let writer = try connect(isGuarded: isGuarded)
         try fill(writer)
         for version in 2...4 {
             try writer.execute("UPDATE rows SET version = version + 1")

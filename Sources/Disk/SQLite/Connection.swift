@@ -153,6 +153,28 @@ package struct Connection: ~Copyable {
         }
     }
 
+    /// From its next transaction on, only this connection can checkpoint the file. The VFS has to add a `FileLayer`.
+    package borrowing func excludeOtherCheckpoints() { _ = sqlite3_file_control(database.pointer, "main", FileLayer.guardCheckpoints, nil) }
+
+    /// Has SQLite make the `-shm` again if it differs from what this process has written. Other programs may read pages through it that
+    /// this process never needs. The connection has to be the file's writer, and between transactions.
+    package borrowing func rebuildLogIndexIfDamaged() throws(StorageError) {
+        guard sqlite3_file_control(database.pointer, "main", FileLayer.invalidateDamagedIndex, nil) == SQLiteError.indexMismatch else {
+            return
+        }
+        // Any read rebuilds the index. It is busy only if another connection is doing that.
+        do { try execute("PRAGMA schema_version") } catch { if error.kind != .busy { throw error } }
+    }
+
+    /// Compares the `-shm` with the `-wal`, which another process may be writing. The connection has to be between transactions.
+    package borrowing func auditLogIndex() throws(StorageError) -> LogIndexVerdict {
+        defer { database.rollBack() }
+        // A wrong index can make an intact file look damaged.
+        do { try execute("BEGIN; PRAGMA schema_version") } catch { if error.kind != .damaged { throw error } }
+        var audit = try IndexAudit(database)
+        return try audit?.run() ?? .intact
+    }
+
     package borrowing func setBusyTimeout(milliseconds: Int32) {
         sqlite3_busy_timeout(database.pointer, milliseconds)
     }

@@ -2,7 +2,7 @@ package import DecreeCSQLite
 import Glibc
 
 /// Stands between SQLite and an open database or write-ahead log of any VFS. It gathers a log's frames (`FrameBuffer`), and checks
-/// its index (`IndexChecker`). It may check pages (`PageChecker`), and pace writes.
+/// its index (`IndexChecker`). It may check pages (`PageChecker`), keep out others' checkpoints (`CheckpointGuard`), and pace writes.
 ///
 /// A paced file is synced after each 256 KiB, and the writer rests. Without this, a checkpoint of thousands of pages would leave them all to
 /// the one sync at its end. Every other sync, the ledgers' too, would have to wait for as long as the disk takes for that.
@@ -38,14 +38,14 @@ package final class FileLayer {
 
     /// A file that loses more than this many pieces gets longer ones, so that the writer's next batch is not late.
     private static let truncationsMax: Int64 = 64
-    /// The first of the locks in a log's shared memory is the writer's.
-    private static let writeLock: Int32 = 0
-    /// Those from here on are the readers'.
-    private static let firstReadLock: Int32 = 3
     /// The file control whose argument is a `PageChecksums`. SQLite leaves the numbers above 100 to programs.
     static let useChecksums: Int32 = 0x4463_7253
     /// The file control whose argument is a `ReadGate`.
     static let useReadGate: Int32 = 0x4463_7247
+    /// The file control that adds a `CheckpointGuard`.
+    static let guardCheckpoints: Int32 = 0x4463_7243
+    /// The file control that invalidates the log's index if it is damaged, and then returns `SQLiteError.indexMismatch`.
+    static let invalidateDamagedIndex: Int32 = 0x4463_7249
 
     private let file: File
     private let base: UnsafePointer<sqlite3_io_methods>
@@ -56,6 +56,7 @@ package final class FileLayer {
     /// A database shares both checkers with its log.
     private var checker: PageChecker?
     private var indexChecker: IndexChecker?
+    private var checkpointGuard: CheckpointGuard?
     private var checksums: PageChecksums?
     private var readGate: ReadGate?
     private let isWritable: Bool
@@ -124,10 +125,7 @@ package final class FileLayer {
         if base.xShmLock != nil { methods.xShmLock = { FileLayer.of($0).lock($1, count: $2, flags: $3) } }
         if base.xShmMap != nil {
             methods.xShmMap = { FileLayer.of($0).map(region: $1, byteCount: $2, extends: $3, $4) }
-            methods.xShmUnmap = { file, deletes in
-                FileLayer.of(file).indexChecker?.willUnmap()
-                return FileLayer.of(file).base.pointee.xShmUnmap(file, deletes)
-            }
+            methods.xShmUnmap = { FileLayer.of($0).unmap(deletes: $1) }
         }
         methods.xClose = { file in
             let table: UnsafeMutablePointer<Table> = FileLayer.table(of: file)
@@ -225,6 +223,11 @@ package final class FileLayer {
             readGate = Unmanaged<ReadGate>.fromOpaque(argument).takeUnretainedValue()
             return SQLITE_OK
         }
+        if operation == Self.guardCheckpoints {
+            checkpointGuard = checkpointGuard ?? CheckpointGuard()
+            return SQLITE_OK
+        }
+        if operation == Self.invalidateDamagedIndex { return invalidateIndexIfDamaged() }
         if operation == SQLITE_FCNTL_CKPT_START {
             checker?.isCheckpointBeginning = true
             indexChecker?.beginCheckpoint()
@@ -241,21 +244,45 @@ package final class FileLayer {
 
     /// Frames that are left have been rolled back. Written later, they would land among those of another writer.
     private func lock(_ first: Int32, count: Int32, flags: Int32) -> Int32 {
-        if first == Self.writeLock, flags & SQLITE_SHM_UNLOCK != 0, log?.frames != nil { log?.frames = FrameBuffer() }
+        if first == LogIndex.writeLock, flags & SQLITE_SHM_UNLOCK != 0, log?.frames != nil { log?.frames = FrameBuffer() }
         // A reader takes this lock too, to repair the log's index.
-        if first == Self.writeLock, flags & SQLITE_SHM_LOCK != 0, isWritable { checker?.beginTransaction() }
-        let isReadLock = first >= Self.firstReadLock && flags & SQLITE_SHM_SHARED != 0
+        if first == LogIndex.writeLock, flags & SQLITE_SHM_LOCK != 0, isWritable { checker?.beginTransaction() }
+        let isReadLock = first >= LogIndex.firstReadLock && flags & SQLITE_SHM_SHARED != 0
         guard flags & SQLITE_SHM_LOCK != 0 else {
-            if first == Self.writeLock { indexChecker?.endWriting() }
+            if first == LogIndex.writeLock { indexChecker?.endWriting() }
             if isReadLock { indexChecker?.endReading() }
-            return base.pointee.xShmLock(file, first, count, flags)
+            return lockGuarded(first, count, flags)
         }
-        var code = base.pointee.xShmLock(file, first, count, flags)
+        var code = lockGuarded(first, count, flags)
         guard code == SQLITE_OK, let indexChecker else { return code }
-        if first == Self.writeLock { indexChecker.beginWriting() }
+        if first == LogIndex.writeLock { indexChecker.beginWriting() }
         if isReadLock { code = indexChecker.beginReading() }
         if code != SQLITE_OK { _ = lock(first, count: count, flags: SQLITE_SHM_UNLOCK | SQLITE_SHM_SHARED) }
         return code
+    }
+
+    private func lockGuarded(_ first: Int32, _ count: Int32, _ flags: Int32) -> Int32 {
+        checkpointGuard?.perform(first, count: count, flags: flags, lockThrough) ?? lockThrough(first, count, flags)
+    }
+
+    private func lockThrough(_ first: Int32, _ count: Int32, _ flags: Int32) -> Int32 { base.pointee.xShmLock(file, first, count, flags) }
+
+    /// Rebuilding needs the write lock. So this leaves the index alone while another program has that lock, or no read could begin.
+    private func invalidateIndexIfDamaged() -> Int32 {
+        guard let indexChecker, !indexChecker.isWholeIndexRight,
+            lockThrough(LogIndex.writeLock, 1, SQLITE_SHM_LOCK | SQLITE_SHM_EXCLUSIVE) == SQLITE_OK
+        else { return SQLITE_OK }
+        indexChecker.invalidateIndex()
+        _ = lockThrough(LogIndex.writeLock, 1, SQLITE_SHM_UNLOCK | SQLITE_SHM_EXCLUSIVE)
+        return SQLiteError.indexMismatch
+    }
+
+    private func unmap(deletes: Int32) -> Int32 {
+        // A shell that stays would checkpoint through a damaged index, once the guard is gone.
+        if checkpointGuard != nil { _ = invalidateIndexIfDamaged() }
+        indexChecker?.willUnmap()
+        checkpointGuard?.releaseAll(lockThrough)
+        return base.pointee.xShmUnmap(file, deletes)
     }
 
     /// A region that this process may only read comes with another code. Nothing could invalidate it, so it is not checked.

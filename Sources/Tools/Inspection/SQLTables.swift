@@ -74,6 +74,9 @@ struct SQLTables {
     }
 
     private func caughtUp(_ shards: [SQLSource.Shard], key: [UInt8]?) throws -> [CurrentTable] {
+        for path in shards.flatMap({ [$0.path, $0.replica?.ledgerPath] }).compactMap(\.self) {
+            try StoredLogIndex.check(ofDatabase: path, isNodeRunning: source.isRunning)
+        }
         // All logs are read before the first wait, so that the waits overlap.
         let tables: [CurrentTable] = try shards.map { try CurrentTable($0, key: key, scratch: scratch) }
         for table in tables { if source.isRunning { try table.follow(since: start, avoidsCopy: staysOpen) } else { try table.recover() } }

@@ -9,9 +9,6 @@ import Synchronization
 final class IndexChecker {
     typealias Read = (UnsafeMutableRawBufferPointer, _ offset: Int) -> Int32
 
-    /// SQLite adds 1 to the first half of the salt whenever it starts the log over, and otherwise draws it at random.
-    private static let laterSalts: ClosedRange<UInt32> = 1...65_536
-
     /// With sums, a mismatch counts as one of those: the replica closes, and its process goes on.
     private let checksums: PageChecksums?
     private let log: LogFrames
@@ -48,6 +45,19 @@ final class IndexChecker {
         snapshot = nil
     }
 
+    /// Whether the index leads to all the frames that this process knows. It reads no file, so frames that an earlier process has copied
+    /// make it false too.
+    var isWholeIndexRight: Bool {
+        let known = log.state.withLock { $0 }
+        guard let header = index.header, let salt = known.salt, known.committedCount > 0 else { return true }
+        guard header.salt == salt else { return LogLayout.isSalt(header.salt, laterThan: salt) }
+        let copiedCount = index.copiedCount
+        return header.frameCount >= known.committedCount && known.uncopied.allSatisfy { $0.frame >= copiedCount }
+            && index.findsNewestFrames(of: known.frames.prefix(known.committedCount).map(\.page), from: copiedCount)
+    }
+
+    func invalidateIndex() { index.invalidate() }
+
     /// SQLite has a read lock. It begins again if the header changes around this call, so the one read here is its snapshot.
     func beginReading() -> Int32 {
         let known = log.state.withLock { (salt: $0.salt, frameCount: $0.committedCount) }
@@ -55,7 +65,7 @@ final class IndexChecker {
         guard let snapshot, let salt = known.salt, known.frameCount > 0 else { return SQLITE_OK }
         // An outdated header causes no read if the connection has cached the pages of that time.
         if snapshot.salt == salt { return snapshot.frameCount < known.frameCount ? refuse() : SQLITE_OK }
-        if Self.laterSalts.contains(UInt32(snapshot.salt >> 32) &- UInt32(salt >> 32)) { return SQLITE_OK }
+        if LogLayout.isSalt(snapshot.salt, laterThan: salt) { return SQLITE_OK }
         let (code, inFile) = NonblockingReads.waiting(saltOfLog)
         return inFile == salt ? refuse() : code
     }

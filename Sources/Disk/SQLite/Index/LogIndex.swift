@@ -2,16 +2,25 @@
 /// write it meanwhile. Format: <https://www.sqlite.org/walformat.html#the_wal_index_file_format>.
 struct LogIndex {
     /// A state of the log: what a transaction sees of it.
-    struct Header {
+    struct Header: Equatable {
         /// Changes whenever the log starts over.
         let salt: UInt64
         let frameCount: Int
     }
 
+    // The numbers of the index's locks. Those from `firstReadLock` on are the readers'.
+    static let writeLock: Int32 = 0
+    static let checkpointLock: Int32 = 1
+    static let firstReadLock: Int32 = 3
+    static let regionBytes = 32_768
+
     private static let headerWords = 12
     /// Two copies of the header, and the state of checkpoints, precede the page numbers.
     private static let prefixWords = 34
     private static let pageWordsPerRegion = 4096
+    /// A region's page numbers are followed by a hash table of them.
+    private static let hashSlotsPerRegion = 8192
+    private static let hashFactor = 383
 
     private var regions: [UnsafeMutablePointer<UInt32>?] = []
 
@@ -24,11 +33,7 @@ struct LogIndex {
     var header: Header? {
         guard let words = regions.first ?? nil else { return nil }
         let copy = UnsafeRawPointer(words).loadUnaligned(as: SIMD16<UInt32>.self)
-        var checksums: (UInt32, UInt32) = (0, 0)
-        for index in stride(from: 0, to: Self.headerWords - 2, by: 2) {
-            checksums.0 &+= copy[index] &+ checksums.1
-            checksums.1 &+= copy[index + 1] &+ checksums.0
-        }
+        let checksums = withUnsafeBytes(of: copy) { LogLayout.checksum(of: $0, in: 0..<4 * (Self.headerWords - 2), after: (0, 0)) }
         guard copy[0] != 0, checksums == (copy[10], copy[11]) else { return nil }
         return withUnsafeBytes(of: copy) { bytes in
             let frameCount = Int(copy[4])
@@ -41,6 +46,36 @@ struct LogIndex {
     func page(ofFrame frame: Int) -> UInt32? {
         let (number, word) = (Self.prefixWords + frame).quotientAndRemainder(dividingBy: Self.pageWordsPerRegion)
         return number < regions.count ? regions[number]?[word] : nil
+    }
+
+    /// SQLite takes so many frames for copied, and reads their pages from the database's file.
+    var copiedCount: Int { Int((regions.first ?? nil)?[2 * Self.headerWords] ?? 0) }
+
+    static func region(ofFrame frame: Int) -> Int { (prefixWords + frame) / pageWordsPerRegion }
+
+    /// Whether SQLite finds the newest frame of each page, among the frames from `first` on. `pages` has the true page of each frame.
+    func findsNewestFrames(of pages: [UInt32], from first: Int) -> Bool {
+        var seen: Set<UInt32> = []
+        return pages.indices.dropFirst(first).reversed().allSatisfy { frame in
+            page(ofFrame: frame) == pages[frame]
+                && (!seen.insert(pages[frame]).inserted || lookUp(pages[frame], inRegion: Self.region(ofFrame: frame), pages) == frame)
+        }
+    }
+
+    /// Like SQLite, this probes up to the first empty slot, and takes the last match.
+    private func lookUp(_ page: UInt32, inRegion number: Int, _ pages: [UInt32]) -> Int? {
+        guard let words = regions[number] else { return nil }
+        let slots = UnsafeRawPointer(words + Self.pageWordsPerRegion)
+        let firstFrame = max(number * Self.pageWordsPerRegion - Self.prefixWords, 0)
+        var found: Int?
+        for probe in 0..<Self.hashSlotsPerRegion {
+            let slot = (Int(page) * Self.hashFactor + probe) % Self.hashSlotsPerRegion
+            let entry = Int(slots.load(fromByteOffset: 2 * slot, as: UInt16.self))
+            guard entry > 0 else { return found }
+            let frame = firstFrame + entry - 1
+            if frame < pages.count, pages[frame] == page { found = frame }
+        }
+        return nil
     }
 
     /// Has the next transaction of any program make the index again, from the log. Only the header's checksum is cleared: a writer that

@@ -28,6 +28,21 @@ enum LogLayout {
 
     static func offset(ofFrame frame: Int) -> Int { headerBytes + frame * frameBytes }
 
+    /// SQLite adds 1 to the first half of the salt whenever it starts the log over, and otherwise draws it at random.
+    static func isSalt(_ salt: UInt64, laterThan other: UInt64) -> Bool { (1...65_536).contains(UInt32(salt >> 32) &- UInt32(other >> 32)) }
+
+    /// Continues SQLite's checksum over a range of `bytes`, in this machine's byte order.
+    static func checksum(of bytes: UnsafeRawBufferPointer, in range: Range<Int>, after seed: (UInt32, UInt32)) -> (UInt32, UInt32) {
+        var (first, second) = seed
+        var offset = range.lowerBound
+        while offset < range.upperBound {
+            first &+= bytes.loadUnaligned(fromByteOffset: offset, as: UInt32.self) &+ second
+            second &+= bytes.loadUnaligned(fromByteOffset: offset + 4, as: UInt32.self) &+ first
+            offset += 8
+        }
+        return (first, second)
+    }
+
     /// The salt in the log's header. Nil if its pages have another size, or the header is empty.
     static func salt(inHeader bytes: UnsafeRawBufferPointer) -> UInt64? {
         guard bytes.count >= headerBytes, bytes.loadUnaligned(fromByteOffset: 8, as: UInt32.self).bigEndian == pageBytes else { return nil }

@@ -14,6 +14,7 @@ enum Database {
     static func open(_ path: String, _ kind: DatabaseKind, vfs: String?, checksums: PageChecksums? = nil) throws(StorageError) -> Connection
     {
         let connection = try connect(path, .readWrite, busyTimeout: Int32(openBusyTimeoutMilliseconds), vfs: vfs, checksums: checksums)
+        connection.excludeOtherCheckpoints()
         try Schema.checkCompatibility(connection, kind)
         if try connection.integer("SELECT count(*) FROM sqlite_schema") == 0 { try connection.execute(kind.creationPragmas) }
         // In WAL mode, readers and the writer never wait for each other. The mode is stored in the file.

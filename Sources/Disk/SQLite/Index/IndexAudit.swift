@@ -1,0 +1,129 @@
+import DecreeCSQLite
+
+package enum LogIndexVerdict: Sendable {
+    case intact
+    /// The log has a commit behind the index's last. A writer that is killed leaves that too, if another program keeps the index open.
+    case lacksCommit
+    case damaged
+}
+
+/// Compares a whole `-shm` with its `-wal`, for a tool that hands the database to a program without an `IndexChecker`.
+///
+/// It only reads, and through SQLite's own descriptors, since closing another one would drop SQLite's locks. The connection is in a read
+/// transaction. So a writer can append frames meanwhile, but can start the log over only if the file has them all.
+struct IndexAudit {
+    private typealias File = UnsafeMutablePointer<sqlite3_file>
+
+    private static let attemptsMax = 3
+
+    private let database: DatabaseHandle
+    private let file: File
+    private let log: File
+    private var index = LogIndex()
+
+    /// Nil if the connection has no write-ahead log open.
+    init?(_ database: DatabaseHandle) throws(StorageError) {
+        var (file, log): (File?, File?)
+        try database.check(sqlite3_file_control(database.pointer, "main", SQLITE_FCNTL_FILE_POINTER, &file))
+        try database.check(sqlite3_file_control(database.pointer, "main", SQLITE_FCNTL_JOURNAL_POINTER, &log))
+        guard let file, let log, log.pointee.pMethods != nil else { return nil }
+        (self.database, self.file, self.log) = (database, file, log)
+    }
+
+    /// An index without a valid header counts as intact, since SQLite rebuilds it. So does one that can't be mapped, which SQLite ignores.
+    mutating func run() throws(StorageError) -> LogIndexVerdict {
+        guard map(region: 0) else { return .intact }
+        for _ in 0..<Self.attemptsMax {
+            let copiedCount = index.copiedCount
+            guard let header = index.header else { continue }
+            if try matchesLog(header, copiedCount: copiedCount) {
+                return try hasCommit(behind: header) && isLatest(header) ? .lacksCommit : .intact
+            }
+            // Otherwise the log has started over meanwhile, or the index was rebuilt.
+            if index.header?.salt == header.salt, index.copiedCount >= copiedCount { return .damaged }
+        }
+        return .intact
+    }
+
+    private mutating func map(region: Int) -> Bool {
+        var address: UnsafeMutableRawPointer?
+        let code = file.pointee.pMethods.pointee.xShmMap(file, Int32(region), Int32(LogIndex.regionBytes), 0, &address)
+        guard code == SQLITE_OK || code == SQLITE_READONLY, let address else { return false }
+        index.add(region: region, at: address)
+        return true
+    }
+
+    private mutating func matchesLog(_ header: LogIndex.Header, copiedCount: Int) throws(StorageError) -> Bool {
+        var frames: [LogLayout.FrameHeader] = []
+        for frame in 0..<header.frameCount {
+            frames.append(
+                try read(log, LogLayout.frameHeaderBytes, at: LogLayout.offset(ofFrame: frame)).withUnsafeBytes(LogLayout.FrameHeader.init))
+            guard frames[frame].salt == header.salt, frames[frame].page > 0 else { return false }
+        }
+        guard (0...LogIndex.region(ofFrame: frames.count - 1)).allSatisfy({ map(region: $0) }) else { return false }
+        guard index.findsNewestFrames(of: frames.map(\.page), from: copiedCount) else { return false }
+        return try fileHas(first: copiedCount, of: frames)
+    }
+
+    /// A checkpoint skips a frame if its page has a later one, or has been cut off.
+    private func fileHas(first count: Int, of frames: [LogLayout.FrameHeader]) throws(StorageError) -> Bool {
+        var seen: Set<UInt32> = []
+        var pageCount = Int.max
+        for (frame, header) in frames.enumerated().reversed() {
+            if header.pageCount > 0 { pageCount = min(pageCount, header.pageCount) }
+            guard seen.insert(header.page).inserted, frame < count, header.page <= pageCount else { continue }
+            let inLog = try read(log, LogLayout.pageBytes, at: LogLayout.offset(ofFrame: frame) + LogLayout.frameHeaderBytes)
+            guard try inLog == read(file, LogLayout.pageBytes, at: (Int(header.page) - 1) * LogLayout.pageBytes) else { return false }
+        }
+        return true
+    }
+
+    /// Only frames with a right checksum count, since a crash or a full disk leaves torn ones.
+    private func hasCommit(behind header: LogIndex.Header) throws(StorageError) -> Bool {
+        guard let salt = try read(log, LogLayout.headerBytes, at: 0).withUnsafeBytes(LogLayout.salt),
+            !LogLayout.isSalt(header.salt, laterThan: salt)
+        else { return false }
+        var frame = salt == header.salt ? header.frameCount : 0
+        var checksum = try storedChecksum(
+            before: frame == 0 ? LogLayout.headerBytes : LogLayout.offset(ofFrame: frame) - LogLayout.pageBytes)
+        while true {
+            let offset = LogLayout.offset(ofFrame: frame)
+            let next = try read(log, LogLayout.frameBytes, at: offset).withUnsafeBytes { bytes in
+                checksum = LogLayout.checksum(of: bytes, in: 0..<8, after: checksum)
+                checksum = LogLayout.checksum(of: bytes, in: LogLayout.frameHeaderBytes..<bytes.count, after: checksum)
+                return LogLayout.FrameHeader(bytes)
+            }
+            guard next.salt == salt, next.page > 0, try checksum == storedChecksum(before: offset + LogLayout.frameHeaderBytes) else {
+                return false
+            }
+            if next.pageCount > 0 { return true }
+            frame += 1
+        }
+    }
+
+    /// The log's header and that of each frame end with a checksum.
+    private func storedChecksum(before end: Int) throws(StorageError) -> (UInt32, UInt32) {
+        let both = try read(log, 8, at: end - 8).withUnsafeBytes { $0.loadUnaligned(as: UInt64.self).bigEndian }
+        return (UInt32(both >> 32), UInt32(truncatingIfNeeded: both))
+    }
+
+    /// A writer changes the header after it has written its commit, and holds the write lock until then.
+    private func isLatest(_ header: LogIndex.Header) -> Bool {
+        let methods = file.pointee.pMethods.pointee
+        guard index.header == header, methods.xShmLock(file, LogIndex.writeLock, 1, SQLITE_SHM_LOCK | SQLITE_SHM_SHARED) == SQLITE_OK else {
+            return false
+        }
+        defer { _ = methods.xShmLock(file, LogIndex.writeLock, 1, SQLITE_SHM_UNLOCK | SQLITE_SHM_SHARED) }
+        return index.header == header
+    }
+
+    /// Bytes behind the file's end are zeros.
+    private func read(_ file: File, _ count: Int, at offset: Int) throws(StorageError) -> [UInt8] {
+        var bytes = [UInt8](repeating: 0, count: count)
+        let code = file.pointee.pMethods.pointee.xRead(file, &bytes, Int32(count), Int64(offset))
+        guard code == SQLITE_OK || code == SQLiteError.shortRead else {
+            throw StorageError(SQLiteError(code: code, database: nil), path: database.path)
+        }
+        return bytes
+    }
+}

@@ -1,0 +1,17 @@
+package import DecreeSQLite
+
+/// The `-shm` of a ledger or a table, as a tool finds it. SQLite trusts it, and would show older rows through a damaged one.
+package enum StoredLogIndex {
+    /// Throws if the index does not match the file's `-wal`. SQLite rebuilds it only if no other program has the file open.
+    package static func check(ofDatabase path: String, isNodeRunning: Bool) throws(StorageError) {
+        // Do not open an empty file, since SQLite would delete its write-ahead log.
+        guard ReadOnlyAccess.hasWAL(path), try FileSystem().byteCount(of: path) ?? 0 > 0 else { return }
+        let connection = try Connection(path: path, access: .readOnly, busyTimeout: Int32(Database.busyTimeoutMilliseconds))
+        let verdict = try connection.auditLogIndex()
+        // A killed node has acknowledged no commit that its index lacks.
+        guard verdict == .damaged || verdict == .lacksCommit && isNodeRunning else { return }
+        let advice =
+            isNodeRunning ? "ask again in a minute, or restart the node" : "end the programs that have the file open, and ask again"
+        throw StorageError(.inputOutput, "\(path)-shm does not match its -wal, so an answer might be outdated: \(advice)")
+    }
+}
