@@ -244,7 +244,7 @@ import Testing
         #expect(logBytes < 512 << 10)
     }
 
-    /// Each table's write-ahead log keeps the space of its last batch.
+    /// The write-ahead logs of all batches together would take more than the reserve.
     @Test func manyShardsTakeDeletesOnAFullDisk() throws {
         let fill = (10_000..<10_200).map { "SET \($0) " + String(repeating: "x", count: 1200) }
         let requests = fill + commands("DEL", count: 30, namesOfEach: 1, distance: 6)
@@ -265,7 +265,43 @@ import Testing
             apply(entries.suffix(30), to: replica)
             for _ in 0..<4 { executor.runDelayed() }
         }
-        withKnownIssue("Many shards use up the reserve of a full disk") { #expect(reports.seen.stalls.isEmpty) }
+        #expect(reports.seen.stalls.isEmpty)
+    }
+
+    /// Each ledger's write-ahead log would grow to 512 KiB.
+    @Test func manyLedgersCommitOnAFullDisk() throws {
+        let replicas = try (1...8).map { try open(replicaCount: 8, shard: "shard\($0)") }
+        defer { for replica in replicas { replica.close() } }
+        machine.disk.setCapacity(bytes: machine.disk.usedBytes + 1 << 20)
+        executor.runDelayed()
+        for number in UInt64(1)...60 {
+            for replica in replicas { replica.ledger.commit(LedgerWrite(number: number, entries: [set(number, "key", "x")])) }
+        }
+        #expect(reports.seen.stalls.isEmpty)
+        #expect(reports.seen.receipts.count == 8 * 60)
+    }
+
+    @Test func aBatchThatFindsNoSpaceLeavesItToOthers() throws {
+        let replica = try stallBatch(of: commands("DEL", namesOfEach: 600, distance: 3))
+        defer { replica.close() }
+        #expect(machine.environment.fileSystem.freeBytes(in: "/node") ?? 0 > 1 << 20)
+    }
+
+    /// Another program might take the space that it frees.
+    @Test func aWriteAheadLogKeepsTheSpaceThatItHadBeforeTheDiskWasFull() throws {
+        let replica = try open(replicaCount: 64)
+        defer { replica.close() }
+        func commit(_ numbers: ClosedRange<UInt64>) {
+            for number in numbers { replica.ledger.commit(LedgerWrite(number: number, entries: [set(number, "key", "x")])) }
+            for _ in 0..<2 { executor.runDelayed() }
+        }
+        commit(1...60)
+        let byteCount = machine.disk.byteCount(of: "/node/shard1/ledger.sqlite-wal")
+        machine.disk.setCapacity(bytes: machine.disk.usedBytes + 1 << 20)
+        for _ in 0..<2 { executor.runDelayed() }
+        commit(61...70)
+        try #require(reports.seen.room == [false])
+        #expect(machine.disk.byteCount(of: "/node/shard1/ledger.sqlite-wal") == byteCount)
     }
 
     /// A quarter of the reserve is enough for 1,638 changes, and an eighth of that for 204.

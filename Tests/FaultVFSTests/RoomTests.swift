@@ -242,6 +242,8 @@ import Testing
         // The former process's timer must not report for the new one.
         executor.runDelayed()
         let formerCount = reports.seen.room.count
+        // The commit has left less than the reserve had.
+        setFree(Self.reserveBytes - 10_000)
         var files = SimulatedFiles(process: machine.vfs.process)
         files.hidesCapacity = true
         let second = try open(on: files)

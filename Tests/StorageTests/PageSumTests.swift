@@ -242,7 +242,7 @@ import Testing
         #expect(try expectAll("new", in: crashed) == [])
     }
 
-    @Test(arguments: ["PASSIVE", "TRUNCATE"]) func aShellMayCheckpointARunningReplica(mode: String) throws {
+    @Test(arguments: ["PASSIVE", "TRUNCATE"]) func aShellsCheckpointLeavesARunningReplicaAlone(mode: String) throws {
         try write(sets("old"))
         let replica = try replicas.open(recorder)
         // This reader keeps the replica's own checkpoints from copying the batch.
@@ -253,12 +253,50 @@ import Testing
             for _ in 0..<4 { replicas.executor.runDelayed() }
         }
         try reader.execute("COMMIT")
-        #expect(try shell(table, "PRAGMA wal_checkpoint(\(mode))").hasPrefix("0|"))
+        for path in [table, replicas.ledgerPath] {
+            let before = try fileContents(path)
+            _ = try shell(path, "PRAGMA wal_checkpoint(\(mode))")
+            #expect(try fileContents(path) == before)
+        }
         replica.table.read([.get(key: bytes("key250"))])
         #expect(recorder.lastAnswer == .value(bytes("next")))
         apply(sets("new"), to: replica)
         replica.close()
         #expect(try expectAll("new", in: replicas) == [])
+    }
+
+    @Test(arguments: [true, false]) func aToolRefusesADamagedIndexUntilTheReplicaHasRebuiltIt(isOfLedger: Bool) throws {
+        try write(sets("old"))
+        let replica = try replicas.open(recorder)
+        defer { replica.close() }
+        // This reader keeps the batch in the -wal.
+        let reader = try Connection(path: table, access: .readOnly, busyTimeout: 0)
+        try reader.execute("BEGIN; SELECT 1 FROM state")
+        apply(sets("new"), to: replica)
+        for _ in 0..<20 { replicas.executor.runDelayed() }
+        let path = isOfLedger ? replicas.ledgerPath : table
+        try StoredLogIndex.check(ofDatabase: path, isNodeRunning: true)
+        // The index keeps only the slot of page 1, which the replica reads by itself.
+        try editFile(path + "-shm") { $0.resetBytes(in: 16_384 + 2 * 400..<32_768) }
+        #expect(throws: StorageError.self) { try StoredLogIndex.check(ofDatabase: path, isNodeRunning: true) }
+        for _ in 0..<2 { replicas.executor.runDelayed() }
+        try StoredLogIndex.check(ofDatabase: path, isNodeRunning: true)
+        #expect(recorder.seen.damages.isEmpty)
+        #expect(recorder.seen.failures.isEmpty)
+        try reader.execute("COMMIT")
+    }
+
+    /// That can happen while a table is being opened.
+    @Test func aPageThatAShellHasCheckpointedIsNoMismatch() throws {
+        try write(sets("new"))
+        let file = try fileContents(table)
+        let checksums = PageChecksums(PageMap(unknownBytes: UInt64(file.count)))
+        _ = checksums.check(Array(file), at: 0)
+        let connection = try Connection(path: table, access: .readWrite, busyTimeout: 0, vfs: LayeredVFS.plain, checksums: checksums)
+        try connection.execute("CREATE TABLE mine AS SELECT 7")
+        #expect(try shell(table, "PRAGMA wal_checkpoint(TRUNCATE)").hasPrefix("0|"))
+        connection.releaseCache()
+        #expect(try connection.integer("SELECT * FROM mine") == 7)
     }
 
     /// A read behind the file's end is empty on every kernel.

@@ -19,6 +19,7 @@ struct LedgerFile: ~Copyable {
     private let writeAcceptorStatement: Statement
     private var checkpointSchedule: CheckpointSchedule
     private var walLimit: WALLimit
+    var walTrimmer: WALTrimmer
     private var scrub = LedgerScrub()
     /// The connection's commit count when the write-ahead log was last truncated.
     private var commitCountAtWALTruncation = 0
@@ -80,6 +81,7 @@ struct LedgerFile: ~Copyable {
         checkpointSchedule = CheckpointSchedule(
             every: MaintenanceStagger(node: owner.node).staggeredThreshold(environment.limits.ledgerFramesPerCheckpoint))
         walLimit = WALLimit(frameLimitOnLowDiskSpace: environment.limits.ledgerWALFramesMax, environment)
+        walTrimmer = WALTrimmer(ofDatabase: path, environment)
         self.path = path
         self.identity = identity.replica
         self.restoreOrigin = identity.restoreOrigin
@@ -177,6 +179,7 @@ struct LedgerFile: ~Copyable {
                 return .lockedByOtherProgram([])
             }
             guard let stallCause = StallCause(error) else { throw error }
+            if stallCause == .diskFull { try walTrimmer.trimIfGrown(connection) }
             return stallCause
         }
     }
@@ -227,8 +230,7 @@ struct LedgerFile: ~Copyable {
     /// restarting it.
     var isWALOvergrown: Bool { connection.framesInLog > 2 * DatabaseKind.ledger.walFramesPerCheckpoint }
 
-    /// On a full disk, a checkpoint is due at this many frames, since the write-ahead logs of all the node's ledgers have to fit into the
-    /// space that deleting the reserve file has freed.
+    /// On a full disk, a checkpoint is due at this many frames, so that the write-ahead log starts over within the space that it has.
     private static let walFramesMaxOnFullDisk = 128
 
     /// Runs a checkpoint if one is due, or if `isWanted`. A full disk is no error here: nothing is lost, and a later call tries again.
@@ -236,6 +238,7 @@ struct LedgerFile: ~Copyable {
         let isCrowded = !compaction.diskHasFreeSpace && connection.framesInLog >= Self.walFramesMaxOnFullDisk
         do throws(StorageError) {
             let done = try isWanted || isCrowded ? checkpointSchedule.runNow(connection) : checkpointSchedule.runIfDue(connection)
+            if !compaction.diskHasFreeSpace { try walTrimmer.trimIfGrown(connection) }
             guard done != nil else { return }
             try compaction.refreshPageCounts(connection)
             compaction.hasVacuumedSinceCheckpoint = false

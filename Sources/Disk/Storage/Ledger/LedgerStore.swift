@@ -281,6 +281,8 @@ package final class LedgerStore: LedgerPort, Sendable {
             if checksFiles {
                 try fileReplacementDetector.withLock { (watch) throws(StorageError) in try watch.checkNotReplaced(file.connection) }
             }
+            // A busy ledger needs no such check, since it soon starts its write-ahead log over.
+            if checksFiles, isIdle { try file.connection.rebuildLogIndexIfDamaged() }
             var hasMore = false
             // If a lock, a reader or a full disk blocks this step, the next run retries it.
             let stallCause = try file.attemptWrite { (file) throws(StorageError) in
@@ -291,6 +293,7 @@ package final class LedgerStore: LedgerPort, Sendable {
                 force: isIdle && !file.compaction.diskHasFreeSpace
                     || isLongIdle && !hasMore && file.compaction.hasVacuumedSinceCheckpoint)
             if truncatesWALWhenIdle && isLongIdle && !hasMore || isIdle && file.isWALOvergrown { try file.truncateWAL() }
+            if file.compaction.diskHasFreeSpace { try file.walTrimmer.recordOwnSpace() }
             // Drop any index that a person has added to the ledger. It has to happen here because the ledger stays open, unlike a table,
             // which drops such indexes when it reopens after another program's commit.
             if checksFiles, !isIdle { try ManualSchemaAdditions.dropIfAny(file.connection) }

@@ -32,6 +32,8 @@ struct DiskReserve: Sendable {
     var extraFreeBytesToStartSnapshot: UInt64 { byteCount / 2 }
     /// On a full disk, the most disk space that the batches of writes of all the node's tables may take together.
     var batchBudgetBytesOnFullDisk: UInt64 { byteCount / 4 }
+    /// How much of the reserve the write-ahead logs of all ledgers and tables may keep between their transactions.
+    var walBytesKeptOnFullDisk: UInt64 { byteCount / 4 }
     /// The size up to which a write-ahead log may grow even on a full disk, while a reader keeps SQLite from restarting it.
     var walBytesAllowedOnFullDisk: UInt64 { byteCount / 8 }
 }

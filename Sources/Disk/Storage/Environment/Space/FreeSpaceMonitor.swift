@@ -29,6 +29,8 @@ struct FreeSpaceMonitor {
 
     var isTooFullForWrites: Bool { fileSystem.freeBytes(in: nodeDirectory).map { $0 < reserve.freeBytesToAcceptWrites } ?? false }
 
+    var isTooFullToResumeWrites: Bool { fileSystem.freeBytes(in: nodeDirectory).map { $0 < reserve.freeBytesToResumeWrites } ?? false }
+
     /// Deletes the reserve file if the disk is nearly full, since even opening the databases needs a little space.
     func releaseReserveIfTooFullToOpen() {
         guard let free = fileSystem.freeBytes(in: nodeDirectory), free < reserve.freeBytesToOpenDatabases else { return }

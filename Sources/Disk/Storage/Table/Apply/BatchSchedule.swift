@@ -98,7 +98,7 @@ struct BatchSchedule {
 
     /// Limits the size of a batch by the free disk space. A batch is one transaction, so one that outgrows the disk can never be written.
     /// On a full disk it has to fit into the space that deleting the node's reserve file frees. The space is divided among all replicas of
-    /// the node: they may write at the same time, and a write-ahead log keeps the space even of a failed transaction.
+    /// the node, since they may write at the same time.
     mutating func limitBatchToDiskSpace(freeBytes: UInt64?) {
         let free = freeBytes ?? .max
         guaranteedDiskQuotaInChanges = Self.guaranteedDiskQuota(freeBytes: free, limits, nodeMemoryBudget)

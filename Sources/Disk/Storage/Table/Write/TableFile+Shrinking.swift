@@ -18,8 +18,8 @@ extension TableFile {
     /// Performs one step of shrinking the file. It first deletes elements of removed collections, and then gives free pages back to the
     /// file system. With `isLowOnSpace` it goes on until no free page is left. Otherwise it keeps some for new rows.
     ///
-    /// A write-ahead log keeps the disk space of its largest step. So while space is low, the node's `replicaCount` replicas divide the
-    /// size of one step among them.
+    /// The node's `replicaCount` replicas may all take a step at the same time. So while space is low, they divide the size of one step
+    /// among them.
     mutating func shrink(isLowOnSpace: Bool, replicaCount: Int) throws(StorageError) -> ShrinkStepResult {
         guard pendingBatches.isEmpty else { return .notNeeded }
         if try hasOrphanedElements() {

@@ -35,6 +35,7 @@ struct TableFile: ~Copyable {
     /// The batches that have yet to be written, in order. They stay here while a file lock, a reader or a full disk blocks the first.
     var pendingBatches: [TableBatch] = []
     let walLimit: WALLimit
+    var walTrimmer: WALTrimmer
     /// Whether the file may still have elements of removed collections. It starts as true, so that the file is checked for them once after
     /// opening.
     var mayHaveOrphanedElements = true
@@ -89,6 +90,7 @@ struct TableFile: ~Copyable {
         walTruncationThresholdFrames = environment.limits.tableFramesPerCheckpoint
         freePageShrinkThreshold = environment.limits.tableFreePagesBeforeVacuum
         walLimit = WALLimit(frameLimitOnLowDiskSpace: environment.limits.tableWALFramesMax, environment)
+        walTrimmer = WALTrimmer(ofDatabase: path, environment)
         replacementDetector = FileReplacementDetector(path: path, environment.fileSystem)
     }
 
@@ -147,7 +149,10 @@ struct TableFile: ~Copyable {
     mutating func scrubStepReturningDelayFactor() throws(StorageError) -> Int64 {
         guard try scrub.checkPagesReturningIsDone(connection, checksums) else { return 1 }
         scrubPassesWithoutChange = committedSlotAtLastScrub == committedUpTo ? scrubPassesWithoutChange + 1 : 0
-        if scrubPassesWithoutChange > 0 { connection.releaseCache() }
+        if scrubPassesWithoutChange > 0 {
+            try connection.rebuildLogIndexIfDamaged()
+            connection.releaseCache()
+        }
         committedSlotAtLastScrub = committedUpTo
         return [1, 8, 64, 512][min(scrubPassesWithoutChange, 3)]
     }
@@ -182,9 +187,12 @@ struct TableFile: ~Copyable {
             return nil
         } catch {
             guard let stallCause = StallCause(error) else { throw error }
+            if stallCause == .diskFull { try trimWALIfGrown() }
             return stallCause
         }
     }
+
+    mutating func trimWALIfGrown() throws(StorageError) { try walTrimmer.trimIfGrown(connection) }
 
     /// Makes a checkpoint if one is due or forced. Returns the slot up to which the table is now durable, or nil if that has not advanced.
     mutating func checkpoint(isForced isWanted: Bool = false) throws(StorageError) -> Slot? {

@@ -211,6 +211,8 @@ final class TableWriter: Sendable {
     func checkpointDespiteFullDisk() {
         executor.assertCallerIsOnExecutor()
         scheduleShrinking(isLowOnSpace: true)
+        // A reader or a failed step of shrinking may have left the write-ahead log with space that other replicas wait for.
+        _ = file.perform { (file) throws(StorageError) in try file.trimWALIfGrown() }
         guard file.perform({ (file) throws(StorageError) in file.durableUpTo < file.committedUpTo }) == true else { return }
         checkpoint(isForced: true)
         guard file.perform({ (file) throws(StorageError) in file.didCheckpointHitFullDisk }) == true else { return }
@@ -245,13 +247,18 @@ final class TableWriter: Sendable {
         executor.assertCallerIsOnExecutor()
         // On a full disk, checkpoint after every transaction, since the write-ahead logs of all tables have to fit into the disk space that
         // the node had kept in reserve.
-        let isWanted = isWanted || FreeSpaceMonitor(nodeDirectory: nodeDirectory, environment).isTooFullForWrites
+        let diskSpace = FreeSpaceMonitor(nodeDirectory: nodeDirectory, environment)
+        let isShortOfSpace = diskSpace.isTooFullToResumeWrites
+        let isWanted = isWanted || isShortOfSpace && diskSpace.isTooFullForWrites
         let after: (durable: Slot?, isBehind: Bool)? = file.perform { (file) throws(StorageError) in
             if isWanted { try file.checkFilesWereNotReplaced() }
             usedFileBytes.store(try file.usedBytes(), ordering: .relaxed)
+            let durable = try file.checkpoint(isForced: isWanted)
+            // Trim until writes resume. Otherwise the write-ahead logs would take all the space that deletes free.
+            try isShortOfSpace ? file.trimWALIfGrown() : file.walTrimmer.recordOwnSpace()
             // Another checkpoint is also needed if a reader has blocked this one. Comparing slots can miss that, since shrinking the file
             // writes frames without advancing the slot.
-            return (try file.checkpoint(isForced: isWanted), file.durableUpTo < file.committedUpTo || file.isWALPinnedByReader)
+            return (durable, file.durableUpTo < file.committedUpTo || file.isWALPinnedByReader)
         }
         guard let after else { return }
         if let durable = after.durable { handlers.onCompletion(.tableDurable(upTo: durable)) }
