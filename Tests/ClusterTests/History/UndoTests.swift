@@ -286,6 +286,37 @@ extension ClusterTests {
             }
         }
 
+        @Test(.timeLimit(.minutes(3))) func aLargeKeyThatMovesDuringItsUndoComesBackInTheAdvisedRun() async throws {
+            try await withCluster(try Cluster(nodeCount: 1, shards: "  low: { keys: '*' }")) { cluster in
+                try cluster.startServing()
+                // Each element fills one transaction of the undo.
+                let (partCount, element) = (40, String(repeating: "x", count: 270_000))
+                for _ in 0..<partCount { cluster.insist("RPUSH", "z", element) }
+                let follower = try cluster.startFollower()
+                defer { follower.killAndWait() }
+                let since = cluster.reachedInstant()
+                cluster.insist("DEL", "z")
+                cluster.reachedInstant()
+                let options = "--since \(since) --command DEL --exact-key z --yes"
+                let words = "undo \(options) --endpoint \(cluster.nodes[0].client) --from".split(separator: " ").map(String.init)
+                let undo = try ChildProcess(
+                    [DecreeExecutable.path] + words + [cluster.followed], standardError: cluster.directory + "/undo.log")
+                defer { undo.killAndWait() }
+                let hasDraft = Deadline(60).wait(pollMilliseconds: 1) { !cluster.insist("KEYS", "*decree-restore*").items.isEmpty }
+                undo.signal(SIGSTOP)
+                try #require(hasDraft)
+                try cluster.apply(shards: "  low: { keys: ..n }\n  high: { keys: n.., from: low }")
+                undo.signal(SIGCONT)
+                cluster.expect(undo.wait(seconds: 120) == .exited(65), "see undo.log")
+                try cluster.script("cat undo.log", says: "run it again once the source has caught up")
+                cluster.expect(cluster.insist("KEYS", "*decree-restore*").items.isEmpty, "the draft is left")
+
+                cluster.reachedInstant()
+                try cluster.undo(options)
+                cluster.expect(cluster.insist("LLEN", "z") == .integer(Int64(partCount)), "the list is not back")
+            }
+        }
+
         @Test(.timeLimit(.minutes(3))) func aSourceThatIsBehindMissesNoWrite() async throws {
             try await withFollowedNode { cluster, follower in
                 try cluster.pipeline("SET a 1;SET b 1;SET c 1;DEL a;DEL b;DEL c")
