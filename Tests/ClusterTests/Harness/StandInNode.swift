@@ -12,12 +12,16 @@ enum StandInNode {
         let ports = FreePorts.pick(3)
         let document = status(ports: ports, featureLevel: featureLevel, replica: replica)
         let reply = Array("$\(document.utf8.count)\r\n\(document)\r\n".utf8)
-        // Only the worker uses the server from here on.
-        nonisolated(unsafe) let server = try EchoServer(port: Int(ports[0])) { request in
-            String(decoding: request, as: UTF8.self).contains("STATUS") ? reply : EchoServer.ok
+        let (control, listening) = (LoadControl(), DispatchSemaphore(value: 0))
+        let worker = Worker("node") {
+            // A failure to listen shows in the tool's output.
+            let server = try? EchoServer(port: Int(ports[0])) { request in
+                String(decoding: request, as: UTF8.self).contains("STATUS") ? reply : EchoServer.ok
+            }
+            listening.signal()
+            server?.run(control: control)
         }
-        let control = LoadControl()
-        let worker = Worker("node") { server.run(control: control) }
+        listening.wait()
         defer {
             control.stop()
             worker.join()
