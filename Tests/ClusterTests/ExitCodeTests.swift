@@ -59,6 +59,8 @@ extension Cluster {
             let output = try readSlowly(words, hasReader: true)
             expect((try? JSONSerialization.jsonObject(with: output)) != nil, "\(words) ends after \(output.count) bytes")
         }
+        let long = try readSlowly(["sql", data(of: nodes[0]), "SELECT hex(zeroblob(20000))"], hasReader: true)
+        expect(long.count > 40_000, "decree sql ends after \(long.count) bytes")
         _ = try readSlowly(["backup", "--out", directory + "/unread"] + endpoint, hasReader: false)
         try script("decree verify unread", says: ": sound")
     }

@@ -116,8 +116,8 @@ import Testing
         #expect(isMadeAgain(try expectAll("new", in: replicas)))
     }
 
-    /// These are the versions of the format and of the schema, and the application's number.
-    @Test(arguments: [18, 19, 62, 63, 70]) func aBitInTheHeaderIsDamage(offset: Int) throws {
+    /// These are the versions of the format, the list of free pages, the version of the schema, and the application's number.
+    @Test(arguments: [18, 19, 35, 36, 39, 62, 63, 70]) func aBitInTheHeaderIsDamage(offset: Int) throws {
         try write(sets("new"))
         try editFile(table) { $0[offset] ^= 8 }
         #expect(isMadeAgain(try expectAll("new", in: replicas)))

@@ -34,6 +34,24 @@ import Testing
         #expect(Set(TableVerification.findings(inReplica: replicas.path).map(\.severity)) == [.repairable])
     }
 
+    /// These are the number of free pages, the version of the schema, and the application's number.
+    @Test(arguments: [36, 63, 71]) func aBitInTheHeaderIsRepairable(offset: Int) throws {
+        try fill()
+        try editFile(replicas.tablePath()) { $0[offset] ^= 1 }
+        #expect(Set(TableVerification.findings(inReplica: replicas.path).map(\.severity)) == [.repairable])
+    }
+
+    @Test func aLedgerWithAnUnwritableHeaderIsRepaired() throws {
+        let replica = try replicas.open()
+        replica.ledger.commit(LedgerWrite(number: 1, promise: ballot(3), entries: log(through: 30), chosenUpTo: Slot(30)))
+        replica.close()
+        try editFile(replicas.ledgerPath) { $0[18] ^= 4 }
+        #expect(LedgerVerification.findings(inReplica: replicas.path).map(\.severity) == [.repairable])
+        let repaired = try replicas.open()
+        defer { repaired.close() }
+        #expect(repaired.ledgerState.chosenUpTo == Slot(30))
+    }
+
     @Test func anIntactTableNeedsOnlyTheLogBehindIt() throws {
         try fill()
         #expect(TableVerification.findings(inReplica: replicas.path).map(\.severity) == [.intact])

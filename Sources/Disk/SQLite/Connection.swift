@@ -179,6 +179,9 @@ package struct Connection: ~Copyable {
         sqlite3_busy_timeout(database.pointer, milliseconds)
     }
 
+    /// After the first read, this is also true if the file's header forbids writes.
+    package var isReadOnly: Bool { sqlite3_db_readonly(database.pointer, "main") == 1 }
+
     /// Frees the cached pages that nothing uses at the moment.
     package borrowing func releaseCache() { sqlite3_db_release_memory(database.pointer) }
 

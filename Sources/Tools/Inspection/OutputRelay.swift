@@ -1,16 +1,17 @@
 import DecreeClusterFile
 import Foundation
 
-/// Passes the output of the `sqlite3` shell on to a file or a terminal. The shell itself ignores a write that fails, so on a full disk it
+/// Passes the output of the `sqlite3` shell on to a file, a terminal or a non-blocking pipe. The shell itself ignores a write that fails, so on a full disk it
 /// would exit with 0 after a part of the answer. Older shells also print control bytes raw, which a terminal would obey.
 struct OutputRelay {
     /// The end of the pipe that the shell writes.
     let input: Int32
     private let output: Int32
 
-    /// Nil for a pipe, whose reader reports its own errors, and for a shell that prompts: that one edits its lines on the terminal.
+    /// Nil for a blocking pipe, whose reader reports its own errors, and for a shell that prompts: that one edits its lines on the terminal.
     static func ifNeeded(isInteractive: Bool) throws(ExitFailure) -> OutputRelay? {
-        guard isatty(STDOUT_FILENO) == 1 ? !isInteractive : lseek(STDOUT_FILENO, 0, SEEK_CUR) >= 0 else { return nil }
+        let mayFailUnseen: Bool = lseek(STDOUT_FILENO, 0, SEEK_CUR) >= 0 || fcntl(STDOUT_FILENO, F_GETFL) & O_NONBLOCK != 0
+        guard isatty(STDOUT_FILENO) == 1 ? !isInteractive : mayFailUnseen else { return nil }
         var ends: [Int32] = [-1, -1]
         guard pipe(&ends) == 0, ends.allSatisfy({ fcntl($0, F_SETFD, FD_CLOEXEC) == 0 }) else {
             throw OutputFile.failure("make", "a pipe for sqlite3")

@@ -16,6 +16,9 @@ enum Database {
         let connection = try connect(path, .readWrite, busyTimeout: Int32(openBusyTimeoutMilliseconds), vfs: vfs, checksums: checksums)
         connection.excludeOtherCheckpoints()
         try Schema.checkCompatibility(connection, kind)
+        if kind == .ledger, connection.isReadOnly, try FileStructure.hasUnwritableHeader(connection) {
+            throw .ledgerDamaged(path, FileStructure.unwritableHeader)
+        }
         if try connection.integer("SELECT count(*) FROM sqlite_schema") == 0 { try connection.execute(kind.creationPragmas) }
         // In WAL mode, readers and the writer never wait for each other. The mode is stored in the file.
         let mode = try connection.text("PRAGMA journal_mode = WAL")

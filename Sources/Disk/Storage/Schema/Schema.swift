@@ -38,6 +38,28 @@ enum Schema {
         return Int(version)
     }
 
+    /// One bad bit in the header can make a table look like a file of another program or of a newer release. With `suspectsDamage`, this
+    /// throws `damaged` instead if the rest of the file contradicts the header.
+    static func checkCompatibility(_ connection: borrowing Connection, _ kind: DatabaseKind, suspectsDamage: Bool) throws(StorageError)
+        -> Int
+    {
+        do throws(StorageError) {
+            return try checkCompatibility(connection, kind)
+        } catch {
+            guard suspectsDamage, kind == .table, error.kind == .foreign || error.kind == .newerVersion else { throw error }
+            // Every release records a checksum with each schema migration. So a migration without one means damage, such as a zeroed
+            // sector.
+            let gaps = (try? connection.integer("SELECT count(*) FROM migrations WHERE ifnull(length(checksum), 0) = 0")) ?? 0
+            if error.kind == .newerVersion, gaps > 0 {
+                throw StorageError(.damaged, "\(connection.path) is damaged: its record of migrations has gaps")
+            }
+            let newest = Int64(kind.migrations.count)
+            let isOfHeader = error.kind == .foreign || (try? connection.integer("PRAGMA user_version")) != newest
+            guard isOfHeader, (try? connection.integer("SELECT count(*) FROM migrations, state")) == newest else { throw error }
+            throw StorageError(.damaged, "\(connection.path) is damaged: its header has changed")
+        }
+    }
+
     /// Applies the migrations that the file lacks, all in one transaction.
     static func upgrade(_ connection: borrowing Connection, _ kind: DatabaseKind) throws(StorageError) {
         guard try connection.integer("PRAGMA user_version") ?? 0 < Int64(kind.migrations.count) else { return }

@@ -29,7 +29,7 @@ struct WALLimit {
 
     /// Whether the disk has space for twice `count` frames, so that the write-ahead log can grow by `count` and leave as much free.
     func hasFreeSpace(forFrames count: Int64, _ connection: borrowing Connection) -> Bool {
-        freeBytes(connection) ?? .max >= 2 * UInt64(count) * UInt64(DatabaseKind.pageBytes)
+        freeBytes(connection) ?? .max >= 2 * UInt64(clamping: count) * UInt64(DatabaseKind.pageBytes)
     }
 
     private func isWALTooLong(_ connection: borrowing Connection) -> Bool {

@@ -47,11 +47,11 @@ package enum LedgerVerification {
     }
 
     private static func integrityCheckFindings(_ path: String) throws(StorageError) -> [VerificationFinding] {
-        let lines = try ReadOnlyAccess.withConnection(path, .ledger) { (connection) throws(StorageError) in
-            try connection.rows("PRAGMA integrity_check(20)") { $0.text(0) }
+        let problem = try ReadOnlyAccess.withConnection(path, .ledger) { (connection) throws(StorageError) in
+            try FileStructure.problem(of: connection, findingsMax: 20)
         }
-        guard let lines, lines != ["ok"] else { return [] }
-        throw .ledgerDamaged(path, lines.flatMap { $0.split(separator: "\n") }.joined(separator: "; "))
+        guard case let problem?? = problem else { return [] }
+        throw .ledgerDamaged(path, problem)
     }
 
     private static func logRowFindings(_ path: String) throws(StorageError) -> [VerificationFinding] {

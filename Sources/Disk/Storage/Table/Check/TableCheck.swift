@@ -6,8 +6,6 @@ import DecreeShardState
 /// The result decides whether a table with suspected damage is kept, so the check has to find every change that can alter an answer
 /// (docs/internals/page-sums.md).
 enum TableCheck {
-    private static let headerWriteVersionOffset = 18
-
     /// Returns one message for each problem, or none if the table is intact.
     static func problems(of connection: borrowing Connection, beginning: (IntegrityCheckProgress.Step) -> Void = { _ in })
         throws(StorageError)
@@ -15,9 +13,7 @@ enum TableCheck {
     {
         // Enlarge the cache: the check looks up each row in the index of keys, and would otherwise read the same pages again and again.
         try connection.limitCache(byteCount: 32 << 20)
-        let verdict = try connection.text("PRAGMA integrity_check(3)") ?? ""
-        if verdict != "ok" { return [verdict.split(separator: "\n").joined(separator: "; ")] }
-        if try connection.readFile(at: headerWriteVersionOffset, count: 1)[0] > 2 { return ["its header forbids SQLite to write it"] }
+        if let problem = try FileStructure.problem(of: connection, findingsMax: 3) { return [problem] }
         guard let state = try TableState.read(connection) else { return ["there is no state row"] }
         beginning(.keys)
         let (found, damagedIDs) = try recountRows(connection, state)

@@ -111,7 +111,7 @@ struct PageChecksumLoader {
             tablePath, .readWrite, busyTimeout: Int32(Database.openBusyTimeoutMilliseconds), vfs: environment.vfs)
         // Don't checkpoint when this connection closes, so that a damaged table stays unchanged and its data can still be salvaged.
         try connection.skipCheckpointAtClosing()
-        let version = try schemaVersion(connection, isSuspect: cause.suspectedDamage != nil)
+        let version = try Schema.checkCompatibility(connection, .table, suspectsDamage: cause.suspectedDamage != nil)
         let tableBytes = Int(try connection.integer("PRAGMA page_count") ?? 0) * Self.pageBytes
         let meter = IntegrityCheckReporter(ofTable: tablePath, byteCount: tableBytes, progressHandler: environment.onIntegrityCheckProgress)
         let checksums = try meter.runCheck(connection) { () throws(StorageError) in
@@ -158,26 +158,6 @@ struct PageChecksumLoader {
         let restored: [String] = try DerivedSchema.restore(in: connection, .table)
         restored.forEach(noticed)
         return try ManualSchemaAdditions.dropIfAny(connection) || isUnreleased || !restored.isEmpty
-    }
-
-    /// Returns the table's schema version. One bad bit in the header can make a table look like a file of another program or of a newer
-    /// release. So if damage is already suspected, this throws `damaged` when the rest of the file contradicts the header.
-    private func schemaVersion(_ connection: borrowing Connection, isSuspect: Bool) throws(StorageError) -> Int {
-        do throws(StorageError) {
-            return try Schema.checkCompatibility(connection, .table)
-        } catch {
-            guard isSuspect, error.kind == .foreign || error.kind == .newerVersion else { throw error }
-            // Every release records a checksum with each schema migration. So a migration without one means damage, such as a zeroed
-            // sector.
-            let gaps = (try? connection.integer("SELECT count(*) FROM migrations WHERE ifnull(length(checksum), 0) = 0")) ?? 0
-            if error.kind == .newerVersion, gaps > 0 {
-                throw StorageError(.damaged, "\(tablePath) is damaged: its record of migrations has gaps")
-            }
-            let newest = Int64(DatabaseKind.table.migrations.count)
-            let isOfHeader = error.kind == .foreign || (try? connection.integer("PRAGMA user_version")) != newest
-            guard isOfHeader, (try? connection.integer("SELECT count(*) FROM migrations, state")) == newest else { throw error }
-            throw StorageError(.damaged, "\(tablePath) is damaged: its header has changed")
-        }
     }
 
     private func saveChecksums(_ checksums: [UInt32], _ frames: [PageVersion]) throws(StorageError) -> PageChecksums {
