@@ -95,8 +95,8 @@ import Testing
         #expect(sent.count { $0.sequence == 2 } > 1 && (sent.count { $0.sequence == 21 } > 1) == (byteCount == 1))
     }
 
-    @Test(arguments: [(1, 5), (400_000, 3), (5_000_000, 2)]) func aLargeWriteGetsTimeToCrossANarrowLink(byteCount: Int, copies: Int) throws
-    {
+    @Test(arguments: [(1, false, 5), (400_000, false, 3), (5_000_000, false, 2), (5_000_000, true, 3)])
+    func aLargeWriteGetsTimeToCrossANarrowLink(byteCount: Int, losesStream: Bool, copies: Int) throws {
         let (clock, leader) = (try LoneShard(), NodeID(rawValue: 2))
         var sent: [(session: SessionID, sequence: UInt64)] = []
         let clients = ShardClients(clock.server.settings, clock) { message, _ in
@@ -105,6 +105,7 @@ import Testing
         clients.updateLeader(leader, isNotMember: false)
         clients.execute(.mutation(set("k", String(repeating: "v", count: byteCount))), of: .nodeInternal) { _ in }
         clients.received(.outcome(session: try #require(sent.first).session, sequence: 1, .done), from: leader)
+        if losesStream { clients.streamClosed(to: leader) }
         for _ in 0..<49 {
             clock.now = clock.now + .milliseconds(100)
             clients.tick()

@@ -197,6 +197,7 @@ package final class ShardServer: CommandExecutor {
     package func clusterMapBecameKnown() { keyRangeProposer?.shardMapBecameKnown() }
 
     package func peerConnectionClosed(to node: NodeID) {
+        shardClient.streamClosed(to: node)
         // A leader may have lost entries with the connection. A quiescent one has none in flight, and the input would only wake it.
         let mayHaveLostEntries: Bool = replica.status.leads != nil && !replica.status.isQuiescent
         if replica.status.leader == node || mayHaveLostEntries { step(.streamClosed(node)) }

@@ -66,6 +66,8 @@ package protocol ClientPort: AnyObject {
     func learnLeaderFromStatus(_ status: GroupStatus?)
     /// Sets whether the client subscribes to a peer's reports of changed keys. A node needs that if it does not apply the shard's log.
     func setKeyChangeSubscription(_ isWanted: Bool)
+    /// The messages that were on their way to `node` may be lost.
+    func streamClosed(to node: NodeID)
     func tick()
     /// Sends the writes that were held back so that several could share one log entry.
     func flushBatchedWrites()

@@ -82,6 +82,8 @@ final class ShardClient {
     private var retryAt: Instant?
     /// Until then, overdue writes may still be on their way over a narrow link. A second copy would only hold up what follows them.
     private var resendPostponedUntil = Instant.zero
+    /// Whether the stream to the leader has closed since all writes were last sent. They are then not on their way.
+    private var hasLostStream: Bool = false
     /// The connections whose writes the retry has to send again. Nil stands for all.
     private var connectionsToRetry: Set<ConnectionID>?
     /// Whether this leader has refused a transaction as too long. Only then does it keep track of later writes during a retry
@@ -186,6 +188,13 @@ final class ShardClient {
         if leaderSearch.recordLeaderFromLocalReplica(leader, isNotMember: isNotMember) { handleLeaderChange() }
     }
 
+    func streamClosed(to node: NodeID) {
+        guard node == leader, !pendingWrites.isEmpty else { return }
+        hasLostStream = true
+        resendPostponedUntil = .zero
+        timing.scheduleEndOfIteration()
+    }
+
     private func handleLeaderChange() {
         sendWindow = .max
         leaderReportedDiskFull = false
@@ -193,7 +202,10 @@ final class ShardClient {
         resendAll()
     }
 
-    private func resendAll() { resend(in: WriteSendPass(from: pendingWrites.lowestUnansweredNumber)) }
+    private func resendAll() {
+        hasLostStream = false
+        resend(in: WriteSendPass(from: pendingWrites.lowestUnansweredNumber))
+    }
 
     private func retryAtSameLeader() {
         let first: UInt64 = pendingWrites.lowestUnansweredNumber
@@ -557,16 +569,18 @@ final class ShardClient {
 
     private func resendOverdueCommands(at now: Instant) {
         let sent = pendingWrites.unansweredNumbers.prefix { [end = sendPass.nextSequenceToSend] in $0 < end }
-        let byteCount: Int = sent.reduce(0) { $0 + (pendingWrites[$1]?.encodedByteCount ?? 0) }
+            .compactMap { pendingWrites[$0] }
+        func byteCount(of writes: [PendingWrite]) -> Int { writes.reduce(0) { $0 + $1.encodedByteCount } }
+        let onTheirWay: [PendingWrite] = hasLostStream || leader == localNode ? [] : sent.filter { !$0.isQueuedAtLeader }
         // A node without a replica has no other way to notice that the leader is gone. Any node leaves time for a second attempt.
-        if !leaderSearch.isAskingPeers, leader != localNode {
-            let transit: TimeSpan = min(.milliseconds(Int64(byteCount / Self.bytesPerMillisecondMin)), requestTimeout / 5 * 3)
-            resendPostponedUntil = resendDueAt + (max(transit, resendTimeout) - resendTimeout)
+        if !leaderSearch.isAskingPeers, let oldest = onTheirWay.first {
+            let transit = TimeSpan.milliseconds(Int64(byteCount(of: onTheirWay) / Self.bytesPerMillisecondMin))
+            resendPostponedUntil = oldest.lastSentAt + min(transit, requestTimeout / 5 * 3)
             guard now >= resendPostponedUntil else { return }
         }
         // With only a few bytes in flight, the leader is silent for another reason. A small window would then only keep other connections'
         // writes behind a slow pipeline, since a session sends in order.
-        if byteCount > Self.uncongestedBytesMax { shrinkSendWindow() }
+        if byteCount(of: sent) > Self.uncongestedBytesMax { shrinkSendWindow() }
         leaderSearch.skipSilentLeader()
         resendAll()
     }

@@ -123,6 +123,8 @@ package final class ShardClients: ClientPort {
         for client in secondaryClients { client.received(message, from: node) }
     }
 
+    package func streamClosed(to node: NodeID) { for client in [mainClient] + secondaryClients { client.streamClosed(to: node) } }
+
     package func raiseFeatureLevel(to level: FeatureLevel) {
         guard level > featureLevel else { return }
         featureLevel = level
