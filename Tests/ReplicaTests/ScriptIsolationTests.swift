@@ -635,7 +635,7 @@ private final class Leader: ProcedurePort {
         return leader
     }
 
-    @Test func aLongTransactionThatUsesAWholeDatabaseRunsBesideTheLog() throws {
+    @Test func aLongTransactionThatUsesAWholeDatabaseIsTimedBesideTheLog() throws {
         let leader = try leaderWithLongList()
         let scan: Command = .query(.scan(after: 0, count: 10, pattern: bytes("weight*"), kind: nil, in: .first))
         let parts: [Command] = [
@@ -649,11 +649,12 @@ private final class Leader: ProcedurePort {
         guard case .transaction(let outcomes?)? = leader.outcomes["long"] else { return #expect(leader.outcomes["long"] == .done) }
         #expect(outcomes[2...3] == [.integer(5), .page(next: 0, keys: [bytes("weight1"), bytes("weight2")])])
         #expect(outcomes[6] == .integer(1) && leader.ask(.query(.count)) == .integer(1))
-        let logged = try leader.shard.commands.compactMap { try Command.mutation(SessionCommand(bytes: $0).mutation).asTransaction }
-        #expect(logged.last { $0.reply != nil }?.preconditions?.keySet != nil)
+        #expect(
+            try SessionCommand(bytes: #require(leader.shard.commands.last)).mutation
+                == .transaction(Transaction(conditions: [], commands: parts)))
     }
 
-    @Test func theKeysThatAPatternFindsAreConditionsOfALongTransaction() throws {
+    @Test func theKeysThatAPatternFindsStayOutOfTheLog() throws {
         let leader = try leaderWithLongList()
         let parts: [Command] = [.mutation(push("list")), .query(.request("LPOS list none")), .query(.request("SORT_RO ids BY weight*"))]
         leader.send("long", .transaction(Transaction(conditions: [], commands: parts)))
@@ -661,8 +662,7 @@ private final class Leader: ProcedurePort {
         leader.settle()
         guard case .transaction(let outcomes?)? = leader.outcomes["long"] else { return #expect(leader.outcomes["long"] == .done) }
         #expect(outcomes.last == .values([bytes("2"), bytes("1")]))
-        let logged = try leader.shard.commands.compactMap { try Command.mutation(SessionCommand(bytes: $0).mutation).asTransaction }
-        #expect(logged.last { $0.reply != nil }?.expected.contains { $0.key == bytes("weight2") } == true)
+        #expect(leader.shard.commands.count { $0.firstRange(of: bytes("weight2")) != nil } == 1)
     }
 
     @Test func aTransactionOnAWholeDatabaseEndsBeforeOtherWritesTimeOut() throws {

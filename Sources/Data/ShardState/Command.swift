@@ -53,7 +53,7 @@ package enum Command: Hashable, Sendable {
         hasKeyPatterns ? KeyPattern.bounds(bounds(), beyond: keys.all) : []
     }
 
-    package var hasKeyPatterns: Bool {
+    private var hasKeyPatterns: Bool {
         switch self {
         case .query(.transaction(let transaction)), .mutation(.transaction(let transaction)):
             transaction.commands.contains { $0.hasKeyPatterns }

@@ -11,6 +11,8 @@ struct LongTransaction: Sendable {
     /// Whether it first gets a whole attempt on the table's thread. The replicas give less to a command that arrives in a burst of long ones.
     let getsQuickAttempt: Bool
 
+    /// Conditions on all rows that such a transaction reads could be far larger than the transaction. So the leader's run only shows how
+    /// long it takes, and each replica applies it.
     var usesWholeDatabase: Bool { ReadWriteSet(.mutation(command.mutation)).usesWholeDatabase }
 
     /// The transaction itself, under the rules of an earlier feature level. Replicas don't refuse it then, and each applies it whole.
@@ -37,7 +39,7 @@ struct LongTransaction: Sendable {
     private func result(on source: some KeyedRows, keyspace: ScriptTableView?, _ machine: StateMachine, limit: WorkLimit?) throws
         -> ProcedureResult
     {
-        let rows = try RecordedRows(for: .mutation(command.mutation), in: source, keyspace: keyspace)
+        let rows = try TransactionRows(command.mutation.keys.all, in: source, keyspace: keyspace)
         let outcome: Outcome =
             try areWatchedKeysUnchanged(in: source)
             ? machine.outcome(of: transaction, under: command, over: rows, limit: limit) : .transaction(nil)
@@ -48,7 +50,7 @@ struct LongTransaction: Sendable {
         let conditions: [WatchedKey] = outcome == .transaction(nil) ? [] : transaction.conditions
         return ProcedureResult(
             transaction: Transaction(conditions: conditions, commands: writes, reply: Procedure.reply(outcome: outcome)),
-            readSet: (rows.all, source.featureLevel))
+            readSet: (rows.named, source.featureLevel))
     }
 
     private func areWatchedKeysUnchanged(in source: some KeyedRows) throws -> Bool {

@@ -100,7 +100,7 @@ package final class ScriptTableView: Sendable {
         }
     }
 
-    /// Reads rows that the run does not name, under the condition that no key is made or removed before its entry.
+    /// Reads any rows, without recording them. That serves only a run whose result is not logged.
     func readKeyspace<Value: Sendable>(_ body: (any ReadableRows) throws -> Value) throws -> Value {
         try read { rows, usage in
             if usage.preconditions.keySet == nil { try useAllKeys(of: rows, &usage) }

@@ -241,7 +241,9 @@ final class SlowProcedureRunner {
         lastProgressAt = replica.timing.now
         let effects: Transaction = result.writesAndReply
         if case .longTransaction(let long) = run.call.body,
-            !replica.limits.allowsLoggedOutcome(byteCount: effects.reply?.count ?? 0, areReplicasNearby: replica.areAllFollowersNearby)
+            long.usesWholeDatabase
+                || !replica.limits.allowsLoggedOutcome(
+                    byteCount: effects.reply?.count ?? 0, areReplicasNearby: replica.areAllFollowersNearby)
         {
             // Each replica would take as long as this run did, and other clients would time out meanwhile.
             if lastProgressAt - run.startedAt < requestTimeout / 2 { return proposeWhole(long, of: run) }

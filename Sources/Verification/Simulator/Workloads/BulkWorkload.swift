@@ -63,7 +63,7 @@ final class BulkWorkload: NodeWorkload {
         try program.expect(words.sorted() == expected.sorted(), "steps: \(step.commands[0].prefix(4)) gives \(words), and not \(expected)")
     }
 
-    /// A pattern may name any key, so the leader runs this transaction with a claim on all keys.
+    /// A pattern may name any key, so the leader times this transaction under a claim on all keys.
     private func sortByPattern(_ program: Program, _ connection: ClientConnection) throws {
         let key: String = space.newKey("sorted")
         let names: [String] = blocks[0..<2]

@@ -18,10 +18,10 @@ extension BudgetedRows: KeyedRows {
     var time: UInt64 { expiryClockMilliseconds }
 }
 
-/// The rows on which the leader runs a `LongTransaction`. It records those that the outcome rests on, since they become the conditions of
-/// the log entry.
-final class RecordedRows: ReadableRows {
-    private(set) var all: [ProcedureResult.KeyAndRow] = []
+/// The rows on which the leader runs a `LongTransaction`.
+struct TransactionRows: ReadableRows {
+    /// Those of the keys that the transaction names. They become the conditions of its log entry.
+    private(set) var named: [ProcedureResult.KeyAndRow] = []
     let count: UInt64
     let others: OtherDatabases
     let largestID: UInt64
@@ -29,24 +29,17 @@ final class RecordedRows: ReadableRows {
     private var rowsByKey: [Key: FoundRow?] = [:]
     private let source: any KeyedRows
     private let keyspace: ScriptTableView?
-    /// Only a pattern of `SORT` reads the values of keys that the transaction does not name. A flush or a scan merely lists them, which
-    /// the condition on the shard's set of keys covers.
-    private let readsUnnamedValues: Bool
 
-    /// A command that uses a whole database needs `keyspace`.
-    init(for command: Command, in source: some KeyedRows, keyspace: ScriptTableView?) throws {
+    /// A transaction that uses a whole database finds all other rows in `keyspace`.
+    init(_ keys: [Key], in source: some KeyedRows, keyspace: ScriptTableView?) throws {
         self.source = source
         self.keyspace = keyspace
-        readsUnnamedValues = command.hasKeyPatterns
         (count, others, largestID) = try keyspace?.readKeyspace { ($0.count, $0.others, $0.largestID) } ?? (0, OtherDatabases(), 0)
-        for key in command.keys.all where rowsByKey[key] == nil { _ = try record(key) }
-    }
-
-    private func record(_ key: Key) throws -> FoundRow? {
-        let row: FoundRow? = try source.row(of: key).flatMap { isDue($0.expiresAt, at: time) ? nil : $0 }
-        rowsByKey[key] = .some(row)
-        all.append((key, row))
-        return row
+        for key in keys where rowsByKey[key] == nil {
+            let row: FoundRow? = try source.row(of: key).flatMap { isDue($0.expiresAt, at: source.time) ? nil : $0 }
+            rowsByKey[key] = .some(row)
+            named.append((key, row))
+        }
     }
 
     private func readKeyspace<Value: Sendable>(_ body: (any ReadableRows) throws -> Value) throws -> Value {
@@ -59,8 +52,7 @@ final class RecordedRows: ReadableRows {
     var nextCollection: UInt64 { 0 }
 
     func found(at key: Key, reading byteCount: Int) throws -> FoundRow? {
-        if let row = rowsByKey[key] { return row }
-        return try readsUnnamedValues ? record(key) : readKeyspace { try $0.found(at: key, reading: byteCount) }
+        try rowsByKey[key] ?? readKeyspace { try $0.found(at: key, reading: byteCount) }
     }
 
     func value(of key: Key) throws -> Bytes? { try string(of: key, reading: .max)?.bytes }
