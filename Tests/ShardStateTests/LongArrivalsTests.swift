@@ -43,6 +43,12 @@ private struct ShardWithLists {
         #expect(try shard.apply(.request("RPUSH new " + Array(repeating: "x", count: 500).joined(separator: " "))) == .integer(500))
     }
 
+    @Test func aCommandOnManyKeysLooksThemUpInSteps() throws {
+        var shard = try ShardWithLists()
+        let outcome = try shard.apply(.request("SUNIONSTORE target ?", (0..<30_000).map { Array("k\($0)".utf8) }))
+        withKnownIssue("A command with a million arguments holds up its shard") { #expect(outcome == .failed(.deferred)) }
+    }
+
     /// Otherwise the refusals that the lower limit causes would keep it low for ever.
     @Test(arguments: [1250, 999] as [UInt64]) func theLowerLimitEndsByItself(stamp: UInt64) throws {
         var shard = try ShardWithLists()
