@@ -35,7 +35,11 @@ import Testing
             ("INSERT INTO genesis VALUES (1, '01', 1)", .damaged, "the members' rows"),
             ("INSERT INTO replicated_settings VALUES (1, 999, 64, '1')", .damaged, "the members' rows"),
             ("ALTER TABLE acceptor RENAME COLUMN chosen_up_to TO chosen_up_tn", .repairable, "no such column"),
-            ("PRAGMA user_version = 999", .unchecked, "schema version 999"),
+            (
+                "INSERT INTO migrations VALUES (999, 'V0999_x', 'ab', '', '9.0.0'); PRAGMA user_version = 999", .unchecked,
+                "schema version 999"
+            ),
+            ("PRAGMA user_version = 999", .repairable, "its header has changed"),
         ] as [(String, VerificationFinding.Severity, String)])
     func eachDamageIsSaid(damage: String, severity: VerificationFinding.Severity, line: String) throws {
         let found = try findings(after: damage)

@@ -21,7 +21,8 @@ import Testing
     @Test func aNewerFileWithUnknownSyntaxIsNoDamage() throws {
         let replicas = Replicas()
         try replicas.open().close()
-        _ = try shell(replicas.ledgerPath, "CREATE VIEW newer AS SELECT 'new syntax'; PRAGMA user_version = 999")
+        _ = try shell(replicas.ledgerPath, "INSERT INTO migrations VALUES (999, 'V0999_x', 'ab', '', '9.0.0'); PRAGMA user_version = 999")
+        _ = try shell(replicas.ledgerPath, "CREATE VIEW newer AS SELECT 'new syntax'")
         let url = URL(fileURLWithPath: replicas.ledgerPath)
         var bytes = try Data(contentsOf: url)
         bytes.replaceSubrange(try #require(bytes.range(of: Data("'new syntax'".utf8))), with: Data("1 ->>>>>>> 2".utf8))

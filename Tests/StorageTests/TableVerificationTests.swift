@@ -41,15 +41,17 @@ import Testing
         #expect(Set(TableVerification.findings(inReplica: replicas.path).map(\.severity)) == [.repairable])
     }
 
-    @Test func aLedgerWithAnUnwritableHeaderIsRepaired() throws {
+    /// These are the version of the format, the number of free pages, the version of the schema, and the application's number.
+    @Test(arguments: [18, 39, 62, 71]) func aLedgerWithAChangedHeaderIsRepairedAtItsStart(offset: Int) throws {
         let replica = try replicas.open()
         replica.ledger.commit(LedgerWrite(number: 1, promise: ballot(3), entries: log(through: 30), chosenUpTo: Slot(30)))
         replica.close()
-        try editFile(replicas.ledgerPath) { $0[18] ^= 4 }
+        try editFile(replicas.ledgerPath) { $0[offset] ^= 4 }
         #expect(LedgerVerification.findings(inReplica: replicas.path).map(\.severity) == [.repairable])
         let repaired = try replicas.open()
-        defer { repaired.close() }
         #expect(repaired.ledgerState.chosenUpTo == Slot(30))
+        repaired.close()
+        #expect(LedgerVerification.findings(inReplica: replicas.path).map(\.severity) == [.intact])
     }
 
     @Test func anIntactTableNeedsOnlyTheLogBehindIt() throws {

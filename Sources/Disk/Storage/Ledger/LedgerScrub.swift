@@ -34,6 +34,8 @@ struct LedgerScrub {
             nextPlace = place + 1
             byteCount += entry?.entry.byteCount ?? 0
         }
-        if nextPlace == start { (nextPlace, stepsToSkip) = (0, Self.stepsBetweenPasses) }
+        guard nextPlace == start else { return }
+        if let problem = try FileStructure.problemOfFreePages(connection) { throw .ledgerDamaged(connection.path, problem) }
+        (nextPlace, stepsToSkip) = (0, Self.stepsBetweenPasses)
     }
 }

@@ -12,6 +12,8 @@ struct LedgerSalvage {
 
     private var scan: OrderedTreeScan
     private let logEndNote: LogEndNote
+    /// The header may be lost or wrong. Without this claim, the rows' checksums have to prove that they are of this release.
+    private let claimsNewerVersion: Bool
     private var rootPagesByTable: [String: Int] = [:]
 
     /// Writes the copy to `copyPath`, without a sync. Returns its header if it is proven, and otherwise nil.
@@ -24,9 +26,10 @@ struct LedgerSalvage {
         pages.progress = IntegrityCheckReporter(
             ofTable: path, byteCount: byteCount, step: .repair, progressHandler: environment.onIntegrityCheckProgress)
         try pages.progress?.beginRepair(needing: UInt64(byteCount), beside: copyPath, environment)
-        // The header may be lost. Then this is 0, and the rows have to prove that they are of this release.
-        guard try pages.read(1).bigEndianInteger(at: 60, width: 4) <= DatabaseKind.ledger.migrations.count else { return nil }
-        var salvage = LedgerSalvage(scan: try OrderedTreeScan(pages), logEndNote: LogEndNote(ofLedger: path, environment.fileSystem))
+        let claimsNewerVersion: Bool = try pages.read(1).bigEndianInteger(at: 60, width: 4) > DatabaseKind.ledger.migrations.count
+        var salvage = LedgerSalvage(
+            scan: try OrderedTreeScan(pages), logEndNote: LogEndNote(ofLedger: path, environment.fileSystem),
+            claimsNewerVersion: claimsNewerVersion)
         for leftover in [copyPath, copyPath + "-journal"] { try environment.fileSystem.delete(leftover) }
         try environment.fileSystem.write(try DatabaseTemplate.bytes(.ledger, vfs: environment.vfs), to: copyPath, at: 0)
         let connection = try Database.connect(copyPath, .readWrite, vfs: environment.vfs)
@@ -44,11 +47,19 @@ struct LedgerSalvage {
 
     private mutating func copyAllRows(_ connection: borrowing Connection) throws(StorageError) -> LedgerHeader? {
         try findRootPages(connection)
+        if claimsNewerVersion, try !hasOnlyOwnMigrations() { return nil }
         for table in Self.headerTables where try !copyWhole(table, connection) { return nil }
         guard let header = try LedgerHeader(connection),
             try BootHistoryTable.read(connection).last?.count == header.identity.replica.boot.count
         else { return nil }
         return try copyLog(header, connection) ? header : nil
+    }
+
+    private mutating func hasOnlyOwnMigrations() throws(StorageError) -> Bool {
+        guard let root = rootPagesByTable["migrations"] else { return false }
+        var (count, isWhole) = (0, true)
+        try scan.walk(from: root) { if $0 == nil { isWhole = false } else { count += 1 } }
+        return isWhole && count == DatabaseKind.ledger.migrations.count
     }
 
     /// A ledger that was not upgraded has the root pages of a new one. That helps if its schema is lost, or has one wrong number.

@@ -7,12 +7,20 @@ enum FileStructure {
 
     /// Reads the whole file. Nil if it is intact.
     static func problem(of connection: borrowing Connection, findingsMax: Int) throws(StorageError) -> String? {
-        // In a file with views, the whole check of SQLite 3.40 may skip the free pages. That of the schema's table includes them.
-        for check in ["integrity_check(\(findingsMax))", "quick_check(sqlite_schema)"] {
-            let lines: [String] = try connection.rows("PRAGMA \(check)") { $0.text(0) }
-            if lines != ["ok"] { return lines.flatMap { $0.split(separator: "\n") }.joined(separator: "; ") }
-        }
+        // In a file with views, the whole check of SQLite 3.40 may skip the free pages.
+        if let problem = try run("integrity_check(\(findingsMax))", on: connection) { return problem }
+        if let problem = try problemOfFreePages(connection) { return problem }
         return try hasUnwritableHeader(connection) ? unwritableHeader : nil
+    }
+
+    /// Reads only the schema and the list of free pages. With a wrong list, SQLite would overwrite a page that is in use.
+    static func problemOfFreePages(_ connection: borrowing Connection) throws(StorageError) -> String? {
+        try run("quick_check(sqlite_schema)", on: connection)
+    }
+
+    private static func run(_ check: String, on connection: borrowing Connection) throws(StorageError) -> String? {
+        let lines: [Substring] = try connection.rows("PRAGMA \(check)") { $0.text(0) }.flatMap { $0.split(separator: "\n") }
+        return lines == ["ok"] ? nil : lines.filter { !$0.hasPrefix("*** in database") }.joined(separator: "; ")
     }
 
     static func hasUnwritableHeader(_ connection: borrowing Connection) throws(StorageError) -> Bool {

@@ -38,7 +38,7 @@ enum Schema {
         return Int(version)
     }
 
-    /// One bad bit in the header can make a table look like a file of another program or of a newer release. With `suspectsDamage`, this
+    /// One bad bit in the header can make a file look like a file of another program or of a newer release. With `suspectsDamage`, this
     /// throws `damaged` instead if the rest of the file contradicts the header.
     static func checkCompatibility(_ connection: borrowing Connection, _ kind: DatabaseKind, suspectsDamage: Bool) throws(StorageError)
         -> Int
@@ -46,18 +46,21 @@ enum Schema {
         do throws(StorageError) {
             return try checkCompatibility(connection, kind)
         } catch {
-            guard suspectsDamage, kind == .table, error.kind == .foreign || error.kind == .newerVersion else { throw error }
+            guard suspectsDamage, error.kind == .foreign || error.kind == .newerVersion else { throw error }
             // Every release records a checksum with each schema migration. So a migration without one means damage, such as a zeroed
             // sector.
             let gaps = (try? connection.integer("SELECT count(*) FROM migrations WHERE ifnull(length(checksum), 0) = 0")) ?? 0
-            if error.kind == .newerVersion, gaps > 0 {
-                throw StorageError(.damaged, "\(connection.path) is damaged: its record of migrations has gaps")
-            }
+            if kind == .table, error.kind == .newerVersion, gaps > 0 { throw damage("its record of migrations has gaps", connection, kind) }
             let newest = Int64(kind.migrations.count)
             let isOfHeader = error.kind == .foreign || (try? connection.integer("PRAGMA user_version")) != newest
-            guard isOfHeader, (try? connection.integer("SELECT count(*) FROM migrations, state")) == newest else { throw error }
-            throw StorageError(.damaged, "\(connection.path) is damaged: its header has changed")
+            let ownTable: String = kind == .ledger ? "identity" : "state"
+            guard isOfHeader, (try? connection.integer("SELECT count(*) FROM migrations, \(ownTable)")) == newest else { throw error }
+            throw damage("its header has changed", connection, kind)
         }
+    }
+
+    private static func damage(_ problem: String, _ connection: borrowing Connection, _ kind: DatabaseKind) -> StorageError {
+        kind == .ledger ? .ledgerDamaged(connection.path, problem) : StorageError(.damaged, "\(connection.path) is damaged: \(problem)")
     }
 
     /// Applies the migrations that the file lacks, all in one transaction.

@@ -44,9 +44,9 @@ enum ReadOnlyAccess {
     ) throws(StorageError) -> Result? {
         let connection = try Connection(path: path, access: access, busyTimeout: Int32(Database.busyTimeoutMilliseconds))
         try connection.execute("BEGIN")
-        // A node would find a changed header by the table's page sums, and take it for damage.
-        let hasSums: Bool = FileLookup.mayExist(path + TableFiles.pageChecksumsFileSuffix)
-        let version = try Schema.checkCompatibility(connection, kind, suspectsDamage: hasSums)
+        // A node takes a changed header for damage, in a table once the page sums show the change.
+        let isOfNode: Bool = kind == .ledger || FileLookup.mayExist(path + TableFiles.pageChecksumsFileSuffix)
+        let version = try Schema.checkCompatibility(connection, kind, suspectsDamage: isOfNode)
         return version == 0 ? nil : try body(connection)
     }
 }
