@@ -531,7 +531,7 @@ final class ShardClient {
         guard let write = pendingWrites[number], write.possiblyAppliedSendCount > 0, number < sendPass.nextSequenceToSend else {
             return .distantFuture
         }
-        return write.lastSentAt + resendTimeout * Int64(1 + write.encodedByteCount / Settings.longEntryBytes)
+        return write.lastSentAt + resendTimeout * Int64(hasLostStream ? 1 : 1 + write.encodedByteCount / Settings.longEntryBytes)
     }
 
     /// When the next write times out. Only the oldest write with a deadline has to be checked, since deadlines ascend with the sequence
