@@ -1,16 +1,17 @@
 import DecreeCommands
 import DecreeReplica
-import DecreeRows
-import DecreeShardState
+package import DecreeRows
+package import DecreeShardState
 
 /// Prefetches the neighbours of the collection elements that a command at the coordinator looks up, so that not every look-up costs a round
 /// trip. The more cache misses the command has in a collection, the more neighbours are fetched.
-struct ElementReadAhead {
+package struct ElementReadAhead {
     /// Read-ahead in a collection begins only after this many cache misses. Most commands look up only a few elements, and should not pay
     /// for prefetching.
     private static let cacheMissesBeforeReadAhead: Int = 3
-    /// Only a look-up of at most this many elements causes read-ahead. A command that asks for more is already reading in pages.
-    private static let smallLookUpElementsMax: Int = 16
+    /// Only a look-up of at most this many elements causes read-ahead. A command that asks for more is already reading in pages. A
+    /// random draw, as of `SPOP`, asks for this many in each of its tries.
+    private static let smallLookUpElementsMax: Int = 32
     private static let elementsPerPageSteps: [Int] = [128, 1024, 4096]
     private static let cachedBytesMax: Int = 32 << 20
     /// The memory that a cached element takes in addition to its key and value.
@@ -21,6 +22,8 @@ struct ElementReadAhead {
     private var cacheMissesByCollection: [UInt64: Int] = [:]
     private var cachedByteCount: Int = 0
 
+    package init() {}
+
     /// Returns the outcome of `Query.elements` from the cache, or nil if the shard has to be asked.
     func cachedAnswer(in range: ElementRange, ofCollection number: UInt64, limit: Int) -> Outcome? {
         cacheByCollection[number]?.elements(in: range, limit: limit).map { .values($0.flatMap { [$0.subkey, $0.value] }) }
@@ -28,7 +31,7 @@ struct ElementReadAhead {
 
     /// Counts a cache miss, and returns the pages of neighbouring elements to fetch together with `range`. `number` is the collection's id
     /// in the `CrossShardRowView`, and `id` is its id in its own shard.
-    mutating func pagesToPrefetch(around range: ElementRange, ofCollection number: UInt64, idInShard id: UInt64, limit: Int)
+    package mutating func pagesToPrefetch(around range: ElementRange, ofCollection number: UInt64, idInShard id: UInt64, limit: Int)
         -> [ElementPage]
     {
         guard limit <= Self.smallLookUpElementsMax, cachedByteCount < Self.cachedBytesMax else { return [] }
