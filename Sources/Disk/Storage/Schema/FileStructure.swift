@@ -15,7 +15,13 @@ enum FileStructure {
 
     /// Reads only the schema and the list of free pages. With a wrong list, SQLite would overwrite a page that is in use.
     static func problemOfFreePages(_ connection: borrowing Connection) throws(StorageError) -> String? {
-        try run("quick_check(sqlite_schema)", on: connection)
+        let check: String = "quick_check(sqlite_schema)"
+        guard let problem = try run(check, on: connection) else { return nil }
+        // SQLite words a failed read like damage. Only damage is sure to show again.
+        guard try run(check, on: connection) == problem else {
+            throw StorageError(.inputOutput, "\(connection.path): a read has failed (\(problem)); check the disk, then start again")
+        }
+        return problem
     }
 
     private static func run(_ check: String, on connection: borrowing Connection) throws(StorageError) -> String? {
