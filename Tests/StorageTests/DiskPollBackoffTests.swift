@@ -1,0 +1,20 @@
+import DecreeStorage
+import Testing
+
+@Suite struct DiskPollBackoffTests {
+    /// For each admitted poll, whether it counted as progress. A nil is a page that has arrived.
+    private func progress(_ pages: [Int64?]) -> [Bool] {
+        var backoff = DiskPollBackoff()
+        return pages.compactMap { backoff.admitPoll(forPageAt: $0) ? backoff.isFirstPollForPage : nil }
+    }
+
+    /// The table looks at its other loads only after progress. Without it they would wait until the polls run out.
+    @Test func eachArrivedPageIsProgress() {
+        #expect(progress([4096, 4096, nil, nil, nil, 4096, 8192]) == [true, false, true, true, true, true, true])
+    }
+
+    @Test func pollsEndForAPageThatNeverComesAndForPagesThatKeepLeaving() {
+        #expect(progress(Array(repeating: 4096, count: 1000)).count == 500)
+        #expect(progress(Array(repeating: nil, count: 1000)).count == 12)
+    }
+}
