@@ -76,7 +76,7 @@ extension ClusterTests {
         let options = "--scenarios machines --sizes 6 --seconds 0.3 --keys 40 --quota 0"
         let findings = try measure(ClusterBenchmark.parse(words(options)).run).findings
         try #require(findings.count == 8)
-        for (three, six) in zip(findings, findings.dropFirst(4)) {
+        for (three, six) in stride(from: 0, to: 8, by: 2).map({ (findings[$0], findings[$0 + 1]) }) {
             // The kernel counts CPU time in ticks, and a starved node may get none.
             let gain: Double? = six.figures[0].value > 0 ? three.figures[0].value / six.figures[0].value : nil
             #expect(six.figures.first { $0.name == "estimated gain" }?.value == gain)

@@ -59,7 +59,7 @@ package struct ClusterBenchmark: ParsableArguments {
     @Option(parsing: .upToNextOption, help: "The types of the large keys.")
     var types: [LargeKey.Kind] = LargeKey.Kind.allCases
 
-    @Option(help: "The first of 200 ports on 127.0.0.1.")
+    @Option(help: "The first of 220 ports on 127.0.0.1.")
     var port: Int = 17_600
 
     package init() {}

@@ -22,33 +22,26 @@ struct MachinesScenario {
     private static let loads: [Load] = [("set", .set, 1), ("set-pipelined", .set, 16), ("get", .get, 1), ("get-pipelined", .get, 16)]
     private static let clientsPerNode: Int = 32
     /// A figure is the median of so many runs.
-    private static let runCount: Int = 3
+    private static let runCount: Int = 5
+    private static let portsOfThreeNodes: Int = 20
 
     static func rowName(_ load: String, isBaseline: Bool) -> String { "\(load), \(isBaseline ? "three nodes" : "all nodes")" }
 
     func run(nodes count: Int) throws {
         let share: Double? = share(ofEach: count)
-        var baselines: [String: (rate: Double, time: Double)] = [:]
-        for nodes in [3, count] {
-            let keys = try KeySpace(count: options.keys, prefixes: DecreeDriver.prefixes(ofShards: nodes / 3 * 2))
-            let cluster: Cluster = try filledCluster(nodes: nodes, keys)
-            defer { cluster.kill(cluster.nodes) }
-            if let share {
-                // With its quota, a node would spend the first loads on the fill's writes.
-                cluster.waitForDeferredWrites()
-                try cluster.limitCPU(toShare: share)
-            }
-            for load in Self.loads {
-                let runs = try (0..<Self.runCount).map { try measure(load, keys, on: cluster, run: $0) }
-                let (rate, time) = (runs.map(\.rate).median, runs.map(\.microseconds).median)
-                var figures: [Figure] = [Figure("CPU of the busiest node per operation", time, .microseconds)]
-                if let share { figures += [Figure(Self.quota, share * 100, .percent), Figure("throughput", rate, .perSecond)] }
-                let gain: Double? = baselines[load.name].map { share == nil ? $0.time / time : rate / $0.rate }
-                if let gain, gain.isFinite { figures.append(Figure(share == nil ? "estimated gain" : Self.gain, gain, .ratio)) }
-                baselines[load.name] = (rate, time)
-                let errors: [String: Int] = runs.reduce([:]) { $0.merging($1.errors, uniquingKeysWith: +) }
-                record(Self.rowName(load.name, isBaseline: nodes == 3), Measurement(figures, errors: errors))
-            }
+        let three: Cluster = try filledCluster(nodes: 3, port: driver.port, share: share)
+        let all: Cluster = try filledCluster(nodes: count, port: driver.port + Self.portsOfThreeNodes, share: share)
+        for load in Self.loads {
+            // The clusters take turns, so that a change in this machine's speed does not pass for a gain.
+            let turns = try (0..<Self.runCount).map { (try measure(load, on: three, run: $0), try measure(load, on: all, run: $0)) }
+            let (baseline, result) = (Run(medianOf: turns.map(\.0)), Run(medianOf: turns.map(\.1)))
+            record(Self.rowName(load.name, isBaseline: true), Measurement(baseline.figures(share: share), errors: baseline.errors))
+            let gain: Figure =
+                share == nil
+                ? Figure("estimated gain", baseline.microseconds / result.microseconds, .ratio)
+                : Figure(Self.gain, result.rate / baseline.rate, .ratio)
+            let figures: [Figure] = result.figures(share: share) + (gain.value.isFinite ? [gain] : [])
+            record(Self.rowName(load.name, isBaseline: false), Measurement(figures, errors: result.errors))
         }
     }
 
@@ -66,27 +59,36 @@ struct MachinesScenario {
     }
 
     /// Each three nodes, one in each datacenter, hold two shards. The first two of them lead one each.
-    private func filledCluster(nodes: Int, _ keys: KeySpace) throws -> Cluster {
+    private func filledCluster(nodes: Int, port: Int, share: Double?) throws -> Cluster {
         func leader(of shard: Int) -> Int { shard / 2 * 3 + shard % 2 }
         var driver: DecreeDriver = driver.sharded(count: nodes / 3 * 2) { shard in
             "leader: dc\(leader(of: shard) + 1), nodes: [\((1...3).map { "dc\(shard / 2 * 3 + $0)" }.joined(separator: ", "))]"
         }
         driver.nodeCount = nodes
-        let cluster = try Cluster(driver, on: testbed)
+        driver.port = port
+        let cluster = try Cluster(driver, on: testbed.inSubfolder("\(nodes)-nodes"))
         try cluster.startAll()
         try cluster.wait("the preferred leaders") {
             Clock.sleep(0.1)
             return cluster.nodes.allSatisfy { driver.status($0) != nil }
                 && driver.shards.indices.allSatisfy { driver.leader(of: "shard\($0 + 1)") == leader(of: $0) }
         }
-        try driver.load(keys).filling().runFill(say: testbed.say)
+        try driver.load(keySpace(of: cluster)).filling().runFill(say: testbed.say)
+        if let share {
+            // With its quota, a node would spend the first loads on the fill's writes.
+            cluster.waitForDeferredWrites()
+            try cluster.limitCPU(toShare: share)
+        }
         return cluster
     }
 
+    private func keySpace(of cluster: Cluster) throws -> KeySpace {
+        try KeySpace(count: options.keys, prefixes: DecreeDriver.prefixes(ofShards: cluster.nodes.count / 3 * 2))
+    }
+
     /// Each node has its own load generator, whose clients use the keys of all shards.
-    private func measure(_ load: Load, _ keys: KeySpace, on cluster: Cluster, run: Int) throws -> (
-        rate: Double, microseconds: Double, errors: [String: Int]
-    ) {
+    private func measure(_ load: Load, on cluster: Cluster, run: Int) throws -> Run {
+        let keys: KeySpace = try keySpace(of: cluster)
         let ids: [Int32] = cluster.processes.values.map(\.identifier)
         let before: [Double] = ids.map { Usage([$0]).cpu }
         let generators: [Background<LoadOutcome>] = cluster.nodes.map { node in
@@ -109,6 +111,27 @@ struct MachinesScenario {
         guard completed > 0, !cluster.hasEndedNode else {
             throw BenchFailure("\(load.name) on \(ids.count) nodes has no success, or a node has ended (\(Text.errors(errors)))")
         }
-        return (outcomes.map(\.result.perSecond).reduce(0, +), busiest / Double(completed), errors)
+        return Run(rate: outcomes.map(\.result.perSecond).reduce(0, +), microseconds: busiest / Double(completed), errors: errors)
+    }
+}
+
+private struct Run {
+    let rate: Double
+    /// The busiest node's CPU time for each operation.
+    let microseconds: Double
+    let errors: [String: Int]
+
+    /// Without a quota the rate is that of the shared cores, so it is left out.
+    func figures(share: Double?) -> [Figure] {
+        let time = Figure("CPU of the busiest node per operation", microseconds, .microseconds)
+        guard let share else { return [time] }
+        return [time, Figure(MachinesScenario.quota, share * 100, .percent), Figure("throughput", rate, .perSecond)]
+    }
+}
+
+extension Run {
+    init(medianOf runs: [Run]) {
+        let errors: [String: Int] = runs.reduce([:]) { $0.merging($1.errors, uniquingKeysWith: +) }
+        self.init(rate: runs.map(\.rate).median, microseconds: runs.map(\.microseconds).median, errors: errors)
     }
 }

@@ -31,7 +31,7 @@ struct DecreeDriver: SystemDriver {
     let writeDeferralSeconds: Double = 5
     let program: String
     /// Clients connect to the ports from this one on. The peer ports follow, at a distance of at least 10.
-    let port: Int
+    var port: Int
     var nodeCount: Int = 3
     /// The fields of shard1, shard2 and so on in the cluster file.
     var shards: [String] = [#"keys: "a*", leader: dc1"#, #"keys: "b*", leader: dc2"#]

@@ -45,6 +45,13 @@ package struct Testbed {
         return try benchmark(inFolder)
     }
 
+    /// A second cluster of the same system needs a folder of its own.
+    func inSubfolder(_ name: String) -> Testbed {
+        var testbed: Testbed = self
+        testbed.directory += "/\(name)"
+        return testbed
+    }
+
     /// Adds a measurement to the report, prints it, and saves the report.
     func record(
         _ measured: Measurement, _ scenario: String, _ system: String, size: Int? = nil, round: Int = 1, in report: inout FindingReport
