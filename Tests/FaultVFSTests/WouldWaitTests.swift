@@ -62,6 +62,18 @@ import Testing
         #expect((answer == .value(nil)) == (line == "GET key900x"))
     }
 
+    /// A read that gave up on the lock during the first poll would queue behind the read that waits for the disk.
+    @Test(arguments: [true, false]) func readsRetryTheLockFromTheFirstMissedPageOn(isOnItsWay: Bool) {
+        #expect(inline("GET key3") != nil && !table.retriesLockForReads)
+        machine.vfs.refusal = { isOnItsWay ? .pending(offset: $0) : .needsWait }
+        #expect(inline("GET key900") == nil)
+        #expect(table.retriesLockForReads == isOnItsWay)
+        machine.vfs.refusal = { _ in nil }
+        thread.allowsReads.store(false, ordering: .relaxed)
+        table.read([.request("GET key900")])
+        #expect(recorder.seen.answers.count == 2 && !table.retriesLockForReads)
+    }
+
     @Test(arguments: [true, false]) func readsOfOtherKeysPassEntriesThatWaitForTheDisk(mayBeInline: Bool) throws {
         let cached = try #require(inline("GET key3"))
         machine.vfs.refusal = { .pending(offset: $0) }

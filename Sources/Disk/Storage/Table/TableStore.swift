@@ -28,9 +28,10 @@ package final class TableStore: TablePort, TableMaintenanceHooks, Sendable {
     private let isForcedWriteInFlight = Atomic(false)
 
     private let isReadTransactionEndScheduled = Atomic(false)
-    /// Set while the table's thread does nothing but poll for pages from the disk. It then holds the table's lock for mere microseconds, so
-    /// a read on the event loop that finds the lock taken tries it again.
+    /// Set while the table's thread does nothing but poll for pages from the disk, or is about to.
     private let isPollingForDiskPages = Atomic(false)
+    /// Whether a read on the event loop that finds the table's lock taken tries it again. A poll holds the lock for mere microseconds.
+    package var retriesLockForReads: Bool { isPollingForDiskPages.load(ordering: .relaxed) }
 
     /// How long reads on the event loop keep their SQLite read transaction open for reuse, and with it their locks on the file.
     private static let readTransactionEndDelay = TimeSpan.milliseconds(5)
@@ -136,11 +137,14 @@ package final class TableStore: TablePort, TableMaintenanceHooks, Sendable {
     /// its end.
     private func withTableIfLockIsFree<Answer: Sendable>(_ read: (inout AppliedTable) -> Answer?) -> Answer? {
         var holdsLocks = false
-        let answer: Answer? = table.performIfLockIsFree(mayRetry: isPollingForDiskPages.load(ordering: .relaxed)) { table, isCrowded in
+        let answer: Answer? = table.performIfLockIsFree(mayRetry: retriesLockForReads) { table, isCrowded in
             defer { holdsLocks = table.holdsFileLocks }
             // If threads compete for the table's lock, look only at memory. Starting a disk read takes as long as a whole query, and the
             // table's thread can do that while the event loop serves its sockets.
-            return isCrowded ? table.withoutFileAccess(read) : read(&table)
+            if let answer = isCrowded ? table.withoutFileAccess(read) : read(&table) { return answer }
+            // Otherwise a read of a cached key that meets the first poll would queue behind this one, and wait for the disk too.
+            if table.takeInlineReadMissedPage() { isPollingForDiskPages.store(true, ordering: .relaxed) }
+            return nil
         }
         if holdsLocks, !isReadTransactionEndScheduled.exchange(true, ordering: .relaxed) {
             executor.enqueue(after: Self.readTransactionEndDelay) { [weak self] in

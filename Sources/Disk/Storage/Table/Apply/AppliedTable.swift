@@ -261,6 +261,9 @@ struct AppliedTable: ~Copyable {
         return read(&self)
     }
 
+    /// Whether the last read on a caller's thread has left a page for the table's thread to wait for. It says so once.
+    mutating func takeInlineReadMissedPage() -> Bool { exchange(&rows.didInlineReadMissPage, with: false) }
+
     /// Whether a SQLite read transaction is open. Reads on the event loop leave it open for the next ones, which saves each of them two
     /// system calls.
     var holdsFileLocks: Bool { rows.fileReader.holdsFileLocks }

@@ -62,6 +62,8 @@ struct OverlaidRows: Rows {
     /// elements that it replaces.
     var isRunningQueryOrJob: Bool = false
     var pagesPerInlineReadMax: Int = 0
+    /// Whether the last read on a caller's thread gave up for a page that is on its way from the disk.
+    var didInlineReadMissPage: Bool = false
     var isTraced: Bool = false
     let costMeter = CPUCostMeter()
     /// How many expired keys and hash fields were removed since `AppliedTable` last collected these counts.

@@ -1,5 +1,6 @@
 import DecreeCommands
 import DecreeRows
+import DecreeSQLite
 
 /// A table's rows for one *inline* read, which runs on the event loop and so has to be short. A look-up throws if it would wait for the
 /// disk, or if the read has used up its budget of bytes. It also throws if the row expires between the time of the last applied entry and
@@ -86,11 +87,12 @@ extension OverlaidRows {
         let answer: Answer? = withUnsafeMutablePointer(to: &self) { rows in
             withUnsafeMutablePointer(to: &budget) { try? read(InlineReadView(rows: rows, remainingBudgetBytes: $0, time: time)) }
         }
-        let isRefused: Bool = fileReader.leaveNonblockingMode() != nil
+        let refusal = fileReader.leaveNonblockingMode()
+        didInlineReadMissPage = if case .pending? = refusal { true } else { false }
         isRunningQueryOrJob = false
         costMeter.costUnits = effortBefore
         // The read's errors can be dropped: after nil, the table's thread repeats the read, meets them again, and reports them.
-        return isRefused ? nil : answer
+        return refusal == nil ? answer : nil
     }
 
     /// Answers a `GET` on the caller's thread, or returns nil if it can't. The value's length is not charged to the read's byte budget,
