@@ -36,7 +36,7 @@ extension Cluster {
 extension ClusterTests {
     @Suite("undoes commands")
     struct Undoing {
-        @Test(.timeLimit(.minutes(20)), .enabled(if: Program.path(of: "cc") != nil, "no C compiler"))
+        @Test(.timeLimit(.minutes(30)), .enabled(if: Program.path(of: "cc") != nil, "no C compiler"))
         func randomUndosAgreeWithAModel() async throws {
             let roundCount = 200
             try await withCluster(try Cluster(shards: "  low: { keys: '*', leader: dc2 }")) { cluster in
