@@ -129,7 +129,11 @@ extension ClusterTests {
     }
 
     /// It takes five minutes, and needs root. The tests in `BenchTests` can't see whether the parts still name their figures as the docs expect.
-    @Test(.timeLimit(.minutes(10)), .enabled(if: Soak.isRunning, "long, see make soak")) func anOverviewHasEachFigureOfTheDocs() throws {
+    /// With a tenth of a core, an unoptimized node answers no pipeline of the part `machines` in time.
+    @Test(
+        .timeLimit(.minutes(10)), .enabled(if: Soak.isRunning, "long, see make soak"),
+        .enabled(if: DecreeExecutable.isOptimized, "needs the optimized program: see make test-long"))
+    func anOverviewHasEachFigureOfTheDocs() throws {
         let root: String = try emptyDocs()
         defer { try? FileManager.default.removeItem(atPath: root) }
         let options: [String] = words("--systems decree --rounds 1 --seconds 1 --keys 200") + ["--docs", root]

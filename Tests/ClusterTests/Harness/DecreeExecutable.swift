@@ -10,6 +10,9 @@ enum DecreeExecutable {
         return NSString.path(withComponents: package + [".build", "debug", "decree"])
     }()
 
+    /// Whether it is the program of `make build`, as in `make test-long`.
+    static let isOptimized: Bool = path.hasSuffix("/release/decree")
+
     /// The program of the last release. `make test-upgrade` builds it and sets `DECREE_RELEASED` to its path.
     static let released = ProcessInfo.processInfo.environment["DECREE_RELEASED"]
 }
