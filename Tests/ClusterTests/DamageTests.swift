@@ -46,7 +46,8 @@ extension ClusterTests {
             "1 killed a/table-000001.sqlite: a bit of key_values.value", "1 killed b/table-000001.sqlite: a bit of state.applied_up_to",
             "3 killed a/ledger.sqlite: a bit of log_segments.position", "3 killed a/table-000001.sqlite: a bit of key_values.value",
             "1 killed a/table-000001.sqlite: older", "3 killed cluster.map/users.json: missing", "1 plain backup.json: bit",
-            "1 plain a.sqlite: older", ".jsonl: bit",
+            "1 plain a.sqlite: older", ".jsonl: bit", "1 killed a/ledger.sqlite-wal: older", "1 killed a/table-000001.sqlite-wal: older",
+            "1 killed a/table-000001.sqlite: a bit of state.node_id",
         ]
 
         /// `DECREE_DAMAGES` asks for all damages, and `DECREE_DAMAGED` for those whose names match a pattern.

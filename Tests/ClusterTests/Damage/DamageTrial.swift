@@ -34,8 +34,10 @@ struct DamageTrial {
         let verdict = try decree("verify", target)
         cluster.expect(!isInSearchKey || verdict.output.contains(/DAMAGED|NEEDS PEER|repairable/), "verify misses a hidden row")
         if folder != "followed" { expectRows(try decree("sql", target, Specimen.query), mayBeOlder: mayGoUnnoticed) }
-        let isRestored = try restore()
-        cluster.expect(isRestored || !verdict.isDone, "verify passes what restore refuses: \(verdict.output)")
+        // A restore repairs nothing. What the node can repair, a salvage has to save whole.
+        let isRepairable: Bool = verdict.isDone && verdict.output.contains("that the node repairs by itself")
+        let isRestored = try restore(isRepairable: isRepairable)
+        cluster.expect(isRestored || isRepairable || !verdict.isDone, "verify passes what restore refuses: \(verdict.output)")
         guard !isBackup else { return }
         try startTwice(isVerified: verdict.isDone)
         try recover()
@@ -69,7 +71,7 @@ struct DamageTrial {
     }
 
     /// Returns false if the restore refuses the damage.
-    private func restore() throws -> Bool {
+    private func restore(isRepairable: Bool) throws -> Bool {
         let out = cluster.directory + "/restored"
         let sources = (isBackup ? [target] : cluster.nodes.map(cluster.data)).flatMap { ["--from", $0] }
         let options = sources + ["--config", cluster.configuration, "--out", out]
@@ -78,7 +80,10 @@ struct DamageTrial {
         var mayBeOlder = mayGoUnnoticed && isAlone || folder == "followed" && damage.kind != .bit && first.output.contains("before 2")
         if !first.isDone {
             expectCause(in: first.output)
-            guard first.output.contains("--salvage") else { return false }
+            guard first.output.contains("--salvage") else {
+                cluster.expect(!isRepairable, "no salvage is advised: \(first.output)")
+                return false
+            }
             cluster.expect(isAlone, "two sound replicas are not enough: \(first.output)")
             let second = try decree("restore", "--salvage", and: options)
             let isShardLost = second.output.contains("KEYS ARE LOST")
@@ -89,7 +94,7 @@ struct DamageTrial {
             cluster.expect(isShardLost || rows.contains("a:ttl|kept"), "a salvage drops a sound key: \(second.output)")
             cluster.expect(
                 rows.contains(damage.path.hasPrefix("a") ? "b:last|3" : "a:last|3"), "the sound shard goes back: \(second.output)")
-            mayBeOlder = !isAllLeft
+            mayBeOlder = !isAllLeft && !isRepairable
         }
         expectRows(try decree("sql", out, Specimen.query), mayBeOlder: mayBeOlder, from: "the restore")
         let users = (try? String(contentsOfFile: out + "/users.json", encoding: .utf8)) ?? ""

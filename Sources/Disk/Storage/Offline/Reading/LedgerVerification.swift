@@ -24,11 +24,13 @@ package enum LedgerVerification {
         check { () throws(StorageError) in try integrityCheckFindings(path) }
         check { () throws(StorageError) in
             let replica = try StoredReplica(directory: directory)
-            if !isRunning { try replica.checkLedgerIsNotBehindTable() }
+            if !isRunning { try replica.checkLedgerIsNotBehindTable(in: directory) }
             return []
         }
         check { () throws(StorageError) in try logRowFindings(path) }
-        if let first = findings.first(where: { $0.severity == .damaged }), !isRunning, isOfPagesOnly, TrialRepair.succeeds(onLedger: path) {
+        if let first = findings.first(where: { $0.severity == .damaged }), !isRunning, isOfPagesOnly,
+            TrialRepair.succeeds(onLedgerIn: directory)
+        {
             let cause: Substring = first.message.prefix { $0 != ";" }
             return [
                 VerificationFinding(.repairable, path, "\(cause); the node makes the ledger again from its live rows once it meets that")

@@ -26,7 +26,7 @@ package struct StoredReplica: Sendable {
         try ReplicaDirectory.checkNoSyncedCommitIsLost(ReadOnlyAccess.scanWriteAheadLog(of: path), ofLedger: path, FileSystem())
         try self.init(directory: directory)
         try log.forEachEntryBatch(after: chosenUpTo) { _ in }
-        try checkLedgerIsNotBehindTable()
+        try checkLedgerIsNotBehindTable(in: directory)
     }
 
     private init?(_ connection: borrowing Connection, in directory: String) throws(StorageError) {
@@ -81,9 +81,10 @@ package struct StoredReplica: Sendable {
 
     /// Throws if the table has applied slots beyond the end of the log, which means that the ledger was replaced with an old copy. Such a
     /// ledger may refer to a table file that no longer exists. In that case the newest table file is checked instead.
-    func checkLedgerIsNotBehindTable() throws(StorageError) {
+    func checkLedgerIsNotBehindTable(in directory: String) throws(StorageError) {
         let newest = try TableFiles(directory, FileSystem()).generationsOnDisk().max() ?? 0
-        let path = FileLookup.mayExist(tablePath) ? tablePath : ReplicaDirectory.tablePath(directory, generation: newest)
+        let named: String = ReplicaDirectory.tablePath(directory, generation: header.acceptor.tableGeneration)
+        let path = FileLookup.mayExist(named) ? named : ReplicaDirectory.tablePath(directory, generation: newest)
         var table: StoredTable?
         // Ignore a damaged table, which can't show whether the ledger is outdated. A bad page can cause almost any kind of error, so only
         // I/O errors and locks are passed on.

@@ -42,7 +42,8 @@ struct PageChecksumLoader {
         fileSystem.prepareWALIndex(of: tablePath)
         if log.hasUnrecoverableTableCommits { try requireDamagedWALReaches(compactedUpTo) }
         func renew(_ cause: RecomputeReason) throws(StorageError) -> PageChecksums {
-            try self.checkRowsAndRecompute(as: expected, log, cause, noticed)
+            if !log.committedFrames.isEmpty, compactedUpTo > .none { try requireOlderWALReaches(compactedUpTo) }
+            return try self.checkRowsAndRecompute(as: expected, log, cause, noticed)
         }
         if let reason = try SuspectMarker(ofTable: tablePath, fileSystem).readReason() { return try renew(.suspectedDamage(reason)) }
         var bytes: [UInt8] = []
@@ -63,15 +64,28 @@ struct PageChecksumLoader {
     /// SQLite takes a damaged write-ahead log only up to the damage. If the file has the later commits, the table then looks like a sound
     /// but older one, and its next checkpoint would destroy what the ledger no longer has.
     private func requireDamagedWALReaches(_ slot: Slot) throws(StorageError) {
-        let connection = try Database.connect(
-            tablePath, .readOnly, busyTimeout: Int32(Database.openBusyTimeoutMilliseconds), vfs: environment.vfs)
-        do throws(StorageError) {
-            guard let state = try TableState.read(connection), state.appliedUpTo > .none, state.appliedUpTo < slot else { return }
-        } catch {
-            guard error.isOfContents else { throw error }
+        guard let applied = try appliedSlot(withWAL: true), applied > .none, applied < slot else { return }
+        throw .damaged(tablePath, "its -wal is damaged, and has lost commits that the log no longer has")
+    }
+
+    /// An older copy of the write-ahead log has the same effect, although all its frames are intact.
+    private func requireOlderWALReaches(_ slot: Slot) throws(StorageError) {
+        guard let applied = try appliedSlot(withWAL: true), applied < slot, try appliedSlot(withWAL: false) ?? .none > applied else {
             return
         }
-        throw .damaged(tablePath, "its -wal is damaged, and has lost commits that the log no longer has")
+        throw .damaged(tablePath, "its -wal is older than the file, and hides commits that the log no longer has")
+    }
+
+    /// Nil if the table's state row is missing or damaged.
+    private func appliedSlot(withWAL: Bool) throws(StorageError) -> Slot? {
+        do throws(StorageError) {
+            let connection = try Database.connect(
+                tablePath, withWAL ? .readOnly : .immutable, busyTimeout: Int32(Database.openBusyTimeoutMilliseconds), vfs: environment.vfs)
+            return try TableState.read(connection)?.appliedUpTo
+        } catch {
+            guard error.isOfContents else { throw error }
+            return nil
+        }
     }
 
     /// Computes the page checksums by reading the whole file. The caller has to know that the file is intact.
