@@ -10,7 +10,7 @@ DEMO ?=
 PREFIX ?= /usr/local
 DESTDIR ?=
 # The commit of the last release: docs/internals/versions.md.
-RELEASED ?= d045a711
+RELEASED ?= f5c6db21
 # For `make second-opinion`, `make test-damage`, `make test-past` and `make soak`. It is fresh, unless DECREE_SEED names one.
 SEED := $(or $(DECREE_SEED),$(shell od -An -N4 -tu4 /dev/urandom | tr -d ' '))
 # For `make test-past`.

@@ -87,7 +87,7 @@ extension ClusterTests {
             try cluster.startAll()
             let node = cluster.nodes[0]
             cluster.expect(
-                Deadline(60).wait { cluster.status(node)?.shard("low")?.featureLevel == 7 && cluster.status(node)?.map?.epoch == 1 },
+                Deadline(60).wait { cluster.status(node)?.shard("low")?.featureLevel == 8 && cluster.status(node)?.map?.epoch == 1 },
                 "no map")
             // A new shard serves its receiver's keys only after the receiver has said that it lacks them.
             cluster.insist("GET", "x")

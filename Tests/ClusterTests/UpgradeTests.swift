@@ -68,6 +68,28 @@ extension ClusterTests {
         }
     }
 
+    @Test(
+        .timeLimit(.minutes(3)),
+        .enabled(if: DecreeExecutable.released != nil, "DECREE_RELEASED names no released program: see make test-upgrade"))
+    func upgradeLetsTheLastOldNodeInstallASnapshot() async throws {
+        try await withCluster(try Cluster(shards: "  all: { keys: '*' }", settings: "limits: { log-bytes: 16MiB }\n")) { cluster in
+            let old = cluster.nodes[2]
+            cluster.use(DecreeExecutable.released, for: old)
+            try cluster.startServing()
+            cluster.kill([old])
+            let isCompacted = Deadline(90).wait {
+                cluster.insist("SET", "key", String(repeating: "v", count: 1_000_000))
+                return cluster.nodes.prefix(2).allSatisfy { cluster.status($0)?.shard("all")?.compactedUpTo ?? 0 > 10 }
+            }
+            cluster.expect(isCompacted, "the logs are not compacted")
+            let chosen = try #require(cluster.status(cluster.nodes[0])?.shard("all")?.chosenUpTo)
+            try cluster.start(old)
+            let hasCaughtUp = Deadline(60).wait { cluster.status(old)?.shard("all")?.appliedUpTo ?? 0 >= chosen }
+            cluster.expect(hasCaughtUp, "the old node stays behind:\n\(cluster.lastLines(old))")
+            cluster.expect(cluster.lastLines(old, 50).contains("snapshot"), "it has needed no snapshot:\n\(cluster.lastLines(old))")
+        }
+    }
+
     /// A downgrade is possible only from a backup. The old program says so, and does not change the files.
     private static func expectRefusal(by old: String, _ cluster: Cluster) throws {
         let node = cluster.nodes[0]
@@ -76,7 +98,7 @@ extension ClusterTests {
         try cluster.start(node)
         let ending = cluster.process(node)?.wait(seconds: 30)
         cluster.expect(ending == .exited(74), "the old program ended with \(String(describing: ending))")
-        cluster.expect(cluster.lastLines(node, 1).contains("start decree 0.7.0 or newer on it"), "it says: \(cluster.lastLines(node, 1))")
+        cluster.expect(cluster.lastLines(node, 1).contains("start decree 0.8.0 or newer on it"), "it says: \(cluster.lastLines(node, 1))")
         cluster.use(nil, for: node)
         try cluster.start(node)
         cluster.waitUntilServing(seconds: 60)

@@ -17,7 +17,7 @@ import Testing
         #expect(fixture[n1].lastSlot == last, "once")
     }
 
-    @Test(arguments: [FeatureLevel.newest, .v6, .v5, .v4, .v3, .v2, .v1])
+    @Test(arguments: [FeatureLevel.newest, .v7, .v6, .v5, .v4, .v3, .v2, .v1])
     func aNewGroupBeginsAtItsMembersLevelThoughOneIsLostAndAllRestart(oldest: FeatureLevel) throws {
         var fixture = try Fixture(supporting: .newest, isBootstrapped: false)
         fixture.supportedLevels[2] = oldest

@@ -112,7 +112,7 @@ import Testing
         try replicas.open(recorder).close()
         #expect(recorder.seen.notices == [])
         #expect(try shell(replicas.tablePath(), checksums) == before)
-        #expect(try shell(replicas.tablePath(), "SELECT max(number) FROM migrations; PRAGMA user_version") == "24\n24")
+        #expect(try shell(replicas.tablePath(), "SELECT max(number) FROM migrations; PRAGMA user_version") == "25\n25")
     }
 
     private static func history(through last: UInt64) -> [SlottedEntry] {

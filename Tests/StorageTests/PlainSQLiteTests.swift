@@ -77,6 +77,16 @@ import Testing
         #expect(try keyCount() == "3")
     }
 
+    /// Python's `sqlite3` begins a transaction before each write, and leaves it open after an error.
+    @Test(arguments: [false, true]) func aRefusedWriteEndsItsTransaction(isOfLedger: Bool) throws {
+        try open(applying: log(through: 4)).close()
+        let (path, table) = isOfLedger ? (replicas.ledgerPath, "log_rows") : (replicas.tablePath(), "key_values")
+        let output = try run("/bin/sh", ["-c", "printf 'BEGIN;\\nDELETE FROM \(table);\\nROLLBACK;\\n' | sqlite3 \(path) 2>&1; true"])
+        #expect(output.contains("would bypass Paxos"))
+        #expect(output.contains("no transaction is active"))
+        #expect(try shell(path, "SELECT name FROM sqlite_schema WHERE type = 'trigger' AND sql NOT LIKE '%RAISE(ROLLBACK%'") == "")
+    }
+
     @Test func aNodeDropsIndexesAndStatisticsAndKeepsViews() throws {
         try open(applying: log(through: 4)).close()
         let files = [(replicas.ledgerPath, "log_rows"), (replicas.tablePath(), "key_values")]

@@ -55,6 +55,25 @@ import Testing
         replica.close()
     }
 
+    @Test(arguments: [(FeatureLevel.v7, "24|24|ABORT"), (.v8, "25|25|ROLLBACK")])
+    func aSnapshotHasTheTableVersionOfItsFeatureLevel(level: FeatureLevel, expected: String) throws {
+        let recorder = Recorder()
+        let replica = try filled(source, through: 20, recorder)
+        defer { replica.close() }
+        let settings = ReplicatedSettings(level: level, alpha: Settings().alpha)
+        let entry = SlottedEntry(slot: Slot(21), entry: Entry(ballot: ballot(3), stamp: .zero, content: .settings(settings)))
+        replica.ledger.commit(
+            LedgerWrite(number: 2, entries: [entry], chosenUpTo: Slot(21), settings: [ChosenSettings(slot: Slot(21), settings: settings)]))
+        replica.table.apply([entry])
+        replica.snapshots.findOrMakeSnapshot(atLeast: Slot(21), mustBeNew: false)
+        let version = """
+            SELECT DISTINCT user_version, (SELECT count(*) FROM migrations), iif(sql LIKE '%RAISE(ABORT%', 'ABORT', 'ROLLBACK')
+            FROM pragma_user_version, sqlite_schema WHERE type = 'trigger'
+            """
+        #expect(try shell(source.path + "/snapshots/21.sqlite", version) == expected)
+        #expect(SnapshotVerification.findings(inReplica: source.path).map(\.severity) == [.intact])
+    }
+
     /// The table that is made of it has to shrink in small steps again.
     @Test func aSnapshotLeavesOutFreePagesAndKeepsItsMode() throws {
         let recorder = Recorder()

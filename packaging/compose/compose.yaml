@@ -2,7 +2,7 @@
 name: decree
 
 x-node: &node
-  image: localhost/decree:0.7.0
+  image: localhost/decree:0.8.0
   command: [serve]
   restart: unless-stopped
   stop_grace_period: 60s

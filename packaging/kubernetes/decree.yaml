@@ -126,7 +126,7 @@ spec:
             matchLabels: { app.kubernetes.io/name: decree }
       containers:
         - name: decree
-          image: localhost/decree:0.7.0
+          image: localhost/decree:0.8.0
           args: [serve]
           env:
             - { name: DECREE_CONFIG, value: /etc/decree/cluster.yaml }

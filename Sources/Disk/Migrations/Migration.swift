@@ -25,6 +25,8 @@ package struct Migration: Hashable, Sendable {
         Migration(number: 13, name: "V0013_ledger_guards", release: "0.6.0", sql: PackageResources.V0013_ledger_guards_sql),
         Migration(number: 14, name: "V0014_shared_entries", release: "0.6.0", sql: PackageResources.V0014_shared_entries_sql),
         Migration(number: 15, name: "V0015_whole_keys", release: "0.7.0", sql: PackageResources.V0015_whole_keys_sql),
+        Migration(
+            number: 16, name: "V0016_ledger_guards_roll_back", release: "0.8.0", sql: PackageResources.V0016_ledger_guards_roll_back_sql),
     ]
     package static let table = [
         Migration(number: 1, name: "V0001_table", release: "0.1.0", sql: PackageResources.V0001_table_sql),
@@ -52,5 +54,7 @@ package struct Migration: Hashable, Sendable {
         Migration(number: 22, name: "V0022_table_guards", release: "0.6.0", sql: PackageResources.V0022_table_guards_sql),
         Migration(number: 23, name: "V0023_exact_keys", release: "0.7.0", sql: PackageResources.V0023_exact_keys_sql),
         Migration(number: 24, name: "V0024_keys_by_database", release: "0.7.0", sql: PackageResources.V0024_keys_by_database_sql),
+        Migration(
+            number: 25, name: "V0025_table_guards_roll_back", release: "0.8.0", sql: PackageResources.V0025_table_guards_roll_back_sql),
     ]
 }

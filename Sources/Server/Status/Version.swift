@@ -1,4 +1,4 @@
 package enum Version {
     /// This software's version, which is the newest numbered heading of CHANGELOG.md.
-    package static let text = "0.7.0"
+    package static let text = "0.8.0"
 }

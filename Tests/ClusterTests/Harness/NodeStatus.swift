@@ -10,6 +10,7 @@ struct NodeStatus: Decodable {
         var leader: String?
         var chosenUpTo: UInt64
         var appliedUpTo: UInt64
+        var compactedUpTo: UInt64?
         var featureLevel: Int?
         var tableHash: TableHash?
         var keyMoves: [KeyMove]?

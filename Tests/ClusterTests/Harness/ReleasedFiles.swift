@@ -21,7 +21,8 @@ struct ReleasedFiles: Equatable, Sendable, CustomTestStringConvertible {
     static let fourth = ReleasedFiles(commit: "0684cbd")
     static let fifth = ReleasedFiles(commit: "44203d5b")
     static let sixth = ReleasedFiles(commit: "d045a711")
-    static let all = [first, second, third, fourth, fifth, sixth]
+    static let seventh = ReleasedFiles(commit: "f5c6db21")
+    static let all = [first, second, third, fourth, fifth, sixth, seventh]
 
     var testDescription: String { commit }
 

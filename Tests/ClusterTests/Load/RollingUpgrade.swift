@@ -25,7 +25,7 @@ struct RollingUpgrade {
         """
     /// One key of each shard that has three replicas.
     private static let fillers = ["shard1": "a:filler", "shard2": "b:filler", "mixed": "b:u", "late": "b:q", "shard3": "c:filler"]
-    private static let (oldLevel, newLevel) = (6, 7)
+    private static let (oldLevel, newLevel) = (7, 8)
     private static let readLeases = "reads: everywhere\n"
     /// The nodes that get transfers: the first to be upgraded, the last one with replicas, and one without any.
     private static let coordinators = [0, 2, 4]

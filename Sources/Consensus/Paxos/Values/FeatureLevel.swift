@@ -19,9 +19,11 @@ package struct FeatureLevel: RawRepresentable, Hashable, Comparable, Sendable, C
     package static let v6 = FeatureLevel(rawValue: 6)
     /// What release 0.7.0 adds.
     package static let v7 = FeatureLevel(rawValue: 7)
+    /// What release 0.8.0 adds: snapshots of table version 25.
+    package static let v8 = FeatureLevel(rawValue: 8)
 
     /// The highest level that this program supports.
-    package static let newest: FeatureLevel = v7
+    package static let newest: FeatureLevel = v8
 
     /// The oldest release that supports this level. For a level above `newest`, this program can't know it.
     package var release: String {
@@ -32,7 +34,8 @@ package struct FeatureLevel: RawRepresentable, Hashable, Comparable, Sendable, C
         case .v4: "0.4.0"
         case .v5: "0.5.0"
         case .v6: "0.6.0"
-        default: "0.7.0"
+        case .v7: "0.7.0"
+        default: "0.8.0"
         }
     }
 

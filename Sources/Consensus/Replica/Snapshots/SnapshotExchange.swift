@@ -84,6 +84,9 @@ final class SnapshotExchange {
 
     var isFetching: Bool { fetch.requiredSnapshot != nil }
 
+    /// The feature level that a peer has to support to read this node's snapshots. Below level 8 they have the table version of level 7.
+    private var levelNeededForSnapshots: FeatureLevel { min(replica.group.settings.supportedLevel, max(.v7, replica.status.level)) }
+
     func startFetch(_ need: SnapshotNeed) { perform(fetch.start(need, others: peers, leader: replica.status.leader, at: timing.now)) }
 
     func endFetch() { fetch.end() }
@@ -96,7 +99,7 @@ final class SnapshotExchange {
             let start = replica.group.logStart(
                 for: node, atLeast: Slot(request.atLeast), isLogFull: peersBehindTruncatedLog.remove(node) != nil)
             messageTransport.send(start.map { .snapshotChunk(SnapshotChunk($0)) } ?? .snapshotUnavailable, to: node)
-        case .snapshotWanted(let request) where request.supportedLevel < replica.group.settings.supportedLevel.rawValue:
+        case .snapshotWanted(let request) where request.supportedLevel < levelNeededForSnapshots.rawValue:
             // The peer's release is too old to read this node's snapshot. It gets one from a node of its own release, or after its upgrade.
             messageTransport.send(.snapshotUnavailable, to: node)
             if peersWithOutdatedRelease.insert(node).inserted { onProblem(.releaseTooOldForSnapshot(node)) }

@@ -26,6 +26,20 @@ enum SnapshotFile {
         guard mode == "delete" else { throw StorageError(.busy, "\(path) is open in another program") }
     }
 
+    /// Gives a snapshot the table version 24, so that a peer of release 0.7.0 can install it. Version 25 differs only in its triggers.
+    static func revertToVersion24(_ path: String, vfs: String?, checksums: PageChecksums) throws(StorageError) {
+        try withWriteConnection(path, vfs, checksums) { (connection) throws(StorageError) in
+            try connection.execute("PRAGMA synchronous = OFF")
+            let transaction = try connection.begin()
+            try connection.execute("DELETE FROM migrations WHERE number = 25; PRAGMA user_version = 24")
+            try connection.editingSchema { () throws(StorageError) in
+                try connection.execute(
+                    "UPDATE sqlite_schema SET sql = replace(sql, 'RAISE(ROLLBACK', 'RAISE(ABORT') WHERE type = 'trigger'")
+            }
+            try transaction.commit()
+        }
+    }
+
     /// Deletes from a snapshot what no key has any more, and copies the rest into a new file, which has no unused bytes of the old one.
     static func copyLiveRows(of path: String, to copy: String, keepingSessions: Bool, vfs: String?) throws(StorageError) {
         try withWriteConnection(path, vfs) { (connection) throws(StorageError) in

@@ -229,6 +229,9 @@ package final class SnapshotStore: SnapshotPort, Sendable {
             return .success(offer)
         }
         try SnapshotFile.makeSelfContained(path, group, vfs: environment.vfs, checksums: copy.checksums)
+        if (group.settings.last?.settings.level ?? .v1) < .v8 {
+            try SnapshotFile.revertToVersion24(path, vfs: environment.vfs, checksums: copy.checksums)
+        }
         let size: UInt64 = try environment.fileSystem.byteCount(of: path) ?? 0
         guard size == copy.checksums.pageCount * DatabaseKind.pageBytes else {
             return .failure(.other(.damaged(path, "it is not what was written")))

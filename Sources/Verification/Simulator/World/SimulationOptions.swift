@@ -96,7 +96,7 @@ package struct SimulationOptions: Hashable, Sendable {
         else { return nil }
         if aimsAtDistance, draws(.lastRelease, perMille: 400) {
             guard seed >= 100_000, draws(.formerRelease, perMille: 600) else { return .v3 }
-            if seed >= PointerWorkload.firstSeed, seed % 5 < 3 { return .v6 }
+            if seed >= PointerWorkload.firstSeed, seed % 5 < 3 { return seed % 5 == 0 ? .v6 : .v7 }
             return seed >= 110_000 && !seed.isMultiple(of: 3) ? .v5 : .v4
         }
         let isSecond = draws(.formerRelease, perMille: 500)
