@@ -8,8 +8,13 @@ import Synchronization
 
 /// Lets the script engine look up the commands that scripts call, and checks those calls against the ACLs.
 final class ScriptCommandTable: CommandPort {
+    /// A `Sendable` class can't have a `weak var`, and Swift before 6.2.3 has no weak constants.
+    private struct WeakReference {
+        weak var state: SharedGatewayState?
+    }
+
     private let users: Users
-    private weak let shared: SharedGatewayState?
+    private let shared: WeakReference
     /// Records a call that the ACLs have denied. It is called on the thread that runs scripts.
     private let logDenial: @Sendable (ACLDenial, _ user: String) -> Void
 
@@ -18,7 +23,7 @@ final class ScriptCommandTable: CommandPort {
         logDenial: @escaping @Sendable (ACLDenial, String) -> Void = { _, _ in }
     ) {
         self.users = users
-        self.shared = shared
+        self.shared = WeakReference(state: shared)
         self.logDenial = logDenial
     }
 
@@ -30,7 +35,7 @@ final class ScriptCommandTable: CommandPort {
 
     func reply(to arguments: Arguments) -> Reply {
         if arguments.isWord(0, "WAIT") || arguments.isWord(0, "WAITAOF") { return ConnectionCommands.replyToWaitCommandInScript(arguments) }
-        guard let shared else { return .error("ERR This Redis command is not allowed from script") }
+        guard let shared = shared.state else { return .error("ERR This Redis command is not allowed from script") }
         return arguments.isWord(0, "INFO")
             ? .verbatim(ConstantInfoFields.infoTextInsideScripts(shared.settings.clusterMode))
             : PubSubCommands.pubSubSubcommandReply(to: arguments, shared)
@@ -41,7 +46,7 @@ final class ScriptCommandTable: CommandPort {
     }
 
     func receiverCount(of publication: Publication) -> Int {
-        guard let shared else { return 0 }
+        guard let shared = shared.state else { return 0 }
         return shared.clients.withLock {
             $0.subscriptions.matchingSubscribers(of: publication.topic).reduce(0) { $0 + $1.subscribers.count }
         }
