@@ -1,11 +1,13 @@
 package import DecreeSQLite
 import Glibc
 
-/// Keeps other processes out of a node's directory. It holds a lock on the file `LOCK` there for as long as this value lives, or until
-/// it is released.
+/// Keeps other processes out of a node's directory, for as long as this value lives, or until it is released.
+///
+/// The lock is on the directory itself, since a file can be deleted. The file `LOCK` has the process ID and is locked too: the manual's
+/// commands wait for that lock, and a network file system shares only the locks of files with other machines.
 package final class NodeDirectoryLock: Sendable {
-    /// The descriptor of the `LOCK` file, or -1 if `init(reading:)` found no such file.
-    private let descriptor: Int32
+    /// Of the directory and of `LOCK`, as far as they exist.
+    private let descriptors: [Int32]
 
     /// The free disk space that a starting node needs for its small files, such as the cluster file. With less, it deletes `RESERVE`, the
     /// file that holds disk space back for emergencies.
@@ -19,63 +21,61 @@ package final class NodeDirectoryLock: Sendable {
         // takes this lock first, even one that embeds a node.
         if let problem = SQLiteLibrary.problem { throw StorageError(.other, problem) }
         try FileSystem().makeDirectory(directory)
-        let path = directory + "/LOCK"
-        let reserve: String = DiskReserve.path(in: directory)
-        var descriptor = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0o644)
-        if descriptor < 0, Self.lastErrorIsDiskFull {
+        let (path, reserve) = (directory + "/LOCK", DiskReserve.path(in: directory))
+        descriptors = try Self.lock(directory, as: LOCK_EX, advice: "one node, one directory") {
+            let descriptor = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0o640)
+            guard descriptor < 0, Self.lastErrorIsDiskFull else { return descriptor }
             unlink(reserve)
-            descriptor = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0o644)
-        }
-        guard descriptor >= 0 else { throw FileSystem.errnoError("open", path) }
-        guard flock(descriptor, LOCK_EX | LOCK_NB) == 0 else {
-            defer { close(descriptor) }
-            guard errno == EWOULDBLOCK else { throw FileSystem.errnoError("lock", path) }
-            throw StorageError(.inUse, "\(directory) is in use by \(Self.describeLockOwner(descriptor)): one node, one directory")
+            return open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0o640)
         }
         if FileSystem().freeBytes(in: directory) ?? .max < Self.freeBytesMinAtStartup { unlink(reserve) }
         let line = Array("\(getpid())\n".utf8)
-        if ftruncate(descriptor, 0) != 0 || pwrite(descriptor, line, line.count, 0) != line.count {
-            guard Self.lastErrorIsDiskFull else {
-                defer { close(descriptor) }
-                throw FileSystem.errnoError("write", path)
-            }
-            // The disk is full. Go on without writing the process id, which only serves an error message. Delete the reserve file, to free
-            // space for the writes that follow.
-            unlink(reserve)
-        }
-        self.descriptor = descriptor
+        guard let file = descriptors.last, ftruncate(file, 0) != 0 || pwrite(file, line, line.count, 0) != line.count else { return }
+        guard Self.lastErrorIsDiskFull else { throw FileSystem.errnoError("write", path) }
+        // Go on without the process ID, and free space for the writes that follow.
+        unlink(reserve)
     }
 
-    /// Takes a shared lock, which keeps a node from starting while a tool reads its files. It writes nothing. If there is no `LOCK` file,
-    /// no node has ever run there, and nothing is locked.
+    /// Takes a shared lock, which keeps a node from starting while tools read its files. It writes nothing.
     package init(reading directory: String) throws(StorageError) {
-        let path = directory + "/LOCK"
-        descriptor = open(path, O_RDONLY | O_CLOEXEC)
-        guard descriptor >= 0 else {
-            if errno == ENOENT { return }
-            throw FileSystem.errnoError("open", path)
-        }
-        // Take a shared lock, so that several tools can read at the same time. Also, network file systems refuse an exclusive lock on a
-        // read-only descriptor.
-        guard flock(descriptor, LOCK_SH | LOCK_NB) == 0 else {
-            guard errno == EWOULDBLOCK else { throw FileSystem.errnoError("lock", path) }
-            throw StorageError(.inUse, "\(directory) is in use by \(Self.describeLockOwner(descriptor)): stop it first")
-        }
+        descriptors = try Self.lock(directory, as: LOCK_SH, advice: "stop it first") { open(directory + "/LOCK", O_RDONLY | O_CLOEXEC) }
     }
 
     /// Unlocks the directory. The caller must have closed its files first, since another process may open them from now on.
     package func release() {
-        if descriptor >= 0 { flock(descriptor, LOCK_UN) }
+        for descriptor in descriptors { flock(descriptor, LOCK_UN) }
     }
 
     deinit {
-        if descriptor >= 0 { close(descriptor) }
+        for descriptor in descriptors { close(descriptor) }
     }
 
-    private static func describeLockOwner(_ descriptor: Int32) -> String {
-        var bytes = [UInt8](repeating: 0, count: 20)
-        let count = pread(descriptor, &bytes, bytes.count, 0)
-        let digits = bytes.prefix(max(count, 0)).prefix { $0 != UInt8(ascii: "\n") }
+    /// The directory comes first, so that a refused process creates no `LOCK`.
+    private static func lock(_ directory: String, as mode: Int32, advice: String, openFile: () -> Int32) throws(StorageError) -> [Int32] {
+        var descriptors: [Int32] = []
+        func add(_ descriptor: Int32, _ path: String, isOptional: Bool) throws(StorageError) {
+            guard descriptor >= 0 else {
+                guard mode == LOCK_SH, errno == ENOENT || errno == EACCES && isOptional else { throw FileSystem.errnoError("open", path) }
+                return
+            }
+            descriptors.append(descriptor)
+            guard flock(descriptor, mode | LOCK_NB) != 0 else { return }
+            if errno == EWOULDBLOCK { throw StorageError(.inUse, "\(directory) is in use by \(owner(of: directory)): \(advice)") }
+            // Some network file systems lock no directories.
+            if !isOptional { throw FileSystem.errnoError("lock", path) }
+        }
+        do throws(StorageError) {
+            try add(open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC), directory, isOptional: true)
+            try add(openFile(), directory + "/LOCK", isOptional: false)
+        } catch {
+            for descriptor in descriptors { close(descriptor) }
+            throw error
+        }
+        return descriptors
+    }
+
+    private static func owner(of directory: String) -> String {
+        let digits = (try? FileSystem().read(directory + "/LOCK", at: 0, count: 20))?.prefix { $0 != UInt8(ascii: "\n") } ?? []
         guard let process = Int32(String(decoding: digits, as: UTF8.self)) else { return "another process" }
         // If the process id in the file is not in use, the lock belongs to a read-only tool, which writes no id, or to a process in another
         // container.
