@@ -19,6 +19,9 @@ HISTORIES ?= 30
 MINUTES ?= 10
 # For `make test-damage`: the number of random ones.
 DAMAGES ?= 10
+# For `make test-sqlite`.
+SQLITES ?=
+SQLITE_TESTS = \.(FileLayer|WriteOrder|PageSum|LogIndex|MixedFiles|Recovery|Ledger|View)Tests/|theREADMEPrints
 # For `make explore`.
 SCENARIOS ?= --all
 # For `make test` and `make mutants`.
@@ -31,7 +34,7 @@ COUNTS ?= check
 FORMATTED = Package.swift Sources Tests Benchmarks
 
 .DEFAULT_GOAL := help
-.PHONY: help build install uninstall package test-package demo test-program test test-long test-upgrade test-past test-damage soak second-opinion simulator simulate fuzz explore mutants verify fix bench bench-recovery bench-docs bench-counts clean dependencies
+.PHONY: help build install uninstall package test-package demo test-program test test-long test-sqlite test-upgrade test-past test-damage soak second-opinion simulator simulate fuzz explore mutants verify fix bench bench-recovery bench-docs bench-counts clean dependencies
 
 help: ## list the tasks
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-14s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -73,6 +76,14 @@ test: test-program ## run the quick tests of every kind (options: ONLY=LedgerTes
 test-long: test-program build simulator ## run the long tests, the upgrade, and all tests of clusters, on the optimized programs
 	$(WITH_RELEASED) DECREE_EXECUTABLE="$(CURDIR)/.build/release/decree" DECREE_SIMULATOR="$(CURDIR)/.build/release/decree-simulate" \
 		$(TEST) --long --jobs $$((2 * $$(nproc)))
+
+test-sqlite: test-program ## run the tests of the files on other versions of SQLite (options: SQLITES="folders with a libsqlite3.so.0")
+	@[ -n "$(SQLITES)" ] || { echo "error: name the folders in SQLITES" >&2; exit 1; }
+	@for folder in $(SQLITES); do \
+		[ -e "$$folder/libsqlite3.so.0" ] || { echo "error: $$folder has no libsqlite3.so.0" >&2; exit 1; }; \
+		echo "on $$(realpath "$$folder/libsqlite3.so.0"):"; \
+		LD_LIBRARY_PATH="$$(realpath "$$folder")" $(TEST) -- '$(SQLITE_TESTS)' || exit 1; \
+	done
 
 test-upgrade: test-program ## upgrade a real cluster from the last release, node by node, under load
 	$(WITH_RELEASED) $(TEST) ClusterTests/upgrade

@@ -1,8 +1,9 @@
 package import DecreeCSQLite
 import Glibc
 
-/// Stands between SQLite and an open database or write-ahead log of any VFS. It gathers a log's frames (`FrameBuffer`), and checks
-/// its index (`IndexChecker`). It may check pages (`PageChecker`), keep out others' checkpoints (`CheckpointGuard`), and pace writes.
+/// Stands between SQLite and an open database or write-ahead log of any VFS. It puts a log's frames together
+/// (`FrameAssembler`), gathers them (`FrameBuffer`), and checks its index (`IndexChecker`). It may check pages (`PageChecker`), keep out
+/// others' checkpoints (`CheckpointGuard`), and pace writes.
 ///
 /// A paced file is synced after each 256 KiB, and the writer rests. Without this, a checkpoint of thousands of pages would leave them all to
 /// the one sync at its end. Every other sync, the ledgers' too, would have to wait for as long as the disk takes for that.
@@ -49,8 +50,11 @@ package final class FileLayer {
 
     private let file: File
     private let base: UnsafePointer<sqlite3_io_methods>
-    /// Nil for a database.
-    private var frames: FrameBuffer?
+    private let isLog: Bool
+    private var assembler = FrameAssembler()
+    private var frames = FrameBuffer()
+    /// Of a database: SQLite has ended a transaction without writing all of its commit.
+    private var hasLostCommit: Bool = false
     /// Of a database.
     private var log: FileLayer?
     /// A database shares both checkers with its log.
@@ -70,7 +74,7 @@ package final class FileLayer {
         self.isWritable = isWritable
         self.file = file
         self.base = base
-        frames = isLog ? FrameBuffer() : nil
+        self.isLog = isLog
         self.pacing = pacing
         pace = pacing?.rests == true ? WritePace(at: .now) : nil
     }
@@ -94,8 +98,6 @@ package final class FileLayer {
     }
 
     static func isWritable(_ database: UnsafeMutablePointer<sqlite3_file>?) -> Bool { of(database).isWritable }
-
-    private var isLog: Bool { frames != nil }
 
     /// Reads the file as it is, while it is open. It does not refer to this layer, which keeps the checker that gets it.
     private var reader: IndexChecker.Read { { [file, base] in base.pointee.xRead(file, $0.baseAddress, Int32($0.count), Int64($1)) } }
@@ -131,7 +133,7 @@ package final class FileLayer {
             let table: UnsafeMutablePointer<Table> = FileLayer.table(of: file)
             let layer: FileLayer = table.move().layer
             table.deallocate()
-            if layer.frames.take() != nil { layer.checker?.isLogOpen = false }
+            if layer.isLog { layer.checker?.isLogOpen = false }
             file?.pointee.pMethods = layer.base
             return layer.base.pointee.xClose(file)
         }
@@ -145,14 +147,19 @@ package final class FileLayer {
             }
             return indexChecker?.writeFile(at: Int(offset), write) ?? write()
         }
-        var code = indexChecker?.willWriteLog(bytes, at: Int(offset)) ?? SQLITE_OK
-        if code == SQLITE_OK { code = checker?.willWriteLog(bytes, at: Int(offset)) ?? SQLITE_OK }
-        return code == SQLITE_OK ? frames?.write(bytes, at: offset, writeThrough) ?? code : code
+        return assembler.write(bytes, at: Int(offset), to: writeLog)
+    }
+
+    private func writeLog(_ content: FrameAssembler.Content, _ bytes: UnsafeRawBufferPointer, at offset: Int, isDue: Bool) -> Int32 {
+        var code = indexChecker?.willWriteLog(content, bytes) ?? SQLITE_OK
+        if code == SQLITE_OK { code = checker?.willWriteLog(content, bytes) ?? SQLITE_OK }
+        return code == SQLITE_OK ? frames.write(bytes, at: Int64(offset), isDue: isDue, writeThrough) : code
     }
 
     private func read(into bytes: UnsafeMutableRawBufferPointer, at offset: Int64) -> Int32 {
         guard readGate?.admits(bytes.count) != false else { return SQLITE_IOERR }
-        let code: Int32 = frames?.willRead(count: Int32(bytes.count), at: offset, writeThrough) ?? SQLITE_OK
+        var code = assembler.flush(to: writeLog)
+        if code == SQLITE_OK { code = frames.willRead(count: Int32(bytes.count), at: offset, writeThrough) }
         guard code == SQLITE_OK else { return code }
         func read() -> Int32 { isLog ? readLog(into: bytes, at: Int(offset)) : readFile(into: bytes, at: Int(offset)) }
         return NonblockingReads.current?.perform(read) ?? read()
@@ -233,18 +240,21 @@ package final class FileLayer {
             indexChecker?.beginCheckpoint()
         }
         if operation == SQLITE_FCNTL_CKPT_DONE { indexChecker?.endCheckpoint() }
-        if operation == SQLITE_FCNTL_COMMIT_PHASETWO { checker?.recordCommit() }
+        if operation == SQLITE_FCNTL_COMMIT_PHASETWO {
+            guard !hasLostCommit else { return SQLiteError.unforeseenCall }
+            checker?.recordCommit()
+        }
         return base.pointee.xFileControl(file, operation, argument)
     }
 
     private func flushed(_ next: (FileLayer) -> Int32) -> Int32 {
-        let code: Int32 = frames?.flush(writeThrough) ?? SQLITE_OK
+        var code = assembler.flush(to: writeLog)
+        if code == SQLITE_OK { code = frames.flush(writeThrough) }
         return code == SQLITE_OK ? next(self) : code
     }
 
-    /// Frames that are left have been rolled back. Written later, they would land among those of another writer.
     private func lock(_ first: Int32, count: Int32, flags: Int32) -> Int32 {
-        if first == LogIndex.writeLock, flags & SQLITE_SHM_UNLOCK != 0, log?.frames != nil { log?.frames = FrameBuffer() }
+        if first == LogIndex.writeLock, flags & SQLITE_SHM_UNLOCK != 0 { dropUnwrittenFrames() }
         // A reader takes this lock too, to repair the log's index.
         if first == LogIndex.writeLock, flags & SQLITE_SHM_LOCK != 0, isWritable { checker?.beginTransaction() }
         let isReadLock = first >= LogIndex.firstReadLock && flags & SQLITE_SHM_SHARED != 0
@@ -255,10 +265,21 @@ package final class FileLayer {
         }
         var code = lockGuarded(first, count, flags)
         guard code == SQLITE_OK, let indexChecker else { return code }
-        if first == LogIndex.writeLock { indexChecker.beginWriting() }
+        if first == LogIndex.writeLock {
+            indexChecker.beginWriting()
+            log?.assembler.reset(frameCount: indexChecker.frameCount)
+        }
         if isReadLock { code = indexChecker.beginReading() }
         if code != SQLITE_OK { _ = lock(first, count: count, flags: SQLITE_SHM_UNLOCK | SQLITE_SHM_SHARED) }
         return code
+    }
+
+    /// Frames that are left have been rolled back. Written later, they would land among those of another writer.
+    private func dropUnwrittenFrames() {
+        guard let log else { return }
+        if log.assembler.hasIncompleteCommit { hasLostCommit = true }
+        log.assembler.reset(frameCount: nil)
+        log.frames = FrameBuffer()
     }
 
     private func lockGuarded(_ first: Int32, _ count: Int32, _ flags: Int32) -> Int32 {

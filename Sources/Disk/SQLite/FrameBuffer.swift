@@ -1,40 +1,28 @@
 import DecreeCSQLite
 
-/// Gathers the frames of a transaction for one write to the write-ahead log. SQLite writes each frame's header and its page apart, and the
-/// calls cost the kernel more than the bytes do. Format: <https://www.sqlite.org/fileformat2.html#the_write_ahead_log>.
+/// Gathers the frames of a transaction for one write to the write-ahead log, since the calls cost the kernel more than the bytes do.
 ///
 /// Only frames that commit nothing stay here, and no other connection reads those. The frame that commits takes them all to the file, before
 /// SQLite syncs or shows it. The owner has to `flush` before it syncs, measures or truncates the file.
 struct FrameBuffer {
     typealias Write = (UnsafeRawBufferPointer, _ offset: Int64) -> Int32
 
-    private static let headerBytes: Int = 24
-    /// In a frame's header, the number here is 0 unless the frame commits.
-    private static let commitOffset: Int = 4
-    /// SQLite's own VFS writes less than 128 KiB at once, and a page may have 64 KiB.
+    /// SQLite's own VFS writes less than 128 KiB at once.
     private static let gatheredBytesMax: Int = 60 << 10
 
     private var bytes: [UInt8] = []
     private var start: Int64 = 0
-    /// The last write was the header of a frame that commits nothing.
-    private var awaitsPlainPage: Bool = false
-    /// Where the last read began, unless a write has followed.
-    private var readOffset: Int64?
 
     private var end: Int64 { start + Int64(bytes.count) }
 
-    mutating func write(_ chunk: UnsafeRawBufferPointer, at offset: Int64, _ write: Write) -> Int32 {
+    mutating func write(_ chunk: UnsafeRawBufferPointer, at offset: Int64, isDue: Bool, _ write: Write) -> Int32 {
         if offset != end {
             let code: Int32 = flush(write)
             guard code == SQLITE_OK else { return code }
             start = offset
         }
-        // SQLite reads a frame before it corrects the checksum in its header. No page follows then.
-        let isNewHeader: Bool = readOffset.take() != offset && chunk.count == Self.headerBytes
-        let isPlainHeader: Bool = isNewHeader && chunk.loadUnaligned(fromByteOffset: Self.commitOffset, as: UInt32.self) == 0
-        let isPlainPage: Bool = exchange(&awaitsPlainPage, with: isPlainHeader) && !bytes.isEmpty
         bytes.append(contentsOf: chunk)
-        if isNewHeader || (isPlainPage && bytes.count < Self.gatheredBytesMax) { return SQLITE_OK }
+        guard isDue || bytes.count >= Self.gatheredBytesMax else { return SQLITE_OK }
         let code: Int32 = flush(write)
         // A commit that has failed must not reach the file later.
         if code != SQLITE_OK { bytes.removeLast(chunk.count) }
@@ -42,8 +30,7 @@ struct FrameBuffer {
     }
 
     mutating func willRead(count: Int32, at offset: Int64, _ write: Write) -> Int32 {
-        readOffset = offset
-        return offset < end && offset + Int64(count) > start ? flush(write) : SQLITE_OK
+        offset < end && offset + Int64(count) > start ? flush(write) : SQLITE_OK
     }
 
     /// After an error the frames stay, since SQLite may go on with the transaction.

@@ -16,6 +16,9 @@ struct SQLiteError: CustomStringConvertible {
     static let pageMismatch = SQLITE_IOERR | 32 << 8
     /// `SQLITE_IOERR_VNODE`, which SQLite leaves to extensions. The `-shm` was wrong, which says nothing against the other files.
     static let indexMismatch = SQLITE_IOERR | 27 << 8
+    /// `SQLITE_IOERR_CONVPATH`, which SQLite uses only on Windows. The library has made a call that `FileLayer` can't follow, which says
+    /// nothing against the files.
+    static let unforeseenCall = SQLITE_IOERR | 26 << 8
     /// `SQLITE_IOERR_CORRUPTFS`: the disk can't read a sector. A statement reports that as `SQLITE_CORRUPT`, and other calls do not.
     private static let badSector = SQLITE_IOERR | 33 << 8
 
@@ -31,6 +34,7 @@ struct SQLiteError: CustomStringConvertible {
             switch code {
             case Self.pageMismatch: "a page does not match its sum"
             case Self.indexMismatch: "its -shm does not match its -wal, and is made again when the file is next opened"
+            case Self.unforeseenCall: "this system's SQLite \(SQLiteLibrary.version) uses its files in a way that this decree does not know"
             default: message
             }
     }

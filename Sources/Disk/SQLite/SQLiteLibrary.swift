@@ -2,10 +2,12 @@ import DecreeCSQLite
 
 /// SQLite as a whole.
 package enum SQLiteLibrary {
+    static var version: String { String(cString: sqlite3_libversion()) }
+
     /// Why the system's library can't be used. The views have the operator `->>`, and an older SQLite calls such a file malformed.
     package static var problem: String? {
         guard sqlite3_libversion_number() < 3_038_000 else { return nil }
-        return "this system's SQLite \(String(cString: sqlite3_libversion())) is too old: install libsqlite3 3.38 or newer, "
+        return "this system's SQLite \(version) is too old: install libsqlite3 3.38 or newer, "
             + "or name a folder that has it in LD_LIBRARY_PATH"
     }
 

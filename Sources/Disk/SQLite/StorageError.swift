@@ -99,6 +99,8 @@ package struct StorageError: Error, Hashable, Sendable, CustomStringConvertible 
         case .inputOutput where error.mayBeFailedCreation && Self.lacksInodes(beside: path):
             self.init(.full, "\(path): the disk has no room for more files (inodes); delete other files there and try again")
         case .inputOutput where error.code == SQLiteError.indexMismatch: self.init(.inputOutput, "\(path): \(error); start again")
+        case .inputOutput where error.code == SQLiteError.unforeseenCall:
+            self.init(.inputOutput, "\(path): \(error); upgrade decree, or name a folder with another libsqlite3 in LD_LIBRARY_PATH")
         case .inputOutput: self.init(.inputOutput, "\(path): \(Self.causeAndAdvice(of: error)), then start again")
         case .other, .foreign, .inUse, .newerVersion, .interrupted: self.init(.other, "\(path): \(error)")
         }

@@ -14,8 +14,6 @@ final class PageChecker {
     /// Set from the beginning of a checkpoint until its first read.
     var isCheckpointBeginning = false
     var isLogOpen = false
-    /// The frame whose header was written last. `pageCount` is 0 unless it commits.
-    private var header: (index: Int, page: UInt32, pageCount: Int)?
     /// The commit that is on its way into the write-ahead log.
     private var prepared: (index: Int, pageCount: Int)?
     /// A checkpoint writes each page right after it has read its frame.
@@ -33,9 +31,15 @@ final class PageChecker {
         // SQLite reads the header's counter by itself, which decides only whether it keeps its cache.
         if index == 0, start > 0 { return read(bytes, offset) }
         guard start + bytes.count <= Self.pageBytes else { return refuse("its header names another page size") }
-        // Newer libraries read parts of overflow pages.
-        return withUnsafeTemporaryAllocation(byteCount: Self.pageBytes, alignment: 8) { whole in
-            let code = readPage(index + 1, into: whole, read)
+        return readPart(from: start, into: bytes) { readPage(index + 1, into: $0, read) }
+    }
+
+    /// Newer libraries read parts of overflow pages, and only a whole page has a checksum.
+    private func readPart(from start: Int, into bytes: UnsafeMutableRawBufferPointer, _ readWhole: (UnsafeMutableRawBufferPointer) -> Int32)
+        -> Int32
+    {
+        withUnsafeTemporaryAllocation(byteCount: Self.pageBytes, alignment: 8) { whole in
+            let code = readWhole(whole)
             bytes.copyMemory(from: UnsafeRawBufferPointer(rebasing: whole[start..<start + bytes.count]))
             return code
         }
@@ -53,14 +57,15 @@ final class PageChecker {
     }
 
     func writeFile(_ bytes: UnsafeRawBufferPointer, at offset: Int, _ write: () -> Int32) -> Int32 {
-        guard bytes.count == Self.pageBytes else { return refuse("its header names another page size") }
+        guard bytes.count == Self.pageBytes else { return SQLiteError.unforeseenCall }
         let page = offset / Self.pageBytes + 1
         guard isLogOpen else {
             let (code, checksum) = (write(), PageChecksum.of(bytes, page: page))
             if code == SQLITE_OK { checksums.map.withLock { $0.recordWrite(of: page, checksum: checksum) } }
             return code
         }
-        guard let index = lastReadFrame.take(), checksums.map.withLock({ $0.frame(index)?.page }) == UInt32(page) else {
+        guard let index = lastReadFrame.take() else { return SQLiteError.unforeseenCall }
+        guard checksums.map.withLock({ $0.frame(index)?.page }) == UInt32(page) else {
             return refuse("its -shm names the wrong frame for page \(page)")
         }
         let code = write()
@@ -83,11 +88,18 @@ final class PageChecker {
 
     func readLog(into bytes: UnsafeMutableRawBufferPointer, at offset: Int, _ read: Read) -> Int32 {
         if exchange(&isCheckpointBeginning, with: false), case let code = checkUncopiedFrames(read), code != SQLITE_OK { return code }
-        let code = read(bytes, offset)
         let (index, start) = LogLayout.position(at: offset)
         // SQLite reads a frame with its header only for its own checksum.
-        guard start == LogLayout.frameHeaderBytes, code == SQLITE_OK || code == SQLiteError.shortRead else { return code }
-        guard bytes.count == Self.pageBytes, let version = checksums.map.withLock({ $0.frame(index) }),
+        guard start >= LogLayout.frameHeaderBytes else { return read(bytes, offset) }
+        guard start + bytes.count <= LogLayout.frameBytes else { return SQLiteError.unforeseenCall }
+        if bytes.count == Self.pageBytes { return readPage(ofFrame: index, into: bytes, read) }
+        return readPart(from: start - LogLayout.frameHeaderBytes, into: bytes) { readPage(ofFrame: index, into: $0, read) }
+    }
+
+    private func readPage(ofFrame index: Int, into bytes: UnsafeMutableRawBufferPointer, _ read: Read) -> Int32 {
+        let code = read(bytes, LogLayout.offset(ofFrame: index) + LogLayout.frameHeaderBytes)
+        guard code == SQLITE_OK || code == SQLiteError.shortRead else { return code }
+        guard let version = checksums.map.withLock({ $0.frame(index) }),
             version.checksum == PageChecksum.of(UnsafeRawBufferPointer(bytes), page: Int(version.page))
         else { return refuse(frame: index) }
         lastReadFrame = index
@@ -112,23 +124,29 @@ final class PageChecker {
         }
     }
 
-    /// The sums of a commit are durable before its last frame is written. So any program may checkpoint it, also after a crash.
-    func willWriteLog(_ bytes: UnsafeRawBufferPointer, at offset: Int) -> Int32 {
-        guard offset > 0 else { return restartLog() }
-        let (index, start) = LogLayout.position(at: offset)
-        if start == 0, bytes.count == LogLayout.frameHeaderBytes {
-            let frame = LogLayout.FrameHeader(bytes)
-            header = (index, frame.page, frame.pageCount)
-            return SQLITE_OK
+    func willWriteLog(_ content: FrameAssembler.Content, _ bytes: UnsafeRawBufferPointer) -> Int32 {
+        switch content {
+        case .logHeader: return restartLog()
+        case .frame(let index):
+            let header = LogLayout.FrameHeader(bytes)
+            let code = record(UnsafeRawBufferPointer(rebasing: bytes[LogLayout.frameHeaderBytes...]), of: header.page, inFrame: index)
+            return code == SQLITE_OK && header.pageCount > 0 ? prepareCommit(through: index, pageCount: header.pageCount) : code
+        case .page(let index):
+            guard let page = checksums.map.withLock({ $0.frame(index)?.page }) else {
+                return refuse("another program has changed its -wal")
+            }
+            return record(bytes, of: page, inFrame: index)
+        case .fragment: return SQLITE_OK
         }
-        // A transaction that writes a page again overwrites its frame, without the header.
-        let own = header.take().flatMap { $0.index == index ? $0 : nil }
-        guard bytes.count == Self.pageBytes, let page = own?.page ?? checksums.map.withLock({ $0.frame(index)?.page }) else {
-            return refuse("its -wal has frames of another size")
-        }
+    }
+
+    private func record(_ bytes: UnsafeRawBufferPointer, of page: UInt32, inFrame index: Int) -> Int32 {
         let version = PageVersion(page: page, checksum: PageChecksum.of(bytes, page: Int(page)))
-        guard checksums.map.withLock({ $0.recordFrame(index, version) }) else { return refuse("another program has changed its -wal") }
-        guard let pageCount = own?.pageCount, pageCount > 0 else { return SQLITE_OK }
+        return checksums.map.withLock { $0.recordFrame(index, version) } ? SQLITE_OK : refuse("another program has changed its -wal")
+    }
+
+    /// The sums of a commit are durable before its last frame is written. So any program may checkpoint it, also after a crash.
+    private func prepareCommit(through index: Int, pageCount: Int) -> Int32 {
         prepared = (index, pageCount)
         let versions = checksums.map.withLock { $0.uncommitted(through: index) }
         return Self.code { () throws(StorageError) in
@@ -139,7 +157,6 @@ final class PageChecker {
     /// A transaction that has failed may have left frames.
     func beginTransaction() {
         isCheckpointBeginning = false
-        header = nil
         prepared = nil
         checksums.map.withLock { $0.dropUncommitted() }
     }

@@ -19,8 +19,6 @@ final class IndexChecker {
     private var isWriting = false
     private var hasWritten = false
     private var isCheckpointing = false
-    /// The frame whose header was written last.
-    private var written: (frame: Int, header: LogLayout.FrameHeader)?
     /// A checkpoint writes each page right after it has read its frame.
     private var lastReadFrame: Int?
     /// The first of its own frames that the writer has ignored. That is right only after a rollback.
@@ -56,6 +54,9 @@ final class IndexChecker {
             && index.findsNewestFrames(of: known.frames.prefix(known.committedCount).map(\.page), from: copiedCount)
     }
 
+    /// The number of frames behind which SQLite appends. Nil if it has yet to rebuild the index.
+    var frameCount: Int? { index.header?.frameCount }
+
     func invalidateIndex() { index.invalidate() }
 
     /// SQLite has a read lock. It begins again if the header changes around this call, so the one read here is its snapshot.
@@ -81,7 +82,6 @@ final class IndexChecker {
         // A read transaction that stays open sees its own commit.
         if exchange(&hasWritten, with: false), snapshot != nil { snapshot = header }
         isWriting = false
-        written = nil
         firstIgnoredFrame = .max
     }
 
@@ -118,7 +118,7 @@ final class IndexChecker {
     func willReadLog(at offset: Int) -> Int32 {
         let (frame, start) = LogLayout.position(at: offset)
         // SQLite reads a frame with its header only for its own checksum.
-        guard start == LogLayout.frameHeaderBytes else { return SQLITE_OK }
+        guard start >= LogLayout.frameHeaderBytes else { return SQLITE_OK }
         if case let code = learnFrames(), code != SQLITE_OK { return code }
         guard let snapshot else { return SQLITE_OK }
         let isRight = log.state.withLock { state in
@@ -148,17 +148,19 @@ final class IndexChecker {
 
     // MARK: Writes
 
-    func willWriteLog(_ bytes: UnsafeRawBufferPointer, at offset: Int) -> Int32 {
+    func willWriteLog(_ content: FrameAssembler.Content, _ bytes: UnsafeRawBufferPointer) -> Int32 {
         hasWritten = true
-        guard offset > 0 else { return willRestartLog(salt: LogLayout.salt(inHeader: bytes)) }
-        if case let code = learnFrames(), code != SQLITE_OK { return code }
-        let (frame, start) = LogLayout.position(at: offset)
-        if start == 0, bytes.count == LogLayout.frameHeaderBytes {
-            written = (frame, LogLayout.FrameHeader(bytes))
-            return SQLITE_OK
+        switch content {
+        case .logHeader: return LogLayout.salt(inHeader: bytes).map(willRestartLog) ?? SQLiteError.unforeseenCall
+        case .frame(let frame): return willWrite(frame, LogLayout.FrameHeader(bytes))
+        case .page(let frame): return willWrite(frame, nil)
+        case .fragment: return SQLITE_OK
         }
-        // A transaction that writes a page again overwrites its frame, without the header.
-        let header = written.take().flatMap { $0.frame == frame ? $0.header : nil }
+    }
+
+    /// `header` is nil if a transaction writes a page again, and so overwrites its frame.
+    private func willWrite(_ frame: Int, _ header: LogLayout.FrameHeader?) -> Int32 {
+        if case let code = learnFrames(), code != SQLITE_OK { return code }
         let isRight = log.state.withLock { state in
             guard let snapshot, state.salt == snapshot.salt, frame <= state.frames.count else { return true }
             guard frame >= state.committedCount, frame <= firstIgnoredFrame else { return false }

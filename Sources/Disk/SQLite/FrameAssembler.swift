@@ -1,0 +1,158 @@
+import DecreeCSQLite
+
+/// Puts SQLite's writes to a write-ahead log together into whole frames, and passes those on in the log's order.
+///
+/// The order and the sizes of these writes depend on the library. SQLite 3.54 writes a frame's header before its page, 3.55 writes it
+/// afterwards, and padding splits a write at any byte. So only the offsets say what the bytes are. Results are SQLite's codes.
+struct FrameAssembler {
+    /// What a run of bytes is to the log.
+    enum Content {
+        case logHeader
+        /// A frame's header and its page.
+        case frame(Int)
+        /// A new page for a frame of this transaction, whose header stays.
+        case page(ofFrame: Int)
+        /// A header with a corrected checksum, or a part of a frame that SQLite reads or syncs before it writes the rest.
+        case fragment
+    }
+
+    /// `isDue` says that the bytes belong to a commit, so they and all earlier ones have to reach the file now.
+    typealias Receiver = (Content, UnsafeRawBufferPointer, _ offset: Int, _ isDue: Bool) -> Int32
+
+    /// The frames that are not passed on yet. With today's libraries there is at most one.
+    private var parts: [PartialFrame] = []
+    private var spare: PartialFrame?
+    /// The frame behind the last one that was passed on. Nil if that is unknown.
+    private var end: Int?
+    /// Whether that last frame commits. SQLite may then only correct checksums, or add frames.
+    private var hasCommitted: Bool = false
+
+    /// Whether a frame that commits was never passed on. SQLite would believe in a commit that the file lacks.
+    var hasIncompleteCommit: Bool { parts.contains(where: \.commits) }
+
+    /// Drops what is left of a transaction that was rolled back. The next one appends to a log with `frameCount` frames.
+    mutating func reset(frameCount: Int?) {
+        parts.removeAll(keepingCapacity: true)
+        end = frameCount
+        hasCommitted = false
+    }
+
+    mutating func write(_ bytes: UnsafeRawBufferPointer, at offset: Int, to receive: Receiver) -> Int32 {
+        var done = 0
+        while done < bytes.count {
+            let (index, start) =
+                offset + done < LogLayout.headerBytes ? (PartialFrame.logHeader, offset + done) : LogLayout.position(at: offset + done)
+            var code = passOnChanges(except: index, to: receive)
+            guard code == SQLITE_OK else { return code }
+            let part = part(at: index)
+            done += part.add(UnsafeRawBufferPointer(rebasing: bytes[done...]), at: start)
+            code = passOn(part, to: receive)
+            guard code == SQLITE_OK else { return code }
+        }
+        return SQLITE_OK
+    }
+
+    /// Passes on all bytes so far, since SQLite is about to read, measure, truncate or sync the log.
+    mutating func flush(to receive: Receiver) -> Int32 {
+        var code = passOnChanges(except: nil, to: receive)
+        for part in parts {
+            for range in part.ranges where code == SQLITE_OK { code = part.pass(range, as: .fragment, isDue: false, to: receive) }
+        }
+        return code
+    }
+
+    private mutating func passOn(_ part: PartialFrame, to receive: Receiver) -> Int32 {
+        if part.index == PartialFrame.logHeader {
+            guard part.isWhole else { return SQLITE_OK }
+            reset(frameCount: 0)
+            return part.pass(part.whole, as: .logHeader, isDue: true, to: receive)
+        }
+        if hasCommitted, part.index < end ?? 0 { return passOnCorrection(part, to: receive) }
+        while let next = parts.first(where: { $0.isWhole && $0.index <= end ?? $0.index }) {
+            // After an error SQLite takes this frame for unwritten.
+            remove(next)
+            let code = next.pass(next.whole, as: .frame(next.index), isDue: next.commits, to: receive)
+            guard code == SQLITE_OK else { return code }
+            end = next.index + 1
+            hasCommitted = next.commits
+        }
+        return SQLITE_OK
+    }
+
+    /// No call may follow before SQLite shows the commit to readers, so a corrected checksum can't wait.
+    private mutating func passOnCorrection(_ part: PartialFrame, to receive: Receiver) -> Int32 {
+        guard part.ranges.allSatisfy({ $0.upperBound <= LogLayout.frameHeaderBytes }) else { return SQLiteError.unforeseenCall }
+        remove(part)
+        return part.pass(part.ranges[0], as: .fragment, isDue: true, to: receive)
+    }
+
+    /// A page for a frame that was passed on may still get a new header, as after a rollback to a savepoint. Once SQLite has turned to
+    /// something else, it is known to overwrite only the page.
+    private mutating func passOnChanges(except current: Int?, to receive: Receiver) -> Int32 {
+        while let part = parts.first(where: { $0.index != current && $0.index < end ?? 0 && $0.hasOnlyPage }) {
+            let code = part.pass(PartialFrame.page, as: .page(ofFrame: part.index), isDue: false, to: receive)
+            guard code == SQLITE_OK else { return code }
+            remove(part)
+        }
+        return SQLITE_OK
+    }
+
+    private mutating func part(at index: Int) -> PartialFrame {
+        if let part = parts.first(where: { $0.index == index }) { return part }
+        let part = spare.take() ?? PartialFrame()
+        part.begin(at: index)
+        parts.append(part)
+        return part
+    }
+
+    private mutating func remove(_ part: PartialFrame) {
+        parts.removeAll { $0 === part }
+        spare = part
+    }
+}
+
+/// The bytes that SQLite has written of one frame, or of the log's header.
+private final class PartialFrame {
+    /// The index that stands for the log's header.
+    static let logHeader: Int = -1
+    static let page: Range<Int> = LogLayout.frameHeaderBytes..<LogLayout.frameBytes
+
+    private(set) var index: Int = 0
+    /// The parts of `bytes` that are written, in the order of their writes.
+    private(set) var ranges: [Range<Int>] = []
+    private let bytes: UnsafeMutableRawBufferPointer = .allocate(byteCount: LogLayout.frameBytes, alignment: 8)
+
+    deinit { bytes.deallocate() }
+
+    var whole: Range<Int> { 0..<(index == Self.logHeader ? LogLayout.headerBytes : LogLayout.frameBytes) }
+    var isWhole: Bool { has(whole) }
+    var hasOnlyPage: Bool { has(Self.page) && ranges.allSatisfy { $0.lowerBound >= Self.page.lowerBound } }
+
+    var commits: Bool {
+        index != Self.logHeader && has(0..<LogLayout.frameHeaderBytes) && LogLayout.FrameHeader(UnsafeRawBufferPointer(bytes)).pageCount > 0
+    }
+
+    func begin(at index: Int) {
+        self.index = index
+        ranges.removeAll(keepingCapacity: true)
+    }
+
+    /// Takes as much of `chunk` as belongs here, and returns that count.
+    func add(_ chunk: UnsafeRawBufferPointer, at start: Int) -> Int {
+        let range = start..<min(start + chunk.count, whole.upperBound)
+        UnsafeMutableRawBufferPointer(rebasing: bytes[range]).copyMemory(from: UnsafeRawBufferPointer(rebasing: chunk[..<range.count]))
+        ranges.append(range)
+        return range.count
+    }
+
+    func pass(_ range: Range<Int>, as content: FrameAssembler.Content, isDue: Bool, to receive: FrameAssembler.Receiver) -> Int32 {
+        let start = index == Self.logHeader ? 0 : LogLayout.offset(ofFrame: index)
+        return receive(content, UnsafeRawBufferPointer(rebasing: bytes[range]), start + range.lowerBound, isDue)
+    }
+
+    private func has(_ wanted: Range<Int>) -> Bool {
+        var next = wanted.lowerBound
+        while next < wanted.upperBound, let range = ranges.first(where: { $0.contains(next) }) { next = range.upperBound }
+        return next >= wanted.upperBound
+    }
+}
