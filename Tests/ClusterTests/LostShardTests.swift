@@ -9,6 +9,26 @@ extension ClusterTests {
         private static let whole = "  low: { keys: '*', nodes: [dc1] }"
         private static let split = "  low: { keys: ..m, nodes: [dc1] }\n  high: { keys: m.., from: low, nodes: [dc2] }"
 
+        @Test(.timeLimit(.minutes(4))) func aShardWhoseVolumeIsLateServesNothingUntilItIsMounted() async throws {
+            try await withCluster(try Cluster(shards: Self.whole)) { cluster in
+                let (late, volume) = (cluster.nodes[0], cluster.directory + "/volume")
+                try cluster.startAll()
+                cluster.insist("SET", "visits", "1000")
+                cluster.kill([late])
+                try FileManager.default.moveItem(atPath: cluster.data(of: late), toPath: volume)
+                try cluster.start(late)
+                cluster.expectFailure(naming: "low has begun empty")
+                let reply = try? RESPClient.ask(late.client, ["INCR", "visits"], seconds: 30)
+                cluster.expect(reply?.isRefusal == true, "INCR answers \(String(describing: reply))")
+
+                cluster.kill([late])
+                try FileManager.default.removeItem(atPath: cluster.data(of: late))
+                try FileManager.default.moveItem(atPath: volume, toPath: cluster.data(of: late))
+                try cluster.start(late)
+                cluster.expect(cluster.insist("INCR", "visits") == .integer(1001), "the key has lost its value")
+            }
+        }
+
         @Test(.timeLimit(.minutes(4)), arguments: [false, true])
         func aShardWithoutTheKeysThatItHadGotFailsEveryCheck(isSourceRemoved: Bool) async throws {
             try await withCluster(try Cluster(shards: Self.whole)) { cluster in
@@ -63,6 +83,9 @@ extension ClusterTests {
                 cluster.kill([lost])
                 try cluster.start(lost)
                 cluster.expect(cluster.insist("INCR", "visits") == .integer(1001), "the key has lost its value")
+                let replace = "decree replace --endpoint \(lost.client) --node dc1"
+                try cluster.script(replace + " --wait 5", endsWith: 69, says: "dc1")
+                try cluster.script(replace + " --empty", says: "dc1 votes in every shard")
                 cluster.insist("SET", "a", "served")
             }
         }

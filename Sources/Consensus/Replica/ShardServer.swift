@@ -193,8 +193,11 @@ package final class ShardServer: CommandExecutor {
     }
 
     /// Tells the server that its settings now come from the configuration that the whole cluster has agreed on (the *map*), and no longer
-    /// only from this node's cluster file.
-    package func clusterMapBecameKnown() { keyRangeProposer?.shardMapBecameKnown() }
+    /// only from this node's cluster file. `isDirectoryClaimed` says that the map records this node's present directory, so that no other
+    /// one has the shard's keys.
+    package func clusterMapBecameKnown(isDirectoryClaimed: Bool) {
+        keyRangeProposer?.shardMapBecameKnown(isDirectoryClaimed: isDirectoryClaimed)
+    }
 
     package func peerConnectionClosed(to node: NodeID) {
         shardClient.streamClosed(to: node)

@@ -229,9 +229,10 @@ package struct ClusterDiagnosis {
                 )
             case .unknownRange:
                 (
-                    .failure, "\(names) \(has) begun empty, and \(verb("do")) not know yet which keys have left: \(its) commands wait.",
-                    "The map needs a leader, and so does each shard to which \(its) keys have moved. "
-                        + "The cluster file of \(its) leader needs every split and merge."
+                    .failure, "\(names) \(has) begun empty, and \(verb("serve")) nothing yet: \(its) commands wait.",
+                    "If \(its) nodes have started without their directories, mount those, or restore a backup; decree replace --empty gives "
+                        + "the keys up. Otherwise the map needs a leader, and so does each shard to which \(its) keys have moved, "
+                        + "and the cluster file of \(its) leader needs every split and merge."
                 )
             case .noLeader:
                 (

@@ -17,11 +17,14 @@ struct Replace: ParsableCommand {
     @Option(help: ArgumentHelp("How long to wait until it votes. By default 60.", valueName: "seconds"), transform: OptionValue.seconds)
     var wait: Int = 60
 
+    @Flag(help: "Let the shards that were lost with this node's directory begin again, without their keys.")
+    var empty: Bool = false
+
     @OptionGroup var log: LogOptions
 
     func run() throws {
         try log.use()
-        var replacement = try Replacement(access: connection.access, node: node, waitSeconds: wait)
+        var replacement = try Replacement(access: connection.access, node: node, waitSeconds: wait, beginsEmptyShards: empty)
         try replacement.run()
     }
 }

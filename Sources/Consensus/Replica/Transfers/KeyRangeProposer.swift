@@ -19,6 +19,8 @@ final class KeyRangeProposer {
     /// Returns the connection for sending commands to another shard. It is used to ask the shards that get keys from this one.
     var executorOfShard: (ShardID) -> (any CommandExecutor)? = { _ in nil }
     private var knowsAgreedShardMap = false
+    /// Whether the map knows this node's directory. Otherwise the shard's keys may be in a directory that is not mounted yet.
+    private var isDirectoryClaimed: Bool = false
     private var movedKeysInquiry: MovedKeysInquiry?
     private var leaderBallot: Ballot?
     private var ballotChangedAt: Instant = .zero
@@ -61,7 +63,8 @@ final class KeyRangeProposer {
         if limitsScriptsToPreMergeRange, leaderBallot != nil { retry(after: .zero) }
     }
 
-    func shardMapBecameKnown() {
+    func shardMapBecameKnown(isDirectoryClaimed: Bool) {
+        self.isDirectoryClaimed = isDirectoryClaimed
         knowsAgreedShardMap = true
         retryNowIfAwaitingRange()
     }
@@ -97,9 +100,9 @@ final class KeyRangeProposer {
     }
 
     private func initialRangeCommand() -> TransferCommand? {
-        func command(_ departures: [KeyTransfer]) -> TransferCommand {
-            awaitsKeysFromSplit
-                ? .claim(configuredBounds, isAwaited: true) : .establish(KeyTransfers(first: configuredBounds, departures: departures))
+        func command(_ departures: [KeyTransfer]) -> TransferCommand? {
+            if awaitsKeysFromSplit { return .claim(configuredBounds, isAwaited: true) }
+            return isDirectoryClaimed ? .establish(KeyTransfers(first: configuredBounds, departures: departures)) : nil
         }
         guard let history = settings.splitAndMergeHistory, !awaitsKeysFromSplit || settings.shard.target != nil else { return command([]) }
         let now = replica.timing.now

@@ -62,7 +62,10 @@ extension MapFollower {
             let former = try await current()
             guard String(former.epoch) == arguments[0] else { throw ClusterMap.conflict }
             if former.change != nil { try await replace(former, with: ClusterMap(epoch: former.epoch, rows: former.rows)) }
-        default: throw .usage("write DECREE MAP [CHECK file | SET epoch map | TAKE map [file] | FINISH epoch], or use decree apply")
+        case ("CLAIM", 0):
+            guard knowsMap else { throw .unavailable("this node does not run with the map yet: see decree status") }
+            try await claim.replaceClaim()
+        default: throw .usage("write DECREE MAP [CHECK file | SET epoch map | TAKE map [file] | FINISH epoch | CLAIM], or use decree apply")
         }
         return .done
     }

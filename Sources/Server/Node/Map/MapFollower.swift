@@ -24,7 +24,8 @@ actor MapFollower {
     /// The process has been asked to stop this node.
     private var isEnding: Bool = false
     private var knowsOfRemoval: Bool = false
-    private var knowsMap = false
+    /// Begins once the node knows the map.
+    private var claiming: Task<Void, Never>?
 
     init(
         _ configuration: NodeConfiguration, _ parts: NodeParts, _ runtime: NodeRuntimeHandle, users: NodeUsers, leftovers: LeftoverReplicas,
@@ -42,6 +43,8 @@ actor MapFollower {
 
     /// The cluster as of the node's start. Its settings apply until a restart.
     var started: ClusterDescription { parts.groups.cluster }
+    var knowsMap: Bool { claiming != nil }
+    var claim: DirectoryClaim { DirectoryClaim(directory: configuration.directory, node: parts.node, runtime: runtime, log: parts.log) }
     var epoch: Int { configuration.copy?.map.epoch ?? 0 }
 
     /// Returns once the requests have been finished. The event loops have to run until then.
@@ -68,6 +71,7 @@ actor MapFollower {
                 answer(reply)
             }
         }
+        claiming?.cancel()
         await port?.stop()
     }
 
@@ -96,8 +100,8 @@ actor MapFollower {
         guard !knowsMap else { return nil }
         if let lack = configuration.missingMove(of: map) { return lack }
         guard await runtime.newestMapEpochOfPeers() <= max(epoch, map.epoch) else { return nil }
-        knowsMap = true
-        await runtime.mapIsKnown()
+        await runtime.mapIsKnown(isDirectoryClaimed: false)
+        claiming = Task { [claim] in await claim.claimIfUnclaimed() }
         return nil
     }
 

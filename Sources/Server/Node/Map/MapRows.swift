@@ -1,5 +1,6 @@
 import DecreeClusterFile
 import DecreeCommands
+import DecreePaxos
 import DecreeReplica
 import DecreeRows
 import DecreeShardState
@@ -9,6 +10,9 @@ enum MapRows {
     static let epochKey: String = "epoch"
     static let changeKey: String = "change"
     static let backupKey: String = "backup"
+
+    /// The key with the ID of a node's directory.
+    static func directoryKey(of node: NodeID) -> String { "directory.\(node.rawValue)" }
 
     static func query(_ keys: [String]) -> Command { .query(.read(GetStrings(keys: keys.map { Array($0.utf8) }))) }
 

@@ -36,20 +36,41 @@ struct MapTable: Sendable {
         guard age < runtime.facts.backupAge?.milliseconds ?? .max else { return }
         let now = WallClock.microseconds() / 1000
         let time = now - min(age, now)
-        let write = SetString(key: Array(MapRows.backupKey.utf8), value: Array(String(time).utf8))
-        let reply: ServiceReply = await runtime.execute(.map(.mutation(.write(write)), isLocal: false))
-        if case .failed = reply { throw MapRows.failure(reply) }
+        try await set(MapRows.backupKey, to: String(time))
         runtime.facts.noteBackup(until: time)
     }
 
-    func users(isLocal: Bool) async throws(ExitFailure) -> String? {
-        let reply: ServiceReply = await runtime.execute(.map(MapRows.query([Self.usersKey]), isLocal: isLocal))
-        return try MapRows.values(of: [Self.usersKey], in: reply)[Self.usersKey]
+    /// Records `id` as the node's directory, unless the map has one. Returns the recorded one.
+    func claimDirectory(_ id: String, of node: NodeID) async throws(ExitFailure) -> String {
+        let key = MapRows.directoryKey(of: node)
+        if let recorded = try await value(of: key, isLocal: false) { return recorded }
+        guard case .success(true) = await replace(key, from: nil, with: id) else {
+            throw .unavailable("the map has not taken the directory")
+        }
+        return id
     }
+
+    func setDirectory(_ id: String, of node: NodeID) async throws(ExitFailure) { try await set(MapRows.directoryKey(of: node), to: id) }
+
+    func users(isLocal: Bool) async throws(ExitFailure) -> String? { try await value(of: Self.usersKey, isLocal: isLocal) }
 
     /// A compare-and-swap. The error says whether it may have happened.
     func replaceUsers(_ former: String?, with next: String) async -> Result<Bool, RequestError> {
-        let key: Key = Array(Self.usersKey.utf8)
+        await replace(Self.usersKey, from: former, with: next)
+    }
+
+    private func value(of key: String, isLocal: Bool) async throws(ExitFailure) -> String? {
+        try MapRows.values(of: [key], in: await runtime.execute(.map(MapRows.query([key]), isLocal: isLocal)))[key]
+    }
+
+    private func set(_ key: String, to value: String) async throws(ExitFailure) {
+        let write = SetString(key: Array(key.utf8), value: Array(value.utf8))
+        let reply: ServiceReply = await runtime.execute(.map(.mutation(.write(write)), isLocal: false))
+        if case .failed = reply { throw MapRows.failure(reply) }
+    }
+
+    private func replace(_ name: String, from former: String?, with next: String) async -> Result<Bool, RequestError> {
+        let key: Key = Array(name.utf8)
         let transaction = Transaction(
             conditions: [], expected: [ExpectedRow(key: key, content: former.map { .string(Array($0.utf8)) }, expiresAt: nil)],
             commands: [.mutation(.write(SetString(key: key, value: Array(next.utf8))))])

@@ -38,7 +38,7 @@ package enum Readiness {
         if shard.stoppedByDamage != nil { return "is damaged: see decree status" }
         if shard.isCheckingTable == true { return "checks its table" + (shard.checkProgress.map { ": \($0)" } ?? "") }
         if shard.rangeWaitMilliseconds != nil, shard.leader != nil, shard.fetching == nil {
-            return "has begun empty, and does not know its keys yet: see decree status"
+            return "has begun empty, and serves nothing yet: see decree status"
         }
         switch shard.role {
         case "leader": return nil

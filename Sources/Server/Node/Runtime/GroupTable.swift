@@ -19,6 +19,7 @@ package final class GroupTable {
     package var nodesWithStreams: [NodeID]?
     /// Kept for the replicas that are added later. See `ShardHost.mapIsKnown`.
     var knowsMap = false
+    var isDirectoryClaimed: Bool = false
     package weak var gateway: Gateway?
     weak var router: Router?
 
@@ -40,7 +41,7 @@ package final class GroupTable {
     func set(_ server: ShardServer?, at ordinal: Int) {
         servers[ordinal] = server
         if let nodesWithStreams { server?.connectedPeersChanged(with: nodesWithStreams) }
-        if knowsMap { server?.clusterMapBecameKnown() }
+        if knowsMap { server?.clusterMapBecameKnown(isDirectoryClaimed: isDirectoryClaimed) }
     }
 
     /// Calls `toServer` if the group's replica has to get the envelope.

@@ -148,7 +148,7 @@ final class NodeRuntimeHandle: Sendable {
 
     func show(_ map: StatusDocument.Map, removed: [NodeID: String]) async { await onEveryLoop { $0.show(map, removed: removed) } }
 
-    func mapIsKnown() async { await onEveryLoop { $0.host.mapIsKnown() } }
+    func mapIsKnown(isDirectoryClaimed: Bool) async { await onEveryLoop { $0.host.mapIsKnown(isDirectoryClaimed: isDirectoryClaimed) } }
 
     /// Replaces the reply to `DECREE CONFIG`.
     func show(fileText: String) async { await onEveryLoop { $0.gateway.clusterFileText = fileText } }

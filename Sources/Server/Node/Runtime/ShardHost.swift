@@ -81,9 +81,13 @@ package final class ShardHost {
     }
 
     /// The node has read the map from its group, and runs with it. Before that it may have only an outdated cluster file.
-    package func mapIsKnown() {
-        guard !exchange(&table.knowsMap, with: true) else { return }
-        for ordinal in table.executors.indices where table.owns(ordinal) { port.withServer(ordinal) { $0.clusterMapBecameKnown() } }
+    /// `isDirectoryClaimed` is false until `DirectoryClaim` has found this directory in the map.
+    package func mapIsKnown(isDirectoryClaimed: Bool) {
+        table.knowsMap = true
+        table.isDirectoryClaimed = isDirectoryClaimed
+        for ordinal in table.executors.indices where table.owns(ordinal) {
+            port.withServer(ordinal) { $0.clusterMapBecameKnown(isDirectoryClaimed: isDirectoryClaimed) }
+        }
     }
 
     private func makeNewGroups() {

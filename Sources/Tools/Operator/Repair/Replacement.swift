@@ -10,9 +10,11 @@ package struct Replacement {
     private let access: NodeAccess
     private let node: String
     private let waitSeconds: Int
+    private let beginsEmptyShards: Bool
     private var progress = ProgressLines(output: printNow)
 
-    package init(access: NodeAccess, node: String, waitSeconds: Int) {
+    package init(access: NodeAccess, node: String, waitSeconds: Int, beginsEmptyShards: Bool) {
+        self.beginsEmptyShards = beginsEmptyShards
         self.access = access
         self.node = node
         self.waitSeconds = waitSeconds
@@ -28,10 +30,11 @@ package struct Replacement {
         }
         try check(status)
         printNow("using \(status.title(access))")
-        if shards(of: status).allSatisfy({ step($0, in: status) == .votes }) {
+        if !beginsEmptyShards, shards(of: status).allSatisfy({ step($0, in: status) == .votes }) {
             printNow("\(node) votes in every shard already: there is nothing to replace")
             return
         }
+        var isClaimPending: Bool = beginsEmptyShards
         try Deadline(Double(waitSeconds)).require(pollMilliseconds: 200, isEager: true) { () throws(ExitFailure) in
             let status = try ClusterStatus.gather(from: access).withMap
             let steps = shards(of: status).map { ($0, step($0, in: status)) }
@@ -42,6 +45,13 @@ package struct Replacement {
                         + "directory away and keep it, start the node, and run this again")
             }
             for (shard, step) in steps { perform(step, shard, status) }
+            if isClaimPending {
+                do throws(QueryError) { _ = try status.ask(node, ["MAP", "CLAIM"], access) } catch {
+                    return "\(node) has not given up its former directory: \(error)"
+                }
+                isClaimPending = false
+            }
+            if let advice = adviceForEmptyShards(steps, status) { return advice }
             let open = steps.filter { $0.1 != .votes }.map(\.0)
             guard !open.isEmpty else { return nil }
             let shortages: String = status.shortages(of: open).map { "\($0); " }.joined()
@@ -50,6 +60,15 @@ package struct Replacement {
                 + "check decree status, or run this again"
         }
         printNow("\(node) votes in every shard")
+    }
+
+    /// Says what to do if only shards are left that have begun empty. A shard that is merely slow to begin does so within the wait.
+    private func adviceForEmptyShards(_ steps: [(String, Step)], _ status: ClusterStatus) -> String? {
+        let empty = steps.filter { $0.1 == .servesNothing }.map(\.0)
+        guard !empty.isEmpty, steps.allSatisfy({ [.votes, .servesNothing].contains($0.1) }) else { return nil }
+        let problem = "\(node) votes, but \(empty.joined(separator: ", ")) has begun empty, and serves nothing"
+        guard !beginsEmptyShards else { return "\(problem): see decree status" }
+        return "\(problem): start the node with its former directory, restore a backup, or add --empty to give those keys up"
     }
 
     private func check(_ status: ClusterStatus) throws(ExitFailure) {
@@ -69,6 +88,8 @@ package struct Replacement {
 
     package enum Step: Hashable {
         case votes
+        /// The node votes in a shard that has lost all its replicas, and has not begun again.
+        case servesNothing
         /// This directory belonged to a voter, and has lost its promises. It can't become a member again.
         case hasForgotten
         /// The node has started with a file that places the shard elsewhere, or gives the node another role than its member has.
@@ -110,6 +131,7 @@ package struct Replacement {
         }
         if own.role == "stranger", member.isVoter || own.olderCopy != nil { return .hasForgotten }
         if member.isVoter {
+            if view.rangeWaitMilliseconds != nil { return .servesNothing }
             return view.isConfigurationPending == true || !status.uninformedMembers(view).isEmpty ? .comesIntoForce : .votes
         }
         return .catchesUp(applied: own.appliedUpTo, of: view.chosenUpTo)
@@ -119,6 +141,7 @@ package struct Replacement {
         switch step {
         case .votes: progress.report("\(node) votes", of: shard)
         case .hasForgotten: break
+        case .servesNothing: progress.report("has begun empty, and serves nothing yet", of: shard)
         case .comesIntoForce: progress.report("\(node) is being promoted to a voter", of: shard)
         case .noLeader: progress.report("has no leader at the moment, so this waits for an election", of: shard)
         case .noReport: progress.report("\(node) does not answer, or has yet to learn of this shard", of: shard)

@@ -36,7 +36,7 @@ final class SimulatedMapDriver {
     /// A node that has the plan's last map stops polling, so that the map's group comes to rest.
     func poll(after span: TimeSpan) {
         after(span) { driver in
-            guard driver.node.epoch + 1 < driver.plan.maps.count else { return driver.shards.mapIsKnown() }
+            guard driver.node.epoch + 1 < driver.plan.maps.count else { return driver.shards.mapIsKnown(isDirectoryClaimed: true) }
             guard driver.simulation.now >= driver.node.missesMapUntil else { return driver.poll(after: Self.missedPollInterval) }
             driver.carryOut(driver.poller.poll())
         }
@@ -76,7 +76,7 @@ final class SimulatedMapDriver {
     }
 
     private func followNext() {
-        shards.mapIsKnown()
+        shards.mapIsKnown(isDirectoryClaimed: true)
         queue.removeFirst()
         if let map = queue.first { follow(map) }
     }

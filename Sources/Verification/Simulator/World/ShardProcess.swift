@@ -122,7 +122,7 @@ final class ShardProcess {
             mergeTarget: history.target(of: description),
             initialKeyRange: simulation.options.movesKeys ? cluster.history.firstRange(of: description) : nil)
         let server = startServer(settings, procedures: self, client: ShardClients.init)
-        server?.clusterMapBecameKnown()
+        server?.clusterMapBecameKnown(isDirectoryClaimed: true)
         server?.executorOfOtherShard = { [weak process] in process?.anyRouter?.directShardExecutor($0) }
         // Only a host opens a replica again, so the process starts again instead.
         server?.onFileDamaged = { [unowned self] reason in
