@@ -46,7 +46,7 @@ import Testing
         try file.write(contentsOf: Data(count: 32))
         #expect(try file.seekToEnd() > 4096)
         try file.close()
-        #expect(TableVerification.findings(inReplica: copy.path).map(\.message) == ["sound: applied up to 5, chosen up to 5"])
+        #expect(copy.tableFindings.map(\.message) == ["sound: applied up to 5, chosen up to 5"])
     }
 
     /// Its cache is so small that a transaction writes frames before it commits, and never syncs.

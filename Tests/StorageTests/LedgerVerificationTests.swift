@@ -12,7 +12,7 @@ import Testing
         replica.ledger.commit(LedgerWrite(number: 1, promise: ballot(3), entries: log(through: 30), chosenUpTo: Slot(20)))
         replica.close()
         if !damage.isEmpty { _ = try shell(replicas.ledgerPath, damage) }
-        return LedgerVerification.findings(inReplica: replicas.path)
+        return replicas.ledgerFindings
     }
 
     @Test func aSoundLedgerIsSound() throws {
@@ -55,7 +55,7 @@ import Testing
     }
 
     @Test func aMissingLedgerIsSaid() {
-        #expect(LedgerVerification.findings(inReplica: replicas.path).map(\.severity) == [.damaged])
+        #expect(replicas.ledgerFindings.map(\.severity) == [.damaged])
     }
 
     @Test func aDamagedWriteAheadLogIsSaid() throws {
@@ -66,7 +66,7 @@ import Testing
         var bytes = try Data(contentsOf: log)
         bytes[32 + 4120 + 2000] ^= 1
         try bytes.write(to: log)
-        let found = LedgerVerification.findings(inReplica: crashed.path)
+        let found = crashed.ledgerFindings
         #expect(found.first?.severity == .damaged)
         #expect(found.first?.message.contains("damaged at frame 2: synced commits stand behind it") == true)
     }

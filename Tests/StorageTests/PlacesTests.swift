@@ -167,9 +167,9 @@ import Testing
     ])
     func whereTheRowsLieIsVouchedFor(damage: String) throws {
         try reused().close()
-        #expect(LedgerVerification.findings(inReplica: replicas.path).map(\.severity) == [.intact])
+        #expect(replicas.ledgerFindings.map(\.severity) == [.intact])
         _ = try sql(damage)
-        let findings = LedgerVerification.findings(inReplica: replicas.path)
+        let findings = replicas.ledgerFindings
         #expect(findings.map(\.severity) == [.damaged])
         #expect(findings.first?.message.contains("the index of the log's segments") == true)
         try expectRefusal("the index of the log's segments is not what this program wrote")
@@ -178,7 +178,7 @@ import Testing
     @Test func rowsInWrongPlacesAreSaid() throws {
         try reused().close()
         _ = try sql("DELETE FROM log_rows WHERE slot = 2; UPDATE log_rows SET place = 2 WHERE slot = 21")
-        let findings = LedgerVerification.findings(inReplica: replicas.path)
+        let findings = replicas.ledgerFindings
         #expect(findings.map(\.severity) == [.damaged])
         #expect(findings.first?.message.contains("may have been accepted are not what was written: 22") == true, "\(findings)")
     }
@@ -292,7 +292,7 @@ import Testing
         #expect(second.ledgerState.entries.map(\.slot.rawValue) == Array(2091...2100) + [5000])
         #expect(read(second, 101, 2100)?.count == 2000)
         second.close()
-        #expect(LedgerVerification.findings(inReplica: replicas.path).map(\.severity) == [.intact])
+        #expect(replicas.ledgerFindings.map(\.severity) == [.intact])
         #expect(try sql("PRAGMA integrity_check; PRAGMA user_version") == "ok\n16")
     }
 

@@ -321,6 +321,14 @@ import Testing
         withExtendedLifetime(lock) {}
     }
 
+    @Test func aSecondProcessIsRefusedAfterLOCKWasDeleted() throws {
+        let lock = try NodeDirectoryLock(directory: replicas.directory.path)
+        try FileManager.default.removeItem(atPath: replicas.directory.path + "/LOCK")
+        #expect(#expect(throws: StorageError.self) { _ = try NodeDirectoryLock(directory: replicas.directory.path) }?.kind == .inUse)
+        #expect(#expect(throws: StorageError.self) { _ = try NodeDirectoryLock(reading: replicas.directory.path) }?.kind == .inUse)
+        withExtendedLifetime(lock) {}
+    }
+
     @Test func aLockIsFreeWhenItsHolderIsGone() throws {
         do { _ = try NodeDirectoryLock(directory: replicas.directory.path) }
         _ = try NodeDirectoryLock(directory: replicas.directory.path)

@@ -49,7 +49,7 @@ import Testing
         replica.close()
         #expect(recorder.seen.notices.isEmpty && recorder.seen.failures.isEmpty)
         #expect(try shell(fresh.tablePath(), "SELECT count(*) FROM sessions") == "0")
-        let findings = LedgerVerification.findings(inReplica: fresh.path) + TableVerification.findings(inReplica: fresh.path)
+        let findings = StoppedReplicaVerification.findings(in: fresh.path)
         #expect(findings.map(\.severity) == [.intact, .intact], "\(findings)")
     }
 
@@ -111,9 +111,9 @@ import Testing
         ])
     func eachDamageOfATableIsSaid(damage: String, line: String) throws {
         _ = try backup()
-        #expect(TableVerification.findings(inReplica: source.path).map(\.severity) == [.intact])
+        #expect(source.tableFindings.map(\.severity) == [.intact])
         _ = try shell(source.tablePath(), damage)
-        let found = TableVerification.findings(inReplica: source.path)
+        let found = source.tableFindings
         #expect(found.first?.severity == .repairable)
         #expect(found.contains { $0.message.contains(line) }, "\(found)")
     }
@@ -134,7 +134,7 @@ import Testing
         #expect(recorder.seen.offers == [nil])
         replica.close()
         #expect(try shell(witness.tablePath(), "SELECT applied_up_to, key_count FROM state") == "30|0")
-        let findings = LedgerVerification.findings(inReplica: witness.path) + TableVerification.findings(inReplica: witness.path)
+        let findings = StoppedReplicaVerification.findings(in: witness.path)
         #expect(findings.map(\.severity) == [.intact, .intact], "\(findings)")
         let error = #expect(throws: StorageError.self) {
             try ReplicaRestore.restore(witness.tablePath(), to: directory(other), random: { 3 })

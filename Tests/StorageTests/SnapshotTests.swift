@@ -156,7 +156,7 @@ import Testing
                 && again.ledgerState.compactedUpTo == Slot(40))
         #expect(again.ledgerState.promise == ballot(9) && again.ledgerState.entries.map(\.slot) == [Slot(41)])
         again.close()
-        #expect(TableVerification.findings(inReplica: receiver.path).map(\.severity) == [.intact])
+        #expect(receiver.tableFindings.map(\.severity) == [.intact])
     }
 
     @Test func rowsOfTheLogBehindItAreApplied() throws {

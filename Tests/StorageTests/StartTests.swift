@@ -61,7 +61,7 @@ import Testing
         first.ledger.commit(LedgerWrite(number: 1, peers: [PeerMemory(replica: identity(2, count: 5, number: 6), promised: .zero)]))
         first.close()
         _ = try shell(replicas.ledgerPath, "UPDATE \(table) SET number = number + 1")
-        #expect(LedgerVerification.findings(inReplica: replicas.path).map(\.severity) == [.damaged])
+        #expect(replicas.ledgerFindings.map(\.severity) == [.damaged])
         let error = #expect(throws: StorageError.self) { _ = try replicas.open() }
         #expect(error?.kind == .damaged)
     }

@@ -24,21 +24,21 @@ import Testing
         try fill(agreesOnSnapshot: isAgreed)
         try editFile(replicas.tablePath()) { $0.replace(Data("value15".utf8), with: Data("valuf15".utf8)) }
         let found =
-            isRunning ? TableVerification.findings(inRunningReplica: replicas.path) : TableVerification.findings(inReplica: replicas.path)
+            isRunning ? TableVerification.findings(inRunningReplica: replicas.path) : replicas.tableFindings
         #expect(Set(found.map(\.severity)) == [isAgreed ? .repairable : .needsPeer], "\(found)")
     }
 
     @Test func aStoppedReplicaNeedsNoPeerForABadIndex() throws {
         try fill()
         try flipInIndex("key15", of: replicas.tablePath())
-        #expect(Set(TableVerification.findings(inReplica: replicas.path).map(\.severity)) == [.repairable])
+        #expect(Set(replicas.tableFindings.map(\.severity)) == [.repairable])
     }
 
     /// These are the number of free pages, the version of the schema, and the application's number.
     @Test(arguments: [36, 63, 71]) func aBitInTheHeaderIsRepairable(offset: Int) throws {
         try fill()
         try editFile(replicas.tablePath()) { $0[offset] ^= 1 }
-        #expect(Set(TableVerification.findings(inReplica: replicas.path).map(\.severity)) == [.repairable])
+        #expect(Set(replicas.tableFindings.map(\.severity)) == [.repairable])
     }
 
     /// These are the version of the format, the number of free pages, the version of the schema, and the application's number.
@@ -47,18 +47,18 @@ import Testing
         replica.ledger.commit(LedgerWrite(number: 1, promise: ballot(3), entries: log(through: 30), chosenUpTo: Slot(30)))
         replica.close()
         try editFile(replicas.ledgerPath) { $0[offset] ^= 4 }
-        #expect(LedgerVerification.findings(inReplica: replicas.path).map(\.severity) == [.repairable])
+        #expect(replicas.ledgerFindings.map(\.severity) == [.repairable])
         let repaired = try replicas.open()
         #expect(repaired.ledgerState.chosenUpTo == Slot(30))
         repaired.close()
-        #expect(LedgerVerification.findings(inReplica: replicas.path).map(\.severity) == [.intact])
+        #expect(replicas.ledgerFindings.map(\.severity) == [.intact])
     }
 
     @Test func anIntactTableNeedsOnlyTheLogBehindIt() throws {
         try fill()
-        #expect(TableVerification.findings(inReplica: replicas.path).map(\.severity) == [.intact])
+        #expect(replicas.tableFindings.map(\.severity) == [.intact])
         _ = try shell(replicas.ledgerPath, "DELETE FROM log_rows WHERE slot = 25")
-        #expect(TableVerification.findings(inReplica: replicas.path).map(\.severity) == [.needsPeer])
+        #expect(replicas.tableFindings.map(\.severity) == [.needsPeer])
     }
 
     @Test func anEmptyReplicaInPlaceOfALostOneIsNoCopyOfItsShard() throws {
@@ -69,6 +69,6 @@ import Testing
             ledgerExecutor: executor, tableExecutor: executor, writerExecutor: executor, snapshotExecutor: executor,
             handlers: Recorder().handlers, random: { 1 }
         ).close()
-        #expect(TableVerification.findings(inReplica: replicas.path).map(\.severity) == [.needsPeer])
+        #expect(replicas.tableFindings.map(\.severity) == [.needsPeer])
     }
 }

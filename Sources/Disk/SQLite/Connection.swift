@@ -16,12 +16,15 @@ package struct Connection: ~Copyable {
 
     /// `busyTimeout` is how long one call waits for another connection's lock, in milliseconds. `vfs` names the SQLite virtual file system that holds
     /// the file. Nil is the operating system's. With `checksums` every page is checked, and the VFS has to add a `FileLayer`.
-    package init(path: String, access: Access, busyTimeout: Int32, vfs: String? = nil, checksums: PageChecksums? = nil) throws(StorageError)
-    {
+    /// `query` has URI parameters for that VFS.
+    package init(
+        path: String, access: Access, busyTimeout: Int32, vfs: String? = nil, checksums: PageChecksums? = nil, query: String? = nil
+    ) throws(StorageError) {
         if let problem = SQLiteLibrary.problem { throw StorageError(.other, "\(path): \(problem)") }
         _ = SQLiteLibrary.prepare
         var pointer: OpaquePointer?
-        let code = sqlite3_open_v2(Self.locator(path, access), &pointer, Self.flags(access), vfs)
+        let code = sqlite3_open_v2(
+            Self.locator(path, query: access == .immutable ? "immutable=1" : query), &pointer, Self.flags(access), vfs)
         guard code == SQLITE_OK, let pointer else {
             let error = SQLiteError(code: code, database: pointer)
             sqlite3_close_v2(pointer)
@@ -179,9 +182,6 @@ package struct Connection: ~Copyable {
         sqlite3_busy_timeout(database.pointer, milliseconds)
     }
 
-    /// After the first read, this is also true if the file's header forbids writes.
-    package var isReadOnly: Bool { sqlite3_db_readonly(database.pointer, "main") == 1 }
-
     /// Frees the cached pages that nothing uses at the moment.
     package borrowing func releaseCache() { sqlite3_db_release_memory(database.pointer) }
 
@@ -219,7 +219,7 @@ package struct Connection: ~Copyable {
     }
 
     /// A `file:` URI for the path. It escapes every character that would have a meaning in a URI.
-    private static func locator(_ path: String, _ access: Access) -> String {
+    private static func locator(_ path: String, query: String?) -> String {
         // The empty authority allows a path that begins with two slashes.
         var locator = path.utf8.first == UInt8(ascii: "/") ? "file://" : "file:"
         for byte in path.utf8 {
@@ -228,7 +228,7 @@ package struct Connection: ~Copyable {
             default: locator.unicodeScalars.append(Unicode.Scalar(byte))
             }
         }
-        return access == .immutable ? locator + "?immutable=1" : locator
+        return query.map { locator + "?" + $0 } ?? locator
     }
 }
 

@@ -68,7 +68,9 @@ package enum DataPath: Hashable {
         if let shards = manifest?.shards, shards.count > 1, shards.contains(where: { $0.file == name }) {
             return .file(path, caveat: "\(given) has only one of the \(shards.count) shards of \(folder)")
         }
-        return .file(path, caveat: header.usesWAL ? "\(given) is a copy of a node's table, and may lack its last writes" : nil)
+        // `VACUUM INTO` turns WAL mode off in its copy.
+        let isNodesTable = header.usesWAL || manifest == nil && (try? StoredTable(path: path))?.listsMembers == false
+        return .file(path, caveat: isNodesTable ? "\(given) is a copy of a node's table, and may lack its last writes" : nil)
     }
 
     /// A former table, or one beside a damaged ledger, can only be read by itself.

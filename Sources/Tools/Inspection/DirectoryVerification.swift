@@ -61,9 +61,11 @@ package struct DirectoryVerification {
     }
 
     private static func findings(ofReplica replica: String, isRunning: Bool) -> [VerificationFinding] {
-        let ledger = LedgerVerification.findings(inReplica: replica, isRunning: isRunning)
-        let table = isRunning ? TableVerification.findings(inRunningReplica: replica) : TableVerification.findings(inReplica: replica)
-        return ledger + table + SnapshotVerification.findings(inReplica: replica)
+        let own =
+            isRunning
+            ? LedgerVerification.findings(inRunningReplica: replica) + TableVerification.findings(inRunningReplica: replica)
+            : StoppedReplicaVerification.findings(in: replica)
+        return own + SnapshotVerification.findings(inReplica: replica)
     }
 
     private static func unreadableMap(in directory: String) -> [VerificationFinding] {

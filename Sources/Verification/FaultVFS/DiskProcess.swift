@@ -34,7 +34,7 @@ package struct DiskProcess: Sendable {
     }
 
     /// Writes a whole file over itself, in pieces.
-    package func renew(_ path: String, _ chunk: ([UInt8]) -> Void) throws(DiskError) {
+    package func renew(_ path: String) throws(DiskError) {
         let file = try file(path)
         let chunkBytes = 1 << 16
         var offset = 0
@@ -44,7 +44,6 @@ package struct DiskProcess: Sendable {
                 Array((state.file(file)?.contents ?? [])[start...].prefix(chunkBytes))
             }
             if bytes.isEmpty { break }
-            chunk(bytes)
             try perform(.write, .other, path, byteCount: bytes.count) { (state) throws(DiskError) in
                 try bytes.span.withUnsafeBytes { (bytes) throws(DiskError) in try state.write(bytes, at: start, to: file) }
             }

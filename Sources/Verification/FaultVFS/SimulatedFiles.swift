@@ -25,9 +25,9 @@ package struct SimulatedFiles: StorageFileSystem {
         try storing("list directory", directory) { () throws(DiskError) in try process.names(in: directory) }
     }
 
-    package func rewriteInPlaceIfExists(_ path: String, _ chunk: ([UInt8]) -> Void) throws(StorageError) -> Bool {
+    package func rewriteInPlaceIfExists(_ path: String) throws(StorageError) -> Bool {
         try storing("renew", path) { () throws(DiskError) in
-            do throws(DiskError) { try process.renew(path, chunk) } catch {
+            do throws(DiskError) { try process.renew(path) } catch {
                 guard error == .missing else { throw error }
                 return false
             }
@@ -73,6 +73,10 @@ package struct SimulatedFiles: StorageFileSystem {
     /// Links are only for other programs, and a simulated disk has none.
     package func symlinkDatabase(_ path: String, to target: String) {}
 
+    package func tryLink(_ path: String, as link: String) {}
+
+    package func smallFile(_ path: String) -> any SmallFile { SimulatedSmallFile(path: path, process: process) }
+
     package func delete(_ path: String) throws(StorageError) {
         try storing("delete", path) { () throws(DiskError) in
             do throws(DiskError) { try process.delete(path) } catch { if error != .missing { throw error } }
@@ -110,4 +114,11 @@ package struct SimulatedFiles: StorageFileSystem {
             throw StorageError(error == .full ? .full : .inputOutput, "can't \(action) \(path): \(error)")
         }
     }
+}
+
+private struct SimulatedSmallFile: SmallFile {
+    let path: String
+    let process: DiskProcess
+
+    func tryOverwrite(with bytes: UnsafeRawBufferPointer) { try? process.write(Array(bytes), to: path, at: 0) }
 }

@@ -354,6 +354,10 @@ extension ClusterTests {
                     sqlite3 indexed/low.sqlite "CREATE UNIQUE INDEX own ON key_values (CAST(value AS TEXT) ->> '$'); VACUUM"
                     sqlite3 analyzed/2*/low.sqlite ANALYZE; sqlite3 -readonly copied/low/table.sqlite 'SELECT count(*) FROM strings'
                     """, says: "2")
+                try cluster.script(
+                    "sqlite3 -readonly copied/low/table.sqlite \"VACUUM INTO 'vacuumed.sqlite'\"; decree verify vacuumed.sqlite",
+                    endsWith: 74,
+                    says: "may lack its last writes")
                 for change in ["DROP INDEX key_values_by_expiry", "ALTER TABLE key_values ADD COLUMN note"] {
                     try cluster.script(
                         "rm -rf altered; cp -r plain altered; sqlite3 altered/low.sqlite '\(change)'; decree verify altered", endsWith: 74,

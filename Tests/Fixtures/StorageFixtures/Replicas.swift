@@ -22,6 +22,8 @@ package struct Replicas {
     package let directory = TemporaryDirectory()
     package var owner: ReplicaOwner
     package var limits: StorageLimits
+    /// Takes the place of Decree's own VFS.
+    package var vfs: String?
     package var writeBudget = WriteMemoryBudget(memoryLimit: nil)
     package var checkSupervisor: StorageEnvironment.IntegrityCheckHandler?
     package let executor = InlineExecutor()
@@ -36,6 +38,14 @@ package struct Replicas {
     package var linkPath: String { path + "/table.sqlite" }
     package func tablePath(_ generation: Int = 1) -> String { path + String(format: "/table-%06d.sqlite", generation) }
 
+    /// What `decree verify` says of the stopped replica: of its table, and of all else.
+    package var tableFindings: [VerificationFinding] {
+        StoppedReplicaVerification.findings(in: path).filter { $0.path.hasPrefix(path + "/table") }
+    }
+    package var ledgerFindings: [VerificationFinding] {
+        StoppedReplicaVerification.findings(in: path).filter { !$0.path.hasPrefix(path + "/table") }
+    }
+
     package static func owner(cluster: String = "demo", node: String = "dc1", id: UInt16 = 1, shard: String = "shard1") -> ReplicaOwner {
         ReplicaOwner(cluster: cluster, nodeName: node, node: NodeID(rawValue: id), shardName: shard, shard: ShardID(rawValue: 7))
     }
@@ -44,6 +54,7 @@ package struct Replicas {
         throws(StorageError) -> OpenReplica
     {
         var environment = StorageEnvironment.onRealFileSystem(limits: limits)
+        if let vfs { environment = StorageEnvironment(vfs: vfs, fileSystem: environment.fileSystem, limits: limits) }
         environment.writeMemoryBudget = writeBudget
         environment.keyExpiryStatistics = expiredTotals
         environment.onIntegrityCheckProgress = checkSupervisor
@@ -73,7 +84,7 @@ package struct Replicas {
     /// would release SQLite's locks on it.
     package func crashed() throws -> Replicas {
         let copy = Replicas(owner: owner, limits: limits)
-        _ = try run("/bin/cp", ["-r", path, copy.path])
+        _ = try run("/bin/cp", ["-a", path, copy.path])
         return copy
     }
 }

@@ -35,6 +35,15 @@ package struct ReplicaDirectory: Hashable, Sendable {
         return try TableFiles(directory, fileSystem).hasOrHadTableFile()
     }
 
+    /// Zeroes the checksum of the WAL index (`-shm`), so that SQLite rebuilds the index from the log. By itself SQLite does so only if no
+    /// other program has the file open, and an outdated index would hide commits. Opening the `-shm` here drops no lock, since this process
+    /// has no connection yet.
+    static func invalidateWALIndex(of path: String, _ fileSystem: any StorageFileSystem) throws(StorageError) {
+        let headerChecksum: Range<UInt64> = 40..<48
+        guard try fileSystem.byteCount(of: path + "-shm") ?? 0 >= headerChecksum.upperBound else { return }
+        try fileSystem.write([UInt8](repeating: 0, count: headerChecksum.count), to: path + "-shm", at: headerChecksum.lowerBound)
+    }
+
     static func ledgerPath(_ directory: String) -> String { directory + "/ledger.sqlite" }
 
     static func tablePath(_ directory: String, generation: UInt64) -> String {

@@ -1,4 +1,5 @@
 import DecreeSQLite
+import Synchronization
 
 /// The progress of a table's integrity check, which runs while the table is opened and before it answers requests.
 package struct IntegrityCheckProgress: Sendable, CustomStringConvertible {
@@ -24,20 +25,26 @@ package struct IntegrityCheckProgress: Sendable, CustomStringConvertible {
 /// Reports the progress of a table's integrity check to a callback, and aborts the check if the callback returns false. It measures
 /// progress by counting the bytes read from the file, since older versions of SQLite call no progress handler during `PRAGMA
 /// integrity_check`.
-final class IntegrityCheckReporter {
+final class IntegrityCheckReporter: Sendable {
+    private struct State {
+        var progress: IntegrityCheckProgress
+        var bytesReadAtLastReport: Int = 0
+        var isInterrupted: Bool = false
+    }
+
     private static let bytesPerReport = 256 << 10
 
+    private let path: String
     private let progressHandler: StorageEnvironment.IntegrityCheckHandler?
-    private var progress: IntegrityCheckProgress
-    private var bytesReadAtLastReport = 0
-    private var isInterrupted = false
+    private let state: Mutex<State>
 
     init(
         ofTable path: String, byteCount: Int, step: IntegrityCheckProgress.Step = .structure,
         progressHandler: StorageEnvironment.IntegrityCheckHandler?
     ) {
+        self.path = path
         self.progressHandler = progressHandler
-        progress = IntegrityCheckProgress(tablePath: path, tableBytes: byteCount, step: step)
+        state = Mutex(State(progress: IntegrityCheckProgress(tablePath: path, tableBytes: byteCount, step: step)))
     }
 
     /// Begins the repair of a file, whose copy takes `spaceBytes`. Throws if the handler puts it off, or if the disk lacks the space.
@@ -45,7 +52,7 @@ final class IntegrityCheckReporter {
         try announce()
         let needed: UInt64 = spaceBytes + environment.limits.diskReserve.freeBytesToOpenDatabases
         guard let free = environment.fileSystem.freeBytes(in: FileSystem.parentDirectory(of: copyPath)), free < needed else { return }
-        throw .lacksSpace(toRepair: progress.tablePath, byteCount: needed - free)
+        throw .lacksSpace(toRepair: path, byteCount: needed - free)
     }
 
     /// Runs the integrity check `check`, which reads through `connection`. Throws `interrupted` if the progress handler returns false,
@@ -53,39 +60,38 @@ final class IntegrityCheckReporter {
     func runCheck<Value>(_ connection: borrowing Connection, _ check: () throws(StorageError) -> Value) throws(StorageError) -> Value {
         guard progressHandler != nil else { return try check() }
         try announce()
-        connection.admitReads(by: recordReadAndShouldContinue)
+        connection.admitReads { [self] in (try? recordRead(ofBytes: $0)) != nil }
         let result = Result(catching: check)
         // If the check was aborted, discard its result: we abort it by failing a read, which SQLite misreports as damage to the table.
-        if isInterrupted { throw interruption }
+        try recordRead(ofBytes: 0)
         return try result.get()
     }
 
     /// Reports the progress so far, and throws `interrupted` if the handler returns false.
-    private func announce() throws(StorageError) {
-        report()
-        if isInterrupted { throw interruption }
+    func announce() throws(StorageError) {
+        state.withLock { report(&$0) }
+        try recordRead(ofBytes: 0)
     }
 
-    /// Counts a read that does not go through SQLite, and throws `interrupted` if the handler returns false.
+    /// Counts a read, and throws `interrupted` if the handler has returned false.
     func recordRead(ofBytes byteCount: Int) throws(StorageError) {
-        guard recordReadAndShouldContinue(ofBytes: byteCount) else { throw interruption }
+        let isInterrupted = state.withLock { state in
+            state.progress.bytesReadSoFar += byteCount
+            if state.progress.bytesReadSoFar - state.bytesReadAtLastReport >= Self.bytesPerReport { report(&state) }
+            return state.isInterrupted
+        }
+        if isInterrupted { throw StorageError(.interrupted, "\(path) has yet to be checked") }
     }
-
-    private var interruption: StorageError { StorageError(.interrupted, "\(progress.tablePath) has yet to be checked") }
 
     func begin(_ step: IntegrityCheckProgress.Step) {
-        progress.step = step
-        report()
+        state.withLock { state in
+            state.progress.step = step
+            report(&state)
+        }
     }
 
-    private func recordReadAndShouldContinue(ofBytes byteCount: Int) -> Bool {
-        progress.bytesReadSoFar += byteCount
-        if progress.bytesReadSoFar - bytesReadAtLastReport >= Self.bytesPerReport { report() }
-        return !isInterrupted
-    }
-
-    private func report() {
-        bytesReadAtLastReport = progress.bytesReadSoFar
-        isInterrupted = isInterrupted || progressHandler?(progress) == false
+    private func report(_ state: inout State) {
+        state.bytesReadAtLastReport = state.progress.bytesReadSoFar
+        state.isInterrupted = state.isInterrupted || progressHandler?(state.progress) == false
     }
 }

@@ -64,23 +64,4 @@ extension FileSystem {
     }
 
     private static let procFileBytesMax = 4 << 20
-
-    /// Reads a whole file and passes it to `chunk`, 1 MiB at a time. No SQLite connection of this process may have the file open, since
-    /// closing the descriptor would drop its locks.
-    static func readChunks(of path: String, _ chunk: ([UInt8]) -> Void) throws(StorageError) {
-        let descriptor = open(path, O_RDONLY | O_CLOEXEC)
-        guard descriptor >= 0 else { throw errnoError("open", path) }
-        defer { close(descriptor) }
-        while true {
-            var isRead = true
-            let bytes = [UInt8](unsafeUninitializedCapacity: 1 << 20) { buffer, count in
-                let got = Glibc.read(descriptor, buffer.baseAddress, buffer.count)
-                isRead = got >= 0
-                count = max(0, got)
-            }
-            guard isRead else { throw errnoError("read", path) }
-            if bytes.isEmpty { return }
-            chunk(bytes)
-        }
-    }
 }

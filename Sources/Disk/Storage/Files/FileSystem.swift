@@ -51,6 +51,10 @@ struct FileSystem: StorageFileSystem {
         }
     }
 
+    func tryLink(_ path: String, as other: String) { _ = link(path, other) }
+
+    func smallFile(_ path: String) -> any SmallFile { OpenSmallFile(path: path) }
+
     private func replaceSymlink(_ path: String, to target: String) throws(StorageError) {
         var present = [UInt8](repeating: 0, count: target.utf8.count + 1)
         let length = readlink(path, &present, present.count)
@@ -70,7 +74,7 @@ struct FileSystem: StorageFileSystem {
         try rename(part, to: path)
     }
 
-    func rewriteInPlaceIfExists(_ path: String, _ chunk: ([UInt8]) -> Void) throws(StorageError) -> Bool {
+    func rewriteInPlaceIfExists(_ path: String) throws(StorageError) -> Bool {
         let descriptor = open(path, O_RDWR | O_CLOEXEC)
         if descriptor < 0, errno == ENOENT { return false }
         guard descriptor >= 0 else { throw Self.errnoError("open", path) }
@@ -81,7 +85,6 @@ struct FileSystem: StorageFileSystem {
                 count = max(0, pread(descriptor, buffer.baseAddress, buffer.count, offset))
             }
             if bytes.isEmpty { break }
-            chunk(bytes)
             guard pwrite(descriptor, bytes, bytes.count, offset) == bytes.count else { throw Self.errnoError("write", path) }
             offset += bytes.count
         }

@@ -8,9 +8,9 @@ package protocol StorageFileSystem: Sendable {
     func makeDirectory(_ path: String) throws(StorageError)
     /// All names in a directory, in no order.
     func names(in directory: String) throws(StorageError) -> [String]
-    /// Reads a file in chunks, passes each to `chunk`, and writes it back unchanged. That marks its pages as dirty, so that the next `sync`
-    /// writes them even if an earlier sync has failed. Returns false if there is no such file.
-    func rewriteInPlaceIfExists(_ path: String, _ chunk: ([UInt8]) -> Void) throws(StorageError) -> Bool
+    /// Writes a file's bytes back unchanged. That marks its pages as dirty, so that the next `sync` writes them even if an earlier sync has
+    /// failed. Returns false if there is no such file.
+    func rewriteInPlaceIfExists(_ path: String) throws(StorageError) -> Bool
     /// Returns the device and inode of the file at `path`, without opening it. Nil if there is no such file.
     func fileIdentity(of path: String) -> FileIdentity?
     /// How many bytes may still be written to the file system that holds a directory. Nil if that is unknown.
@@ -49,6 +49,9 @@ package protocol StorageFileSystem: Sendable {
     /// Makes `path` a symbolic link to the database `target`, and likewise for its `-wal`. The links are not durable. If a non-empty
     /// regular file is at `path`, it is kept under another name.
     func symlinkDatabase(_ path: String, to target: String) throws(StorageError)
+    /// Gives a file the further name `link`, which must not exist. It is not durable, and a file system without hard links makes none.
+    func tryLink(_ path: String, as link: String)
+    func smallFile(_ path: String) -> any SmallFile
     /// Deletes a file. A missing file is no error.
     func delete(_ path: String) throws(StorageError)
     func syncDirectory(_ path: String) throws(StorageError)

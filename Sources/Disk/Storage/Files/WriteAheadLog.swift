@@ -19,6 +19,8 @@ struct WriteAheadLog {
 
     /// All frames of the file, whether SQLite accepts them or not.
     private(set) var frames: [PageVersion] = []
+    /// By the index of a frame that commits, the number of pages that the database then has.
+    private(set) var pageCountsOfCommits: [Int: Int] = [:]
     private(set) var committedFrameCount = 0
     /// The number of frames up to the last one that was written since the log last started over.
     private(set) var ownFrameCount = 0
@@ -38,13 +40,16 @@ struct WriteAheadLog {
     var committedFrames: [PageVersion] { Array(frames.prefix(committedFrameCount)) }
 
     private var unparsedBytes: [UInt8] = []
-    private var salts: ArraySlice<UInt8>?
+    /// These change whenever the log starts over.
+    private(set) var salts: ArraySlice<UInt8>?
     private var hasBigEndianChecksums = false
     /// The values that may seed the next frame's checksum, since each checksum continues from the previous frame's. Normally that is the
     /// stored one. After a bad frame the computed one is tried too, since the damage may be in either the stored checksum or the data.
     private var checksumSeedCandidates: [FrameChecksum] = []
     private var wasPreviousFrameCommit = true
 
+    /// This is small enough that the allocator reuses one chunk's memory for the next.
+    private static let chunkBytes: Int = 1 << 16
     static let headerBytes = 32
     static let frameHeaderBytes = 24
     static let frameBytes = frameHeaderBytes + DatabaseKind.pageBytes
@@ -52,8 +57,19 @@ struct WriteAheadLog {
     /// The offset of a frame in the file. Frames count from 0 here.
     static func offset(ofFrame index: Int) -> Int { headerBytes + index * frameBytes }
 
+    /// An empty log.
+    init() {}
+
+    /// Reads the whole file. A missing one is an empty log, and an unreadable sector is damage.
+    init(path: String, _ fileSystem: any StorageFileSystem) throws(StorageError) {
+        let byteCount = Int(try fileSystem.byteCount(of: path) ?? 0)
+        for offset in stride(from: 0, to: byteCount, by: Self.chunkBytes) {
+            parse(try fileSystem.readPastBadSectors(path, at: offset, count: min(Self.chunkBytes, byteCount - offset)))
+        }
+    }
+
     /// Parses the next chunk of the file. An incomplete frame is kept for the next call.
-    mutating func parse(_ chunk: [UInt8]) {
+    private mutating func parse(_ chunk: [UInt8]) {
         unparsedBytes += chunk
         var rest = unparsedBytes[...]
         if checksumSeedCandidates.isEmpty {
@@ -90,6 +106,7 @@ struct WriteAheadLog {
         let page = frame.bigEndianUInt32(at: 0)
         let sum = frame.dropFirst(Self.frameHeaderBytes).withUnsafeBytes { PageChecksum.of($0, page: Int(page)) }
         frames.append(PageVersion(page: page, checksum: sum))
+        if case let count = frame.bigEndianUInt32(at: 4), count > 0 { pageCountsOfCommits[frames.count - 1] = Int(count) }
         let stored = FrameChecksum(stored: frame, at: 16)
         let found = frame.dropFirst(8).prefix(8)
         // If the header was bad, take the salts from the first frame in which they are not zero. A zeroed sector that has destroyed the

@@ -8,6 +8,7 @@ struct LedgerFile: ~Copyable {
     let connection: Connection
     let identity: ReplicaIdentity
     let restoreOrigin: Origin
+    let mark: LedgerMarkWriter
     /// The Paxos acceptor's stored state, such as its promise, as of the last commit.
     private(set) var acceptor: AcceptorRow
     /// The map from log slots to SQLite row ids, as of the last commit.
@@ -35,34 +36,43 @@ struct LedgerFile: ~Copyable {
         var lastRestoredStamp = Stamp.zero
     }
 
-    /// Opens the ledger, and increments its count of boots. `startNumber` is a random number, never 0, that identifies this boot. If there
-    /// is no ledger, this creates one from `fresh`, or throws if that is nil. If the ledger is damaged or belongs to another replica, this
-    /// throws before it changes any row.
+    /// What the ledger's files are known to hold before they are opened.
+    enum Start {
+        case new(InitialState)
+        /// The values are those of `LedgerPosition.lastSlot` and `LedgerMark.chosenUpToInFile`.
+        case existing(lastSlot: Slot, chosenUpToInFile: Slot)
+    }
+
+    /// Opens or creates the ledger, and increments its count of boots. `startNumber` is a random number, never 0, that identifies this boot.
     init(
-        path: String, environment: StorageEnvironment, owner: ReplicaOwner, fresh: InitialState?, startNumber: UInt32,
+        path: String, environment: StorageEnvironment, owner: ReplicaOwner, start: Start, startNumber: UInt32,
         nodeNames: [NodeID: String] = [:]
     ) throws(StorageError) {
+        // The mark of a former replica would be taken for this one's.
+        if case .new = start { try environment.fileSystem.delete(LedgerMark.path(ofLedger: path)) }
         try DatabaseTemplate.createIfMissing(.ledger, at: path, environment.fileSystem, vfs: environment.vfs)
-        if fresh != nil { environment.fileSystem.prepareWALIndex(of: path) }
+        if case .new = start { environment.fileSystem.prepareWALIndex(of: path) }
         let connection = try Database.open(path, .ledger, vfs: environment.vfs)
         let share = environment.writeMemoryBudget.bytesPerReplicaAllowingForSplits
         if share < DatabaseKind.ledger.pageCacheBytes { try connection.limitCache(byteCount: share) }
         let found = try LedgerHeader(connection)
-        try found?.identity.owner.checkMatches(owner, path: path)
-        if let found, try LogEndNote(ofLedger: path, environment.fileSystem).lastSlot(connection) != nil {
-            try Self.checkOpenRows(found, connection)
-        }
         let transaction = try connection.begin()
         let (identity, acceptor): (LedgerIdentity, AcceptorRow)
-        if let found {
+        var (lastSlot, chosenUpToInFile) = (Slot.none, Slot.none)
+        switch (start, found) {
+        case (.existing(let last, let inFile), let found?):
             (identity, acceptor) = (try found.identity.recordNextBoot(number: startNumber, connection), found.acceptor)
-        } else if let fresh {
+            (lastSlot, chosenUpToInFile) = (last, inFile)
+        case (.new(let fresh), nil):
             (identity, acceptor) = try Self.create(fresh, for: owner, startNumber: startNumber, environment.limits, connection)
-        } else {
-            throw .lostLedger(path)
+        default: throw StorageError(.inputOutput, "\(path) has changed during the start: start again")
         }
         try Self.write(nodeNames: nodeNames, connection)
         try transaction.commit()
+        let position = LedgerPosition(bootCount: identity.replica.boot.count, acceptor, newestSlot: lastSlot)
+        let mark = LedgerMarkWriter(
+            LedgerMark(incarnation: identity.replica.incarnation, position: position, chosenUpToInFile: chosenUpToInFile), ofLedger: path,
+            environment.fileSystem)
         var segmentMap = try LogSegmentMap.read(connection)
         try segmentMap.loadFreeBlocksWithLeftoverRows(connection)
         let writeRow = try connection.prepare(LogRow.upsertSQL)
@@ -70,6 +80,7 @@ struct LedgerFile: ~Copyable {
         let readRows = try connection.prepare(LogRow.selectSQL)
         let deleteRow = try connection.prepare(LogRow.deleteIfPayloadIsLongSQL)
         let compaction = try LogCompaction(connection, environment.limits)
+        self.mark = mark
         self.acceptor = acceptor
         self.segmentMap = segmentMap
         self.writeRowStatement = writeRow
@@ -85,21 +96,6 @@ struct LedgerFile: ~Copyable {
         self.path = path
         self.identity = identity.replica
         self.restoreOrigin = identity.restoreOrigin
-    }
-
-    /// Finds damage at the end of the log while the last boot's `LogEndNote` still counts.
-    private static func checkOpenRows(_ header: LedgerHeader, _ connection: borrowing Connection) throws(StorageError) {
-        let (map, first) = (header.segmentMap, header.acceptor.chosenUpTo.next)
-        let rows = try connection.prepare(LogRow.selectSQL)
-        let path: String = connection.path
-        for segment in map.segments(from: first) {
-            let start: Slot = max(first, map.firstSlot(of: segment))
-            try map.scanLogRows(segment, from: start, compactedUpTo: header.acceptor.compactedUpTo, with: rows) {
-                (slot, row) throws(StorageError) in
-                guard case .damaged = row else { return true }
-                throw .openRowDamaged(path, at: slot)
-            }
-        }
     }
 
     /// Stores the nodes' names for people who query the log with SQL, since a ballot identifies its node only by number.
@@ -160,7 +156,8 @@ struct LedgerFile: ~Copyable {
             }
             let deletes = file.compaction.mustReclaimSpace
             if deletes { try file.deleteSomeLeftoverRows(&segmentMap, next, alongside: write.entries) }
-            try file.writeMetadataAndCommit(transaction, next, segmentMap)
+            let newestSlot = write.entries.reduce(Slot.none) { max($0, $1.slot) }
+            try file.writeMetadataAndCommit(transaction, next, segmentMap, newestSlot: newestSlot)
             if deletes { try file.compaction.refreshPageCounts(file.connection) }
         }
     }
@@ -198,8 +195,9 @@ struct LedgerFile: ~Copyable {
     }
 
     /// Writes the acceptor row and the segment map if they have changed, and commits `transaction`. If it throws, the file is unchanged.
+    /// `newestSlot` is the highest slot whose row the transaction has written.
     mutating func writeMetadataAndCommit(
-        _ transaction: consuming Transaction, _ next: AcceptorRow, _ segmentMap: LogSegmentMap? = nil
+        _ transaction: consuming Transaction, _ next: AcceptorRow, _ segmentMap: LogSegmentMap? = nil, newestSlot: Slot = .none
     ) throws(StorageError) {
         invariant(next.promise >= acceptor.promise, "a promise never moves back")
         invariant(next.chosenUpTo >= acceptor.chosenUpTo, "what is chosen stays chosen")
@@ -209,6 +207,7 @@ struct LedgerFile: ~Copyable {
         nextMap.compact(through: next.compactedUpTo)
         if nextMap.segments != self.segmentMap.segments { try nextMap.write(over: self.segmentMap, connection) }
         try transaction.commit()
+        mark.recordCommit(next, newestSlot: newestSlot)
         acceptor = next
         self.segmentMap = nextMap
     }
@@ -221,6 +220,7 @@ struct LedgerFile: ~Copyable {
             return
         }
         commitCountAtWALTruncation = connection.commitCount
+        mark.recordCheckpoint()
     }
 
     /// Throws if the next few rows of the log are damaged.
@@ -239,7 +239,8 @@ struct LedgerFile: ~Copyable {
         do throws(StorageError) {
             let done = try isWanted || isCrowded ? checkpointSchedule.runNow(connection) : checkpointSchedule.runIfDue(connection)
             if !compaction.diskHasFreeSpace { try walTrimmer.trimIfGrown(connection) }
-            guard done != nil else { return }
+            guard let done else { return }
+            if done.isComplete { mark.recordCheckpoint() }
             try compaction.refreshPageCounts(connection)
             compaction.hasVacuumedSinceCheckpoint = false
         } catch {

@@ -41,7 +41,6 @@ package final class LedgerStore: LedgerPort, Sendable {
     private let executor: any StorageExecutor
     let handlers: StorageHandlers
     let fileSystem: any StorageFileSystem
-    private let logEnd: LogEnd
     private let file: GuardedFile<LedgerFile>
     private let truncatesWALWhenIdle: Bool
     private let fileReplacementDetector: Mutex<FileReplacementDetector>
@@ -65,7 +64,7 @@ package final class LedgerStore: LedgerPort, Sendable {
     private static let blockedWriteRetryInterval = TimeSpan.milliseconds(Int64(Database.busyTimeoutMilliseconds))
 
     init(
-        _ file: consuming sending LedgerFile, lastSlot: Slot, nodeDirectory: String, environment: StorageEnvironment,
+        _ file: consuming sending LedgerFile, nodeDirectory: String, environment: StorageEnvironment,
         executor: any StorageExecutor,
         handlers: StorageHandlers
     ) {
@@ -77,10 +76,10 @@ package final class LedgerStore: LedgerPort, Sendable {
         fileReplacementDetector = Mutex(FileReplacementDetector(path: file.path, environment.fileSystem))
         state = Mutex(State(freeSpaceMonitor: FreeSpaceMonitor(nodeDirectory: nodeDirectory, environment)))
         let directory: String = FileSystem.parentDirectory(of: path)
-        logEnd = LogEnd(lastSlot, of: file.identity.boot, LogEndNote(ofLedger: path, fileSystem))
-        self.file = GuardedFile(file) { [fileSystem, logEnd] error in
+        let mark = file.mark
+        self.file = GuardedFile(file) { [fileSystem] error in
             guard error.kind == .damaged else { return handlers.onFailure(error) }
-            logEnd.writeNote()
+            mark.finish()
             // An opening reads little, and may not meet this damage by itself.
             try? SuspectMarker(ofLedgerIn: directory, fileSystem).create(String(error.cause))
             handlers.onCompletion(.fileDamaged(String(error.cause)))
@@ -128,7 +127,7 @@ package final class LedgerStore: LedgerPort, Sendable {
     package func close() {
         file.beginClosing()
         executor.enqueue { [self] in
-            _ = file.perform { _ in logEnd.writeNote() }
+            _ = file.perform { $0.mark.finish() }
             file.close()
             state.withLock { $0.blockedRequests = [] }
         }
@@ -190,7 +189,6 @@ package final class LedgerStore: LedgerPort, Sendable {
             }
         }
         recordCommit(taking: time)
-        logEnd.advance(over: write.entries)
         handlers.onCompletion(.ledgerCommitted(SyncReceipt(committed: write, within: time)))
         // Checkpoint only after reporting the commit, so that the replica does not wait while SQLite copies pages.
         _ = file.perform { (file) throws(StorageError) in try file.checkpointIfDue() }

@@ -7,46 +7,33 @@ import DecreeSQLite
 ///
 /// The exchange keeps the inodes. A shell that had one former file and one new one open would lose commits with its next checkpoint.
 struct LedgerRepair {
-    private let replica: ReplicaDirectory
-    private let environment: StorageEnvironment
-    private let ledgerPath: String
+    private let directory: String
+    private let fileSystem: any StorageFileSystem
 
-    init(of replica: ReplicaDirectory, _ environment: StorageEnvironment) {
-        self.replica = replica
-        self.environment = environment
-        ledgerPath = ReplicaDirectory.ledgerPath(replica.path)
+    init(inReplica directory: String, _ fileSystem: any StorageFileSystem) {
+        self.directory = directory
+        self.fileSystem = fileSystem
     }
 
-    private var fileSystem: any StorageFileSystem { environment.fileSystem }
-    private var unfinishedPath: String { ledgerPath + ".copying" }
-    private var finishedPath: String { ledgerPath + ".repaired" }
+    private var ledgerPath: String { ReplicaDirectory.ledgerPath(directory) }
+    private var finishedPath: String { LedgerSource.repairedPath(ofLedger: ledgerPath) }
 
-    /// Returns false, and changes nothing, if no copy can be proven.
-    func tryRepair() throws(StorageError) -> Bool {
-        defer { try? deleteUnfinishedCopy() }
-        guard try LedgerSalvage.copyIfProven(from: ledgerPath, to: unfinishedPath, environment)?.identity.owner == replica.owner
-        else { return false }
+    func replaceLedger(by copy: ScratchCopy) throws(StorageError) {
         // These bytes of the header turn WAL mode on. SQLite would need a lock for that, which any open shell withholds.
-        try fileSystem.write([2, 2], to: unfinishedPath, at: 18)
-        try fileSystem.sync(unfinishedPath)
-        try fileSystem.rename(unfinishedPath, to: finishedPath)
-        try finishExchangeIfBegun()
-        return true
+        try fileSystem.write([2, 2], to: copy.path, at: 18)
+        try fileSystem.sync(copy.path)
+        try fileSystem.rename(copy.path, to: finishedPath)
+        try finishExchange()
     }
 
-    func finishExchangeIfBegun() throws(StorageError) {
-        guard try fileSystem.byteCount(of: finishedPath) != nil else { return try deleteUnfinishedCopy() }
-        try fileSystem.syncDirectory(replica.path)
-        for path in [ledgerPath, ledgerPath + "-wal"] { try fileSystem.empty(path) }
+    func finishExchange() throws(StorageError) {
+        try fileSystem.syncDirectory(directory)
+        for path in [ledgerPath, ledgerPath + "-wal", LedgerSource.walLinkPath(ofLedger: ledgerPath)] { try fileSystem.empty(path) }
         try ReplicaDirectory.invalidateWALIndex(of: ledgerPath, fileSystem)
         try fileSystem.copy(finishedPath, to: ledgerPath)
         try fileSystem.sync(ledgerPath)
+        try SuspectMarker(ofLedgerIn: directory, fileSystem).remove()
         try fileSystem.delete(finishedPath)
-        try fileSystem.syncDirectory(replica.path)
-    }
-
-    private func deleteUnfinishedCopy() throws(StorageError) {
-        guard try fileSystem.byteCount(of: unfinishedPath) != nil else { return }
-        for path in [unfinishedPath + "-journal", unfinishedPath] { try fileSystem.delete(path) }
+        try fileSystem.syncDirectory(directory)
     }
 }

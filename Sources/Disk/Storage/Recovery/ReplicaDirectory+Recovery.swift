@@ -7,49 +7,100 @@ extension ReplicaDirectory {
     /// read every session.
     package static let slotsBetweenTableHashes: UInt64 = 1024
 
-    /// Opens the replica, or creates it if there is none, and increments its boot counter. It blocks the calling thread.
-    ///
-    /// - A table without its ledger is refused. It may be the only copy, and the promises are unknown.
-    /// - A damaged ledger is made again from its live rows, if those are provably complete.
-    /// - With a ledger but without a table that fits it, the table is made again: from one of the replica's own snapshots, from the
-    ///   log, from its own intact rows, or else, later, from a peer's snapshot.
+    /// Reads the replica's files, and decides how it can start. If it can't, this throws, and leaves every byte. It blocks the calling
+    /// thread.
+    package func decideStart(_ environment: StorageEnvironment) throws(StorageError) -> StartVerdict {
+        try environment.fileSystem.makeDirectory(path)
+        FreeSpaceMonitor(nodeDirectory: nodeDirectory, environment).releaseReserveIfTooFullToOpen()
+        do throws(StorageError) { return try judge(environment).decide() } catch {
+            guard error.isForeseen, try tryDeleteUnadoptedTables(environment) else { throw error }
+        }
+        return try judge(environment).decide()
+    }
+
+    /// Opens the replica, or creates it if there is none, and increments its boot counter. It blocks the calling thread. `verdict` has to
+    /// come from `decideStart`, which is called if there is none.
     ///
     /// `nodeNames` are the nodes' names in the cluster file. Without a `readerExecutor`, long reads run on `snapshotExecutor`.
     package func open(
         ledgerExecutor: any StorageExecutor, tableExecutor: any StorageExecutor, writerExecutor: any StorageExecutor,
         snapshotExecutor: any StorageExecutor, readerExecutor: (any StorageExecutor)? = nil, handlers: StorageHandlers,
-        nodeNames: [NodeID: String] = [:],
+        nodeNames: [NodeID: String] = [:], verdict: StartVerdict? = nil,
         environment: StorageEnvironment = .onRealFileSystem(), hashEvery: UInt64 = Self.slotsBetweenTableHashes, random: () -> UInt64
     ) throws(StorageError) -> OpenReplica {
         let executors = Executors(
             ledger: ledgerExecutor, table: tableExecutor, writer: writerExecutor, snapshots: snapshotExecutor,
             reader: readerExecutor ?? snapshotExecutor)
-        func openFiles() throws(StorageError) -> OpenReplica {
-            try self.openFiles(executors, handlers, nodeNames: nodeNames, environment, hashEvery: hashEvery, random: random)
-        }
-        func openRepairingLedger() throws(StorageError) -> OpenReplica {
-            try environment.fileSystem.makeDirectory(path)
-            let (repair, marker) = (LedgerRepair(of: self, environment), SuspectMarker(ofLedgerIn: path, environment.fileSystem))
-            try repair.finishExchangeIfBegun()
-            let damage: StorageError
-            if let reason = try marker.readReason(), try !Self.hasLostLedger(path, environment.fileSystem) {
-                try Self.checkWALIsNotLost(ofLedger: Self.ledgerPath(path), environment.fileSystem)
-                damage = .ledgerDamaged(Self.ledgerPath(path), "its replica has found damage while it ran (\(reason))")
-            } else {
-                do throws(StorageError) { return try openFiles() } catch { damage = error }
+        func carryOut(_ verdict: StartVerdict) throws(StorageError) -> OpenReplica {
+            do throws(StorageError) {
+                return try openFiles(verdict, executors, handlers, nodeNames: nodeNames, environment, hashEvery: hashEvery, random: random)
+            } catch {
+                // The opening reads pages that the verdict did not need.
+                guard error.isOfLedgerPages, case .open = verdict.ledger else { throw error }
+                return try carryOut(judge(environment).decide(ledgerDamage: error))
             }
-            guard damage.isOfLedgerPages, try repair.tryRepair() else { throw damage }
-            try marker.remove()
-            handlers.onOperatorNotice("\(damage.cause); it is made again from its live rows, with its promise and all open entries")
-            return try openFiles()
         }
-        let space = FreeSpaceMonitor(nodeDirectory: nodeDirectory, environment)
-        space.releaseReserveIfTooFullToOpen()
-        do throws(StorageError) { return try openRepairingLedger() } catch {
+        do throws(StorageError) {
+            if let verdict { return try carryOut(verdict) }
+            return try carryOut(decideStart(environment))
+        } catch {
             // A quota does not show in the free space.
+            let space = FreeSpaceMonitor(nodeDirectory: nodeDirectory, environment)
             guard error.kind == .full, !error.isForeseen, space.releaseReserve() else { throw error }
         }
-        return try openRepairingLedger()
+        return try carryOut(decideStart(environment))
+    }
+
+    private func judge(_ environment: StorageEnvironment) -> StartJudge {
+        StartJudge(directory: path, owner: owner, environment: environment, scratchDirectory: path, readsAllRows: false)
+    }
+
+    /// A crash may have left the result of an earlier repair under a name that the ledger has not recorded. It takes the space of the next.
+    private func tryDeleteUnadoptedTables(_ environment: StorageEnvironment) throws(StorageError) -> Bool {
+        let source = try LedgerSource(path: Self.ledgerPath(path), environment.fileSystem)
+        let files = TableFiles(path, environment.fileSystem)
+        guard let named = try? source.checkedContents()?.position.tableGeneration, try files.generationsOnDisk().contains(named),
+            try files.generationsOnDisk().contains(where: { $0 > named })
+        else { return false }
+        try files.deleteGenerations { $0 > named }
+        return true
+    }
+
+    /// Brings the ledger's files into the state that the verdict has seen, and opens them.
+    private func openLedger(
+        _ verdict: StartVerdict, _ handlers: StorageHandlers, nodeNames: [NodeID: String], _ environment: StorageEnvironment,
+        random: () -> UInt64
+    ) throws(StorageError) -> sending LedgerFile {
+        let (fileSystem, source) = (environment.fileSystem, verdict.source)
+        switch verdict.ledger {
+        case .open:
+            try Self.prepareWAL(of: source, fileSystem)
+            if source.usesWALLink {
+                handlers.onOperatorNotice("\(source.path)-wal was deleted or cut, and is put back from \(source.walPath)")
+            }
+        case .finishRepair: try LedgerRepair(inReplica: path, fileSystem).finishExchange()
+        case .replace(let copy, let damage):
+            try LedgerRepair(inReplica: path, fileSystem).replaceLedger(by: copy)
+            handlers.onOperatorNotice("\(damage.cause); it is made again from its live rows, with its promise and all open entries")
+        }
+        try Self.invalidateWALIndex(of: source.path, fileSystem)
+        fileSystem.prepareWALIndex(of: source.path)
+        let (walPath, linkPath) = (source.path + "-wal", LedgerSource.walLinkPath(ofLedger: source.path))
+        if fileSystem.fileIdentity(of: linkPath) != fileSystem.fileIdentity(of: walPath) { try fileSystem.delete(linkPath) }
+        let fresh = LedgerFile.InitialState(
+            incarnation: Incarnation(random: random(), isWitness: createsReplicaAsWitness),
+            bootstrapStage: replacesLostReplica ? .notMember : .bootstrapping,
+            tableGeneration: try TableFiles(path, fileSystem).nextGeneration(above: 0))
+        let start: LedgerFile.Start? = verdict.contents.map { contents in
+            // Without frames, the file is known to be durable. A checkpoint may have written the others without a sync.
+            let inFile = source.wal.ownFrameCount == 0 ? contents.position.chosenUpTo : source.mark?.chosenUpToInFile ?? .none
+            return .existing(lastSlot: contents.position.lastSlot, chosenUpToInFile: inFile)
+        }
+        let ledger = try LedgerFile(
+            path: source.path, environment: environment, owner: owner, start: start ?? .new(fresh),
+            startNumber: Self.nonzeroBootNumber(random()), nodeNames: nodeNames)
+        fileSystem.tryLink(walPath, as: linkPath)
+        return ledger
     }
 
     private struct Executors {
@@ -61,27 +112,20 @@ extension ReplicaDirectory {
     }
 
     private func openFiles(
-        _ executors: Executors, _ handlers: StorageHandlers, nodeNames: [NodeID: String], _ environment: StorageEnvironment,
-        hashEvery: UInt64, random: () -> UInt64
+        _ verdict: StartVerdict, _ executors: Executors, _ handlers: StorageHandlers, nodeNames: [NodeID: String],
+        _ environment: StorageEnvironment, hashEvery: UInt64, random: () -> UInt64
     ) throws(StorageError) -> OpenReplica {
         let files = TableFiles(path, environment.fileSystem)
-        // Check this before SQLite opens the ledger: it would create the missing file, and delete the write-ahead log that is left.
-        guard try !Self.hasLostLedger(path, environment.fileSystem) else { throw .lostLedger(Self.ledgerPath(path)) }
-        try Self.prepareWAL(ofLedger: Self.ledgerPath(path), environment.fileSystem)
-        let fresh = LedgerFile.InitialState(
-            incarnation: Incarnation(random: random(), isWitness: createsReplicaAsWitness),
-            bootstrapStage: replacesLostReplica ? .notMember : .bootstrapping,
-            tableGeneration: try files.nextGeneration(above: 0))
-        var ledger = try LedgerFile(
-            path: Self.ledgerPath(path), environment: environment, owner: owner, fresh: try files.generationsOnDisk().isEmpty ? fresh : nil,
-            startNumber: Self.nonzeroBootNumber(random()), nodeNames: nodeNames)
+        var ledger = try openLedger(verdict, handlers, nodeNames: nodeNames, environment, random: random)
         for line in try DerivedSchema.restore(in: ledger.connection, .ledger) { handlers.onOperatorNotice(line) }
         let folder = try SnapshotFolder(path: Self.snapshotsPath(path), environment.fileSystem)
         let receiver = try SnapshotReceiver(folderPath: folder.path, environment.fileSystem)
         var recovery = TableRecovery(
-            replicaDirectory: path, owner: owner, environment: environment, slotsBetweenTableHashes: hashEvery, snapshotFolder: folder,
-            writerExecutor: executors.writer, handlers: handlers)
-        let recovered = try recovery.recover(&ledger)
+            builder: TableBuilder(
+                judge: judge(environment), owner: owner, slotsBetweenTableHashes: hashEvery, snapshotFolder: folder,
+                writerExecutor: executors.writer, handlers: handlers))
+        let recovered = try recovery.recover(verdict.table, &ledger)
+        try ScratchCopy.delete(ScratchCopy.Kind.allCases, in: path, environment.fileSystem)
         files.pointTableSymlink(to: ledger.acceptor.tableGeneration, onFailure: handlers.onOperatorNotice)
         // Delete the tables of other generations only if this replica is a member and its own table is complete. Otherwise an old table may
         // be the group's last copy of the data.
@@ -97,7 +141,6 @@ extension ReplicaDirectory {
         let appliedUpTo = postponed.last?.slot ?? memory.tableState.appliedUpTo
         let state = try initialLedgerState(
             ledger, memory.tableState, appliedUpTo: appliedUpTo, leastSlot: recovered.requiredPeerSnapshotSlotMin)
-        let lastSlot: Slot = state.entries.reduce(state.chosenUpTo) { max($0, $1.slot) }
         let file = recovered.file
         let tableState = file.state
         ledger.connection.setBusyTimeout(milliseconds: Int32(Database.busyTimeoutMilliseconds))
@@ -107,14 +150,15 @@ extension ReplicaDirectory {
         file.connection.releaseCache()
         if environment.limits.closesTableFileAfterStartup { ledger.connection.releaseCache() }
         let ledgerStore = LedgerStore(
-            ledger, lastSlot: lastSlot, nodeDirectory: nodeDirectory, environment: environment, executor: executors.ledger,
+            ledger, nodeDirectory: nodeDirectory, environment: environment, executor: executors.ledger,
             handlers: handlers)
         let tableStore = TableStore(
             applied, file: file, ledger: ledgerStore, nodeDirectory: nodeDirectory, environment: environment, executor: executors.table,
             writerExecutor: executors.writer, readerExecutor: executors.reader, handlers: handlers)
         ledgerStore.attachTable(tableStore)
         let snapshots = SnapshotStore(
-            SnapshotStoreState(folder: recovery.snapshotFolder, receiver: receiver), replicaDirectory: path, tableStateAtOpen: tableState,
+            SnapshotStoreState(folder: recovery.builder.snapshotFolder, receiver: receiver), replicaDirectory: path,
+            tableStateAtOpen: tableState,
             table: tableStore,
             ledger: ledgerStore, environment: environment, executor: executors.snapshots, handlers: handlers)
         return OpenReplica(

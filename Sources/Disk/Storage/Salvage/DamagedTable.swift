@@ -1,5 +1,6 @@
 import DecreePaxos
 package import DecreeSQLite
+import Glibc
 
 /// The input of a salvage: the file of a table, a snapshot or a backup, with what could be read of its `state` row. Any of its bytes may be
 /// wrong. The file is never changed.
@@ -32,8 +33,11 @@ package struct DamagedTable {
     init(path: String, _ fileSystem: any StorageFileSystem, progress: IntegrityCheckReporter? = nil) throws(StorageError) {
         var file = try RawPages(path: path, fileSystem)
         file.progress = progress
-        var pages = file
-        try pages.overlayWAL(of: path)
+        // SQLite puts the `-wal` beside the target of a symbolic link.
+        let resolved = realpath(path, nil)
+        defer { free(resolved) }
+        let walPath = (resolved.map { String(cString: $0) } ?? path) + "-wal"
+        var pages = try file.overlaid(with: WriteAheadLog(path: walPath, fileSystem), at: walPath)
         var found = try Self.findStateRow(in: pages)
         // Ignore the write-ahead log if the file alone has a later slot. The intact part of a damaged log may end before what a checkpoint
         // has copied, and would then put older pages over newer ones.
@@ -61,6 +65,11 @@ package struct DamagedTable {
         // A witness's table has no keys. Check that too, so that one flipped bit in the witness flag can't make a salvage skip real data.
         belongsToWitness = found.map { $0.state.incarnation.isWitness && $0.state.keyCount == 0 } ?? false
         estimatedAppliedSlot = found.flatMap { $0.isIntact ? $0.state.appliedUpTo : nil } ?? Slot(lastWrite)
+    }
+
+    /// The state row, unless it is lost or damaged. This needs no other page.
+    static func intactState(in pages: RawPages) throws(StorageError) -> TableState? {
+        try findStateRow(in: pages).flatMap { $0.isIntact ? $0.state : nil }
     }
 
     private static func findStateRow(in pages: RawPages) throws(StorageError) -> StateRow? {

@@ -11,26 +11,22 @@ struct LedgerSalvage {
     ]
 
     private var scan: OrderedTreeScan
-    private let logEndNote: LogEndNote
+    private let mark: LedgerMark?
     /// The header may be lost or wrong. Without this claim, the rows' checksums have to prove that they are of this release.
     private let claimsNewerVersion: Bool
     private var rootPagesByTable: [String: Int] = [:]
 
-    /// Writes the copy to `copyPath`, without a sync. Returns its header if it is proven, and otherwise nil.
-    static func copyIfProven(from path: String, to copyPath: String, _ environment: StorageEnvironment) throws(StorageError)
-        -> LedgerHeader?
+    /// Writes the copy of the ledger at `path` to the new file `copyPath`, without a sync. Returns its header if it is proven, and otherwise nil.
+    static func copyIfProven(_ pages: RawPages, of path: String, mark: LedgerMark?, to copyPath: String, _ environment: StorageEnvironment)
+        throws(StorageError) -> LedgerHeader?
     {
-        var pages = try RawPages(path: path, environment.fileSystem)
-        guard try pages.overlayWAL(of: path, passesBadFrames: true) else { return nil }
+        var pages = pages
         let byteCount: Int = pages.pageNumbers.count { _ in true } * RawPages.pageBytes
         pages.progress = IntegrityCheckReporter(
             ofTable: path, byteCount: byteCount, step: .repair, progressHandler: environment.onIntegrityCheckProgress)
         try pages.progress?.beginRepair(needing: UInt64(byteCount), beside: copyPath, environment)
         let claimsNewerVersion: Bool = try pages.read(1).bigEndianInteger(at: 60, width: 4) > DatabaseKind.ledger.migrations.count
-        var salvage = LedgerSalvage(
-            scan: try OrderedTreeScan(pages), logEndNote: LogEndNote(ofLedger: path, environment.fileSystem),
-            claimsNewerVersion: claimsNewerVersion)
-        for leftover in [copyPath, copyPath + "-journal"] { try environment.fileSystem.delete(leftover) }
+        var salvage = LedgerSalvage(scan: try OrderedTreeScan(pages), mark: mark, claimsNewerVersion: claimsNewerVersion)
         try environment.fileSystem.write(try DatabaseTemplate.bytes(.ledger, vfs: environment.vfs), to: copyPath, at: 0)
         let connection = try Database.connect(copyPath, .readWrite, vfs: environment.vfs)
         try connection.execute("PRAGMA synchronous = OFF")
@@ -92,7 +88,7 @@ struct LedgerSalvage {
         guard let root = rootPagesByTable["log_rows"] else { return false }
         let insert = try connection.prepare(LogRow.upsertSQL)
         var rowCount: Int64 = 0
-        var coverage = LogCoverage(header, knownEnd: try logEndNote.lastSlot(connection))
+        var coverage = LogCoverage(header, knownEnd: mark?.knownEnd(of: header.identity.replica))
         try scan.walk(from: root) { (row) throws(StorageError) in
             guard let row, let place = row.rowID.map(Int64.init) else { return coverage.addUnreadableRows() }
             let entry = LogRow.decodeEntry(payload: row.bytes(6)) { row.unsignedInteger(Int($0) + 1) }

@@ -1,12 +1,12 @@
 import DecreeSQLite
-import Glibc
 
 /// Reads the pages of a database file directly, because SQLite gives up at the first bad one. Page numbers start at 1. Format:
 /// <https://www.sqlite.org/fileformat2.html>.
-struct RawPages {
+struct RawPages: Sendable {
     static let pageBytes = DatabaseKind.pageBytes
-    private static let walChunkBytes: Int = 1 << 20
 
+    /// The size of the database, as its last commit says. The files may lack some of these pages.
+    private(set) var pageCount: Int
     /// Is told of each page that is read, and may end the work.
     var progress: IntegrityCheckReporter?
     private let fileSystem: any StorageFileSystem
@@ -22,6 +22,7 @@ struct RawPages {
         self.fileSystem = fileSystem
         file = try RawFile(path, fileSystem)
         filePageCount = file.map { ($0.byteCount - 1) / Self.pageBytes + 1 } ?? 0
+        pageCount = filePageCount
     }
 
     var hasWALPages: Bool { !walOffsetsByPageNumber.isEmpty }
@@ -32,36 +33,33 @@ struct RawPages {
         ([1..<filePageCount + 1] + walOffsetsByPageNumber.keys.filter { $0 > filePageCount }.sorted().map { $0..<$0 + 1 }).joined()
     }
 
-    /// Lays the write-ahead log of `path` over the file's pages. Like SQLite, it takes only whole commits before the first bad frame.
-    /// With `passesBadFrames` it goes on to the last commit, and returns false if a bad frame may be of any page. The pages that
-    /// it may be of read as zeros, unless a later frame replaces them.
-    @discardableResult mutating func overlayWAL(of path: String, passesBadFrames: Bool = false) throws(StorageError) -> Bool {
-        // Resolve symbolic links first, since SQLite puts the `-wal` beside the real file.
-        let resolved = realpath(path, nil)
-        defer { free(resolved) }
-        guard let log = try RawFile((resolved.map { String(cString: $0) } ?? path) + "-wal", fileSystem) else { return true }
-        self.walFile = log
-        var check = WriteAheadLog()
-        for offset in stride(from: 0, to: log.byteCount, by: Self.walChunkBytes) {
-            check.parse(try log.read(at: offset, count: min(Self.walChunkBytes, log.byteCount - offset)))
-        }
+    /// Whether a page is neither in the file nor in the write-ahead log. SQLite leaves such a page only if it is free.
+    var lacksPages: Bool { pageCount - filePageCount > walOffsetsByPageNumber.keys.count { $0 > filePageCount } }
+
+    /// Lays the write-ahead log at `walPath` over the file's pages. Like SQLite, it takes only whole commits before the first bad frame.
+    /// With a larger `frameCount`, the pages that a bad frame may be of read as zeros, unless a later frame replaces them.
+    func overlaid(with check: WriteAheadLog, at walPath: String, frameCount: Int? = nil) throws(StorageError) -> RawPages {
+        var pages = self
+        try pages.overlay(check, at: walPath, frameCount: frameCount ?? check.committedFrameCount)
+        return pages
+    }
+
+    private mutating func overlay(_ check: WriteAheadLog, at walPath: String, frameCount: Int) throws(StorageError) {
+        guard frameCount > 0, let log = try RawFile(walPath, fileSystem) else { return }
+        walFile = log
         var uncommitted: [Int: Int] = [:]
-        var pageCount = filePageCount
-        guard let frameCount = passesBadFrames ? check.frameCountPastDamage : check.committedFrameCount else { return false }
         for index in 0..<frameCount {
             let offset: Int = WriteAheadLog.offset(ofFrame: index)
-            let header = try log.read(at: offset, count: 8)
-            let page: Int = header.bigEndianInteger(at: 0, width: 4)
+            let page = Int(check.frames[index].page)
             uncommitted[page] = offset + WriteAheadLog.frameHeaderBytes
             // A bad frame may have parts of a former version of its page, whose rows have valid checksums.
             if let other = check.solvedPagesOfBadFrames[index] { for lost in [page, other] { uncommitted[lost] = log.byteCount } }
-            guard case let committedCount = header.bigEndianInteger(at: 4, width: 4), committedCount > 0 else { continue }
+            guard let committedCount = check.pageCountsOfCommits[index] else { continue }
             walOffsetsByPageNumber.merge(exchange(&uncommitted, with: [:])) { $1 }
             pageCount = committedCount
         }
         walOffsetsByPageNumber = walOffsetsByPageNumber.filter { $0.key > 0 && $0.key <= pageCount }
         filePageCount = min(filePageCount, pageCount)
-        return true
     }
 
     func contains(_ number: Int) -> Bool { number >= 1 && number <= filePageCount || walOffsetsByPageNumber[number] != nil }
@@ -72,6 +70,19 @@ struct RawPages {
         if let log = walFile, let offset = walOffsetsByPageNumber[number] { return try log.read(at: offset, count: Self.pageBytes) }
         guard let file, contains(number) else { return [UInt8](repeating: 0, count: Self.pageBytes) }
         return try file.read(at: (number - 1) * Self.pageBytes, count: Self.pageBytes)
+    }
+
+    /// Runs `body` on a `PrivateDatabase` with these pages. `inspect` sees each page that SQLite reads.
+    func withConnection<Value>(
+        _ path: String, inspecting inspect: @escaping (Int, [UInt8]) -> Void = { _, _ in },
+        _ body: (borrowing Connection) throws(StorageError) -> Value
+    ) throws(StorageError) -> Value {
+        let source: PrivateDatabase.Source = { (number) throws(StorageError) in
+            let page = try read(number)
+            inspect(number, page)
+            return page
+        }
+        return try PrivateDatabase.withConnection(path: path, pageCount: pageCount, source: source, body)
     }
 }
 

@@ -16,7 +16,6 @@ enum Database {
         let connection = try connect(path, .readWrite, busyTimeout: Int32(openBusyTimeoutMilliseconds), vfs: vfs, checksums: checksums)
         connection.excludeOtherCheckpoints()
         _ = try Schema.checkCompatibility(connection, kind, suspectsDamage: kind == .ledger)
-        if kind == .ledger { try requireWritableLedger(connection) }
         if try connection.integer("SELECT count(*) FROM sqlite_schema") == 0 { try connection.execute(kind.creationPragmas) }
         // In WAL mode, readers and the writer never wait for each other. The mode is stored in the file.
         let mode = try connection.text("PRAGMA journal_mode = WAL")
@@ -29,14 +28,6 @@ enum Database {
         // has cached the statistics.
         if try ManualSchemaAdditions.dropIfAny(connection) { return try open(path, kind, vfs: vfs, checksums: checksums) }
         return connection
-    }
-
-    /// A ledger has no page sums, and no checksum of a row covers its header or its free pages.
-    private static func requireWritableLedger(_ connection: borrowing Connection) throws(StorageError) {
-        if connection.isReadOnly, try FileStructure.hasUnwritableHeader(connection) {
-            throw .ledgerDamaged(connection.path, FileStructure.unwritableHeader)
-        }
-        if let problem = try FileStructure.problemOfFreePages(connection) { throw .ledgerDamaged(connection.path, problem) }
     }
 
     /// Opens a plain connection, without checking or upgrading the file's schema.

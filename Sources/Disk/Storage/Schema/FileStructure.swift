@@ -24,6 +24,15 @@ enum FileStructure {
         return problem
     }
 
+    /// Throws an error that explains the repair, if someone has changed the file's page size. That is not damage, but the checks of
+    /// pages work only with Decree's own page size.
+    static func requireExpectedPageSize(_ connection: borrowing Connection) throws(StorageError) {
+        guard try connection.integer("PRAGMA page_size") != Int64(DatabaseKind.pageBytes) else { return }
+        let remedy = "PRAGMA journal_mode = DELETE; PRAGMA page_size = \(DatabaseKind.pageBytes); VACUUM"
+        throw StorageError(
+            .other, "\(connection.path) has been given another page size: run '\(remedy)' on it with sqlite3, and start again")
+    }
+
     private static func run(_ check: String, on connection: borrowing Connection) throws(StorageError) -> String? {
         let lines: [Substring] = try connection.rows("PRAGMA \(check)") { $0.text(0) }.flatMap { $0.split(separator: "\n") }
         return lines == ["ok"] ? nil : lines.filter { !$0.hasPrefix("*** in database") }.joined(separator: "; ")

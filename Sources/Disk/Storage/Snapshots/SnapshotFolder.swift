@@ -31,21 +31,31 @@ struct SnapshotFolder: Sendable {
         self.path = path
         self.fileSystem = fileSystem
         try fileSystem.makeDirectory(path)
-        let names = try fileSystem.names(in: path).sorted()
         try deleteUnfinishedSnapshot()
         try deleteUnfinishedInstallation()
+        let confirmed = try Self.confirmedSnapshots(in: path, fileSystem)
+        for slot in try Self.slots(in: path, fileSystem) where !confirmed.contains(where: { $0.slot == slot }) { try delete(slot) }
+        snapshots = confirmed
+    }
+
+    /// The snapshots that survive a restart, newest first. The caller still has to verify their files.
+    static func confirmedSnapshots(in path: String, _ fileSystem: any StorageFileSystem) throws(StorageError) -> [SnapshotOffer] {
+        var offers: [SnapshotOffer] = []
+        for slot in try slots(in: path, fileSystem) {
+            if let line = try SnapshotHashFile(at: slot, in: path, fileSystem), line.isConfirmedByQuorum {
+                offers.append(line.describedSnapshot)
+            }
+        }
+        return offers
+    }
+
+    private static func slots(in path: String, _ fileSystem: any StorageFileSystem) throws(StorageError) -> [Slot] {
         var slots = Set<Slot>()
-        for name in names {
+        for name in try fileSystem.names(in: path) {
             let parts = name.split(separator: ".", omittingEmptySubsequences: false)
             if parts.count == 2, parts[1] == "sqlite" || parts[1] == "hash", let slot = UInt64(parts[0]) { slots.insert(Slot(slot)) }
         }
-        for slot in slots.sorted(by: >) {
-            if let line = try SnapshotHashFile(at: slot, in: path, fileSystem), line.isConfirmedByQuorum {
-                snapshots.append(line.describedSnapshot)
-            } else {
-                try delete(slot)
-            }
-        }
+        return slots.sorted(by: >)
     }
 
     func deleteUnfinishedSnapshot() throws(StorageError) { try deleteFilesWithPrefix("making.") }

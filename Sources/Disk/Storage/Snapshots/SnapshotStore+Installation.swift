@@ -101,15 +101,8 @@ extension SnapshotStore {
         copy.isUnverifiedCopyFromPeer = true
         let adopted = state.performCatchingFullOrBusy { [copy] (state) throws(StorageError) -> (TableState, PageChecksums)? in
             do throws(StorageError) {
-                let files = TableFiles(replicaDirectory, environment.fileSystem)
-                let tableState = try files.convertSnapshotToNextTable(
+                return try TableFiles(replicaDirectory, environment.fileSystem).convertSnapshotToNextTable(
                     state.folder.snapshotBeingInstalledPath, checksums: installation.pageChecksums, as: copy, environment)
-                let path = ReplicaDirectory.tablePath(replicaDirectory, generation: tableState.fileGeneration)
-                return (
-                    tableState,
-                    try PageChecksumLoader(tablePath: path, environment: environment).loadOrRecompute(
-                        as: tableState, WriteAheadLog(), noticed: handlers.onOperatorNotice)
-                )
             } catch {
                 guard error.kind == .damaged else { throw error }
                 // The table was paused for the installation, and would stay paused. Report damage, which reopens the replica and so resumes

@@ -49,16 +49,39 @@ final class NodeStorage: Sendable {
         /// The number of shards of which the map gives this node a replica.
         func assignedCount(in cluster: ClusterDescription) -> Int { cluster.shards.count { $0.nodes?.contains(node.id) ?? true } }
 
-        /// Opens a replica at a start. Nil if it has been set aside, or if it needs a long check or a repair.
-        func openAtStart(_ ordinal: Int, of groups: NodeGroups, _ queues: StorageThreads.Queues) throws(StorageError) -> Replica? {
+        /// Reads a replica's files at a start, and changes none. Nil if it needs a long check, or space for a repair.
+        func decideAtStart(_ ordinal: Int, of groups: NodeGroups) throws(StorageError) -> StartVerdict? {
             let shard = groups.all[ordinal]
             do throws(StorageError) {
-                // The node can't serve without its map.
-                return try open(ordinal, of: groups, queues, supervisor: shard.isMap ? nil : checks.supervisorAtStart(of: ordinal))
+                return try replicaDirectory(of: shard, in: groups.cluster).decideStart(
+                    environment(groups.cluster, supervisor: supervisorAtStart(of: ordinal, groups)))
             } catch {
-                if error.kind == .interrupted || trySetAside(shard, of: groups.cluster, after: error) { return nil }
-                throw error
+                guard !shard.isMap, error.kind == .interrupted || error.kind == .full else { throw error }
+                if error.kind == .full { checks.add(ordinal, table: nil) }
+                return nil
             }
+        }
+
+        /// Opens a replica at a start. Nil if it has been set aside, or if it needs a long check.
+        func openAtStart(_ ordinal: Int, of groups: NodeGroups, _ queues: StorageThreads.Queues, verdict: StartVerdict?)
+            throws(StorageError) -> Replica?
+        {
+            let shard = groups.all[ordinal]
+            do throws(StorageError) {
+                return try open(ordinal, of: groups, queues, verdict: verdict, supervisor: supervisorAtStart(of: ordinal, groups))
+            } catch {
+                guard error.isForeseen, !shard.isMap else {
+                    if error.kind == .interrupted || trySetAside(shard, of: groups.cluster, after: error) { return nil }
+                    throw error
+                }
+                checks.add(ordinal, table: nil)
+                return nil
+            }
+        }
+
+        /// The node can't serve without its map, so it waits for any check of that.
+        private func supervisorAtStart(of ordinal: Int, _ groups: NodeGroups) -> StorageEnvironment.IntegrityCheckHandler? {
+            groups.all[ordinal].isMap ? nil : checks.supervisorAtStart(of: ordinal)
         }
 
         /// Returns true if an empty replica may now take the place of the damaged one.
@@ -81,13 +104,33 @@ final class NodeStorage: Sendable {
         }
 
         func open(
-            _ ordinal: Int, of groups: NodeGroups, _ queues: StorageThreads.Queues, isWitness: Bool? = nil,
+            _ ordinal: Int, of groups: NodeGroups, _ queues: StorageThreads.Queues, isWitness: Bool? = nil, verdict: StartVerdict? = nil,
             supervisor: StorageEnvironment.IntegrityCheckHandler?
         ) throws(StorageError) -> Replica {
-            let cluster = groups.cluster
-            let shard = groups.all[ordinal]
-            let mailbox = mailboxes[groups.owners[ordinal]]
-            let nodeNames = Dictionary(uniqueKeysWithValues: cluster.nodes.map { ($0.id, $0.name) })
+            let (cluster, shard) = (groups.cluster, groups.all[ordinal])
+            // The map has the hashes of ACL SETUSER. If this fails, `open` says why.
+            if shard.isMap { mkdir("\(directory)/\(shard.folder)", 0o700) }
+            let files = try replicaDirectory(of: shard, in: cluster, isWitness: isWitness).open(
+                ledgerExecutor: queues.ledger, tableExecutor: queues.table, writerExecutor: queues.writer,
+                snapshotExecutor: queues.snapshots, readerExecutor: queues.reader,
+                handlers: handlers(ordinal, shard, mailboxes[groups.owners[ordinal]]),
+                nodeNames: Dictionary(uniqueKeysWithValues: cluster.nodes.map { ($0.id, $0.name) }), verdict: verdict,
+                environment: environment(cluster, supervisor: supervisor), random: { UInt64.random(in: .min ... .max) })
+            return Replica(shard: shard, files: files, queues: queues)
+        }
+
+        private func replicaDirectory(of shard: ShardDescription, in cluster: ClusterDescription, isWitness: Bool? = nil)
+            throws(StorageError) -> ReplicaDirectory
+        {
+            var replica = try ReplicaDirectory(
+                nodeDirectory: directory, owner: ReplicaOwner(cluster, node, shard), folder: shard.folder,
+                createsReplicaAsWitness: isWitness ?? shard.witnesses.contains(node.id))
+            replica.replacesLostReplica = folders.held.contains(shard.name)
+            return replica
+        }
+
+        private func environment(_ cluster: ClusterDescription, supervisor: StorageEnvironment.IntegrityCheckHandler?) -> StorageEnvironment
+        {
             var limits = StorageLimits()
             limits.logBytesMax = cluster.settings.logBytesMax
             limits.snapshotsKeptMax = cluster.settings.snapshotsMax
@@ -97,25 +140,13 @@ final class NodeStorage: Sendable {
             limits.tune(forReplicaCount: replicaCount)
             writeBudget.divide(amongReplicas: replicaCount)
             limits.shrinkToFit(writeBudget)
-            var replica = try ReplicaDirectory(
-                nodeDirectory: directory, owner: ReplicaOwner(cluster, node, shard), folder: shard.folder,
-                createsReplicaAsWitness: isWitness ?? shard.witnesses.contains(node.id))
-            replica.replacesLostReplica = folders.held.contains(shard.name)
-            // The map has the hashes of ACL SETUSER. If this fails, `open` says why.
-            if shard.isMap { mkdir("\(directory)/\(shard.folder)", 0o700) }
             var environment = StorageEnvironment.onRealFileSystem(limits: limits, cacheBudget: cacheBudget)
             environment.batchWritePacer = batchPace
             environment.writeMemoryBudget = writeBudget
             environment.keyExpiryStatistics = expiredTotals
             environment.snapshotRegistry = snapshotRegistry
             environment.onIntegrityCheckProgress = supervisor
-            let files = try replica.open(
-                ledgerExecutor: queues.ledger, tableExecutor: queues.table, writerExecutor: queues.writer,
-                snapshotExecutor: queues.snapshots, readerExecutor: queues.reader, handlers: handlers(ordinal, shard, mailbox),
-                nodeNames: nodeNames,
-                environment: environment,
-                random: { UInt64.random(in: .min ... .max) })
-            return Replica(shard: shard, files: files, queues: queues)
+            return environment
         }
 
         private func handlers(_ ordinal: Int, _ shard: ShardDescription, _ mailbox: StorageMailbox) -> StorageHandlers {
@@ -180,10 +211,10 @@ final class NodeStorage: Sendable {
         let log = opener.log
         var replicas: [Int: Replica] = [:]
         var damages: [(ordinal: Int, error: StorageError)] = []
-        func openEach(_ ordinals: [Int]) throws(StorageError) {
+        func openEach(_ ordinals: [Int], _ verdicts: [Int: StartVerdict] = [:]) throws(StorageError) {
             let queues = ordinals.map { _ in threads.makeQueues() }
             let opened = threads.forEachLedger(queues) { (index) throws(StorageError) in
-                try opener.openAtStart(ordinals[index], of: groups, queues[index])
+                try opener.openAtStart(ordinals[index], of: groups, queues[index], verdict: verdicts[ordinals[index]])
             }
             for (index, result) in opened.enumerated() {
                 if case .success(let replica?) = result { replicas[ordinals[index]] = replica } else { queues[index].stop() }
@@ -196,8 +227,15 @@ final class NodeStorage: Sendable {
         let ordinals = groups.all.indices.filter { hasReplica(of: groups.all[$0], directory, groups.cluster, node) }
         do throws(StorageError) {
             try recordLosses(of: groups.cluster, opener)
-            try openEach(ordinals.filter { ReplicaPaths.isReplica("\(directory)/\(groups.all[$0].folder)") })
-            if let first = damages.first, damages.count == ordinals.count(where: { !groups.all[$0].isMap }) { throw first.error }
+            let shardCount: Int = ordinals.count { !groups.all[$0].isMap }
+            let stored = ordinals.filter { ReplicaPaths.isReplica("\(directory)/\(groups.all[$0].folder)") }
+            let (verdicts, refusals) = try decideAll(stored, shardCount: shardCount, groups, opener, threads)
+            for (ordinal, error) in refusals where !opener.trySetAside(groups.all[ordinal], of: groups.cluster, after: error) {
+                guard !groups.all[ordinal].isMap else { throw error }
+                damages.append((ordinal, error))
+            }
+            try openEach(verdicts.keys.sorted(), verdicts)
+            if let first = damages.first, damages.count == shardCount { throw first.error }
             for (ordinal, error) in damages { opener.stop(ordinal, groups.all[ordinal], after: error) }
             let postponed = opener.checks.ordinals
             do throws(StorageError) {
@@ -229,6 +267,30 @@ final class NodeStorage: Sendable {
             threads.stop()
             throw error
         }
+    }
+
+    /// Reads the files of all replicas before any is written, so that a node that can't start leaves every byte. Returns the verdicts, and
+    /// the damage with which it can start.
+    private static func decideAll(_ ordinals: [Int], shardCount: Int, _ groups: NodeGroups, _ opener: Opener, _ threads: StorageThreads)
+        throws(StorageError) -> (verdicts: [Int: StartVerdict], refusals: [(ordinal: Int, error: StorageError)])
+    {
+        let queues = ordinals.map { _ in threads.makeQueues() }
+        let results = threads.forEachLedger(queues) { (index) throws(StorageError) in try opener.decideAtStart(ordinals[index], of: groups)
+        }
+        for own in queues { own.stop() }
+        var verdicts: [Int: StartVerdict] = [:]
+        var refusals: [(ordinal: Int, error: StorageError)] = []
+        for (ordinal, result) in zip(ordinals, results) {
+            switch result {
+            case .success(let verdict): verdicts[ordinal] = verdict
+            case .failure(let error) where error.kind == .damaged: refusals.append((ordinal, error))
+            case .failure(let error): throw error
+            }
+        }
+        let stopped = refusals.filter { !opener.folders.setsAside(damaged: groups.all[$0.ordinal], of: groups.cluster) }
+        if let map = stopped.first(where: { groups.all[$0.ordinal].isMap }) { throw map.error }
+        if let first = stopped.first, stopped.count == shardCount { throw first.error }
+        return (verdicts, refusals)
     }
 
     /// Throws if the only replica of a shard is gone. The others are recorded before their successors are made.

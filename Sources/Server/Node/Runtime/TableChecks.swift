@@ -17,7 +17,7 @@ final class TableChecks: Sendable {
         var stopReason: String?
     }
 
-    /// A start itself checks tables up to this size, which takes half a second.
+    /// A start itself checks and repairs files up to this size, which takes half a second.
     private static let bytesAtStartMax = 16 << 20
     private static let logInterval = Duration.seconds(5)
     /// Each check takes a core, and a cache of 32 MiB.
@@ -51,10 +51,10 @@ final class TableChecks: Sendable {
     /// Records that the replica is open again, or gone.
     func remove(_ ordinal: Int) { checks.withLock { $0[ordinal] = nil } }
 
-    /// Refuses a long check and any repair, and keeps its replica for a later opening.
+    /// Refuses a long check or repair, and keeps its replica for a later opening.
     func supervisorAtStart(of ordinal: Int) -> StorageEnvironment.IntegrityCheckHandler {
         { [self] progress in
-            if progress.tableBytes <= Self.bytesAtStartMax, progress.step != .repair { return true }
+            if progress.tableBytes <= Self.bytesAtStartMax { return true }
             add(ordinal, table: progress.tablePath)
             return false
         }

@@ -35,7 +35,8 @@ package enum ReplicaRestore {
         try StoredACLUsers.erase(fromBackupCopy: copy, vfs: environment.vfs)
         let checksums = try PageChecksumLoader(tablePath: copy, environment: environment).computeFromFile()
         let table = try TableFiles(replica.path, fileSystem).convertSnapshotToNextTable(
-            copy, checksums: checksums, as: expected, forgetsSessions: true, environment)
+            copy, checksums: checksums, as: expected, forgetsSessions: true, environment
+        ).state
         // Ignore a failure to create the symlink to the table's file. The node tries again when it starts, and reports a failure then.
         TableFiles(replica.path, fileSystem).pointTableSymlink(to: table.fileGeneration) { _ in }
         // The ledger comes last: without one, the directory is not a replica.
@@ -43,7 +44,7 @@ package enum ReplicaRestore {
             incarnation: incarnation, tableGeneration: table.fileGeneration, restoreOrigin: origin,
             lastRestoredStamp: contents.tableState.lastAppliedStamp)
         _ = try LedgerFile(
-            path: ReplicaDirectory.ledgerPath(replica.path), environment: environment, owner: replica.owner, fresh: fresh,
+            path: ReplicaDirectory.ledgerPath(replica.path), environment: environment, owner: replica.owner, start: .new(fresh),
             startNumber: ReplicaDirectory.nonzeroBootNumber(random()))
         try fileSystem.syncDirectory(replica.path)
         return origin

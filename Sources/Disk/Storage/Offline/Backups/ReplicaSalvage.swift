@@ -136,6 +136,14 @@ package struct ReplicaSalvage {
             losses.mayHaveOutdatedValues = slot > .none
             losses.isLostKeyCountExact = false
         }
+        if let mark = try? LedgerMark.read(ofLedger: ReplicaDirectory.ledgerPath(replicaDirectory), FileSystem()),
+            max(slot, lastRecoverableSlot) < mark.position.lastSlot
+        {
+            losses.warnings.append(
+                "its files reach slot \(max(slot, lastRecoverableSlot)), and its log had reached slot \(mark.position.lastSlot)")
+            losses.mayHaveOutdatedValues = true
+            losses.isLostKeyCountExact = false
+        }
         return losses
     }
 }

@@ -31,7 +31,7 @@ package struct TableFingerprint: Codable, Hashable, Sendable {
         let connection = try Database.connect(path, .immutable, vfs: nil)
         try ManualSchemaAdditions.requireUsableIndexes(connection)
         _ = try VerifiedSnapshotMetadata(path: path, vfs: nil)
-        try TableCheck.requireExpectedPageSize(connection)
+        try FileStructure.requireExpectedPageSize(connection)
         return try TableFingerprint(connection).rows == rows
     }
 }

@@ -3,50 +3,29 @@ import DecreeSQLite
 
 /// Reads a whole ledger and reports all damage, where opening it would stop at the first. It changes nothing.
 package enum LedgerVerification {
-    /// Verifies the ledger in a replica's directory (`DIR/shard`). If `isRunning` is false, the caller has to hold the node's `LOCK` file,
-    /// so that the node can't start meanwhile.
-    package static func findings(inReplica directory: String, isRunning: Bool = false) -> [VerificationFinding] {
+    /// Verifies the ledger in the directory of a running replica (`DIR/shard`). The node has compared its files when it started, and could
+    /// change them between two reads.
+    package static func findings(inRunningReplica directory: String) -> [VerificationFinding] {
         let path = ReplicaDirectory.ledgerPath(directory)
         var findings: [VerificationFinding] = []
-        var isOfPagesOnly = true
         func check(_ body: () throws(StorageError) -> [VerificationFinding]) {
             do throws(StorageError) {
                 findings += try body()
             } catch {
-                isOfPagesOnly = isOfPagesOnly && error.isOfLedgerPages
                 let finding = VerificationFinding(.damaged, path, error.description, cause: error)
                 if !findings.contains(finding) { findings.append(finding) }
             }
         }
-        // Run the checks that compare two files only if the node is stopped. A running node could change the files between the two reads,
-        // and has made the same checks when it started.
-        if !isRunning { check { () throws(StorageError) in try walFindings(path) } }
         check { () throws(StorageError) in try integrityCheckFindings(path) }
         check { () throws(StorageError) in
-            let replica = try StoredReplica(directory: directory)
-            if !isRunning { try replica.checkLedgerIsNotBehindTable(in: directory) }
+            _ = try StoredReplica(directory: directory)
             return []
         }
-        check { () throws(StorageError) in try logRowFindings(path) }
-        if let first = findings.first(where: { $0.severity == .damaged }), !isRunning, isOfPagesOnly,
-            TrialRepair.succeeds(onLedgerIn: directory)
-        {
-            let cause: Substring = first.message.prefix { $0 != ";" }
-            return [
-                VerificationFinding(.repairable, path, "\(cause); the node makes the ledger again from its live rows once it meets that")
-            ]
-        }
+        check { () throws(StorageError) in logRowFindings(try StoredLog(path: path).scanEntriesAndDamage(), of: path) }
         return findings.isEmpty ? [VerificationFinding(.intact, path, "sound")] : findings
     }
 
     private static let slotsListedPerFindingMax = 10
-
-    private static func walFindings(_ path: String) throws(StorageError) -> [VerificationFinding] {
-        let log = try ReadOnlyAccess.scanWriteAheadLog(of: path)
-        try ReplicaDirectory.checkNoSyncedCommitIsLost(log, ofLedger: path, FileSystem())
-        guard let frame = log.firstBadFrame, log.hasCommitAfterBadFrame else { return [] }
-        return [VerificationFinding(.repairable, path + "-wal", "its last transaction, at frame \(frame), is torn, as after a power cut")]
-    }
 
     private static func integrityCheckFindings(_ path: String) throws(StorageError) -> [VerificationFinding] {
         let problem = try ReadOnlyAccess.withConnection(path, .ledger) { (connection) throws(StorageError) in
@@ -56,8 +35,7 @@ package enum LedgerVerification {
         throw .ledgerDamaged(path, problem)
     }
 
-    private static func logRowFindings(_ path: String) throws(StorageError) -> [VerificationFinding] {
-        let damage = try StoredLog(path: path).scanEntriesAndDamage()
+    static func logRowFindings(_ damage: StoredLog.Damage, of path: String) -> [VerificationFinding] {
         let chosen =
             "rows of chosen slots are missing or not what was written: \(slotListText(damage.damagedChosenSlots)); a table or a peer has to stand in"
         let open =

@@ -25,14 +25,6 @@ enum ReadOnlyAccess {
         throw StorageError(.busy, "\(path): the node starts and stops too often for it to be read")
     }
 
-    /// Parses the write-ahead log of a database whose node is stopped. It bypasses SQLite, which would silently ignore everything after a
-    /// bad frame.
-    static func scanWriteAheadLog(of path: String) throws(StorageError) -> WriteAheadLog {
-        var log = WriteAheadLog()
-        if hasWAL(path) { try FileSystem.readChunks(of: path + "-wal") { log.parse($0) } }
-        return log
-    }
-
     /// Whether the database has a write-ahead log. An empty `-wal` without a `-shm`, as in a copy of a stopped node, does not count: on a
     /// read-only disk, SQLite could not open it as a log.
     static func hasWAL(_ path: String) -> Bool {

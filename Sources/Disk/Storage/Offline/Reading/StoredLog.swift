@@ -43,6 +43,14 @@ package struct StoredLog: Sendable {
         return damage
     }
 
+    /// Reads all rows of the ledger behind `connection`.
+    func damage(in connection: borrowing Connection) throws(StorageError) -> Damage {
+        var damage = Damage()
+        var next: Slot? = Slot(1)
+        while let from = next { next = try readEntryBatch(from: from, appliedUpTo: .none, connection, &damage).next }
+        return damage
+    }
+
     /// Reads one batch of entries, and returns it with the slot at which the next batch begins. The mapping from slots to row ids is reread
     /// each time, because a running node compacts its log and reuses the row ids.
     private func readEntryBatch(from: Slot, appliedUpTo: Slot, _ connection: borrowing Connection, _ damage: inout Damage)
@@ -86,7 +94,7 @@ package struct StoredLog: Sendable {
     func salvageEntries(after first: Slot, _ body: ([SlottedEntry]) throws(StorageError) -> Void) throws(StorageError) {
         var page: [SlottedEntry] = []
         do throws(StorageError) {
-            try ReadOnlyAccess.withConnection(path, .ledger) { (connection) throws(StorageError) in
+            try LedgerSource(path: path, FileSystem()).newestPages().withConnection(path) { (connection) throws(StorageError) in
                 let query = "SELECT \(LogRow.columns) FROM log_rows WHERE slot > \(first) ORDER BY slot"
                 let rows = try connection.prepare(query)
                 var expected = first.next

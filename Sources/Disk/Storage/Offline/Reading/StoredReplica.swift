@@ -22,11 +22,15 @@ package struct StoredReplica: Sendable {
 
     /// Like `init(directory:)`, for a stopped node. It also throws if the files show that the ledger has lost something that it had synced.
     package init(stopped directory: String) throws(StorageError) {
-        let path = ReplicaDirectory.ledgerPath(directory)
-        try ReplicaDirectory.checkNoSyncedCommitIsLost(ReadOnlyAccess.scanWriteAheadLog(of: path), ofLedger: path, FileSystem())
         try self.init(directory: directory)
-        try log.forEachEntryBatch(after: chosenUpTo) { _ in }
-        try checkLedgerIsNotBehindTable(in: directory)
+        let source = try LedgerSource(path: ledgerPath, FileSystem())
+        guard let contents = try source.checkedContents() else { throw .lostLedger(ledgerPath) }
+        guard !source.usesWALLink else {
+            throw .damaged(ledgerPath, "its -wal is missing or cut short; start the node, which puts it back from \(source.walPath)")
+        }
+        let judge = StartJudge(
+            directory: directory, owner: nil, environment: .onRealFileSystem(), scratchDirectory: directory, readsAllRows: false)
+        _ = try TableJudge(start: judge, ledger: contents).examineUnlessAheadOfLog()
     }
 
     private init?(_ connection: borrowing Connection, in directory: String) throws(StorageError) {
@@ -77,22 +81,6 @@ package struct StoredReplica: Sendable {
             throw .damaged(tablePath, "it stands at slot \(table.appliedUpTo), and the log begins behind slot \(compactedUpTo)")
         }
         return table
-    }
-
-    /// Throws if the table has applied slots beyond the end of the log, which means that the ledger was replaced with an old copy. Such a
-    /// ledger may refer to a table file that no longer exists. In that case the newest table file is checked instead.
-    func checkLedgerIsNotBehindTable(in directory: String) throws(StorageError) {
-        let newest = try TableFiles(directory, FileSystem()).generationsOnDisk().max() ?? 0
-        let named: String = ReplicaDirectory.tablePath(directory, generation: header.acceptor.tableGeneration)
-        let path = FileLookup.mayExist(named) ? named : ReplicaDirectory.tablePath(directory, generation: newest)
-        var table: StoredTable?
-        // Ignore a damaged table, which can't show whether the ledger is outdated. A bad page can cause almost any kind of error, so only
-        // I/O errors and locks are passed on.
-        do { table = try StoredTable(path: path) } catch { if error.kind == .inputOutput || error.kind == .busy { throw error } }
-        guard let table, table.state.incarnation == identity.incarnation else { return }
-        if table.appliedUpTo > lastLogSlot {
-            throw .ledgerBehindTable(ledgerPath, lastSlot: lastLogSlot, than: path, at: table.appliedUpTo)
-        }
     }
 
     /// Returns the nodes' names that the ledger has recorded. They have no checksum, so they are only for display.

@@ -12,6 +12,8 @@ package struct StoredTable: Sendable {
     package let hasCurrentSchema: Bool
     /// Whether any key or hash field may have a TTL. For a file with an older schema it is assumed to be true, without a query.
     package let mayHaveExpiringKeys: Bool
+    /// Whether the file lists its group's members. A snapshot or a backup does, and a replica's table leaves that to its ledger.
+    package let listsMembers: Bool
     package let keyTransfers: KeyTransfers
     private let deferredCommands: DeferredCommands
 
@@ -33,6 +35,7 @@ package struct StoredTable: Sendable {
         self.state = state
         self.deferredCommands = deferred
         hasCurrentSchema = isCurrent
+        listsMembers = try connection.integer("SELECT EXISTS (SELECT 1 FROM configurations)") == 1
         mayHaveExpiringKeys =
             try !isCurrent ? true : connection.integer("SELECT EXISTS (SELECT 1 FROM key_values WHERE expires_at IS NOT NULL)") == 1
         keyTransfers = try KeyTransfers(KeyTransferTable.read(connection))

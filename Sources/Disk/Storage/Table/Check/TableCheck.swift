@@ -39,15 +39,6 @@ enum TableCheck {
         return problems + (try AuxiliaryStateTables.damageMessages(in: connection)) + (try damagedSchemaDefinitions(connection))
     }
 
-    /// Throws an error that explains the repair, if someone has changed the file's page size. That is not damage, but the page checksums
-    /// work only with Decree's own page size.
-    static func requireExpectedPageSize(_ connection: borrowing Connection) throws(StorageError) {
-        guard try connection.integer("PRAGMA page_size") != Int64(DatabaseKind.pageBytes) else { return }
-        let remedy = "PRAGMA journal_mode = DELETE; PRAGMA page_size = \(DatabaseKind.pageBytes); VACUUM"
-        throw StorageError(
-            .other, "\(connection.path) has been given another page size: run '\(remedy)' on it with sqlite3, and start again")
-    }
-
     /// Reports definitions of tables and views that differ from Decree's own. It reports only those whose length is unchanged: damage keeps
     /// the length, and a person's edit rarely does.
     private static func damagedSchemaDefinitions(_ connection: borrowing Connection) throws(StorageError) -> [String] {

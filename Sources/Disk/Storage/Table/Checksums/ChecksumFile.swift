@@ -10,7 +10,7 @@ struct ChecksumFile: PageChecksumStore {
     /// startup merely reads those pages again. For a few pages that is cheaper than the sync.
     private static let syncThresholdInWALFrames = 256
 
-    private let tablePath: String
+    var tablePath: String
     private let fileSystem: any StorageFileSystem
     private var appendPosition: ChecksumRecord.FilePosition
     private var preparedCommit: (end: ChecksumRecord.FilePosition, frameCount: Int)?

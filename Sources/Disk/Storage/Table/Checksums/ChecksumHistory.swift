@@ -63,6 +63,12 @@ struct ChecksumHistory {
             walFramesSinceCheckpoint: happened.reduce(0) { $0 + $1.writtenPages.count })
     }
 
+    /// Whether the file by itself may have this version of a page: that of the last checkpoint, or a later one that a checkpoint has copied.
+    func mayBeInFile(checksum: UInt32, page: Int) -> Bool {
+        page > checkpointChecksums.count || matchesCheckpoint(checksum: checksum, page: page)
+            || commitsSinceCheckpoint.contains { $0.writtenPages.contains(PageVersion(page: UInt32(page), checksum: checksum)) }
+    }
+
     private func matchesCheckpoint(checksum: UInt32, page: Int) -> Bool {
         checkpointChecksums.indices.contains(page - 1)
             && (checkpointChecksums[page - 1] == checksum || checkpointChecksums[page - 1] == PageChecksum.unknown)

@@ -1,19 +1,15 @@
 import DecreeHashing
-import DecreePaxos
 import DecreeSQLite
 
 /// Loads or computes a table's page checksums before the table is opened. They reveal what a row's own checksum can't: a missing or
-/// outdated row. They are stored beside the table, in its `-sums` file. If table and checksums disagree, a check of all rows decides which
-/// of them is wrong (docs/internals/page-sums.md).
+/// outdated row. They are stored beside the table, in its `-sums` file (docs/internals/page-sums.md).
 struct PageChecksumLoader {
-    /// Why a table's page checksums have to be computed again.
-    private enum RecomputeReason: Equatable {
-        case noChecksums
-        /// Release 0.6.0 computed the checksums, but stopped before it had checked the table's rows.
-        case computedFromUncheckedTable
-        case suspectedDamage(String)
-
-        var suspectedDamage: String? { if case .suspectedDamage(let reason) = self { reason } else { nil } }
+    /// Where the checksums of an intact table come from.
+    enum Origin: Sendable {
+        /// The `-sums` file has them.
+        case stored(ChecksumHistory.RecoveredState)
+        /// They are computed anew, since all rows were checked. `doubt` says why, unless that is no news.
+        case checkedRows(doubt: String?)
     }
 
     let tablePath: String
@@ -34,57 +30,21 @@ struct PageChecksumLoader {
         return PageChecksums(PageMap(checksums: checksums.stored), store: store)
     }
 
-    /// Returns the page checksums of an existing table. If they are missing or in doubt, it checks all rows and computes them again. Throws
-    /// `damaged` if that check fails, and `interrupted` if `environment.checkSupervisor` cancels it. The ledger has no entries up to `compactedUpTo`.
-    func loadOrRecompute(
-        as expected: TableState, _ log: WriteAheadLog, logBeginsAfter compactedUpTo: Slot = .none, noticed: (String) -> Void
-    ) throws(StorageError) -> PageChecksums {
+    /// Returns the page checksums of an existing table, whose write-ahead log is `log`.
+    func load(from origin: Origin, _ log: WriteAheadLog, noticed: (String) -> Void) throws(StorageError) -> PageChecksums {
         fileSystem.prepareWALIndex(of: tablePath)
-        if log.hasUnrecoverableTableCommits { try requireDamagedWALReaches(compactedUpTo) }
-        func renew(_ cause: RecomputeReason) throws(StorageError) -> PageChecksums {
-            if !log.committedFrames.isEmpty, compactedUpTo > .none { try requireOlderWALReaches(compactedUpTo) }
-            return try self.checkRowsAndRecompute(as: expected, log, cause, noticed)
-        }
-        if let reason = try SuspectMarker(ofTable: tablePath, fileSystem).readReason() { return try renew(.suspectedDamage(reason)) }
-        var bytes: [UInt8] = []
-        // Write the file back while reading it. If an earlier process ended at a failed sync, the contents may be only in the kernel's
-        // cache, and not on the disk.
-        _ = try fileSystem.rewriteInPlaceIfExists(tablePath + TableFiles.pageChecksumsFileSuffix) { bytes += $0 }
-        guard let history = bytes.withUnsafeBytes(ChecksumHistory.init) else {
-            return try renew(bytes.first == ChecksumRecord.legacyUnverifiedRecordKind ? .computedFromUncheckedTable : .noChecksums)
-        }
-        guard let state = history.newestState(matching: try newestChecksums(of: history.pagesWrittenSinceCheckpoint, log)) else {
-            return try renew(.suspectedDamage("its last commits do not match their sums"))
-        }
-        let store = ChecksumFile(
-            ofTable: tablePath, appendPosition: state.lastRecordEnd, walFramesSinceCheckpoint: state.walFramesSinceCheckpoint, fileSystem)
-        return PageChecksums(PageMap(checksums: state.pageChecksums, frames: log.committedFrames), store: store)
-    }
-
-    /// SQLite takes a damaged write-ahead log only up to the damage. If the file has the later commits, the table then looks like a sound
-    /// but older one, and its next checkpoint would destroy what the ledger no longer has.
-    private func requireDamagedWALReaches(_ slot: Slot) throws(StorageError) {
-        guard let applied = try appliedSlot(withWAL: true), applied > .none, applied < slot else { return }
-        throw .damaged(tablePath, "its -wal is damaged, and has lost commits that the log no longer has")
-    }
-
-    /// An older copy of the write-ahead log has the same effect, although all its frames are intact.
-    private func requireOlderWALReaches(_ slot: Slot) throws(StorageError) {
-        guard let applied = try appliedSlot(withWAL: true), applied < slot, try appliedSlot(withWAL: false) ?? .none > applied else {
-            return
-        }
-        throw .damaged(tablePath, "its -wal is older than the file, and hides commits that the log no longer has")
-    }
-
-    /// Nil if the table's state row is missing or damaged.
-    private func appliedSlot(withWAL: Bool) throws(StorageError) -> Slot? {
-        do throws(StorageError) {
-            let connection = try Database.connect(
-                tablePath, withWAL ? .readOnly : .immutable, busyTimeout: Int32(Database.openBusyTimeoutMilliseconds), vfs: environment.vfs)
-            return try TableState.read(connection)?.appliedUpTo
-        } catch {
-            guard error.isOfContents else { throw error }
-            return nil
+        switch origin {
+        case .stored(let state):
+            // If an earlier process ended at a failed sync, the contents may be only in the kernel's cache, and not on the disk.
+            _ = try fileSystem.rewriteInPlaceIfExists(tablePath + TableFiles.pageChecksumsFileSuffix)
+            let store = ChecksumFile(
+                ofTable: tablePath, appendPosition: state.lastRecordEnd, walFramesSinceCheckpoint: state.walFramesSinceCheckpoint,
+                fileSystem)
+            return PageChecksums(PageMap(checksums: state.pageChecksums, frames: log.committedFrames), store: store)
+        case .checkedRows(let doubt):
+            let checksums = try recompute(log, noticed)
+            if let doubt { noticed("\(tablePath): \(doubt), but the table is sound: all rows were checked, and it gets new sums") }
+            return checksums
         }
     }
 
@@ -102,67 +62,25 @@ struct PageChecksumLoader {
         return checksums
     }
 
-    /// Returns the current checksums of `pages` and of all pages in the write-ahead log. Like SQLite, it prefers a page's newest frame in
-    /// the log to the main file.
-    private func newestChecksums(of pages: Set<UInt32>, _ log: WriteAheadLog) throws(StorageError) -> [UInt32: UInt32] {
-        var found = Dictionary(log.committedFrames.map { ($0.page, $0.checksum) }) { $1 }
-        let inFile = pages.filter { found[$0] == nil }.sorted()
-        if inFile.isEmpty { return found }
-        let connection = try Database.connect(tablePath, .immutable, vfs: environment.vfs)
-        for page in inFile {
-            let bytes = try connection.readFile(at: (Int(page) - 1) * Self.pageBytes, count: Self.pageBytes)
-            found[page] = bytes.withUnsafeBytes { PageChecksum.of($0, page: Int(page)) }
-        }
-        return found
-    }
-
-    /// Checks all rows, and then computes and stores new page checksums.
-    private func checkRowsAndRecompute(as expected: TableState, _ log: WriteAheadLog, _ cause: RecomputeReason, _ noticed: (String) -> Void)
-        throws(StorageError)
-        -> PageChecksums
-    {
+    private func recompute(_ log: WriteAheadLog, _ noticed: (String) -> Void) throws(StorageError) -> PageChecksums {
+        // The check has read the write-ahead log itself, and a shell may have kept an index that lacks its last commit.
+        try ReplicaDirectory.invalidateWALIndex(of: tablePath, fileSystem)
         let connection = try Database.connect(
             tablePath, .readWrite, busyTimeout: Int32(Database.openBusyTimeoutMilliseconds), vfs: environment.vfs)
-        // Don't checkpoint when this connection closes, so that a damaged table stays unchanged and its data can still be salvaged.
+        // The frames below have to stay in the write-ahead log.
         try connection.skipCheckpointAtClosing()
-        let version = try Schema.checkCompatibility(connection, .table, suspectsDamage: cause.suspectedDamage != nil)
-        let tableBytes = Int(try connection.integer("PRAGMA page_count") ?? 0) * Self.pageBytes
-        let meter = IntegrityCheckReporter(ofTable: tablePath, byteCount: tableBytes, progressHandler: environment.onIntegrityCheckProgress)
-        let checksums = try meter.runCheck(connection) { () throws(StorageError) in
-            var frames = log.frames
-            if try normalizeSchemaIfNeeded(connection, version: version, noticed) {
-                var longer = WriteAheadLog()
-                _ = try fileSystem.rewriteInPlaceIfExists(tablePath + "-wal") { longer.parse($0) }
-                frames = longer.frames
-            }
-            // Skip the check for a table without a state row, which a process leaves behind if it ends while creating the table.
-            if version > 0, let state = try TableState.read(connection) {
-                try state.checkMatches(expected, path: tablePath)
-                if let problem = try TableCheck.problems(of: connection, beginning: meter.begin).first {
-                    throw StorageError(.damaged, "\(tablePath) is damaged: \(problem)")
-                }
-                try TableCheck.requireExpectedPageSize(connection)
-                let hasLostChecksums = cause == .noChecksums && version >= Schema.firstVersionWithPageChecksums
-                if let reason = hasLostChecksums ? "its -sums is missing or damaged" : cause.suspectedDamage {
-                    noticed("\(tablePath): \(reason), but the table is sound: all rows were checked, and it gets new sums")
-                }
-            }
-            let pageCount = Int(try connection.integer("PRAGMA page_count") ?? 0)
-            // Keep only as many frames of the write-ahead log as SQLite reports. The file can hold more: while another program keeps the
-            // WAL index open, SQLite trusts that index and not the file.
-            frames = Array(frames.prefix(max(0, try connection.checkpoint(.passive).frames)))
-            meter.begin(.sums)
-            var checksums = try computeFromFile(connection).stored
-            checksums.apply(frames, pageCount: pageCount)
-            return (ofPages: checksums, frames: frames)
-        }
-        return try saveChecksums(checksums.ofPages, checksums.frames)
+        let hasChanged = try Self.normalizeSchema(connection, version: Schema.checkCompatibility(connection, .table), noticed)
+        let written = hasChanged ? try WriteAheadLog(path: tablePath + "-wal", fileSystem).frames : log.frames
+        let pageCount = Int(try connection.integer("PRAGMA page_count") ?? 0)
+        let frames = Array(written.prefix(max(0, try connection.checkpoint(.passive).frames)))
+        var checksums = try computeFromFile(connection).stored
+        checksums.apply(frames, pageCount: pageCount)
+        return try saveChecksums(checksums, frames)
     }
 
     /// Upgrades a pre-release schema, and drops indexes and other objects that users have added, so that the check of all rows can run.
     /// Returns whether it has changed the table.
-    private func normalizeSchemaIfNeeded(_ connection: borrowing Connection, version: Int, _ noticed: (String) -> Void) throws(StorageError)
-        -> Bool
+    static func normalizeSchema(_ connection: borrowing Connection, version: Int, _ noticed: (String) -> Void) throws(StorageError) -> Bool
     {
         // Upgrade a table from before the first release, since it lacks columns that the check reads.
         let isUnreleased = (1..<Schema.firstReleasedVersion).contains(version)

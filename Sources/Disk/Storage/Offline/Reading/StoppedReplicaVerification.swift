@@ -1,0 +1,100 @@
+import DecreePaxos
+import DecreeReplica
+import DecreeSQLite
+import Glibc
+
+/// Reports what a start would do with a stopped replica's ledger and table, by asking the start's own `StartJudge`. It also reads the rows
+/// that a start leaves to the running replica, and changes nothing.
+package enum StoppedReplicaVerification {
+    /// The caller holds the lock of the node's directory, so that the node can't start meanwhile.
+    package static func findings(in directory: String) -> [VerificationFinding] {
+        let ledgerPath = ReplicaDirectory.ledgerPath(directory)
+        let scratch = makeTemporaryDirectory()
+        defer { rmdir(scratch) }
+        let judge = StartJudge(
+            directory: directory, owner: nil, environment: .onRealFileSystem(), scratchDirectory: scratch, readsAllRows: true)
+        do throws(StorageError) {
+            guard FileLookup.mayExist(ledgerPath) else { throw .lostLedger(ledgerPath) }
+            let verdict = try judge.decide()
+            guard let contents = verdict.contents else { return [VerificationFinding(.intact, ledgerPath, "nothing has been written yet")] }
+            return try verdict.pages.withConnection(ledgerPath) { (log) throws(StorageError) in
+                try ledgerFindings(verdict, log) + [tableFinding(verdict.table, TableJudge(start: judge, ledger: contents), log)]
+            }
+        } catch {
+            // The refusal names its file, which lies in this directory.
+            return [VerificationFinding(.damaged, directory, error.description, cause: error)] + damagedRows(of: ledgerPath, besides: error)
+        }
+    }
+
+    /// Only a repair needs the directory. If it can't be made, that repair fails with the cause.
+    private static func makeTemporaryDirectory() -> String {
+        var template: [CChar] = Array(((getenv("TMPDIR").map { String(cString: $0) } ?? "/tmp") + "/decree-verify-XXXXXX").utf8CString)
+        _ = mkdtemp(&template)
+        return String(decoding: template.dropLast().map(UInt8.init(truncatingIfNeeded:)), as: UTF8.self)
+    }
+
+    /// A refusal names only the first damage.
+    private static func damagedRows(of path: String, besides refusal: StorageError) -> [VerificationFinding] {
+        guard refusal.isOfLedgerPages else { return [] }
+        let damage = try? LedgerSource(path: path, FileSystem()).pages().withConnection(path) { (log) throws(StorageError) in
+            try StoredLog(path: path).damage(in: log)
+        }
+        return damage.map { LedgerVerification.logRowFindings($0, of: path) } ?? []
+    }
+
+    private static func ledgerFindings(_ verdict: StartVerdict, _ log: borrowing Connection) throws(StorageError) -> [VerificationFinding] {
+        let (path, source) = (log.path, verdict.source)
+        switch verdict.ledger {
+        case .replace(_, let damage):
+            let remedy = "the node makes the ledger again from its live rows once it meets that"
+            return [VerificationFinding(.repairable, path, "\(damage.cause); \(remedy)")]
+        case .finishRepair: return [VerificationFinding(.repairable, path, "its repair was interrupted; the next start finishes it")]
+        case .open: break
+        }
+        var findings = LedgerVerification.logRowFindings(try StoredLog(path: path).damage(in: log), of: path)
+        if source.usesWALLink {
+            findings.append(VerificationFinding(.repairable, path + "-wal", "is missing or cut short; the next start puts it back"))
+        } else if let frame = source.wal.firstBadFrame, source.wal.hasCommitAfterBadFrame {
+            let line = "its last transaction, at frame \(frame), is torn, as after a power cut"
+            findings.append(VerificationFinding(.repairable, path + "-wal", line))
+        }
+        return findings.isEmpty ? [VerificationFinding(.intact, path, "sound")] : findings
+    }
+
+    private static func tableFinding(_ verdict: TableVerdict, _ judge: TableJudge, _ log: borrowing Connection) throws(StorageError)
+        -> VerificationFinding
+    {
+        let (acceptor, directory) = (judge.ledger.header.acceptor, judge.start.directory)
+        let path = ReplicaDirectory.tablePath(directory, generation: acceptor.tableGeneration)
+        if let empty = TableVerification.nonMemberFinding(acceptor.bootstrapStage, chosenUpTo: acceptor.chosenUpTo, in: directory) {
+            return empty
+        }
+        func needsPeer(_ problem: String) -> VerificationFinding {
+            VerificationFinding(.needsPeer, path, "\(problem); \(TableVerification.repairFromPeerAdvice)")
+        }
+        func repairable(_ problem: String, _ remark: String = "") -> VerificationFinding {
+            VerificationFinding(.repairable, path, "\(problem); the node makes the table again once it meets that\(remark)")
+        }
+        func isContinued(_ slot: Slot) throws(StorageError) -> Bool { try judge.ledger.firstGap(after: slot, log) == nil }
+        switch verdict {
+        case .create: return VerificationFinding(.intact, path, "nothing has been applied yet")
+        case .open(let table):
+            guard try isContinued(table.appliedUpTo) else {
+                return needsPeer("it stands at slot \(table.appliedUpTo), and the log lacks rows of later slots")
+            }
+            guard let frame = table.wal.firstBadFrame, table.wal.hasUnrecoverableTableCommits else {
+                return VerificationFinding(.intact, path, "sound: applied up to \(table.appliedUpTo), chosen up to \(acceptor.chosenUpTo)")
+            }
+            return repairable("its write-ahead log is damaged or torn at frame \(frame): SQLite would drop what stands behind it")
+        case .rebuild(.ownSnapshot(let offer), let reason):
+            return try isContinued(offer.slot) ? repairable(reason, ", or if you move its files away") : needsPeer(reason)
+        case .rebuild(.log, let reason): return repairable(reason, ", or if you move its files away")
+        case .rebuild(.ownRows, let reason): return repairable(reason)
+        case .rebuild(.peer(let mayBeRepaired), let reason):
+            guard mayBeRepaired, case .ownRows(_, let proven)? = try judge.tryRepair(log), try isContinued(proven.appliedUpTo) else {
+                return needsPeer(reason)
+            }
+            return repairable(reason)
+        }
+    }
+}

@@ -1,0 +1,79 @@
+import DecreePaxos
+import DecreeSQLite
+
+/// What a start needs of a ledger, checked: its header, and all entries that are not known to be chosen.
+struct LedgerContents: Sendable {
+    let header: LedgerHeader
+    let position: LedgerPosition
+    let schemaVersion: Int
+
+    var isOnlyMember: Bool { header.configurationHistory.hasSingleMember }
+
+    /// Nil if the ledger is new. Throws if it is damaged, or has forgotten an entry.
+    init?(_ connection: borrowing Connection) throws(StorageError) {
+        schemaVersion = Int(try connection.integer("PRAGMA user_version") ?? 0)
+        guard schemaVersion > 0, let header = try LedgerHeader(connection) else { return nil }
+        self.header = header
+        let newest = try Self.checkOpenRows(header, connection)
+        position = LedgerPosition(bootCount: header.identity.replica.boot.count, header.acceptor, newestSlot: newest)
+    }
+
+    /// The first chosen slot after `slot` whose row is compacted, missing or damaged. Nil if a table at `slot` can be rolled forward.
+    func firstGap(after slot: Slot, _ connection: borrowing Connection) throws(StorageError) -> Slot? {
+        guard slot >= header.acceptor.compactedUpTo else { return slot.next }
+        var expected = slot.next
+        try Self.scan(after: slot, header, connection) { (found, row) throws(StorageError) in
+            guard found == expected, found <= header.acceptor.chosenUpTo, case .intact = row else { return false }
+            expected = expected.next
+            return true
+        }
+        return expected <= header.acceptor.chosenUpTo ? expected : nil
+    }
+
+    /// Returns the last slot that has a row, or `chosenUpTo`.
+    private static func checkOpenRows(_ header: LedgerHeader, _ connection: borrowing Connection) throws(StorageError) -> Slot {
+        var last = header.acceptor.chosenUpTo
+        var mayHaveGaps = !proposesAllOpenSlots(header)
+        let path = connection.path
+        try scan(after: last, header, connection) { (slot, row) throws(StorageError) in
+            switch row {
+            case .leftoverOfCompactedSlot: break
+            case .damaged: throw .openRowDamaged(path, at: slot)
+            case .intact(let slotted):
+                guard mayHaveGaps || slot == last.next else {
+                    throw .ledgerLost(path, "it has lost what it had synced: its log has slot \(slot), and lacks slot \(last.next)")
+                }
+                if case .configuration = slotted.entry.content { mayHaveGaps = true }
+                last = slot
+            }
+            return true
+        }
+        return last
+    }
+
+    /// A group's single member writes its entries in order, once no former configuration governs an open slot.
+    private static func proposesAllOpenSlots(_ header: LedgerHeader) -> Bool {
+        let history = header.configurationHistory
+        guard history.hasSingleMember, let newest = history.configurations.last else { return false }
+        let alpha = history.settings.last?.settings.alpha ?? Settings().alpha
+        return newest.slot == .none || newest.slot.advanced(by: alpha) <= header.acceptor.chosenUpTo
+    }
+
+    /// Passes the rows after `slot` to `body`, until it returns false.
+    private static func scan(
+        after slot: Slot, _ header: LedgerHeader, _ connection: borrowing Connection,
+        _ body: (Slot, ScannedLogRow) throws(StorageError) -> Bool
+    ) throws(StorageError) {
+        let map = header.segmentMap
+        let rows = try connection.prepare(LogRow.selectSQL)
+        var goesOn = true
+        for segment in map.segments(from: slot.next) where goesOn {
+            let start = max(slot.next, map.firstSlot(of: segment))
+            try map.scanLogRows(segment, from: start, compactedUpTo: header.acceptor.compactedUpTo, with: rows) {
+                (slot, row) throws(StorageError) in
+                goesOn = try body(slot, row)
+                return goesOn
+            }
+        }
+    }
+}

@@ -1,0 +1,137 @@
+import DecreeHashing
+import DecreePaxos
+import DecreeSQLite
+
+/// A closed table that can be used as it is.
+struct ExaminedTable: Sendable {
+    let appliedUpTo: Slot
+    let wal: WriteAheadLog
+    let checksums: PageChecksumLoader.Origin
+}
+
+/// Finds out whether a closed table is intact, and changes none of its files. The page checksums vouch for it if they fit the file and the
+/// `-wal`. Otherwise a check of all rows decides which of them is wrong (docs/internals/page-sums.md).
+struct TableExaminer {
+    /// Why the page checksums can't vouch for a table.
+    private enum Doubt {
+        case noChecksums
+        /// The caller wants all rows read, or release 0.6.0 stopped before it had checked them.
+        case unchecked
+        case suspectedDamage(String)
+    }
+
+    let path: String
+    private let start: StartJudge
+    private let wal: WriteAheadLog
+    private let filePages: RawPages
+    /// The pages as SQLite would see them.
+    private let pages: RawPages
+    // These are the intact state rows, without and with the `-wal`.
+    private let stateInFile: TableState?
+    private let stateWithWAL: TableState?
+
+    private var fileSystem: any StorageFileSystem { start.environment.fileSystem }
+
+    init(path: String, _ start: StartJudge) throws(StorageError) {
+        self.path = path
+        self.start = start
+        wal = try WriteAheadLog(path: path + "-wal", start.environment.fileSystem)
+        filePages = try RawPages(path: path, start.environment.fileSystem)
+        pages = try filePages.overlaid(with: wal, at: path + "-wal")
+        stateInFile = try DamagedTable.intactState(in: filePages)
+        stateWithWAL = pages.hasWALPages ? try DamagedTable.intactState(in: pages) : stateInFile
+    }
+
+    var states: [TableState] { [stateInFile, stateWithWAL].compactMap(\.self) }
+
+    /// Whether the `-wal` is older, cut or damaged, and hides commits that the file has.
+    var isFileAheadOfWAL: Bool { stateInFile?.appliedUpTo ?? .none > stateWithWAL?.appliedUpTo ?? .none }
+
+    /// Throws `damaged` if the table can't be used, and `interrupted` if the environment's handler ends the check of all rows.
+    func examine(as expected: TableState) throws(StorageError) -> ExaminedTable {
+        if let reason = try SuspectMarker(ofTable: path, fileSystem).readReason() {
+            return try checkAllRows(expected, .suspectedDamage(reason))
+        }
+        var bytes: [UInt8] = []
+        if let file = try RawFile(path + TableFiles.pageChecksumsFileSuffix, fileSystem) {
+            bytes = try file.read(at: 0, count: file.byteCount)
+        }
+        guard let history = bytes.withUnsafeBytes(ChecksumHistory.init) else {
+            return try checkAllRows(expected, bytes.first == ChecksumRecord.legacyUnverifiedRecordKind ? .unchecked : .noChecksums)
+        }
+        guard let state = history.newestState(matching: try newestChecksums(of: history.pagesWrittenSinceCheckpoint)) else {
+            return try checkAllRows(expected, .suspectedDamage("its last commits do not match their sums"))
+        }
+        if let problem = try misfitOfFile(history, state) { return try checkAllRows(expected, .suspectedDamage(problem)) }
+        var mismatch: Int?
+        let slot = Result { () throws(StorageError) in
+            try readSlot(expected) { number, page in
+                let stored = number <= state.pageChecksums.count ? state.pageChecksums[number - 1] : PageChecksum.unknown
+                if stored != PageChecksum.unknown, stored != Self.checksum(of: page, number) { mismatch = mismatch ?? number }
+            }
+        }
+        if let mismatch { return try checkAllRows(expected, .suspectedDamage("page \(mismatch) does not match its sum")) }
+        let table = ExaminedTable(appliedUpTo: try slot.get(), wal: wal, checksums: .stored(state))
+        guard start.readsAllRows else { return table }
+        _ = try checkAllRows(expected, .unchecked)
+        return table
+    }
+
+    /// A `-wal` and its checksums may match each other, and belong to a file of another age. Each batch writes the state row, so that
+    /// row's page tells the file's age.
+    private func misfitOfFile(_ history: ChecksumHistory, _ state: ChecksumHistory.RecoveredState) throws(StorageError) -> String? {
+        if isFileAheadOfWAL { return "its -wal is older than its file" }
+        let statePage = RecordScan.stateTableRootPage
+        guard history.mayBeInFile(checksum: Self.checksum(of: try filePages.read(statePage), statePage), page: statePage) else {
+            return "its file has another age than its sums"
+        }
+        let beyondFile = state.pageChecksums.indices.dropFirst(filePages.pageCount)
+        return beyondFile.contains { state.pageChecksums[$0] != PageChecksum.unknown && !pages.contains($0 + 1) } ? "it is cut short" : nil
+    }
+
+    /// Returns the current checksums of `numbers` and of all pages in the write-ahead log.
+    private func newestChecksums(of numbers: Set<UInt32>) throws(StorageError) -> [UInt32: UInt32] {
+        var found = Dictionary(wal.committedFrames.map { ($0.page, $0.checksum) }) { $1 }
+        for number in numbers.sorted() where found[number] == nil {
+            found[number] = Self.checksum(of: try filePages.read(Int(number)), Int(number))
+        }
+        return found
+    }
+
+    private static func checksum(of page: [UInt8], _ number: Int) -> UInt32 { page.withUnsafeBytes { PageChecksum.of($0, page: number) } }
+
+    /// A process that ends while it creates a table leaves one without a state row.
+    private func readSlot(_ expected: TableState, inspecting inspect: @escaping (Int, [UInt8]) -> Void) throws(StorageError) -> Slot {
+        try pages.withConnection(path, inspecting: inspect) { (connection) throws(StorageError) in
+            guard try Schema.checkCompatibility(connection, .table) > 0, let state = try TableState.read(connection) else { return .none }
+            try state.checkMatches(expected, path: path)
+            return state.appliedUpTo
+        }
+    }
+
+    private func checkAllRows(_ expected: TableState, _ doubt: Doubt) throws(StorageError) -> ExaminedTable {
+        var reason: String? = if case .suspectedDamage(let reason) = doubt { reason } else { nil }
+        let progress = IntegrityCheckReporter(
+            ofTable: path, byteCount: pages.pageCount * RawPages.pageBytes, progressHandler: start.environment.onIntegrityCheckProgress)
+        try progress.announce()
+        var metered = pages
+        metered.progress = progress
+        let slot = try metered.withConnection(path) { (connection) throws(StorageError) -> Slot in
+            let version = try Schema.checkCompatibility(connection, .table, suspectsDamage: reason != nil)
+            if case .noChecksums = doubt, version >= Schema.firstVersionWithPageChecksums { reason = "its -sums is missing or damaged" }
+            _ = try PageChecksumLoader.normalizeSchema(connection, version: version) { _ in }
+            guard version > 0, let state = try TableState.read(connection) else {
+                reason = nil
+                return .none
+            }
+            try state.checkMatches(expected, path: path)
+            if let problem = try TableCheck.problems(of: connection, beginning: progress.begin).first {
+                throw StorageError(.damaged, "\(path) is damaged: \(problem)")
+            }
+            try FileStructure.requireExpectedPageSize(connection)
+            return state.appliedUpTo
+        }
+        progress.begin(.sums)
+        return ExaminedTable(appliedUpTo: slot, wal: wal, checksums: .checkedRows(doubt: reason))
+    }
+}
