@@ -95,7 +95,8 @@ extension ClusterTests {
             cluster.kill(cluster.nodes)
             let restore = "decree restore --from dc1 --from dc2 --from dc3 --config cluster.yaml --out saved"
             try cluster.script(restore, endsWith: 74, says: "--salvage")
-            try cluster.script("\(restore) --salvage && decree sql saved 'SELECT key, value FROM strings'", says: "a|kept")
+            try cluster.script("\(restore) --salvage", endsWith: 65, says: "may lack keys or acknowledged writes of shard1")
+            try cluster.script("decree sql saved 'SELECT key, value FROM strings'", says: "a|kept")
         }
     }
 
@@ -112,7 +113,7 @@ extension ClusterTests {
             for node in 0..<3 { cluster.insist("PING", at: node) }
             cluster.kill(cluster.nodes)
             let restore = "decree restore --salvage --from dc1 --from dc2 --from dc3 --config cluster.yaml --out saved"
-            try cluster.script("\(restore) && decree sql saved 'SELECT key, value FROM strings'", says: "k|new")
+            try cluster.script("\(restore) --allow-missing-writes && decree sql saved 'SELECT key, value FROM strings'", says: "k|new")
         }
     }
 
@@ -130,7 +131,7 @@ extension ClusterTests {
                 try cluster.script(
                     """
                     cp -a dc1 \(lost); rm -r \(lost)/\(lost)
-                    decree restore --salvage --from \(lost) --config applied.yaml --out \(lost).saved
+                    decree restore --salvage --from \(lost) --config applied.yaml --out \(lost).saved --allow-missing-writes
                     echo "[$(decree sql \(lost).saved 'SELECT key, value FROM strings')]"
                     """, says: rows)
             }

@@ -20,7 +20,7 @@ extension ClusterTests {
             let file = try String(contentsOfFile: cluster.directory + "/whole/cluster.yaml", encoding: .utf8)
             cluster.expect(file.contains("dc3"), "the backup has the outdated file")
             // One directory is one vote, however often it is named.
-            let part = try cluster.restore([first, first].map(cluster.data), as: "part", [])
+            let part = try cluster.restore([first, first].map(cluster.data), as: "part", [], endsWith: 65)
             cluster.expect(part.said.contains("all: WRITES MAY BE MISSING"), "\(part)")
             let again = try cluster.restore([cluster.directory + "/part"], as: "again", [])
             cluster.expect(again.said.contains("may lack the last acknowledged writes"), "\(again)")
@@ -224,9 +224,11 @@ extension Cluster {
     }
 
     /// Returns the command's output, and the restored value of the key `a`.
-    fileprivate func restore(_ sources: [String], as name: String, _ options: [String]) throws -> (said: String, value: String) {
+    fileprivate func restore(_ sources: [String], as name: String, _ options: [String], endsWith code: Int32 = 0) throws -> (
+        said: String, value: String
+    ) {
         let out = "\(directory)/\(name)"
-        let said = try decree(["restore", "--out", out] + sources.flatMap { ["--from", $0] } + options)
+        let said = try decree(["restore", "--out", out] + sources.flatMap { ["--from", $0] } + options, endsWith: code)
         return (said, try succeed("sql", out, "SELECT value FROM strings WHERE key = 'a'"))
     }
 }

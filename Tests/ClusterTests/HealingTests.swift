@@ -116,7 +116,7 @@ extension ClusterTests {
                 let ruin = "rm -r dc3 dc2/shard1/ledger*; sed -i s/value[45]/valuex/g dc2/shard1/table-*.sqlite"
                 let bit = "rm dc[23]/shard1/table*; sed -i s/value50/valuf50/ dc1/shard1/table-*.sqlite"
                 let salvage = "decree restore --salvage $(printf -- '--from %s ' dc?) --out saved"
-                try cluster.script("\(hasOtherLogs ? bit : ruin); \(salvage)", says: "keys, lost \(hasOtherLogs ? 1 : 0)\n")
+                try cluster.script("\(hasOtherLogs ? bit : ruin); \(salvage)", endsWith: 65, says: "keys, lost \(hasOtherLogs ? 1 : 0)\n")
                 let query = "SELECT count(*) || ' are saved' FROM strings WHERE key GLOB 'a:user*' OR key = 'a:late'"
                 try cluster.script("decree sql saved \"\(query)\"", says: "\(hasOtherLogs ? 20 : 21) are saved")
             }
@@ -152,7 +152,7 @@ extension ClusterTests {
                 try cluster.script("decree status --check --endpoint \(node.client)", endsWith: 2, says: "has stopped its damaged")
                 cluster.expect(cluster.terminate(node) == .exited(0), "it does not stop")
                 let command = try #require(reason?.firstMatch(of: /decree restore --salvage .*/))
-                try cluster.script(String(command.0), says: "the key 'a:lost' IS LOST")
+                try cluster.script(String(command.0), endsWith: 65, says: "the key 'a:lost' IS LOST")
                 try cluster.start(node, with: cluster.command(node, data: cluster.data(of: node) + ".salvaged"))
                 cluster.expect(cluster.insist("GET", "a:kept").text == "value of a:kept", "a sound key is lost")
                 cluster.expect(cluster.insist("GET", "b:later").text == "1", "a later write of the other shard is lost")

@@ -43,7 +43,7 @@ extension ClusterTests {
             let place = ["--config", cluster.configuration, "--node", node.name, "--data", cluster.data(of: node)]
             let source = sources.flatMap { ["--from", $0] } + (until.map { ["--until", $0] } ?? [])
             let run = try Program.run([DecreeExecutable.path, "restore"] + source + place)
-            try #require(run.ending == .exited(0) && run.output.contains(text), "\(run)")
+            try #require(run.ending == .exited(text.contains("MISSING") ? 65 : 0) && run.output.contains(text), "\(run)")
         }
         try cluster.startAll()
     }

@@ -7,6 +7,8 @@ package struct ExitFailure: Error, Hashable, Sendable, CustomStringConvertible {
     package static func usage(_ text: String) -> ExitFailure { ExitFailure(description: text, code: 64) }
     /// Other clients have written keys that the command was to change.
     package static func conflict(_ text: String) -> ExitFailure { ExitFailure(description: text, code: 65) }
+    /// The command has written its result, but that may lack acknowledged writes.
+    package static func incomplete(_ text: String) -> ExitFailure { ExitFailure(description: text, code: 65) }
     /// The service is unavailable: a port or a directory is in use, or no node answers.
     package static func unavailable(_ text: String) -> ExitFailure { ExitFailure(description: text, code: 69) }
     package var isUnavailable: Bool { code == 69 }

@@ -50,7 +50,7 @@ struct SinceOption: ParsableArguments {
 struct CompletenessOptions: ParsableArguments {
     @Flag(
         help:
-            "With --until or --before: go on although the source may end before that instant or can't be exact, so that keys may be older.")
+            "Succeed although the source may lack writes, or may not reach the instant of --until or --before exactly.")
     var allowMissingWrites = false
 
     /// The keys for which the source has to reach the instant.

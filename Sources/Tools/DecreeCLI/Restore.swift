@@ -39,7 +39,7 @@ struct Restore: ParsableCommand {
             valueName: "directory"))
     var out: String?
 
-    @Flag(help: "Save what is intact in a damaged backup or in stopped nodes, although writes may be missing.")
+    @Flag(help: "Save what is intact in a damaged backup or in stopped nodes, although writes may be missing. If they may, exit with 65.")
     var salvage = false
 
     @OptionGroup var selection: KeyOptions
@@ -77,13 +77,14 @@ struct Restore: ParsableCommand {
         let time = instant.absoluteTime(of: point)
         if let time, yes { printNow("if this is interrupted, run it again with --until \(time)") }
         let restore = try KeyRestore(selection.filter, isOnlyMissing: onlyMissing, into: connection.access)
-        try PastKeys.with(from, at: point, requiring: completeness.required(selection.filter)) { saved in
+        let loss = try PastKeys.with(from, at: point, requiring: completeness.required(selection.filter)) { saved in
             let plan = try restore.plan(from: saved)
             plan.lines.forEach(printNow)
             guard !plan.isEmpty else { return }
             guard yes else { return printNow("NOTHING HAS CHANGED: run it again with --yes" + (time.map { " and --until \($0)" } ?? "")) }
             try restore.carryOut(plan, from: saved)
         }
+        if let loss { throw loss }
     }
 
     func run() throws {

@@ -22,7 +22,7 @@ extension ClusterTests.Damaged {
             for source in ["plain", "one.sqlite", "followed", "- < whole.tar", "- < cut.tar"] {
                 try cluster.script(
                     "rm -rf new; decree restore --salvage --config cluster.yaml --data new --from \(source)",
-                    says: "shard1: the key 'second' IS LOST\nshard1: kept 1 key, lost 1\n")
+                    endsWith: 65, says: "shard1: the key 'second' IS LOST\nshard1: kept 1 key, lost 1\n")
                 try cluster.script("decree sql new 'SELECT key, value FROM strings'", says: "first|kept")
                 try cluster.script("cat new/cluster.map/users.json", says: "reader")
             }

@@ -85,7 +85,7 @@ struct DamageTrial {
                 return false
             }
             cluster.expect(isAlone, "two sound replicas are not enough: \(first.output)")
-            let second = try decree("restore", "--salvage", and: options)
+            let second = try decree("restore", "--salvage", "--allow-missing-writes", and: options)
             let isShardLost = second.output.contains("KEYS ARE LOST")
             cluster.expect(second.isDone && (isShardLost || second.output.contains("WRITES MAY BE MISSING")), "salvage: \(second.output)")
             let isTableGone = !damage.path.contains("ledger") && [.missing, .empty, .older].contains(damage.kind)

@@ -133,7 +133,7 @@ struct PageTrial {
             return fail(.badSalvage, "it ends with \(ending.map(String.init(describing:)) ?? "nothing"): \(advice)")
         }
         let (result, report) = try Program.run(["sh", "-c", "exec \"$0\" \(command.1)", DecreeExecutable.path], seconds: 120)
-        guard result == .exited(0), report.contains("shard1: kept ") else { return fail(.badSalvage, report) }
+        guard result == .exited(65), report.contains("shard1: kept ") else { return fail(.badSalvage, report) }
         try cluster.start(victim, with: cluster.command(victim, data: String(command.2)))
         if report.contains("only the log has") { model.doubtAllWrites() }
         let wrong = try readAll(at: victim, of: cluster)

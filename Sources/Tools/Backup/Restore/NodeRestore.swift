@@ -45,7 +45,7 @@ package struct NodeRestore {
     /// A `NodeRecovery.Restore`.
     package static func recover(from old: String, _ file: ParsedFile, node: String, into new: String) throws(ExitFailure) -> [String] {
         var lines: [String] = []
-        try NodeRestore(try RestoreSource([old], point: .end), file.cluster, of: "the map", nodeName: node, directory: new)
+        _ = try NodeRestore(try RestoreSource([old], point: .end), file.cluster, of: "the map", nodeName: node, directory: new)
             .fill(reportingSource: { lines.append($0) }, reportingNode: { _ in })
         return lines
     }
@@ -53,18 +53,21 @@ package struct NodeRestore {
     package var hasOtherNodes: Bool { cluster.nodes.count > 1 }
 
     package func run() throws(ExitFailure) {
-        try fill(reportingSource: printNow, reportingNode: printNow)
+        let loss = try fill(reportingSource: printNow, reportingNode: printNow)
         let afterSalvage = hasOtherNodes ? "docs/damage.md says how it goes on" : "start the node with this directory as its --data"
         let next = source.salvages ? afterSalvage : "restore the same backup for every other node, then start them all"
         printNow("\(directory) is restored for node \(node.name): \(next)")
+        if let loss { throw loss }
     }
 
     /// No node starts in the directory until this has succeeded. Otherwise it would start empty after a refused, failed or interrupted restore.
-    private func fill(reportingSource: (String) -> Void, reportingNode report: (String) -> Void) throws(ExitFailure) {
+    /// Returns `PastTables.loss`.
+    private func fill(reportingSource: (String) -> Void, reportingNode report: (String) -> Void) throws(ExitFailure) -> ExitFailure? {
         let plain: String? = try source.backup(of: cluster)
         let scratch: String = "\(directory)/\(UnfinishedRestoreMarker.scratchFolderName)"
         // What needs no whole file is refused before anything is made.
         _ = try plain.map { (path) throws(ExitFailure) in try RestorePlan(backup: path, cluster: cluster, node: node.id) }
+        var loss: ExitFailure?
         try failing {
             // The lock creates the directory, and keeps nodes out of it meanwhile.
             let lock = try NodeDirectoryLock(directory: directory)
@@ -74,7 +77,7 @@ package struct NodeRestore {
                 defer { try? FileManager.default.removeItem(atPath: scratch) }
                 if plain == nil {
                     try StorageEnvironment.onRealFileSystem().fileSystem.makeDirectory(scratch)
-                    try source.write(to: scratch, for: cluster, report: reportingSource)
+                    loss = try source.write(to: scratch, for: cluster, report: reportingSource)
                 }
                 try restore(plain ?? scratch, report)
                 try restoreUsers(try SavedUsers(backup: plain ?? scratch), report)
@@ -83,6 +86,7 @@ package struct NodeRestore {
             StreamRestore.deleteFiles(in: directory)
             try mark.remove()
         }
+        return loss
     }
 
     private func restore(_ backup: String, _ report: (String) -> Void) throws {

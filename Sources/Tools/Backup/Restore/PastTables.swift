@@ -17,6 +17,8 @@ package struct PastTables {
     /// Nil without logs.
     package var rewind: Rewind?
     var salvagedUsers: SavedUsers?
+    /// What the command ends with once it has written its result. Nil if the operator's keys lack no writes, or that is accepted.
+    var loss: ExitFailure?
 }
 
 /// Reads the keys of `PastTables`, with one table open at a time.
@@ -28,18 +30,25 @@ package struct PastKeys: SavedKeys {
     private let scratch: String
 
     /// `paths` are what `--from` has named. The files that it takes lie in `parent`, or else in a temporary directory, until `body` returns.
+    /// Returns `PastTables.loss`.
     package static func with(
         _ paths: [String], at point: RestorePoint, requiring requiredKeys: KeyFilter?, in parent: String? = nil,
         _ body: (PastKeys) throws -> Void
     )
-        throws(ExitFailure)
+        throws(ExitFailure) -> ExitFailure?
     {
+        var loss: ExitFailure?
         try failing {
             try ScratchDirectory.withBackup(at: paths[0]) { first in
                 let source = try RestoreSource([first] + paths.dropFirst(), point: point, requiring: requiredKeys)
-                try ScratchDirectory.with(in: parent) { try body(try PastKeys(source.tables(in: $0, report: printNow), scratch: $0)) }
+                try ScratchDirectory.with(in: parent) { scratch in
+                    let past = try source.tables(in: scratch, report: printNow)
+                    loss = past.loss
+                    try body(try PastKeys(past, scratch: scratch))
+                }
             }
         }
+        return loss
     }
 
     private init(_ past: PastTables, scratch: String) throws {

@@ -5,7 +5,7 @@ import DecreeNodeDirectory
 import DecreePaxos
 import DecreeSQLite
 import DecreeShardState
-package import DecreeSharding
+import DecreeSharding
 import DecreeStatus
 import DecreeStorage
 import Foundation
@@ -22,8 +22,10 @@ package struct RestoreSource {
     private let point: RestorePoint
     /// Whether damaged files are read as far as they go.
     let salvages: Bool
-    /// The keys for which the logs have to reach the point. Nil if logs that end before it only get a warning.
-    private let requiredKeys: KeyFilter?
+    /// The keys that should have all their writes up to the point. Nil if missing writes only get a warning.
+    private let wantedKeys: KeyFilter?
+    /// The keys for which the logs have to reach the point, or nothing is written.
+    private var requiredKeys: KeyFilter? { salvages ? nil : wantedKeys }
 
     /// A flush that came less than this before the instant is probably the one that should be left out.
     private static let flushWarningMilliseconds: UInt64 = 60_000
@@ -32,7 +34,7 @@ package struct RestoreSource {
         throws(ExitFailure)
     {
         self.salvages = salvages
-        self.requiredKeys = salvages ? nil : requiredKeys
+        wantedKeys = requiredKeys
         self.point = point
         let all = try paths.map { (path) throws(ExitFailure) in try DataPath(path) }
         for case (let path, .replica(let folder)) in zip(paths, all) {
@@ -118,22 +120,24 @@ package struct RestoreSource {
     )
         throws
     {
+        var loss: ExitFailure?
         try BackupOutput.write(to: out) { directory in
             try ScratchDirectory.withBackup(at: paths[0], in: directory, salvages: salvages) { first in
                 let source = try RestoreSource(
                     [first] + paths.dropFirst(), point: point, salvages: salvages, requiring: requiredKeys)
                 let file: ParsedFile = try source.clusterFile(configurationPath).file
                 try OutputFile.write(SavedClusterFile.text(of: file), to: "\(directory)/\(SavedClusterFile.name)")
-                try source.write(to: directory, for: file.cluster, report: printNow)
+                loss = try source.write(to: directory, for: file.cluster, report: printNow)
             }
         }
         printNow(
             "\(BackupOutput.name(of: out)) is a plain backup: \(out == StandardStream.path ? "tar" : "decree sql"), decree export and decree restore take it"
         )
+        if let loss { throw loss }
     }
 
-    /// `directory` exists, and has no tables.
-    package func write(to directory: String, for cluster: ClusterDescription, report: (String) -> Void) throws(ExitFailure) {
+    /// `directory` exists, and has no tables. Returns `PastTables.loss`.
+    func write(to directory: String, for cluster: ClusterDescription, report: (String) -> Void) throws(ExitFailure) -> ExitFailure? {
         try failing {
             let past = try prepareTables(in: directory, for: cluster, report: report)
             let tables = past.paths
@@ -161,6 +165,7 @@ package struct RestoreSource {
                 cluster: past.clusterName, takenAt: Date().formatted(.iso8601), version: Version.text, shards: shards)
             manifest.incomplete = past.incomplete.isEmpty ? nil : past.incomplete
             try manifest.write(in: directory, users: users)
+            return past.loss
         }
     }
 
@@ -206,8 +211,10 @@ package struct RestoreSource {
             incomplete.formUnion(try shardsInDoubt(rewind.doubts, report))
             let paths = Dictionary(shards.map { ($0.name, $0.table.path) }) { $1 }
             try found.lines(for: paths).forEach(report)
+            incomplete.formUnion(found.incomplete)
             return PastTables(
-                clusterName: name, paths: paths, keys: rewind.keys, incomplete: incomplete.union(found.incomplete).sorted(), rewind: rewind)
+                clusterName: name, paths: paths, keys: rewind.keys, incomplete: incomplete.sorted(), rewind: rewind,
+                loss: loss(in: shardsLackingWrites(rewind, incomplete: incomplete)))
         }
         switch kind {
         case .backup(let path) where salvages:
@@ -216,7 +223,8 @@ package struct RestoreSource {
             let keys = KeyHolders(try saved.tables.mapValues { try BackupTable(path: $0, environment: .onRealFileSystem()).keyTransfers() })
             let incomplete = Set(saved.incomplete + saved.found.incomplete).sorted()
             return PastTables(
-                clusterName: saved.clusterName, paths: saved.tables, keys: keys, incomplete: incomplete, salvagedUsers: saved.users)
+                clusterName: saved.clusterName, paths: saved.tables, keys: keys, incomplete: incomplete, salvagedUsers: saved.users,
+                loss: loss(in: incomplete))
         case .backup(let path):
             let (name, tables): (String, [String: String]) = try RestorePlan.checkedTables(of: path, report: report)
             return PastTables(clusterName: name, paths: tables, keys: nil, incomplete: (try? BackupManifest.read(path))?.incomplete ?? [])
@@ -246,17 +254,30 @@ package struct RestoreSource {
 
     /// Throws if a required key may have been written between the end of its log and the point. It would get a value that was outdated by then.
     private func requirePoint(_ rewind: Rewind, incomplete: Set<String>, isOfNodes: Bool) throws(ExitFailure) {
-        guard point != .end, let requiredKeys else { return }
-        // A log that ends early also holds back the shards that it shares a transaction or a move of keys with.
-        let heldBack = incomplete.isEmpty ? [] : rewind.ends.filter { Slot(rewind.cut[$0.key] ?? 0) < $0.value }.map(\.key)
-        let short = incomplete.union(heldBack).union(rewind.keys.lagging).sorted().filter { name in
-            (rewind.keys.ranges[name] ?? [.all]).contains { requiredKeys.mayMatch(from: $0.lower, before: $0.upper) }
-        }
-        guard !short.isEmpty else { return }
+        let short = shardsLackingWrites(rewind, incomplete: incomplete)
+        guard point != .end, requiredKeys != nil, !short.isEmpty else { return }
         let advice = isOfNodes ? "give a majority of the nodes as --from" : "wait for the backup"
         throw .configuration(
             "nothing has changed: the source is not known to reach that instant in \(NameList.text(short)), so keys may be older than they "
                 + "were then: \(advice), or accept that with --allow-missing-writes")
+    }
+
+    /// The shards in which wanted keys may lack writes.
+    private func shardsLackingWrites(_ rewind: Rewind, incomplete: Set<String>) -> [String] {
+        guard let wantedKeys else { return [] }
+        // A log that ends early also holds back the shards that it shares a transaction or a move of keys with.
+        let heldBack = incomplete.isEmpty ? [] : rewind.ends.filter { Slot(rewind.cut[$0.key] ?? 0) < $0.value }.map(\.key)
+        return incomplete.union(heldBack).union(rewind.keys.lagging).sorted().filter { name in
+            // A damaged shard may also have lost the record of which keys it had.
+            salvages || (rewind.keys.ranges[name] ?? [.all]).contains { wantedKeys.mayMatch(from: $0.lower, before: $0.upper) }
+        }
+    }
+
+    private func loss(in shards: [String]) -> ExitFailure? {
+        guard wantedKeys != nil, !shards.isEmpty else { return nil }
+        return .incomplete(
+            "the result is usable, but may lack keys or acknowledged writes of \(NameList.text(shards)); --allow-missing-writes accepts that"
+        )
     }
 
     /// Throws instead if a doubt concerns a required key.

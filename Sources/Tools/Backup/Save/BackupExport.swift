@@ -21,24 +21,29 @@ package struct BackupExport {
 
     /// Both paths may be `-`.
     package func run(from backup: [String], at point: RestorePoint, requiring requiredKeys: KeyFilter?, to out: String) throws {
+        var loss: ExitFailure?
         func export(to path: String) throws {
             guard !FileManager.default.fileExists(atPath: path) else {
                 throw ExitFailure.configuration("\(path) is there already: name a new file")
             }
             let folder = URL(fileURLWithPath: path).deletingLastPathComponent().path
             guard access(folder, W_OK) == 0 else { throw OutputFile.failure("write", path) }
-            try PastKeys.with(backup, at: point, requiring: requiredKeys, in: folder) {
+            loss = try PastKeys.with(backup, at: point, requiring: requiredKeys, in: folder) {
                 try write($0, to: path, named: BackupOutput.name(of: out))
             }
         }
-        guard out == StandardStream.path else { return try export(to: out) }
-        let stream = try StandardStream.takeOutput()
-        // Any key may be refused, and a stream can't be taken back.
-        try ScratchDirectory.with { directory in
-            try export(to: "\(directory)/dump.rdb")
-            try stream.write(fileAt: "\(directory)/dump.rdb")
-            try stream.finish()
+        if out == StandardStream.path {
+            let stream = try StandardStream.takeOutput()
+            // Any key may be refused, and a stream can't be taken back.
+            try ScratchDirectory.with { directory in
+                try export(to: "\(directory)/dump.rdb")
+                try stream.write(fileAt: "\(directory)/dump.rdb")
+                try stream.finish()
+            }
+        } else {
+            try export(to: out)
         }
+        if let loss { throw loss }
     }
 
     private func write(_ keys: PastKeys, to path: String, named name: String) throws {
