@@ -18,6 +18,29 @@ extension ClusterTests {
         }
     }
 
+    @Test(.timeLimit(.minutes(3))) func sqlRefusesADamagedValueOfARunningOrStoppedNodeOrABackup() async throws {
+        try await withCluster(try Cluster(nodeCount: 1, shards: "  a: { keys: \"*\" }")) { cluster in
+            let node = cluster.nodes[0]
+            let query = "\"SELECT value FROM strings WHERE key = 'balance'\""
+            try cluster.startAll()
+            cluster.insist("SET", "balance", "amount=1000")
+            cluster.insist("SET", "logged", "only=here")
+            cluster.insist("DEL", "logged")
+            try cluster.succeed("backup", "--endpoint", "\(node.client)", "--out", cluster.directory + "/saved")
+            cluster.expect(cluster.terminate(node) == .exited(0), "the node does not stop")
+            try cluster.script(
+                "cp -a dc1 stopped; cp -a dc1 logged; sed -i s/only=here/only=herb/ logged/a/ledger.sqlite; decree sql stopped \(query)",
+                says: "amount=1000")
+            try cluster.startAll()
+            cluster.insist("PING")
+            for (source, file) in [("saved", "a.sqlite"), ("stopped", "a/table-000001.sqlite"), ("dc1", "a/table-000001.sqlite")] {
+                let damage = "sed s/amount=1000/amount=9000/ \(source)/\(file) > bad; dd if=bad of=\(source)/\(file) conv=notrunc"
+                try cluster.script("\(damage); decree sql \(source) \(query)", endsWith: 74, says: "is damaged")
+            }
+            try cluster.script("decree sql logged 'SELECT * FROM log_entries'", endsWith: 1, says: "its row is damaged")
+        }
+    }
+
     @Test(.timeLimit(.minutes(3))) func sqlShowsNoKeyThatAFlushHasTakenFromClients() async throws {
         try await withCluster(try Cluster(nodeCount: 1, shards: "  a: { keys: \"*\" }")) { cluster in
             try cluster.startAll()

@@ -1,3 +1,4 @@
+import DecreeBackup
 import DecreePaxos
 import DecreeProcesses
 import DecreeRows
@@ -16,6 +17,7 @@ final class CurrentTable {
     /// The state of the file at `path`.
     private(set) var progress: StoredTable
     private var original: String
+    private let listing: BackupManifest.Shard?
     private var copy: BackupTable?
     /// Why there can be no copy.
     private var blocker: StorageError?
@@ -40,8 +42,6 @@ final class CurrentTable {
     private static let contactWait: Duration = .seconds(2)
     /// To copy such a table is much quicker than to wait for a node under load.
     private static let smallBytesMax: UInt64 = 64 << 20
-    /// To check all rows of such a table takes about half a second.
-    private static let checkedBytesMax: UInt64 = 32 << 20
     private static let environment = ScratchReplay.environment
 
     /// With `key`, the rows of other keys may stay behind.
@@ -53,6 +53,7 @@ final class CurrentTable {
         name = shard.name
         replica = shard.replica
         original = shard.path
+        listing = shard.listing
         loggedUpTo = progress.appliedUpTo
         chosenUpTo = max(progress.appliedUpTo, shard.replica?.chosenUpTo ?? Slot.none)
         self.progress = progress
@@ -119,9 +120,13 @@ final class CurrentTable {
     /// For a node that has stopped. Like a restore, this includes the entries whose fate the ledger does not know, since they may have been
     /// acknowledged.
     func recover() throws {
-        // The shell knows nothing of the rows' checksums.
-        if try byteCount() <= Self.checkedBytesMax { try Self.advising { () throws(StorageError) in try progress.checkRows() } }
         if !isCurrent { try replay(through: tail.end) }
+    }
+
+    /// Throws if the table is damaged, since the shell knows nothing of checksums. It reads the whole file.
+    func checkForDamage() throws {
+        if try listing?.isUnchanged(path) == true { return }
+        try Self.advising { () throws(StorageError) in try progress.checkPagesOrRows() }
     }
 
     private static func advising<Result>(_ body: () throws(StorageError) -> Result) throws(StorageError) -> Result {

@@ -17,6 +17,8 @@ struct SQLSource {
         let path: String
         /// Nil in a backup.
         let replica: StoredReplica?
+        /// What `backup.json` says of the file.
+        var listing: BackupManifest.Shard?
     }
 
     let path: String
@@ -64,7 +66,7 @@ struct SQLSource {
             guard let table = try? StoredTable(path: "\(path)/\(shard.file)"), table.appliedUpTo != Slot(shard.slot) else { continue }
             throw ExitFailure.inputOutput("\(table.path) is not the file that was backed up: take another copy or backup")
         }
-        backupShards = manifest.shards.map { Shard(name: $0.name, path: "\(path)/\($0.file)", replica: nil) }
+        backupShards = manifest.shards.map { Shard(name: $0.name, path: "\(path)/\($0.file)", replica: nil, listing: $0) }
     }
 
     private mutating func readNode(_ path: String, isReplica: Bool) throws {

@@ -79,7 +79,10 @@ struct SQLTables {
         }
         // All logs are read before the first wait, so that the waits overlap.
         let tables: [CurrentTable] = try shards.map { try CurrentTable($0, key: key, scratch: scratch) }
-        for table in tables { if source.isRunning { try table.follow(since: start, avoidsCopy: staysOpen) } else { try table.recover() } }
+        // A running node's tables are checked after the waits, which would otherwise count that time as the node's.
+        for table in tables where source.isRunning { try table.follow(since: start, avoidsCopy: staysOpen) }
+        for table in tables { try table.checkForDamage() }
+        for table in tables where !source.isRunning { try table.recover() }
         return tables
     }
 

@@ -1,3 +1,4 @@
+import DecreeSQLite
 import DecreeShardState
 import DecreeStorage
 import Foundation
@@ -61,6 +62,12 @@ struct SQLViews {
         else {
             let advice = replicas.isEmpty ? "only a node has a ledger: ask the view writes" : "run decree sql --shard SHARD for its ledger"
             return Self.ledgerViews.map { Self.refusal(of: $0, advice) }
+        }
+        do throws(StorageError) {
+            // The shell knows nothing of the entries' checksums.
+            for replica in replicas { try replica.log.forEachEntryBatch { _ in } }
+        } catch {
+            return Self.ledgerViews.map { Self.refusal(of: $0, error.description) }
         }
         return replicas.enumerated().map { attach($1.ledgerPath, hasWAL: $1.ledgerHasWAL, as: "ledger.\($0)") }
             + Self.ledgerViews.map { view in

@@ -23,6 +23,13 @@ package struct BackupManifest: Codable, Hashable, Sendable {
         package var hash: String
         /// Nil before release 0.6.0.
         var seal: TableFingerprint?
+
+        /// Whether the file at `path` is known to have the bytes that were checked for the backup. It reads the whole file.
+        package func isUnchanged(_ path: String) throws(ExitFailure) -> Bool {
+            // Releases that wrote no seal did not check the rows.
+            guard seal != nil else { return false }
+            return hexadecimal(try BackupManifest.measure(path).hash) == hash
+        }
     }
 
     package static let name = "backup.json"

@@ -45,6 +45,11 @@ struct ChecksumHistory {
     /// survived.
     var pagesWrittenSinceCheckpoint: Set<UInt32> { Set(commitsSinceCheckpoint.lazy.flatMap(\.writtenPages).map(\.page)) }
 
+    /// The checksum of each page after the last recorded commit.
+    var newestPageChecksums: [UInt32] {
+        commitsSinceCheckpoint.reduce(into: checkpointChecksums) { $0.apply($1.writtenPages, pageCount: $1.databasePageCount) }
+    }
+
     /// Returns the state after the latest commit that agrees with `found`, the table's actual checksums by page number. The last checkpoint
     /// counts too. Returns nil if no state agrees.
     func newestState(matching found: [UInt32: UInt32]) -> RecoveredState? {

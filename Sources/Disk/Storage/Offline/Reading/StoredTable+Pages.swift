@@ -1,0 +1,36 @@
+import DecreeHashing
+package import DecreeSQLite
+
+extension StoredTable {
+    private static let pagesPerRead = 256
+
+    /// Throws if the table is damaged. That takes one sequential read if all pages match their checksums, and `checkRows` otherwise.
+    package func checkPagesOrRows() throws(StorageError) {
+        // The read transaction keeps a running node from checkpointing later commits into the file meanwhile.
+        let isIntact = try ReadOnlyAccess.withConnection(path, .table) { (connection) throws(StorageError) in
+            try matchesPageChecksums(connection)
+        }
+        if isIntact != true { try checkRows() }
+    }
+
+    /// False proves no damage: the checksums may be missing, or have a commit that a crash has lost or a running node is just writing.
+    private func matchesPageChecksums(_ connection: borrowing Connection) throws(StorageError) -> Bool {
+        let checksumsPath = path + TableFiles.pageChecksumsFileSuffix
+        guard try SuspectMarker(ofTable: path, FileSystem()).readReason() == nil, FileLookup.mayExist(checksumsPath) else { return false }
+        let frames = try ReadOnlyAccess.scanWriteAheadLog(of: path).committedFrames
+        var bytes: [UInt8] = []
+        try FileSystem.readChunks(of: checksumsPath) { bytes += $0 }
+        guard let expected = bytes.withUnsafeBytes(ChecksumHistory.init)?.newestPageChecksums else { return false }
+        let inLog = Dictionary(frames.map { (Int($0.page), $0.checksum) }) { $1 }
+        let pageBytes = DatabaseKind.pageBytes
+        for start in stride(from: 0, to: expected.count, by: Self.pagesPerRead) {
+            let chunk = try connection.readFile(at: start * pageBytes, count: Self.pagesPerRead * pageBytes)
+            for index in start..<min(start + Self.pagesPerRead, expected.count) where expected[index] != PageChecksum.unknown {
+                let page = chunk.dropFirst((index - start) * pageBytes).prefix(pageBytes)
+                let found = inLog[index + 1] ?? page.withUnsafeBytes { PageChecksum.of($0, page: index + 1) }
+                guard found == expected[index] else { return false }
+            }
+        }
+        return true
+    }
+}
