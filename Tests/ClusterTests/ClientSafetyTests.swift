@@ -1,6 +1,7 @@
 import DecreeProcesses
 import DecreeRESP
 import DecreeRESPWriter
+import Glibc
 import Testing
 
 extension ClusterTests {
@@ -24,6 +25,28 @@ extension ClusterTests {
             }
             let reply = try client.ask(["EVAL", "return redis.call('PUBLISH', '+switch-master', 'x')", "0"])
             cluster.expect("\(reply)".contains("reserved for Sentinel"), "PUBLISH gets \(reply)")
+        }
+    }
+
+    /// The replies exceed the client's receive buffer, so that most are still in the node's send buffer when it stops.
+    @Test(.timeLimit(.minutes(3))) func stopDeliversTheReplyOfEachPopToAClientThatKeepsSending() async throws {
+        try await withCluster(try Cluster(nodeCount: 1, shards: "  all: { keys: '*' }")) { cluster in
+            let (node, job, count) = (cluster.nodes[0], String(repeating: "x", count: 4000), 200)
+            try cluster.startAll()
+            cluster.insist(["RPUSH", "jobs"] + Array(repeating: job, count: count))
+            let (worker, idle) = (try RESPClient(node.client, seconds: 30), try RESPClient(node.client, seconds: 30))
+            _ = try idle.ask(["PING"])
+            try worker.send(Array(repeating: ["LPOP", "jobs"], count: count))
+            cluster.expect(Deadline(30).wait { cluster.insist("LLEN", "jobs") == .integer(0) }, "the pops do not happen")
+            cluster.process(node)?.signal(SIGTERM)
+            cluster.expect((try? idle.reply()) == nil, "the idle client is not closed")
+            var received = 0
+            while received < count, (try? worker.reply())?.text == job {
+                received += 1
+                try? worker.send([["LPOP", "jobs"]])
+            }
+            cluster.expect(received == count, "\(received) of \(count) jobs have arrived")
+            cluster.expect(cluster.process(node)?.wait(seconds: 30) == .exited(0), "the node does not stop")
         }
     }
 

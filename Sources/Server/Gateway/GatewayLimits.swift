@@ -65,7 +65,8 @@ package struct GatewayLimits: Hashable, Sendable {
     package var keysCommandResultsMax = 1_000_000
     /// The largest size of a reply to `KEYS`, in bytes. Above it, `KEYS` fails with an error that recommends `SCAN`.
     package var keysCommandReplyBytesMax = 32 << 20
-    /// How long a shutdown waits for outstanding replies to be sent, before it closes the connections.
+    /// How long a shutdown waits for outstanding replies to be sent, before it closes the connections. It also bounds a
+    /// `LingeringClose`.
     package var shutdownTimeout = TimeAmount.seconds(5)
 
     package init() {}

@@ -44,6 +44,10 @@ package final class ClientHandler: ChannelDuplexHandler {
     /// Whether a read from the socket was skipped because of backpressure. That read is issued once reading is allowed again.
     private var isSocketReadDeferred: Bool = false
     private let stalledClientTimer = StalledClientTimer()
+    /// Set once the socket has accepted the connection's last reply.
+    private var lingeringClose: LingeringClose?
+    /// When input last arrived although the connection takes no more requests.
+    private var lastIgnoredInputAt = NIODeadline.distantPast
     /// When replies or pushes were last handed to the channel.
     private var lastOutputAt = NIODeadline.distantPast
     private let isOnlyChannelHandler: Bool
@@ -123,8 +127,8 @@ package final class ClientHandler: ChannelDuplexHandler {
     package func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
         if case ChannelEvent.inputClosed? = event as? ChannelEvent {
             // Treat a half-close as a disconnect if the client is blocked, as in `BLPOP`: it may be gone, and an element popped for it
-            // would be lost.
-            guard waitingRequests.blockedCommand == nil else {
+            // would be lost. A lingering connection has waited only for this.
+            guard waitingRequests.blockedCommand == nil, lingeringClose == nil else {
                 flush()
                 return context.close(promise: nil)
             }
@@ -137,7 +141,7 @@ package final class ClientHandler: ChannelDuplexHandler {
         gateway.loop.takePosted()
         var bytes: ByteBuffer = unwrapInboundIn(data)
         gateway.counters.inputBytes += UInt64(bytes.readableBytes)
-        guard !flowControl.hasStoppedTakingRequests else { return }
+        guard !flowControl.hasStoppedTakingRequests else { return noteIgnoredInput() }
         if let relay { return relay.send(bytes) }
         processingState.isReadingFromSocket = true
         stalledClientTimer.hasClientSentInput = true
@@ -510,7 +514,20 @@ package final class ClientHandler: ChannelDuplexHandler {
         guard flowControl.beginClosingIfDone(hasReplies: !replies.owedReplies.isEmpty || !replies.output.isEmpty) else { return }
         startStalledClientTimer(context)
         // Close only after all is sent, since closing drops the bytes that the socket has not accepted yet.
-        replies.output.afterAllSent(context) { [self] in closeNow() }
+        replies.output.afterAllSent(context) { [self] in closeOnceDelivered() }
+    }
+
+    private func closeOnceDelivered() {
+        // A client that has half-closed can't cause a reset. One that was never admitted must not keep a descriptor.
+        guard let context, client != nil, !flowControl.isInputClosed else { return closeNow() }
+        let lastInputAt = max(reader.currentRequest.startedAt, lastIgnoredInputAt)
+        lingeringClose = LingeringClose(context.channel, lastInputAt: lastInputAt, timeout: gateway.limits.shutdownTimeout)
+        if let lingeringClose { lingeringClose.begin() } else { closeNow() }
+    }
+
+    private func noteIgnoredInput() {
+        lastIgnoredInputAt = gateway.eventLoop.now
+        lingeringClose?.lastInputAt = lastIgnoredInputAt
     }
 
     /// Closes a client that reads none of its replies for a while, unless it keeps sending and the gateway keeps reading.

@@ -1,0 +1,44 @@
+import Glibc
+import NIOCore
+
+/// Closes a client's connection without losing its last replies. Input that reaches a closed socket is answered with a reset, which
+/// discards the replies in the send buffer. So only the sending side closes at first, until the client has them all and sends no more.
+final class LingeringClose {
+    /// A client that has sent nothing for this long is taken to be done.
+    private static let quietTime = TimeAmount.milliseconds(100)
+
+    private let channel: any Channel
+    private let descriptor: Int32
+    private let deadline: NIODeadline
+    var lastInputAt: NIODeadline
+
+    /// Returns nil if the channel has no socket.
+    init?(_ channel: any Channel, lastInputAt: NIODeadline, timeout: TimeAmount) {
+        let descriptor = try? channel.pipeline.syncOperations.withUnsafeTransportIfAvailable(of: Int32.self) { $0 }
+        guard let descriptor else { return nil }
+        self.channel = channel
+        self.descriptor = descriptor
+        self.lastInputAt = lastInputAt
+        deadline = channel.eventLoop.now + timeout
+    }
+
+    func begin() {
+        if !isClientDone { channel.close(mode: .output, promise: nil) }
+        closeOnceClientIsDone()
+    }
+
+    private func closeOnceClientIsDone() {
+        // Once the channel has closed its socket, the descriptor may belong to another file.
+        guard channel.isActive else { return }
+        guard !isClientDone, channel.eventLoop.now < deadline else { return channel.close(promise: nil) }
+        channel.eventLoop.assumeIsolated().scheduleTask(in: Self.quietTime) { [self] in closeOnceClientIsDone() }
+    }
+
+    private var isClientDone: Bool { channel.eventLoop.now >= lastInputAt + Self.quietTime && unacknowledgedBytes == 0 }
+
+    /// The bytes in the socket's send buffer that the client's machine has not acknowledged.
+    private var unacknowledgedBytes: Int32 {
+        var count: Int32 = 0
+        return ioctl(descriptor, UInt(TIOCOUTQ), &count) == 0 ? count : 0
+    }
+}
