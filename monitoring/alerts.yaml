@@ -1,35 +1,52 @@
-# Alerts for a Decree cluster. They expect the job name of prometheus.yaml.
+# Alerts for any number of Decree clusters. They expect job names that begin with decree, as in prometheus.yaml.
 # severity: page = clients notice it now; ticket = somebody has to do something soon.
 groups:
   - name: decree
     rules:
+      # Gives each node the label cluster, and remembers it while the node is down. A rule that combines nodes has to join this, or one
+      # cluster hides another's trouble. Prometheus calls the label exported_cluster if the target has a label cluster of its own.
+      - record: instance:decree:cluster
+        expr: >
+          group by (job, instance, cluster) (label_replace(decree_node_info, "cluster", "$1", "exported_cluster", "(.+)"))
+          or on (job, instance) (instance:decree:cluster and on (job, instance) up)
+
       # The other alerts that page need a node's metrics.
       - alert: DecreeClusterDown
-        expr: absent(up{job="decree"} == 1)
+        expr: >
+          max by (cluster) (up * on (job, instance) group_left (cluster) instance:decree:cluster) == 0
+          or on () absent(up{job=~"decree.*"} == 1)
         for: 30s
         labels: { severity: page }
         annotations:
-          summary: "No node of the cluster answers"
+          summary: "No node of {{ or $labels.cluster `any cluster` }} answers"
           action: "Start the nodes. If they run, look at their http ports and at the targets of Prometheus."
 
       - alert: DecreeShardWithoutLeader
-        expr: max by (shard) (decree_shard_leader) == 0
+        # The label genesis tells clusters of the same name apart. A replica that is closed or has not begun lacks it.
+        expr: >
+          max by (cluster, shard) (decree_shard_leader * on (job, instance) group_left (cluster) instance:decree:cluster) == 0
+          or max by (cluster, shard) (
+            max by (cluster, shard, genesis) (
+              decree_shard_leader * on (job, instance, shard) group_left (genesis) decree_shard_info
+              * on (job, instance) group_left (cluster) instance:decree:cluster
+            ) == 0
+          )
         for: 30s
         labels: { severity: page }
         annotations:
-          summary: "{{ $labels.shard }} has no leader: its commands wait"
+          summary: "{{ $labels.cluster }}/{{ $labels.shard }} has no leader: its commands wait"
           action: "More than half of its nodes have to run and to reach each other. decree status names any other cause."
 
       - alert: DecreeKeysUnserved
-        expr: max by (shard) (decree_shard_keys_unserved) == 1
+        expr: max by (cluster, shard) (decree_shard_keys_unserved * on (job, instance) group_left (cluster) instance:decree:cluster) == 1
         for: 30s
         labels: { severity: page }
         annotations:
-          summary: "No shard serves the keys that {{ $labels.shard }} should get by a split or a merge"
+          summary: "No shard serves the keys that {{ $labels.cluster }}/{{ $labels.shard }} should get by a split or a merge"
           action: "decree status says whether the move is stuck, or the shard has lost its replicas."
 
       - alert: DecreeNodeDown
-        expr: up{job="decree"} == 0
+        expr: up{job=~"decree.*"} == 0
         for: 1m
         labels: { severity: ticket }
         annotations:
@@ -69,31 +86,33 @@ groups:
           action: "decree status says why. If it has lost its ledger, run decree replace."
 
       - alert: DecreeTablesDiffer
-        expr: max by (shard) (decree_shard_tables_differ) == 1
+        expr: max by (cluster, shard) (decree_shard_tables_differ * on (job, instance) group_left (cluster) instance:decree:cluster) == 1
         for: 1m
         labels: { severity: page }
         annotations:
-          summary: "Replicas of {{ $labels.shard }} differ, and no majority has the same"
+          summary: "Replicas of {{ $labels.cluster }}/{{ $labels.shard }} differ, and no majority has the same"
           action: "Start the other nodes, or run decree trust with the node whose table is right."
 
       - alert: DecreeClockAhead
-        expr: 2 * count by (shard) (decree_shard_clock_lead_seconds > 5) > count by (shard) (decree_shard_clock_lead_seconds)
+        expr: >
+          avg by (cluster, shard) ((decree_shard_clock_lead_seconds > bool 5) * on (job, instance) group_left (cluster) instance:decree:cluster)
+          > 0.5
         for: 1m
         labels: { severity: page }
         annotations:
-          summary: "The time of {{ $labels.shard }} is ahead of the clocks: keys with EXAT expire early, or are not stored"
+          summary: "The time of {{ $labels.cluster }}/{{ $labels.shard }} is ahead of the clocks: keys with EXAT expire early, or are not stored"
           action: "Check that the clocks of the nodes are right, then send DECREE RESETCLOCK to any node."
 
       - alert: DecreeFollowerBehind
-        expr: decree_shard_follower_lag_slots > 10000
-        for: 5m
+        expr: decree_shard_follower_lag_seconds >= 10
+        for: 1m
         labels: { severity: ticket }
         annotations:
-          summary: "{{ $labels.follower }} is {{ $value }} slots of {{ $labels.shard }} behind"
+          summary: "{{ $labels.follower }} is {{ $value | humanizeDuration }} behind {{ $labels.instance }} in {{ $labels.shard }}"
           action: "Look at its disk and at the link to its datacenter."
 
       - alert: DecreePeerUnreachable
-        expr: decree_peer_up == 0 and on (instance) up{job="decree"} == 1
+        expr: decree_peer_up == 0 and on (instance) up{job=~"decree.*"} == 1
         for: 2m
         labels: { severity: ticket }
         annotations:
@@ -101,18 +120,23 @@ groups:
           action: "If that node runs, open the peer port between them, for UDP and TCP."
 
       - alert: DecreeManyElections
-        expr: max by (shard) (delta(decree_shard_ballot_round[15m])) > 5 or max by (shard) (decree_shard_leader_unsettled) == 1
+        expr: >
+          max by (cluster, shard) (delta(decree_shard_ballot_round[15m]) * on (job, instance) group_left (cluster) instance:decree:cluster) > 5
+          or max by (cluster, shard) (decree_shard_leader_unsettled * on (job, instance) group_left (cluster) instance:decree:cluster) == 1
         labels: { severity: ticket }
         annotations:
-          summary: "{{ $labels.shard }} elects leaders again and again"
+          summary: "{{ $labels.cluster }}/{{ $labels.shard }} elects leaders again and again"
           action: "The nodes' logs say why leaders step down: a slow disk or a lossy link, as a rule."
 
       - alert: DecreeWritesSlowed
-        expr: max by (shard, follower) (avg_over_time(decree_shard_writes_slowed[10m])) > 0.2
+        expr: >
+          max by (cluster, shard, follower) (
+            avg_over_time(decree_shard_writes_slowed[10m]) * on (job, instance) group_left (cluster) instance:decree:cluster
+          ) > 0.2
         for: 2m
         labels: { severity: ticket }
         annotations:
-          summary: "Writes of {{ $labels.shard }} are slowed, so that {{ $labels.follower }} catches up"
+          summary: "Writes of {{ $labels.cluster }}/{{ $labels.shard }} are slowed, so that {{ $labels.follower }} catches up"
           action: "The link to that node, or its machine, is too slow for the load."
 
       - alert: DecreeLongTimeouts
@@ -151,11 +175,11 @@ groups:
           action: "Look for a very large command, and at the disk. If it lasts, restart the node."
 
       - alert: DecreeDisksStopShard
-        expr: 2 * sum by (shard) (decree_shard_disk_hung) >= count by (shard) (decree_shard_disk_hung)
+        expr: avg by (cluster, shard) (decree_shard_disk_hung * on (job, instance) group_left (cluster) instance:decree:cluster) >= 0.5
         for: 30s
         labels: { severity: page }
         annotations:
-          summary: "Hung disks leave {{ $labels.shard }} without a majority: its writes wait"
+          summary: "Hung disks leave {{ $labels.cluster }}/{{ $labels.shard }} without a majority: its writes wait"
           action: "decree status names the disks."
 
       - alert: DecreeManyClients
@@ -167,7 +191,7 @@ groups:
           action: "CLIENT LIST shows whose they are. If they are leaked, set idle-timeout in the cluster file."
 
       - alert: DecreeFewFilesLeft
-        expr: process_open_fds{job="decree"} / process_max_fds{job="decree"} > 0.9
+        expr: process_open_fds{job=~"decree.*"} / process_max_fds{job=~"decree.*"} > 0.9
         for: 5m
         labels: { severity: ticket }
         annotations:
@@ -199,11 +223,14 @@ groups:
 
       - alert: DecreeBackupOld
         # The median, since a node whose clock is behind takes the backup for younger.
-        expr: quantile(0.5, decree_backup_age_seconds) > 26 * 3600 or absent(decree_backup_age_seconds)
+        expr: >
+          quantile by (cluster) (0.5, decree_backup_age_seconds * on (job, instance) group_left (cluster) instance:decree:cluster) > 26 * 3600
+          or group by (cluster) (instance:decree:cluster)
+          unless group by (cluster) (decree_backup_age_seconds * on (job, instance) group_left (cluster) instance:decree:cluster)
         for: 10m
         labels: { severity: ticket }
         annotations:
-          summary: "The cluster has no backup of the last 26 hours"
+          summary: "{{ $labels.cluster }} has no backup of the last 26 hours"
           action: "Run decree backup. With --follow, lower this limit to a few minutes."
 
       - alert: DecreeCertificateExpires

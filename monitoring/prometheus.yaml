@@ -1,4 +1,4 @@
-# Put this into the configuration of Prometheus, with the http addresses of your cluster file.
+# Put this into the configuration of Prometheus, with the http addresses of your cluster file. One job may list several clusters.
 scrape_configs:
   - job_name: decree
     static_configs:

@@ -52,6 +52,14 @@ import Testing
             .map { "\($0.key): \($0.value)" }
     }
 
+    @Test(arguments: [(27_000, 3, ["warning: D3 (dc3) is 27 s behind in shard1."]), (9000, 3, []), (27_000, 9, [])])
+    func aFollowerThatIsLongBehindNeedsAnOperator(milliseconds: Int, applied: Int, expected: [String]) throws {
+        let follower = #"{"node": "dc3", "acknowledgedUpTo": 3, "appliedUpTo": 3, "lag": 6, "lagMilliseconds": \#(milliseconds)}"#
+        let leader = status("dc1", role: "leader").replacing(#""followers": []"#, with: #""followers": [\#(follower)]"#)
+        let late = status("dc3", role: "follower").replacing(#""appliedUpTo": 9"#, with: #""appliedUpTo": \#(applied)"#)
+        #expect(try findings([leader, status("dc2", role: "follower"), late]) == expected)
+    }
+
     @Test(arguments: [false, true], [0, 9]) func theAdviceForALostReplicaFitsTheSetting(isAutomatic: Bool, slot: Int) throws {
         let members = [status("dc1", role: "leader"), status("dc2", role: "follower")].map {
             $0.replacing(#""clients""#, with: #""replacesAutomatically": \#(isAutomatic), "clients""#)

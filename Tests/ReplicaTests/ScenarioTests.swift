@@ -33,6 +33,20 @@ struct ScenarioTests {
         #expect(world.failures.isEmpty, "\(world.report)")
     }
 
+    @Test func aLeaderReportsHowLongAFollowerHasLagged() throws {
+        let world = try makeWorld()
+        func lag(of node: UInt16) throws -> TimeSpan { try #require(world[1].life?.server.report.followerLagTimes[NodeID(rawValue: node)]) }
+        world.run(for: .milliseconds(30_000))
+        #expect(try lag(of: 3) == .zero, "the shard is idle")
+        world.isolate(NodeID(rawValue: 3))
+        for _ in 0..<40 {
+            _ = world[1].answer(.increment(by: 1), key: "c")
+            world.run(for: .milliseconds(1000))
+        }
+        #expect(try lag(of: 2) == .zero)
+        #expect(try (TimeSpan.milliseconds(30_000)...TimeSpan.milliseconds(42_000)).contains(lag(of: 3)))
+    }
+
     @Test func aRetryAtANewLeaderAppliesOnce() throws {
         let world = try makeWorld()
         // The leader's messages still reach the others, so the command is chosen. But the client's node gets neither the answer nor the

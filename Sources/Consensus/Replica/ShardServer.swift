@@ -20,6 +20,7 @@ package final class ShardServer: CommandExecutor {
     private let loopback: Loopback
     private let timing: any TimingPort
     private var timer = WakeTimer()
+    private var applyHistory = ApplyHistory()
     /// Guards against re-entrancy: true while `shardClient` or `replica` is running. A call of `execute` then comes from one of their
     /// callbacks, so it must not deliver queued messages to them.
     private var isHandlingInput: Bool = false
@@ -292,6 +293,7 @@ package final class ShardServer: CommandExecutor {
 
     package func wakeTimerFired() {
         timer.recordFired()
+        applyHistory.record(appliedUpTo: replica.group.appliedUpTo, at: timing.now)
         isHandlingInput = true
         shardClient.tick()
         clientQueries.blockedClients?.tick()
@@ -536,7 +538,7 @@ package final class ShardServer: CommandExecutor {
 
     package var report: ShardReport {
         ShardReport(
-            replica, snapshotExchange, tableHashExchange, keySenders.progress, transactionRecovery.overdueTransactions,
+            replica, snapshotExchange, tableHashExchange, keySenders.progress, transactionRecovery.overdueTransactions, applyHistory,
             forwardedReadCount: shardClient.forwardedReadCount,
             timeWaitingToLearnKeyRange: keyRangeProposer?.timeSpentAwaitingRange, at: timing.now)
     }

@@ -68,7 +68,7 @@ package struct ClusterDiagnosis {
     private var others: [ClusterFinding] {
         if hasTwoHistories { return [] }
         return status.nodes.flatMap(findings) + status.findingsOfChanges(hasMajorities: withoutMajority.isEmpty) + waitingTransactions
-            + status.clockFindings + status.shortageFindings + LeadershipFindings(status).all
+            + status.clockFindings + status.shortageFindings + status.lagFindings + LeadershipFindings(status).all
     }
 
     // MARK: Shards

@@ -87,7 +87,8 @@ package struct StatusComposer {
                 let acknowledged = min(peer.acknowledged, report.chosenUpTo)
                 return .init(
                     node: name(peer.node), acknowledgedUpTo: peer.acknowledged.rawValue, appliedUpTo: peer.appliedUpTo.rawValue,
-                    lag: report.chosenUpTo.rawValue - acknowledged.rawValue)
+                    lag: report.chosenUpTo.rawValue - acknowledged.rawValue,
+                    lagMilliseconds: report.followerLagTimes[peer.node].map { Int($0.milliseconds) })
             }, featureLevel: report.featureLevel.rawValue, alpha: report.paxosAlphaWindow, isDispensable: report.isRemovedFromGroup,
             olderCopy: report.peerThatDetectedRollback.map { NoticeText.olderCopy(rememberedBy: $0, cluster) },
             keyMoves: report.keyMoves.isEmpty ? nil : report.keyMoves.map(keyMove), isWitness: report.incarnation.isWitness ? true : nil,

@@ -267,6 +267,8 @@ package struct StatusDocument: Codable, Hashable, Sendable {
         package var appliedUpTo: UInt64
         /// The number of chosen slots that the follower has not acknowledged.
         package var lag: UInt64
+        /// How long the follower has lacked a slot that the leader has applied. Nil until it has answered, and before release 0.8.0.
+        package var lagMilliseconds: Int?
     }
 
     /// The connection to another node. Messages are counted since the start.

@@ -79,6 +79,8 @@ package struct ShardReport: Hashable, Sendable {
     package let snapshotDiskShortage: DiskShortage?
     /// What a leader knows about the other replicas.
     package let peers: [PeerProgress]
+    /// How long each follower has lacked a slot that this leader has applied. Followers that have not answered this leader are missing.
+    package let followerLagTimes: [NodeID: TimeSpan]
     package let featureLevel: FeatureLevel
     package let paxosAlphaWindow: Int
     /// The progress of this leader's moves of keys to other shards.
@@ -93,7 +95,8 @@ package struct ShardReport: Hashable, Sendable {
 
     init(
         _ replica: Replica, _ snapshots: SnapshotExchange, _ hashes: TableHashExchange, _ keyMoves: [KeyMoveProgress],
-        _ transactions: [OverdueTransaction], forwardedReadCount: Int, timeWaitingToLearnKeyRange: TimeSpan?, at now: Instant
+        _ transactions: [OverdueTransaction], _ history: ApplyHistory, forwardedReadCount: Int, timeWaitingToLearnKeyRange: TimeSpan?,
+        at now: Instant
     ) {
         self.forwardedReadCount = forwardedReadCount
         self.timeWaitingToLearnKeyRange = timeWaitingToLearnKeyRange
@@ -152,6 +155,10 @@ package struct ShardReport: Hashable, Sendable {
         let isRecent: Bool = role == .leader || tableStaleness.map { $0 < .milliseconds(10_000) } ?? false
         millisecondsAheadOfWallClock = isRecent && !replica.isWitness && !isAwaiting ? replica.expiry.millisecondsAheadOfWallClock : nil
         peers = group.peerProgress
+        followerLagTimes = group.peerProgress.filter { $0.repliedAt != nil }.reduce(into: [:]) { times, peer in
+            // The followers of a quiescent group do not report what they apply.
+            times[peer.node] = history.timeAhead(of: replica.status.isQuiescent ? peer.acknowledged : peer.appliedUpTo, at: now)
+        }
         featureLevel = group.level
         paxosAlphaWindow = group.settings.alpha
     }

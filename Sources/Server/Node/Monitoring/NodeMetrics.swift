@@ -137,6 +137,9 @@ struct NodeMetrics {
         // A replica that is closed has no other samples. Without these, no alert would notice it.
         let closed: [MetricsText.Sample<Double>] = status.shards.filter { $0.stoppedByDamage != nil || $0.isCheckingTable == true }
             .map { .init(0, ("shard", $0.name)) }
+        metrics.gauge(
+            "decree_shard_info", "Always 1; the label genesis tells this shard from its namesakes in other clusters.",
+            status.shards.compactMap { shard in shard.genesis.map { .init(1, ("shard", shard.name), ("genesis", $0)) } })
         metrics.gauge("decree_shard_leader", "1 where this node leads the shard.", each { $0.role == "leader" ? 1 : 0 } + closed)
         metrics.gauge("decree_shard_leader_known", "1 where this node knows a leader of the shard.", each { $0.leader == nil ? 0 : 1 })
         metrics.gauge(
@@ -189,6 +192,15 @@ struct NodeMetrics {
         metrics.gauge(
             "decree_shard_follower_lag_slots", "Chosen slots that a follower has not acknowledged, as the leader knows it.",
             status.shards.flatMap { shard in shard.followers.map { .init(Double($0.lag), ("shard", shard.name), ("follower", $0.node)) } })
+        metrics.gauge(
+            "decree_shard_follower_lag_seconds", "How long a follower has lacked a slot that the leader has applied.",
+            status.shards.flatMap { shard in
+                shard.followers.compactMap { follower in
+                    follower.lagMilliseconds.map {
+                        MetricsText.Sample(Double($0) / 1000, ("shard", shard.name), ("follower", follower.node))
+                    }
+                }
+            })
         metrics.gauge(
             "decree_shard_queue_length", "What waits in the queues of this node's replica and of its client.",
             zip(status.shards, report.loads).flatMap { shard, load in
