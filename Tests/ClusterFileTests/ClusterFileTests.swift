@@ -130,6 +130,8 @@ import Testing
         #expect(cluster.settings.diskReserveBytes == 128 << 20)
         #expect(cluster.settings.cacheBytes == 2 << 30)
         #expect(cluster.settings.requestTimeout == .milliseconds(300))
+        #expect(cluster.settings.procedureTimeout == .milliseconds(300))
+        #expect(ClusterSettings().procedureTimeout == .milliseconds(5000))
         #expect(cluster.settings.stalenessMax == .milliseconds(120_000))
     }
 

@@ -110,8 +110,8 @@ private let exchanges: [Exchange] = [
         "CONFIG GET APPEND* key-byte?", "*4\r\n$10\r\nappendonly\r\n$3\r\nyes\r\n$9\r\nkey-bytes\r\n$4\r\n4096\r\n",
         resp3: "%2\r\n$10\r\nappendonly\r\n$3\r\nyes\r\n$9\r\nkey-bytes\r\n$4\r\n4096\r\n"),
     Exchange(
-        "CONFIG GET request-timeout", "*2\r\n$15\r\nrequest-timeout\r\n$4\r\n5000\r\n",
-        resp3: "%1\r\n$15\r\nrequest-timeout\r\n$4\r\n5000\r\n"),
+        "CONFIG GET request-timeout", "*2\r\n$15\r\nrequest-timeout\r\n$4\r\n4000\r\n",
+        resp3: "%1\r\n$15\r\nrequest-timeout\r\n$4\r\n4000\r\n"),
     Exchange("CONFIG GET nothing", "*0\r\n", resp3: "%0\r\n"),
     Exchange("COMMAND INFO nothing", "*1\r\n$-1\r\n", resp3: "*1\r\n_\r\n"),
     Exchange(

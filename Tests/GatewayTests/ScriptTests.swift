@@ -125,9 +125,9 @@ struct ScriptShard {
 @Suite struct ScriptTests {
     /// Each call takes a tenth of a millisecond.
     @Test(arguments: [
-        ("'job' .. i", 2000, ":1"), ("'job'", 2000, "-ERR the script has run for 50 ms, half of request-timeout: nothing"),
-        ("'none' .. i", 2000, "-ERR the script has run for 50 ms, half of request-timeout: nothing"),
-        ("'job' .. i", 9000, "-ERR the script has run for 50 ms, half of request-timeout, and 350 ms more for its data: nothing"),
+        ("'job' .. i", 2000, ":1"), ("'job'", 2000, "-ERR the script has run for 50 ms, its limit by request-timeout: nothing"),
+        ("'none' .. i", 2000, "-ERR the script has run for 50 ms, its limit by request-timeout: nothing"),
+        ("'job' .. i", 9000, "-ERR the script has run for 50 ms, its limit by request-timeout, and 350 ms more for its data: nothing"),
     ])
     func eachStoredKeyGivesAScriptMoreTime(key: String, count: Int, expected: String) throws {
         let shard = try ScriptShard(requestTimeout: 100, thread: TickingThread(tick: .microseconds(100)))

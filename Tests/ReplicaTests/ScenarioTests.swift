@@ -47,6 +47,16 @@ struct ScenarioTests {
         #expect(try (TimeSpan.milliseconds(30_000)...TimeSpan.milliseconds(42_000)).contains(lag(of: 3)))
     }
 
+    /// redis-py and go-redis send a command again after 5 s.
+    @Test(arguments: [UInt16(1), 2]) func aWriteWithoutAMajorityFailsBeforeLibrariesRepeatIt(node: UInt16) throws {
+        let world = try makeWorld()
+        world.isolate(NodeID(rawValue: node))
+        let start = world.now
+        let reply = world[node].answer(.increment(by: 1), key: "c")
+        guard case .failed? = reply else { return #expect(Bool(false), "the write gets \(String(describing: reply))") }
+        #expect(world.now - start <= .milliseconds(4100))
+    }
+
     @Test func aRetryAtANewLeaderAppliesOnce() throws {
         let world = try makeWorld()
         // The leader's messages still reach the others, so the command is chosen. But the client's node gets neither the answer nor the

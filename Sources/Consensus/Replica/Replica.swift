@@ -88,7 +88,7 @@ final class Replica {
         localReadStalenessMax = settings.cluster.stalenessMax
         readWaitMax = settings.cluster.requestTimeout / 10 * 9
         limits = settings.limits
-        proposals = ProposalQueue(waitQueue: ProposalWaitQueue(timing: timing, requestTimeout: settings.cluster.requestTimeout))
+        proposals = ProposalQueue(waitQueue: ProposalWaitQueue(timing: timing, procedureTimeout: settings.cluster.procedureTimeout))
         longCommandPacing = LongCommandPacing(usualWork: limits.longCommandStepWorkUnitsMax)
         log = ReplicaLog(
             ledger, recovered: recovered, tailSlots: limits.logSlotsKeptForCatchUp, bytesPerLedgerReadMax: group.settings.messageBytesMax)

@@ -102,7 +102,7 @@ package final class ShardServer: CommandExecutor {
         self.snapshotExchange = SnapshotExchange(replica, peers: settings.peers, snapshotStorage: snapshots, messageTransport: loopback)
         backupRequests = BackupRequests(shardName: settings.shard.name, replica, self.snapshotExchange)
         transactionRecovery = TransactionRecovery(
-            ownShardName: settings.shard.name, timing: timing, requestTimeout: settings.cluster.requestTimeout)
+            ownShardName: settings.shard.name, timing: timing, procedureTimeout: settings.cluster.procedureTimeout)
         clientProposals = ClientProposals(settings, replica, transactionRecovery, procedures: procedures, table: table, loopback: loopback)
         clientQueries = ClientQueries(
             settings, replica, transactionRecovery, backupRequests, keyChangeReporting, localClientPort: shardClient,

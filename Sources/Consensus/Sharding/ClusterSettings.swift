@@ -18,8 +18,8 @@ package struct ClusterSettings: Hashable, Sendable {
     package var clusterMode: ClusterMode = .standalone
     package var keyBytesMax = 4096
     package var valueBytesMax = 16 << 20
-    /// How long a client waits for an outcome before it gets an error.
-    package var requestTimeout = TimeSpan.milliseconds(5000)
+    /// The cluster file's `request-timeout`, if it has one.
+    private var configuredTimeout: TimeSpan?
     /// How old a `READONLY` answer may be.
     package var stalenessMax = TimeSpan.milliseconds(5000)
     /// After how many seconds an idle client is closed, as by Redis's `timeout`. 0 means never.
@@ -42,6 +42,16 @@ package struct ClusterSettings: Hashable, Sendable {
     package var cacheBytes: Int?
 
     package init() {}
+
+    /// How long a client waits for an outcome before it gets an error. By default that error comes before redis-py and go-redis send the
+    /// command again by themselves, which they do after 5 s.
+    package var requestTimeout: TimeSpan {
+        get { configuredTimeout ?? .milliseconds(4000) }
+        set { configuredTimeout = newValue }
+    }
+
+    /// The time from which scripts and transactions derive their limits. A script may run for half of it, which is within `requestTimeout`.
+    package var procedureTimeout: TimeSpan { configuredTimeout ?? .milliseconds(5000) }
 
     /// Takes from `next` the settings that change without a restart.
     func reloading(_ next: ClusterSettings) -> ClusterSettings {

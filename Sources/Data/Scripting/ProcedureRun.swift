@@ -461,7 +461,7 @@ extension ProcedureRun: ScriptCaller {
         guard elapsed > limit else { return }
         let growth: TimeSpan = limit - engine.timeMax
         let more = growth < .milliseconds(1) ? "" : ", and \(Int(growth.milliseconds)) ms more for its data"
-        stopReason = "the script has run for \(Int(engine.timeMax.milliseconds)) ms, half of request-timeout\(more)"
+        stopReason = "the script has run for \(Int(engine.timeMax.milliseconds)) ms, its limit by request-timeout\(more)"
     }
 
     func call(_ arguments: Arguments, version: ProtocolVersion) -> Reply {

@@ -46,7 +46,7 @@ package final class ScriptEngine: Sendable {
         makeThread = { thread ?? DispatchScriptThread() }
         self.thread = makeThread()
         shardCount = Atomic(cluster.shards.count)
-        timeMax = TimeSpan(nanoseconds: cluster.settings.requestTimeout.nanoseconds / 2)
+        timeMax = TimeSpan(nanoseconds: cluster.settings.procedureTimeout.nanoseconds / 2)
     }
 
     /// Whether a script is running, or is queued.

@@ -18,7 +18,7 @@ import Yams
 /// `decree apply` writes `placed: { SHARD: [NAME, …] }` and `added: [SHARD, …]` (`ClusterRows.remembered`).
 /// A node may have `http: HOST:PORT`, `sentinel: HOST:PORT`, `socket: PATH`, `socket-mode: 660` and `listen: HOST`.
 /// At the top level, optional: `cluster-mode: standalone|emulated`, `reads: lease|quorum|everywhere`, `transport: udp|tcp`,
-/// `request-timeout: 5s`, `staleness: 5s`, `idle-timeout: 5m`, `monitoring: open|tls|users`, `replace: manual|automatic`,
+/// `request-timeout: 4s`, `staleness: 5s`, `idle-timeout: 5m`, `monitoring: open|tls|users`, `replace: manual|automatic`,
 /// `tls: { certificates, plain, clients }`, `users` or `users-file`,
 /// `limits: { key-bytes, value-bytes, log-slots, log-bytes, snapshots, disk-reserve, cache-bytes }`.
 /// An unknown field is refused, since it would be a typing error that silently does nothing.

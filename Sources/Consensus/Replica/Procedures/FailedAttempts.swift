@@ -50,7 +50,7 @@ final class FailedAttempts {
     /// A claim can have many keys, and its node may never send the command again. So it is dropped after this time.
     private let claimLifetime: TimeSpan
 
-    init(requestTimeout: TimeSpan) { claimLifetime = requestTimeout * 16 }
+    init(procedureTimeout: TimeSpan) { claimLifetime = procedureTimeout * 16 }
 
     func wasLastRefusedAsLong(_ id: CommandID) -> Bool { longTransactions[id] == .takesLong }
 

@@ -50,13 +50,14 @@ final class ProcedureScheduler {
     /// Set when locks may have been released, so that the scripts which wait for locks get another try.
     private var shouldRetryLockWaiters: Bool = false
 
-    init(scriptEngine: any ProcedurePort, replica: Replica, table: any TablePort, requestTimeout: TimeSpan) {
+    init(scriptEngine: any ProcedurePort, replica: Replica, table: any TablePort, procedureTimeout: TimeSpan) {
         self.scriptEngine = scriptEngine
         self.replica = replica
         self.table = table
         luaStepBudget = replica.limits.procedureInstructionsMax
-        failedAttempts = FailedAttempts(requestTimeout: requestTimeout)
-        slowProcedures = SlowProcedureRunner(scriptEngine: scriptEngine, replica: replica, failedAttempts, requestTimeout: requestTimeout)
+        failedAttempts = FailedAttempts(procedureTimeout: procedureTimeout)
+        slowProcedures = SlowProcedureRunner(
+            scriptEngine: scriptEngine, replica: replica, failedAttempts, procedureTimeout: procedureTimeout)
         slowProcedures.onRunFinished = { [unowned self] in runNextProcedures() }
         slowProcedures.onProposalsReordered = { [unowned self] in
             logTail = .discarded

@@ -53,7 +53,7 @@ final class SlowProcedureRunner {
     private let scriptEngine: any ProcedurePort
     private let replica: Replica
     private let failedAttempts: FailedAttempts
-    private let requestTimeout: TimeSpan
+    private let procedureTimeout: TimeSpan
     /// The run that occupies the script thread. It stays set until the thread is free, even if the script has been answered already.
     private var currentRun: Run?
     /// When a script last finished, or was seen to use the time that its data had added to its limit. The timeouts of waiting scripts count
@@ -65,11 +65,11 @@ final class SlowProcedureRunner {
     /// assumed for those scripts is then wrong.
     var onProposalsReordered: () -> Void = {}
 
-    init(scriptEngine: any ProcedurePort, replica: Replica, _ failedAttempts: FailedAttempts, requestTimeout: TimeSpan) {
+    init(scriptEngine: any ProcedurePort, replica: Replica, _ failedAttempts: FailedAttempts, procedureTimeout: TimeSpan) {
         self.scriptEngine = scriptEngine
         self.replica = replica
         self.failedAttempts = failedAttempts
-        self.requestTimeout = requestTimeout
+        self.procedureTimeout = procedureTimeout
     }
 
     /// A running script may outlive the replica, and must not keep the table's file open.
@@ -113,10 +113,10 @@ final class SlowProcedureRunner {
     private func enforceTimeLimit(of run: Run, at now: Instant) {
         let elapsed: TimeSpan = now - run.startedAt
         let limit: TimeSpan = run.timeLimit.current
-        if elapsed >= requestTimeout / 2, elapsed < limit { lastProgressAt = now }
+        if elapsed >= procedureTimeout / 2, elapsed < limit { lastProgressAt = now }
         // The engine stops a script at its limit by itself. Answer here only some time later, in case its thread hangs.
-        guard elapsed >= limit + requestTimeout / 10 else { return }
-        answerWithError(run.waiter, "ERR the script has run for more than half of request-timeout: nothing was written", or: .tooMuchWork)
+        guard elapsed >= limit + procedureTimeout / 10 else { return }
+        answerWithError(run.waiter, "ERR the script has run for longer than its limit: nothing was written", or: .tooMuchWork)
     }
 
     /// Whether a script has waited too long. The wait counts only from when another slow script or a long command last made progress, since
@@ -124,22 +124,22 @@ final class SlowProcedureRunner {
     private func hasWaitedTooLong(_ waiter: Waiter, at now: Instant) -> Bool {
         let progressAt = max(lastProgressAt, replica.lastLongCommandStepAt)
         guard let lockedSince = waiter.firstBlockedByLocksAt else {
-            return now - max(waiter.waitingSince, progressAt) >= requestTimeout / 5 * 4
+            return now - max(waiter.waitingSince, progressAt) >= procedureTimeout / 5 * 4
         }
         // Other commands may make progress without ever releasing the locks that this script needs, so a wait for locks also has an
         // absolute limit.
-        return now - max(lockedSince, progressAt) >= requestTimeout / 2 || now - lockedSince >= requestTimeout * 10
+        return now - max(lockedSince, progressAt) >= procedureTimeout / 2 || now - lockedSince >= procedureTimeout * 10
     }
 
     private func makeTimeLimit(for call: ProcedureCall, claiming keys: ReadWriteSet) -> ScriptTimeLimit {
         // A transaction has no loops, so it needs no low limit to catch an endless one.
         if case .longTransaction = call.body, !keys.usesWholeDatabase {
-            return ScriptTimeLimit(initial: requestTimeout * 4, growthMax: .zero)
+            return ScriptTimeLimit(initial: procedureTimeout * 4, growthMax: .zero)
         }
         // The limit stays low for a run that holds up all writes of the shard. It also does below feature level 6: the client's node
         // may be of an older release, which gives up at its timeout.
         let grows: Bool = replica.status.level >= .v6 && !keys.usesWholeDatabase
-        return ScriptTimeLimit(initial: requestTimeout / 2, growthMax: grows ? requestTimeout / 2 * 7 : .zero)
+        return ScriptTimeLimit(initial: procedureTimeout / 2, growthMax: grows ? procedureTimeout / 2 * 7 : .zero)
     }
 
     // MARK: Starting a run
@@ -246,7 +246,7 @@ final class SlowProcedureRunner {
                     byteCount: effects.reply?.count ?? 0, areReplicasNearby: replica.areAllFollowersNearby)
         {
             // Each replica would take as long as this run did, and other clients would time out meanwhile.
-            if lastProgressAt - run.startedAt < requestTimeout / 2 { return proposeWhole(long, of: run) }
+            if lastProgressAt - run.startedAt < procedureTimeout / 2 { return proposeWhole(long, of: run) }
             answerWithError(run.waiter, CommandFailure.tooMuchWork.errorText, or: .tooMuchWork)
             return releaseScriptThread()
         }

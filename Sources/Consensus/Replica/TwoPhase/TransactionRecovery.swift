@@ -44,10 +44,10 @@ final class TransactionRecovery {
     /// When `tick` next has something to do.
     private(set) var deadline: Instant = .distantFuture
 
-    init(ownShardName: String, timing: any TimingPort, requestTimeout: TimeSpan) {
+    init(ownShardName: String, timing: any TimingPort, procedureTimeout: TimeSpan) {
         self.ownShardName = ownShardName
         self.timing = timing
-        commitDecisionTimeout = max(requestTimeout / 2, Self.coordinatorSilenceTimeout * 2)
+        commitDecisionTimeout = max(procedureTimeout / 2, Self.coordinatorSilenceTimeout * 2)
     }
 
     var hasOpenTransactions: Bool { !participantRecords.isEmpty }

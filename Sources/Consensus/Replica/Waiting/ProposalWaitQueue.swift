@@ -120,9 +120,9 @@ final class ProposalWaitQueue {
     /// Called for each command that begins to wait.
     var onWaitBegan: (CommandID) -> Void = { _ in }
 
-    init(timing: any TimingPort, requestTimeout: TimeSpan) {
+    init(timing: any TimingPort, procedureTimeout: TimeSpan) {
         self.timing = timing
-        waitBehindScriptsTimeout = requestTimeout / 5 * 3
+        waitBehindScriptsTimeout = procedureTimeout / 5 * 3
     }
 
     var count: Int { waiters.count }

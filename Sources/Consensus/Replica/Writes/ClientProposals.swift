@@ -9,7 +9,7 @@ final class ClientProposals {
     /// Runs procedures, such as scripts. It is nil until the first one arrives.
     private(set) var procedureScheduler: ProcedureScheduler?
     private let localNode: NodeID
-    private let requestTimeout: TimeSpan
+    private let procedureTimeout: TimeSpan
     private let replica: Replica
     private let transactionRecovery: TransactionRecovery
     private let procedurePort: any ProcedurePort
@@ -21,7 +21,7 @@ final class ClientProposals {
         table: any TablePort, loopback: Loopback
     ) {
         localNode = settings.localNode
-        requestTimeout = settings.cluster.requestTimeout
+        procedureTimeout = settings.cluster.procedureTimeout
         self.replica = replica
         self.transactionRecovery = transactions
         procedurePort = procedures
@@ -86,7 +86,7 @@ final class ClientProposals {
     private var lazyProcedureScheduler: ProcedureScheduler {
         let scheduler =
             procedureScheduler
-            ?? ProcedureScheduler(scriptEngine: procedurePort, replica: replica, table: table, requestTimeout: requestTimeout)
+            ?? ProcedureScheduler(scriptEngine: procedurePort, replica: replica, table: table, procedureTimeout: procedureTimeout)
         procedureScheduler = scheduler
         return scheduler
     }

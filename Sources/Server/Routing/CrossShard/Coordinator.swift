@@ -73,7 +73,7 @@ final class Coordinator {
     var requestTimeout: TimeSpan { router.cluster.settings.requestTimeout }
     var keyHandOverTimeout: TimeSpan { router.keyHandOverTimeout }
     /// The longest time that a write waits behind earlier writes of its keys. It also limits a script, including its reads of shards.
-    var extendedRequestTimeout: TimeSpan { requestTimeout * 4 }
+    var extendedRequestTimeout: TimeSpan { router.cluster.settings.procedureTimeout * 4 }
 
     var waitingCommands: [WaitingCommand] { tasks.values.map(\.asWaitingCommand) + writeQueues.waitingCommands(at: clock.now()) }
 

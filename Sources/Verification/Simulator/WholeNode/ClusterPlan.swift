@@ -62,7 +62,7 @@ struct ClusterPlan {
         drawn.shardCount = 1
         let cluster = ClusterDescription.drawn(drawn)
         var settings = cluster.settings
-        if isFixed { settings.requestTimeout = ClusterSettings().requestTimeout }
+        if isFixed { settings.requestTimeout = ClusterSettings().procedureTimeout }
         hasSmallSizes = random.isTrue(perMille: 300) && !isFixed
         if hasSmallSizes {
             settings.keyBytesMax = 100

@@ -227,7 +227,7 @@ extension ClusterDescription {
         let drawnReads: ReadMode = random.isTrue(perMille: 700) ? .lease : .quorum
         settings.reads = options.reads ?? options.scenario?.reads ?? (options.hasReadLeases ? .everywhere : drawnReads)
         settings.requestTimeout = random.milliseconds(1_500...5_000)
-        if handicap != nil { settings.requestTimeout = ClusterSettings().requestTimeout }
+        if handicap != nil { settings.requestTimeout = ClusterSettings().procedureTimeout }
         // With quorum reads, a probe is answered after two round trips, and the next one replaces it after two more, so the bound can't be
         // shorter.
         let isWide = options.profile == .wan || options.profile == .chaos
