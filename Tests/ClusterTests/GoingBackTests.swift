@@ -142,7 +142,8 @@ extension ClusterTests {
             cluster.kill([node])
             try FileManager.default.removeItem(atPath: cluster.data(of: node) + "/a")
             try FileManager.default.moveItem(atPath: former, toPath: cluster.data(of: node) + "/a")
-            let said = try cluster.succeed("restore", "--from", cluster.data(of: node), "--config", cluster.configuration, "--out", former)
+            let said = try cluster.decree(
+                ["restore", "--from", cluster.data(of: node), "--config", cluster.configuration, "--out", former], endsWith: 65)
             cluster.expect(said.contains("a: its log ends before keys have left it"), said)
             let rows = try cluster.succeed("sql", former, "SELECT key, value FROM strings WHERE key IN ('k', 'n') ORDER BY key")
             cluster.expect(rows == "k|old\nn|new\n", rows)

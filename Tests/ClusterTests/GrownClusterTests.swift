@@ -105,7 +105,7 @@ extension ClusterTests {
             let (first, data) = (cluster.nodes[0], cluster.directory + "/restored")
             cluster.kill([first])
             let place = ["--config", cluster.firstFile, "--node", "dc1", "--data", data]
-            try cluster.decree(["restore", "--from", cluster.data(of: first)] + place)
+            try cluster.decree(["restore", "--from", cluster.data(of: first)] + place, endsWith: 65)
             let restored = try ChildProcess([DecreeExecutable.path, "serve"] + place, standardError: data + ".log")
             defer { _ = restored.killAndWait() }
             cluster.insist("GET", "a")

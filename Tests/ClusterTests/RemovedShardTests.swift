@@ -43,7 +43,8 @@ extension ClusterTests {
             let place = ["--config", cluster.configuration, "--node", node.name, "--data", cluster.data(of: node)]
             let source = sources.flatMap { ["--from", $0] } + (until.map { ["--until", $0] } ?? [])
             let run = try Program.run([DecreeExecutable.path, "restore"] + source + place)
-            try #require(run.ending == .exited(text.contains("MISSING") ? 65 : 0) && run.output.contains(text), "\(run)")
+            let lacksWrites = until == nil && ["WRITES MAY BE MISSING", "lack their later writes"].contains { run.output.contains($0) }
+            try #require(run.ending == .exited(lacksWrites ? 65 : 0) && run.output.contains(text), "\(run)")
         }
         try cluster.startAll()
     }
@@ -93,7 +94,7 @@ extension ClusterTests {
                 """)
             set(cluster, to: "new")
             let (fresh, other) = (try copy(cluster, 0, as: "fresh"), try copy(cluster, 1, as: "other"))
-            try restart(cluster, from: [stale, other], shards: "  all: { keys: '*' }")
+            try restart(cluster, from: [stale, other], shards: "  all: { keys: '*' }", saying: "lack their later writes")
             try expect(cluster, toHave: ["old", "old", "new", "new"])
             // What is left of a removed shard must not hold back the shard that has its keys.
             try restart(cluster, from: [stale, fresh, other], shards: "  all: { keys: '*' }")

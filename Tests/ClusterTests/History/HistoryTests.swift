@@ -330,7 +330,7 @@ extension ClusterTests {
                 cluster.insist("SET", "a", "1", at: 2)
                 _ = cluster.terminate(cluster.nodes[2])
                 cluster.insist("SET", "b", "2")
-                try cluster.restoreKeys("b", "--yes", from: cluster.directory + "/dc3")
+                try cluster.restoreKeys("b", "--yes", "--allow-missing-writes", from: cluster.directory + "/dc3")
                 cluster.expect(cluster.insist("GET", "b").text == "2", "the key is gone")
             }
         }

@@ -212,9 +212,11 @@ package struct RestoreSource {
             let paths = Dictionary(shards.map { ($0.name, $0.table.path) }) { $1 }
             try found.lines(for: paths).forEach(report)
             incomplete.formUnion(found.incomplete)
+            // Stopped nodes have acknowledged what their logs hold, also beyond a cut that another shard's log forces.
+            let cutShort = nodes != nil && point == .end ? rewind.heldBackShards : []
             return PastTables(
                 clusterName: name, paths: paths, keys: rewind.keys, incomplete: incomplete.sorted(), rewind: rewind,
-                loss: loss(in: shardsLackingWrites(rewind, incomplete: incomplete)))
+                loss: loss(in: shardsLackingWrites(rewind, incomplete: incomplete.union(cutShort))))
         }
         switch kind {
         case .backup(let path) where salvages:
@@ -266,7 +268,7 @@ package struct RestoreSource {
     private func shardsLackingWrites(_ rewind: Rewind, incomplete: Set<String>) -> [String] {
         guard let wantedKeys else { return [] }
         // A log that ends early also holds back the shards that it shares a transaction or a move of keys with.
-        let heldBack = incomplete.isEmpty ? [] : rewind.ends.filter { Slot(rewind.cut[$0.key] ?? 0) < $0.value }.map(\.key)
+        let heldBack = incomplete.isEmpty ? [] : rewind.heldBackShards
         return incomplete.union(heldBack).union(rewind.keys.lagging).sorted().filter { name in
             // A damaged shard may also have lost the record of which keys it had.
             salvages || (rewind.keys.ranges[name] ?? [.all]).contains { wantedKeys.mayMatch(from: $0.lower, before: $0.upper) }

@@ -21,6 +21,9 @@ package struct Rewind {
     /// Empty unless the point is a command.
     package let doubts: [BoundaryDoubt]
 
+    /// The shards whose cut lies before the end that the point allows.
+    var heldBackShards: [String] { ends.filter { Slot(cut[$0.key] ?? 0) < $0.value }.map(\.key) }
+
     /// `cluster` has all these shards, and says how they were split and merged. With `logsMayLag`, their ends may be days apart.
     /// With `allowsGaps`, some keys may be in no table.
     package init(
