@@ -72,13 +72,19 @@ extension ClusterTests {
         .timeLimit(.minutes(3)),
         .enabled(if: DecreeExecutable.released != nil, "DECREE_RELEASED names no released program: see make test-upgrade"))
     func upgradeLetsTheLastOldNodeInstallASnapshot() async throws {
-        try await withCluster(try Cluster(shards: "  all: { keys: '*' }", settings: "limits: { log-bytes: 16MiB }\n")) { cluster in
+        try await withCluster(try Cluster(shards: "  all: { keys: '*', leader: dc1 }", settings: "limits: { log-slots: 1024 }\n")) {
+            cluster in
             let old = cluster.nodes[2]
             cluster.use(DecreeExecutable.released, for: old)
             try cluster.startServing()
-            cluster.kill([old])
-            let isCompacted = Deadline(90).wait {
-                cluster.insist("SET", "key", String(repeating: "v", count: 1_000_000))
+            // A leader keeps its log for a follower that it has heard lately, so it restarts too.
+            cluster.kill([old, cluster.nodes[0]])
+            try cluster.start(cluster.nodes[0])
+            cluster.insist("SET", "key", "first")
+            let client = try RESPClient(cluster.nodes[0].client, seconds: 60)
+            let isCompacted = try Deadline(90).wait {
+                // Unlike SET, MSET takes a slot of its own in a pipeline.
+                _ = try client.lastReplies([Array(repeating: ["MSET", "key", "filler"], count: 200)])
                 return cluster.nodes.prefix(2).allSatisfy { cluster.status($0)?.shard("all")?.compactedUpTo ?? 0 > 10 }
             }
             cluster.expect(isCompacted, "the logs are not compacted")

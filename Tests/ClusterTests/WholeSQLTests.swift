@@ -35,7 +35,7 @@ extension ClusterTests {
             cluster.insist("PING")
             for (source, file) in [("saved", "a.sqlite"), ("stopped", "a/table-000001.sqlite"), ("dc1", "a/table-000001.sqlite")] {
                 let damage = "sed s/amount=1000/amount=9000/ \(source)/\(file) > bad; dd if=bad of=\(source)/\(file) conv=notrunc"
-                try cluster.script("\(damage); decree sql \(source) \(query)", endsWith: 74, says: "is damaged")
+                try cluster.script("\(damage); decree sql \(source) \(query)", endsWith: 74, says: "does not match its checksum")
             }
             try cluster.script("decree sql logged 'SELECT * FROM log_entries'", endsWith: 1, says: "its row is damaged")
         }

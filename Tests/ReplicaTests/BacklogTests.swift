@@ -89,13 +89,13 @@ import Testing
         clients.updateLeader(leader, isNotMember: false)
         for _ in 2...21 { clients.execute(.mutation(set("k", String(repeating: "v", count: byteCount))), of: .nodeInternal) { _ in } }
         clients.received(.outcome(session: try #require(sent.first).session, sequence: 1, .done), from: leader)
-        clock.now = clock.now + .milliseconds(4000)
+        clock.now = clock.now + .milliseconds(3200)
         clients.tick()
         clients.updateLeader(leader, isNotMember: false)
         #expect(sent.count { $0.sequence == 2 } > 1 && (sent.count { $0.sequence == 21 } > 1) == (byteCount == 1))
     }
 
-    @Test(arguments: [(1, false, 5), (400_000, false, 3), (5_000_000, false, 2), (9_000_000, true, 3)])
+    @Test(arguments: [(1, false, 4), (400_000, false, 3), (5_000_000, false, 2), (9_000_000, true, 3)])
     func aLargeWriteGetsTimeToCrossANarrowLink(byteCount: Int, losesStream: Bool, copies: Int) throws {
         let (clock, leader) = (try LoneShard(), NodeID(rawValue: 2))
         var sent: [(session: SessionID, sequence: UInt64)] = []

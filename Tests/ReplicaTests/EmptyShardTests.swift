@@ -13,7 +13,7 @@ import Testing
         for command in [Command.mutation(Mutation.request("INCR k")), .query(Query.request("GET absent"))] {
             shard.server.execute(command, isLocal: false) { replies.append($0) }
         }
-        shard.run()
+        shard.run(for: .milliseconds(1000))
         #expect(replies.isEmpty)
         #expect(shard.server.tableForLeaseReads() == nil)
         #expect(!shard.server.checkTableIsFreshEnough())

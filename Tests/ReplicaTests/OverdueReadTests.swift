@@ -77,10 +77,10 @@ import Testing
             for _ in 0..<count { shard.server.execute(.query(.get(key: [1])), isLocal: false) { replies.append($0) } }
             shard.run(for: .milliseconds(milliseconds))
         }
-        read(4, thenWait: 4000)
+        read(4, thenWait: 3200)
         shard.server.handleStorageEvent(.readsAnswered([.value(nil)]))
         #expect(shard.keptReadCounts.isEmpty)
-        read(1, thenWait: 600)
+        read(1, thenWait: 480)
         shard.server.handleStorageEvent(.readsAnswered([.value(nil)]))
         #expect(shard.keptReadCounts == [1])
         shard.server.handleStorageEvent(.readsDropped(2))
