@@ -61,6 +61,29 @@ import Testing
         try await node.stop()
     }
 
+    /// The namesake has the number of a peer that is down, or of a node that has been removed.
+    @Test(arguments: [2, 3]) func aNamesakeGetsNoAnswerAndIsNotTakenForThePeer(number: Int) async throws {
+        let theirs = try await loopbackCluster(nodes: 3)
+        let ours = ClusterDescription(name: theirs.name, nodes: theirs.nodes.dropLast(), shards: [], settings: theirs.settings)
+        var limits = TransportLimits.quick
+        limits.reachableFor = .milliseconds(200)
+        let node = try await RunningNode(ours, id(1), on: MultiThreadedEventLoopGroup.singleton.next(), limits: limits)
+        try await eventually("the peer is missed") { try await node.status(of: id(2)).ways.isEmpty }
+        try await node.on { transport in
+            transport.clusterIdentity = 7
+            transport.useRemoved([id(3): "node3"], epoch: 5)
+        }
+        let namesake = FrameCodec(cluster: theirs, node: id(number))
+        namesake.clusterIdentity = 8
+        let probe = namesake.frame(to: id(1), .probe(number: 1, hello: namesake.hello, padding: 0))
+        try await Stranger.sendDatagram(probe, to: ours.nodes[0].peer)
+        await (try Stranger.connect(to: ours.nodes[0].peer)).write(probe)
+        try await eventually("both are refused") { try await node.counters.dropped.values.reduce(0, +) == 2 }
+        #expect(try await node.counters.framesSent == 0)
+        #expect(try await node.status(of: id(2)).ways.isEmpty)
+        try await node.stop()
+    }
+
     /// The connection is accepted before the transport stops, and opened after that, when nothing would handle it any more.
     @Test func aConnectionThatComesWithTheStopIsClosed() async throws {
         let description = try await loopbackCluster()

@@ -139,6 +139,18 @@ import Testing
         #expect(throws: WireError.foreignCluster) { try receiver.frame(datagram: sender.frame(of: [])) }
     }
 
+    @Test func aRefusedHelloLeavesThePeerAsItWas() throws {
+        receiver.clusterIdentity = 7
+        try greet()
+        let namesake = FrameCodec(cluster: cluster(), node: one)
+        namesake.clusterIdentity = 8
+        let greeting = namesake.frame(of: [.link(.greeting), .link(.probe(number: 1, hello: namesake.hello, padding: 0))])
+        #expect(throws: WireError.foreignCluster) { try receiver.checkSender(of: receiver.frame(datagram: greeting)) }
+        #expect(throws: WireError.foreignCluster) { try receiver.heard(namesake.hello, from: one) }
+        #expect(receiver.version(for: one) == WireVersion.newest)
+        try receiver.checkHello(before: receiver.frame(datagram: sender.frame(of: [])))
+    }
+
     @Test func aHelloFromAnotherClusterFileIsRefused() {
         let other = FrameCodec(cluster: cluster(shards: ["low: a..m"]), node: one)
         #expect(throws: WireError.foreignCluster) { try receiver.heard(other.hello, from: one) }

@@ -15,6 +15,7 @@ extension PeerTransport: DatagramDelegate {
             if SealedDatagram.isOne(datagram), SealedDatagram.sender(of: datagram) != frame.sender.rawValue {
                 throw .uncertified(frame.sender)
             }
+            try codec.checkSender(of: frame)
             link.heard(on: .datagramsIn)
             while let section = try frame.nextSection() {
                 guard case .link(let message) = section else {
@@ -76,6 +77,8 @@ extension PeerTransport: StreamDelegate {
 
     func stream(_ stream: StreamHandler, received frame: inout Frame) throws(WireError) {
         counts.value.framesReceived += 1
+        // A node of another cluster must not be told that it has been removed either.
+        try codec.checkSender(of: frame)
         guard let link = link(from: frame.sender) else {
             if let epoch = removed[frame.sender] { send(.removed(epoch: epoch), to: frame.sender, on: stream) }
             throw .unknownSender(frame.sender)
@@ -100,7 +103,6 @@ extension PeerTransport: StreamDelegate {
                 deliver(section, from: link, byDatagram: false)
             }
         }
-        // Only once its hello is accepted. Two nodes that refuse each other would otherwise dial without a pause.
         if isGreeting { link.peerHasDialled() }
     }
 

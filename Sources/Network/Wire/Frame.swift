@@ -31,6 +31,21 @@ package struct Frame {
         return section
     }
 
+    /// The hello of the frame's first probe, if there is one. It decodes no other section, and leaves all of them to `nextSection`.
+    func peekHello() throws(WireError) -> Hello? {
+        var offset = sections.readerIndex
+        while let kind = sections.getInteger(at: offset, as: UInt8.self), kind != LinkKind.probe.rawValue {
+            let body = offset + Section.headerByteCount
+            guard let length = sections.getInteger(at: body - 4, endianness: .little, as: UInt32.self) else { return nil }
+            offset = body + Int(length)
+        }
+        guard offset < sections.writerIndex else { return nil }
+        var rest = self
+        rest.sections.moveReaderIndex(to: offset)
+        guard case .link(.probe(_, let hello, _))? = try rest.nextSection() else { return nil }
+        return hello
+    }
+
     private func decode(_ number: UInt8, _ shard: ShardID, _ reader: inout BodyReader) throws(WireError) -> Section {
         if let kind = ReplicaKind(rawValue: number) {
             return .envelope(try Envelope(kind: kind, from: sender, to: receiver, reader: &reader), shard)

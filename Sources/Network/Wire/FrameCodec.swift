@@ -68,16 +68,26 @@ package final class FrameCodec {
             name: names[Int(node.rawValue)], mapEpoch: mapEpoch)
     }
 
-    /// Records the hello of a peer's probe. Nil means that the peer speaks version 3 only. Throws if the peer does not belong to this cluster.
+    /// Records the hello of a peer's probe. Nil means that the peer speaks version 3 only. Throws, and records nothing, if the sender
+    /// does not belong to this cluster.
     package func heard(_ hello: Hello?, from peer: NodeID) throws(WireError) {
         let place = Int(peer.rawValue)
-        peers[place] = Peer()
-        guard let hello, newestVersion > WireVersion.first else { return peers[place].isVersionKnown = true }
-        guard hello.shards == shards, isOwn(hello.cluster) else { throw .foreignCluster }
-        guard hello.name == names[place] else { throw .misnamedSender(peer) }
+        guard let hello, newestVersion > WireVersion.first else { return peers[place] = Peer(isVersionKnown: true) }
+        try check(hello, from: peer)
         peers[place] = Peer(
             version: min(newestVersion, max(WireVersion.first, hello.newestVersion)), isVersionKnown: true, hasSaidHello: true,
             supportedLevel: hello.supportedLevel, mapEpoch: hello.mapEpoch)
+    }
+
+    /// Throws if the frame has a hello that `heard` would refuse. A header of version 3 does not tell two clusters with the same name
+    /// and shards apart, so a receiver asks this before it takes the frame for one of its peer.
+    package func checkSender(of frame: Frame) throws(WireError) {
+        if let hello = try frame.peekHello() { try check(hello, from: frame.sender) }
+    }
+
+    private func check(_ hello: Hello, from peer: NodeID) throws(WireError) {
+        guard hello.shards == shards, isOwn(hello.cluster) else { throw .foreignCluster }
+        guard hello.name == names[Int(peer.rawValue)] else { throw .misnamedSender(peer) }
     }
 
     /// Goes back to version 3 until the peer says hello again, since it may run another program by now. What it sends is accepted as before.
@@ -169,12 +179,10 @@ package final class FrameCodec {
     package func helloOfUnknownSender(in buffer: ByteBuffer) -> Hello? {
         var buffer: ByteBuffer = buffer
         guard let header = try? FrameHeader(peeking: buffer, newestVersion: newestVersion), header.receiver == node,
-            Int(header.sender.rawValue) >= names.count, var frame = try? readFrame(from: &buffer, header: header)
+            Int(header.sender.rawValue) >= names.count, let frame = try? readFrame(from: &buffer, header: header),
+            let hello = try? frame.peekHello(), hello.shards == shards
         else { return nil }
-        while let section = try? frame.nextSection() {
-            if case .link(.probe(_, let hello?, _)) = section, hello.shards == shards { return hello }
-        }
-        return nil
+        return hello
     }
 
     /// Checks that this node may accept the frame's messages from replicas and clients. It always accepts those from transports.
