@@ -274,4 +274,14 @@ import Testing
             #expect(try missing(report) == [line])
         }
     }
+
+    @Test(arguments: [true, false]) func theHTTPPortsStatusNamesNoLockedKey(keepingRanges: Bool) throws {
+        let waiting = #""undecided": [{"id": "7", "participants": ["s2"], "waitingFor": [], "keys": ["card:4111"], "ageSeconds": 3}],"#
+        let full = status("dc1", role: "leader", more: waiting)
+        #expect(try findings([full]).joined().contains("for 3 s, with locks on card:4111."))
+        let shown = try JSONDecoder().decode(StatusDocument.self, from: Data(full.utf8)).withoutKeyNames(keepingRanges: keepingRanges)
+        #expect(!JSONText.of(shown).contains("card"))
+        #expect(shown.shards.map(\.keys) == [keepingRanges ? "a*" : ""])
+        #expect(try findings([JSONText.of(shown)]).joined().contains("a transaction waits for s2, for 3 s."))
+    }
 }

@@ -352,10 +352,11 @@ package struct ClusterDiagnosis {
             let names: String = awaited.sorted().joined(separator: ", ")
             let count: Int = shard.undecidedCount ?? all.count
             let keys: String = all.flatMap(\.keys).prefix(8).joined(separator: ", ")
+            let locks: String = keys.isEmpty ? "" : ", with locks on \(keys)"
             return ClusterFinding(
                 weight: .failure,
                 text:
-                    "\(shard.name): \(count == 1 ? "a transaction waits" : "\(count) transactions wait") for \(names), for \(oldest.ageSeconds) s, with locks on \(keys).",
+                    "\(shard.name): \(count == 1 ? "a transaction waits" : "\(count) transactions wait") for \(names), for \(oldest.ageSeconds) s\(locks).",
                 advice: "Bring \(names) back. If it is lost for good, send DECREE DECIDE \(shard.name) \(oldest.id) COMMIT, or ABORT: "
                     + "see \"A transaction that waits\" in docs/running.md.")
         } + (rest.isEmpty ? [] : [more])

@@ -152,7 +152,13 @@ final class Monitor {
     }
 
     private func document(_ report: NodeReport) -> NodeDocument {
-        NodeDocument(status: report.status, traffic: history.report(shardNames: report.status.shards.map(\.name)))
+        NodeDocument(status: redacted(report.status), traffic: history.report(shardNames: report.status.shards.map(\.name)))
+    }
+
+    /// A reader sees the shards' ranges if it has logged in, or if any client may ask for them.
+    private func redacted(_ status: StatusDocument) -> StatusDocument {
+        let isPublic = parts.facts.users.allowsStatusCommand(to: nil) && !cluster.needsClientCertificates
+        return status.withoutKeyNames(keepingRanges: cluster.settings.monitoring == .users || isPublic)
     }
 
     // MARK: - All nodes
@@ -190,7 +196,9 @@ final class Monitor {
         var traffic: [String: NodeTraffic] = [:]
         let answers = zip(cluster.nodes, documents).map { node, result in
             traffic[node.name] = try? result.get().traffic
-            return ClusterStatus.Answer(name: node.name, datacenter: node.datacenter, client: "\(node.client)", result.map(\.status))
+            // Another node may have other users, or run release 0.7.0.
+            let status = result.map { redacted($0.status) }
+            return ClusterStatus.Answer(name: node.name, datacenter: node.datacenter, client: "\(node.client)", status)
         }
         return ClusterPicture(
             ClusterStatus(cluster: cluster.name, nodes: answers), seenFrom: node.name, downSince: downSince, traffic: traffic)
