@@ -5,8 +5,8 @@
 #     systemctl start decree@dc1 decree@dc2 decree@dc3
 #     redis-cli -p 7001 SET greeting hello
 #
-# For a real cluster, write down the addresses of your machines before the first start; `decree apply` adds nodes later. Then, on
-# each machine, with the name of its node:
+# For a real cluster, write down the addresses of your machines before the first start; `decree apply` adds nodes later. Beyond
+# loopback a node needs the users at the end of this file. Then, on each machine, with the name of its node:
 #
 #     decree check --config /etc/decree/cluster.yaml --node dc1 --data /var/lib/decree/dc1
 #     systemctl enable --now decree@dc1
@@ -24,3 +24,10 @@ nodes:
 shards:
   shard1: { keys: "..n", leader: dc1 }
   shard2: { keys: "n..", leader: dc2 }
+
+# Only root and the group decree should be able to read the password's file. To allow open access, write nopass in its place.
+# users: |
+#   user default on password-file=/etc/decree/password ~* &* +@all
+
+# Without certificates, everybody who reaches a peer port can act as a node: see docs/security.md.
+# tls: /etc/decree/certificates

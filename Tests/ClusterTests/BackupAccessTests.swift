@@ -50,6 +50,41 @@ extension ClusterTests {
         }
     }
 
+    @Test(.timeLimit(.minutes(3))) func onlyOwnerAndGroupCanReadDataBackupsAndExports() async throws {
+        try await withCluster(try Cluster(nodeCount: 1, shards: "  a: { keys: \"*\" }")) { cluster in
+            let node = cluster.nodes[0]
+            func expectPrivate(_ paths: String) throws {
+                let found = "find \(paths) ! -type l ! -name LOCK ! -name RESERVE -perm /007"
+                try cluster.script("\(found) > open; cat open; test ! -s open", says: "")
+            }
+            let serve = ["sh", "-c", "umask 022; exec \"$@\"", "sh"] + cluster.command(node)
+            try cluster.start(node, with: serve)
+            cluster.insist("SET", "k", "private")
+            let follower = try cluster.startFollower()
+            defer { _ = follower.killAndWait() }
+            cluster.awaitFollower()
+            _ = follower.killAndWait()
+            try cluster.script(
+                """
+                umask 022; mkdir scratch existing
+                for out in plain one.sqlite existing -; do decree backup --endpoint \(node.client) --out $out > stream.tar; done
+                for out in dump.rdb -; do decree export --from plain --out $out > stream.rdb; done
+                decree restore --from plain --node dc1 --data restored
+                decree restore --from \(cluster.followed) --out instant
+                """, says: "")
+            cluster.kill([node])
+            try cluster.script("umask 022; decree restore --from dc1 --config cluster.yaml --out saved", says: "")
+            try expectPrivate("dc1 plain one.sqlite existing/* stream.* dump.rdb restored instant saved \(cluster.followed)")
+            try cluster.script("cd dc1; stat -c %a . a a/ledger.sqlite*", says: "750\n750\n640\n640\n640\n")
+
+            // Release 0.7.0 left these permissions. The shard is on another volume.
+            try cluster.script("mv dc1/a volume; ln -s ../volume dc1/a; chmod -R go+rX dc1 volume", says: "")
+            try cluster.start(node, with: serve)
+            cluster.insist("GET", "k")
+            try expectPrivate("dc1 volume")
+        }
+    }
+
     /// The far node advertises the address of the near one, and both clusters have the same names.
     @Test(.timeLimit(.minutes(3))) func aBackupSavesTheClusterAtItsEndpoint() async throws {
         try await withCluster(try Cluster(nodeCount: 1, shards: "  a: { keys: \"*\" }")) { cluster in

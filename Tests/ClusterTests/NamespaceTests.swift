@@ -9,7 +9,7 @@ extension ClusterTests {
     func withoutUDP() async throws {
         let namespaces = try Namespaces()
         defer { namespaces.remove() }
-        try await withCluster(try Cluster(nodes: namespaces.nodes)) { cluster in
+        try await withCluster(try Cluster(nodes: namespaces.nodes, settings: Cluster.openAccess)) { cluster in
             try cluster.startAll()
             let nodes = cluster.nodes
             cluster.expect(namespaces.waitForWrites(through: nodes, seconds: 60), "no writes:\n\(cluster.lastLines(nodes[0]))")

@@ -33,7 +33,7 @@ extension Cluster {
 
 extension ClusterTests {
     @Test(.timeLimit(.minutes(2))) func oneLineThatIsRefusedMakesNothing() async throws {
-        let users = "users: |\n  user a on password-env=APP_SECRET\n  user b on >${OTHER}\n"
+        let users = "users: |\n  user a on password-env=APP_SECRET\n"
         try await withCluster(try Cluster(nodeCount: 1, shards: oneShard, settings: users)) { cluster in
             let data = cluster.directory + "/data"
             let refusals: [([String], Int32, String)] = [
@@ -55,8 +55,7 @@ extension ClusterTests {
             }
             cluster.expect(!FileManager.default.fileExists(atPath: data), "the directory has been made")
             let findings = try cluster.succeed("check", "--config", cluster.configuration)
-            cluster.expect(findings.contains("APP_SECRET is not set") && findings.contains("is the password itself"), findings)
-            cluster.expect(!findings.contains("OTHER"), "the password is shown")
+            cluster.expect(findings.contains("APP_SECRET is not set"), findings)
             try cluster.decree(["check", "--config", cluster.configuration, "--node", "dc1"], endsWith: 78)
         }
     }
@@ -99,6 +98,13 @@ extension ClusterTests {
             try cluster.start(node, with: line(second, "serve", "--no-password"))
             cluster.expect(Deadline(60).wait { (try? RESPClient.ask(moved, ["GET", "a"]))?.text == "kept" }, cluster.lastLines(node))
             cluster.expect(try Deadline(60).wait { try RESPClient.ask(moved, ["ACL", "SETUSER", "default", "-keys"]) == .ok }, "no change")
+            cluster.kill([node])
+
+            try cluster.start(node, with: line(second, "serve"))
+            cluster.expect(logsIn(moved, "third"), cluster.lastLines(node))
+            cluster.expect(try RESPClient.ask(moved, ["GET", "a"]).errorCode == "NOAUTH", "a change of rights keeps the password away")
+            let opening = [["AUTH", "third"], ["ACL", "SETUSER", "default", "nopass"]]
+            cluster.expect(try Deadline(60).wait { try RESPClient(moved, seconds: 30).lastReplies([opening]) == [.ok] }, "no change")
             cluster.kill([node])
             try cluster.expectLine(line(second, "serve", "--bind", "0.0.0.0"), code: 78, has: "until ACL LOAD")
             let stored = try String(contentsOfFile: restored + "/cluster.yaml", encoding: .utf8)

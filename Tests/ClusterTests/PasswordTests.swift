@@ -122,6 +122,81 @@ extension ClusterTests {
         }
     }
 
+    @Test(.timeLimit(.minutes(3))) func anOutdatedFileOpensNoNodeAndRollingChangesWork() async throws {
+        try await withCluster(try Cluster(shards: oneShard)) { cluster in
+            let last = cluster.nodes[2]
+            let closed = "users: |\n  user default on >sesame ~* &* +@all\n"
+            func file(_ node: Int) -> String { "\(cluster.directory)/\(node).yaml" }
+            func write(_ users: String, at node: Int) throws {
+                try cluster.writeConfiguration(shards: oneShard, settings: users, to: file(node))
+            }
+            func start(_ node: Int) throws {
+                try cluster.start(cluster.nodes[node], with: cluster.command(cluster.nodes[node], configuration: file(node)))
+            }
+            /// Waits for the last node's refusal, and fails if it gives the key before.
+            func expectRefusal(_ occasion: String) {
+                var reply: Reply?
+                _ = Deadline(60).wait {
+                    reply = try? RESPClient.ask(last.client, ["GET", "k"])
+                    return reply?.text == "private" || reply?.errorCode == "NOAUTH"
+                }
+                cluster.expect(
+                    "\(String(describing: reply))".contains("its cluster is protected"), "\(occasion): \(cluster.lastLines(last))")
+            }
+            func protect(_ node: Int) throws {
+                try write(closed, at: node)
+                let isClosed = try Deadline(30).wait { try RESPClient.ask(cluster.nodes[node].client, ["PING"]).errorCode == "NOAUTH" }
+                cluster.expect(isClosed, cluster.lastLines(cluster.nodes[node]))
+            }
+            for node in 0..<3 {
+                try write("", at: node)
+                try start(node)
+            }
+            for node in 0..<3 { cluster.insist("GET", "k", at: node) }
+            try protect(0)
+            cluster.insist("SET", "k", "public", at: 2)
+            try protect(1)
+            cluster.expect(try Deadline(30).wait { try RESPClient.ask(last.client, ["PING"]).errorCode == "NOAUTH" }, "it stays open")
+            _ = cluster.insist(password: "sesame", "SET", "k", "private")
+            cluster.expect(HTTPClient.get("/ready", from: last.http)?.body.contains("lack the users") == true, "it is ready")
+            let shown = HTTPClient.get("/node.json", from: cluster.nodes[0].http)?.body ?? ""
+            cluster.expect(shown.contains(#""keys":"""#), "the HTTP port names a range: \(shown)")
+
+            cluster.kill([last])
+            try start(2)
+            expectRefusal("after a restart")
+            cluster.kill([last])
+            try FileManager.default.removeItem(atPath: cluster.data(of: last))
+            try write(Cluster.openAccess, at: 2)
+            try start(2)
+            expectRefusal("with a new disk")
+
+            try write(Cluster.openAccess, at: 0)
+            let isOpen = try Deadline(30).wait { try RESPClient.ask(last.client, ["GET", "k"]).text == "private" }
+            cluster.expect(isOpen, "it still refuses clients")
+
+            // The last node misses the next change.
+            cluster.kill([last])
+            try protect(0)
+            let record = cluster.data(of: cluster.nodes[0]) + "/cluster.map/cluster-is-protected"
+            cluster.expect(Deadline(30).wait { FileManager.default.fileExists(atPath: record) }, "the cluster is not protected")
+            try start(2)
+            let isRefusing = Deadline(60).wait { (try? RESPClient.ask(last.client, ["GET", "k"]))?.errorCode == "NOAUTH" }
+            cluster.expect(isRefusing, "it stays open after its return")
+        }
+    }
+
+    @Test(.timeLimit(.minutes(2))) func anOpenNodeTakesNoAddressBeyondLoopback() async throws {
+        try await withCluster(try Cluster(nodeCount: 1, shards: oneShard)) { cluster in
+            let node = cluster.nodes[0]
+            try cluster.startAll()
+            cluster.insist("DECREE", "MAP")
+            try cluster.script("sed 's/client: 127.0.0.1/listen: 127.0.0.1, client: 192.0.2.1/' cluster.yaml > exposed", says: "")
+            try cluster.script("decree apply --config exposed --endpoint \(node.client)", endsWith: 78, says: "has no users")
+            try cluster.script("decree serve --config exposed --node dc1 --data other", endsWith: 78, says: "has no users")
+        }
+    }
+
     @Test(.timeLimit(.minutes(3))) func aStartDropsTLSOnlyOnPurpose() async throws {
         try await withCluster(try Cluster(nodeCount: 1, shards: oneShard, settings: "tls: { certificates: ., clients: certified }")) {
             cluster in

@@ -122,7 +122,7 @@ extension ClusterTests {
             func write(_ listen: String) throws {
                 let addresses = "peer: 203.0.113.5:\(node.peer.port), client: 203.0.113.5:\(node.client.port)\(listen)"
                 let text = "cluster: one\nnodes: { \(node.name): { datacenter: D, \(addresses) } }\nshards: { all: { keys: \"*\" } }\n"
-                try text.write(toFile: cluster.configuration, atomically: true, encoding: .utf8)
+                try (text + Cluster.openAccess).write(toFile: cluster.configuration, atomically: true, encoding: .utf8)
             }
             try write("")
             let refused = cluster.command(node, data: cluster.directory + "/refused")

@@ -66,6 +66,25 @@ import Testing
         while try isLockOpen() { try await Task.sleep(for: .milliseconds(10)) }
     }
 
+    @Test(.timeLimit(.minutes(1))) func otherUsersCannotReadAnEmbeddedNodesData() async throws {
+        try await withNode { _ in
+            for name in ["", "low", "low/ledger.sqlite", "low/ledger.sqlite-wal"] {
+                let mode = try FileManager.default.attributesOfItem(atPath: "\(directory)/data/\(name)")[.posixPermissions] as? Int
+                #expect(try #require(mode) & 0o007 == 0, "\(name)")
+            }
+        }
+    }
+
+    @Test(.timeLimit(.minutes(1))) func anEmbeddedNodeBeyondLoopbackNeedsUsers() async throws {
+        try FileManager.default.createDirectory(atPath: directory, withIntermediateDirectories: true)
+        defer { try? FileManager.default.removeItem(atPath: directory) }
+        let text = "cluster: c\nnodes: { here: { datacenter: D, peer: 127.0.0.1:1, client: 192.0.2.1:2 } }\nshards: { all: { keys: '*' } }"
+        try text.write(toFile: directory + "/cluster.yaml", atomically: true, encoding: .utf8)
+        let result = await start()
+        let error = #expect(throws: DecreeError.self) { try result.get() }
+        #expect("\(String(describing: error))".contains("the cluster file has no users"))
+    }
+
     @Test(.timeLimit(.minutes(1))) func whatIsSetIsThereUntilItIsDeleted() async throws {
         try await withNode { node in
             let store = node.store

@@ -85,6 +85,65 @@ import Testing
         #expect(changes.version == 3)
     }
 
+    /// The passwords with which `app` logs in, of `old`, `new` and `own`.
+    private func passwords(_ changes: UserChanges, files: String) throws -> String {
+        let client = try TestClient()
+        client.gateway.setUsers(changes.applied(to: try Users(text: files)))
+        return try ["old", "new", "own"].filter { try client.ask("AUTH", "app", $0) == "+OK\r\n" }.joined(separator: " ")
+    }
+
+    private func changes(_ rules: String, files: String) throws -> UserChanges {
+        var changes = UserChanges()
+        _ = try changes.apply(.set(name: "app", rules: rules.split(separator: " ").map(String.init)), usersFromFiles: Users(text: files))
+        return changes
+    }
+
+    @Test(arguments: [
+        ("+set", "", ""), (">own", "", ""), ("+set", "user app off >old +get", ""), ("+set", "user app on >new +get", "new"),
+        (">own", "user app on >new +get", "new own"), ("resetpass >own", "user app on >new +get", "own"),
+        ("off", "user app on >new +get", ""), (">own", "user app on >old +get", "old own"),
+    ])
+    func aChangedUserFollowsLaterEditsOfTheFiles(rules: String, edited: String, accepted: String) throws {
+        #expect(try passwords(changes(rules, files: "user app on >old +get"), files: edited) == accepted)
+    }
+
+    @Test func aUserWithAChangedPasswordLosesRightsWithItsFiles() throws {
+        let client = try TestClient()
+        let changes = try changes(">own", files: "user app on >old ~* +@all")
+        client.gateway.setUsers(changes.applied(to: try Users(text: "user app on >old ~* +@read")))
+        #expect(try client.ask("AUTH", "app", "own") == "+OK\r\n")
+        #expect(try client.ask("SET", "a", "1").hasPrefix("-NOPERM"))
+    }
+
+    @Test func aUserOfACommandLeavesWithTheFilesOnceTheyHaveHadIt() throws {
+        let (created, files) = (try changes("on >own", files: ""), try Users(text: "user app on >old"))
+        #expect(try passwords(created, files: "") == "own")
+        let based = try #require(created.addingBases(from: files))
+        #expect(based.addingBases(from: files) == nil)
+        #expect(try passwords(based, files: "user app on >old") == "own")
+        #expect(try passwords(based, files: "") == "")
+    }
+
+    @Test func deletingAUserThatHasLeftTheFilesDropsItsPasswords() throws {
+        var changes = try changes(">own", files: "user app on >old")
+        _ = try changes.apply(.delete(names: ["app"]), usersFromFiles: Users(text: ""))
+        #expect(try passwords(changes, files: "user app on >old") == "")
+    }
+
+    @Test func filesWithoutUsersDoNotOpenAChangedDefault() throws {
+        var changes = UserChanges()
+        _ = try changes.apply(.set(name: "default", rules: ["-keys"]), usersFromFiles: Users(text: "user default on >old ~* +@all"))
+        #expect(changes.applied(to: .unrestricted).needsLogin)
+    }
+
+    @Test func aNewNodeTakesNoSubscriptionBeforeItKnowsItsUsers() throws {
+        let client = try TestClient()
+        client.gateway.holdCommandsUntilUsersLoad()
+        #expect(try client.ask("SUBSCRIBE", "news") == "")
+        client.gateway.setUsers(.lockedOut(because: "its files lack the users"))
+        #expect(try client.received() == "-NOAUTH its files lack the users\r\n")
+    }
+
     @Test func onlyAFileMayRemoveAnAbsentPassword() throws {
         let files = try Users(text: "user app on >right <wrong")
         var changes = UserChanges()

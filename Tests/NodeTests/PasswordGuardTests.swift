@@ -8,7 +8,7 @@ import Testing
 
     init() throws { closed = try Users(text: "user default on >secret +@all") }
 
-    private func refuses(_ files: Users, over current: Users? = nil, needsPassword: Bool = true, host: String = "0.0.0.0") throws
+    private func refuses(_ files: Users, over current: Users? = nil, login: LoginRule = .keepsPassword, host: String = "0.0.0.0") throws
         -> Bool
     {
         let text = """
@@ -20,18 +20,20 @@ import Testing
               all: { keys: "*" }
             """
         let cluster = try ClusterFile.parse(text, file: "cluster.yaml")
-        return PasswordGuard(cluster, needsPassword: needsPassword).refusal(ofLoading: files, over: current ?? closed) != nil
+        return PasswordGuard(cluster, login: login).refusal(ofLoading: files, over: current ?? closed) != nil
     }
 
     @Test func theOnlyPasswordStaysWithoutConsent() throws {
         let open = try Users(text: "user default on nopass +@all")
         #expect(try [refuses(.unrestricted), refuses(open)] == [true, true])
-        #expect(try [refuses(.unrestricted, needsPassword: false), refuses(open, needsPassword: false)] == [false, false])
+        #expect(try [refuses(.unrestricted, login: .followsFiles), refuses(open, login: .followsFiles)] == [true, false])
+        #expect(try [refuses(.unrestricted, login: .mayBeOpen), refuses(open, login: .mayBeOpen)] == [false, false])
     }
 
     @Test func aLoadThatOpensNothingIsAllowed() throws {
         #expect(try !refuses(closed))
         #expect(try !refuses(.unrestricted, over: .unrestricted))
         #expect(try !refuses(.unrestricted, host: "127.0.0.1"))
+        #expect(try !refuses(.unrestricted, login: .followsFiles, host: "127.0.0.1"))
     }
 }

@@ -91,4 +91,48 @@ import Testing
         #expect(findings.contains("PROBLEM  /nowhere is missing: make it first, since a node makes only its own directory"), "\(findings)")
         #expect(code == 74)
     }
+
+    /// A cluster file whose second node has these fields.
+    private func cluster(secondNode fields: String, _ settings: String = "") -> String {
+        cluster(["A", "A", "A"], ["*"]).replacing("peer: 127.0.0.1:7102, client: 127.0.0.1:7002", with: fields) + settings
+    }
+
+    @Test(arguments: [
+        ("peer: 127.0.0.1:7102, client: 192.0.2.1:7002", "192.0.2.1:7002"),
+        ("peer: 192.0.2.1:7102, client: 127.0.0.1:7002", "192.0.2.1:7102"),
+        ("peer: 127.0.0.1:7102, client: 0.0.0.0:7002", "0.0.0.0:7002"),
+        ("peer: 127.0.0.1:7102, client: 127.0.0.1:7002, listen: '::'", "[::]:7002"),
+        ("peer: 127.0.0.1:7102, client: 192.0.2.1:7002, listen: 127.0.0.1", "192.0.2.1:7002"),
+    ])
+    func anAddressBeyondLoopbackNeedsUsers(fields: String, address: String) throws {
+        for node in [nil, "n0"] {
+            let (findings, code) = try check(cluster(secondNode: fields), node: node)
+            #expect(findings.joined().hasPrefix("PROBLEM  the cluster file has no users, so everybody who reaches \(address) could"))
+            #expect(code == 78)
+        }
+        for settings in ["users: |\n  user default on nopass ~* &* +@all", "users-file: u", "tls: { certificates: c, clients: certified }"]
+        {
+            #expect(try check(cluster(secondNode: fields, settings)).code == 0)
+        }
+    }
+
+    @Test(arguments: ["peer: localhost:7102, client: '[::1]:7002'", "peer: 127.0.0.2:7102, client: 127.0.0.2:7002, http: 0.0.0.0:7202"])
+    func loopbackNeedsNoUsers(fields: String) throws { #expect(try check(cluster(secondNode: fields)) == ([], 0)) }
+
+    @Test(arguments: [("", true), ("tls: { certificates: c, plain: accept }", true), ("tls: c", false)])
+    func peersWithoutCertificatesAreNamed(tls: String, isNamed: Bool) throws {
+        let text = cluster(secondNode: "peer: 192.0.2.1:7102, client: 127.0.0.1:7002", "users-file: u\n" + tls)
+        let warning = "note     peers are not authenticated, so everybody who reaches 192.0.2.1:7102 can read and write"
+        #expect(try check(text).findings.contains { $0.hasPrefix(warning) } == isNamed)
+    }
+
+    @Test(arguments: ["${NAME}", "$NAME", "$(NAME)", "\"${NAME}\"", "${NAME:-x}", "app-${NAME}", "{{NAME}}", ""])
+    func aPlaceholderIsRefusedAsAPassword(password: String) async throws {
+        let findings = try await accessFindings("users-file: u", ["u": "user a on >good\nuser b on >\(password) +@all"])
+        #expect(findings.map { $0.prefix(54) } == ["PROBLEM  u:2: a password is empty or names a variable,"])
+    }
+
+    @Test func aPasswordMayHaveADollarSign() async throws {
+        #expect(try await accessFindings("users-file: u", ["u": "user a on >$ecret >pa$$WORD >$2y$10$abc"]) == [])
+    }
 }

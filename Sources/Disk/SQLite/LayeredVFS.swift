@@ -30,6 +30,7 @@ package enum LayeredVFS {
         _ outFlags: UnsafeMutablePointer<Int32>?, pacing: FileLayer.Pacing?
     ) -> Int32 {
         guard let base, let file else { return SQLITE_CANTOPEN }
+        if flags & SQLITE_OPEN_MAIN_DB != 0, flags & SQLITE_OPEN_CREATE != 0, let path { createIfMissing(path) }
         let code: Int32 = base.pointee.xOpen(base, path, file, flags, outFlags)
         guard code == SQLITE_OK else { return code }
         if flags & SQLITE_OPEN_WAL != 0, let path, FileLayer.isWritable(sqlite3_database_file_object(path)), !syncDirectory(of: path) {
@@ -39,6 +40,13 @@ package enum LayeredVFS {
         }
         FileLayer.add(to: file, path: path, flags: flags, pacing: pacing)
         return code
+    }
+
+    /// SQLite would let every user read a new database, and its `-wal` and `-shm` get the same mode. An existing file is not opened,
+    /// since closing it would drop SQLite's locks. After a failure, SQLite's own attempt reports the cause.
+    private static func createIfMissing(_ path: UnsafePointer<CChar>) {
+        let descriptor = Glibc.open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0o640)
+        if descriptor >= 0 { close(descriptor) }
     }
 
     /// Makes the names of a database and its `-wal` durable before their first commit. SQLite does that too, unless it was built with

@@ -7,8 +7,8 @@ package struct OutputFile: ~Copyable {
 
     private var partPath: String { path + ".part" }
 
-    /// Overwrites a `.part` file that an earlier attempt has left.
-    package init(_ path: String, mode: mode_t = 0o644) throws(ExitFailure) {
+    /// Overwrites a `.part` file that an earlier attempt has left. By default, only owner and group can read the file.
+    package init(_ path: String, mode: mode_t = 0o640) throws(ExitFailure) {
         self.path = path
         // An existing file would keep its permissions.
         if mode & 0o004 == 0 { unlink(path + ".part") }
@@ -22,8 +22,8 @@ package struct OutputFile: ~Copyable {
         unlink(partPath)
     }
 
-    package static func write(_ text: String, to path: String) throws(ExitFailure) {
-        let file = try OutputFile(path)
+    package static func write(_ text: String, to path: String, mode: mode_t = 0o640) throws(ExitFailure) {
+        let file = try OutputFile(path, mode: mode)
         try file.write(Array(text.utf8))
         try file.finish()
     }
@@ -68,12 +68,15 @@ package struct OutputFile: ~Copyable {
         try Self.syncDirectory(of: other.path)
     }
 
-    /// Makes a directory and those above it, as far as they are missing. The new names are durable on return.
-    package static func makeDirectories(_ path: String) throws(ExitFailure) {
-        for name in path.split(separator: "/") {
+    /// Makes a directory and those above it, as far as they are missing. The new names are durable on return. `mode` is that of the
+    /// directory itself: those above it follow the umask.
+    package static func makeDirectories(_ path: String, mode: mode_t = 0o750) throws(ExitFailure) {
+        let names = path.split(separator: "/")
+        for name in names {
             let directory = String(path[..<name.endIndex])
             guard access(directory, F_OK) != 0 else { continue }
-            guard mkdir(directory, 0o777) == 0 || errno == EEXIST else { throw failure("make", directory) }
+            let isLast = name.endIndex == names.last?.endIndex
+            guard mkdir(directory, isLast ? mode : 0o777) == 0 || errno == EEXIST else { throw failure("make", directory) }
             try syncName(ofDirectory: directory)
         }
     }

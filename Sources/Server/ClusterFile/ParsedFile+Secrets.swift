@@ -21,11 +21,7 @@ extension ParsedFile {
     }
 
     /// Writes a new file. If it has secrets, only its owner can read it.
-    package func write(to path: String) throws(ExitFailure) {
-        let file = try OutputFile(path, mode: hasSecrets ? 0o600 : 0o644)
-        try file.write(Array(text.utf8))
-        try file.finish()
-    }
+    package func write(to path: String) throws(ExitFailure) { try OutputFile.write(text, to: path, mode: hasSecrets ? 0o600 : 0o640) }
 
     private var usersText: String? { if case .text(let text, _)? = cluster.users { text } else { nil } }
     private var hashedUsers: [[String]]? { usersText.map(Users.linesWithHashedPasswords) }

@@ -261,7 +261,7 @@ package final class Gateway: LoopMember {
 
     func shouldPause(_ action: Action) -> Bool {
         guard mayPauseOrRefuseCommands else { return false }
-        if options.awaitsACLUsersFromCluster, action.mayReadOrWriteData { return true }
+        if options.awaitsACLUsersFromCluster, action.needsClusterUsers { return true }
         guard let pause = options.clientPause else { return false }
         return pause.onlyWrites ? action.mayWrite : action.mayReadOrWriteData
     }

@@ -45,6 +45,8 @@ package final class RunningNode: Sendable {
         let protections = Protections(directory: directory)
         if login != .mayBeOpen { try protections.checkUsers(files: filedUsers, users: users) }
         try protections.checkEncryption(cluster.encryption, users: users)
+        let passwordGuard = PasswordGuard(cluster, login: login)
+        try passwordGuard.checkRunning(with: filedUsers, users: users)
         let groups = NodeGroups(cluster, LoopPlacement(count: loopCount, cluster, node: node.id))
         let mailboxes = (0..<loopCount).map { _ in StorageMailbox() }
         try StartCheck.requirePorts(of: node, in: cluster, directory: directory)
@@ -54,11 +56,14 @@ package final class RunningNode: Sendable {
         }
         log.notice("decree \(Version.text): node \(node.name) (\(node.datacenter)) of cluster \(cluster.name), data in \(directory)")
         storage.describe(cluster, to: log)
-        for problem in SecretFiles.protectAll(in: directory) { log.warning("\(problem)") }
+        for problem in SecretFiles.protectAll(in: directory, socket: node.socket) { log.warning("\(problem)") }
         do throws(ExitFailure) {
             try protections.record(files: filedUsers)
             try protections.record(cluster.encryption)
         } catch { log.error("\(Protections.unrecordedText): \(error)") }
+        var protection = NodeProtection(node: node.name, records: protections, log: log)
+        protection.use(isProtected: !filedUsers.isOpen || cluster.needsClientCertificates)
+        let awaitsProtection = !protection.isProtected && !users.needsLogin && cluster.nodes.count > 1
         let usualMax = GatewayLimits().clientsMax
         let clientsMax = openFiles.clientsMax(cluster, node, directory: directory, loops: loopCount, atMost: usualMax)
         if clientsMax < usualMax {
@@ -78,11 +83,13 @@ package final class RunningNode: Sendable {
         let scripts = ScriptEngine(cluster: cluster, wallClockMicroseconds: WallClock.microseconds) { log.notice("\($0)") }
         let parts = NodeParts(
             groups: groups, node: node, storage: storage, mailboxes: mailboxes, disk: disk, scripts: scripts,
-            encryption: access.encryption, facts: NodeFacts(users: users), fileText: configuration.text, requests: requests,
+            encryption: access.encryption, facts: NodeFacts(users: protection.admitted(users)), fileText: configuration.text,
+            requests: requests,
             manager: manager, log: log)
         do {
             runtime = try await .start(
-                parts, map: configuration.copy?.map, clientsMax: clientsMax, users: users, awaitsUsers: isNew || !hasMap)
+                parts, map: configuration.copy?.map, clientsMax: clientsMax, users: protection.admitted(users),
+                awaitsUsers: isNew || !hasMap || awaitsProtection)
         } catch {
             storage.close()
             throw .unavailable("\(error)")
@@ -90,15 +97,16 @@ package final class RunningNode: Sendable {
         log.notice("serving clients on \(node.client), peers on \(node.peer)")
         if let sentinel = node.sentinel { log.notice("answering as a Sentinel on \(sentinel)") }
         if let socket = node.socket { log.notice("accepting clients at \(socket.path), mode \(socket.modeText)") }
-        if users.hasNoConfiguredUsers { log.notice("no users are defined: \(AccessFiles.openText(node))") }
+        if protection.admitted(users).isOpen, !cluster.needsClientCertificates { log.notice("no password: \(AccessFiles.openText(node))") }
+        if let warning = cluster.peerWarning(of: [node]) { log.warning("\(warning)") }
         if users.locksEverybodyOut { log.warning("\(AccessFiles.lockOutText)") }
         for warning in AccessFiles.warnings(of: cluster, at: configurationPath) { log.warning("\(warning)") }
         settings = cluster.settings
         self.storage = storage
         self.log = log
         let nodeUsers = NodeUsers(
-            files: filedUsers, changes: userChanges, isNew: isNew, awaitsShards: !hasMap, directory: directory,
-            passwordGuard: PasswordGuard(cluster, needsPassword: login == .keepsPassword), runtime, log: log)
+            files: filedUsers, changes: userChanges, isNew: isNew, awaitsShards: !hasMap, awaitsProtection: awaitsProtection,
+            directory: directory, passwordGuard: passwordGuard, protection: protection, runtime, log: log)
         watching = Self.watch(access, nodeUsers, requests, log)
         self.requests = requests
         let follower = MapFollower(configuration, parts, runtime, users: nodeUsers, leftovers: leftovers, control: control)
@@ -149,10 +157,10 @@ package final class RunningNode: Sendable {
             async let _: Void = users.watch()
             await access.watch { change in
                 switch change {
-                case .users(let files, let warnings):
+                case .users(let files, let needsClientCertificates, let warnings):
                     for warning in warnings { log.warning("\(warning)") }
                     do throws(ExitFailure) {
-                        try await users.use(files: files)
+                        try await users.use(files: files, needsClientCertificates: needsClientCertificates)
                         requests.usersChanged()
                     } catch { log.error("the users stay as they were: \(error)") }
                 case .certificates:

@@ -3,20 +3,31 @@ import CDispatch
 import CoreFoundation
 import DecreeClusterFile
 import DecreeNodeDirectory
+import DecreeSharding
 import Foundation
 
-/// Keeps the machine's other users from a node's files with passwords or hashes. The shards' files and the copy of the map stay readable.
+/// Keeps the machine's other users from a node's data, and its group too from the files with passwords or hashes.
 ///
 /// A failure is only a warning, since some volumes have no permissions.
 package enum SecretFiles {
     /// Protects what an earlier release or a copy has left readable in a node's directory. Returns the warnings.
-    static func protectAll(in directory: String) -> [String] {
+    static func protectAll(in directory: String, socket: UnixSocket?) -> [String] {
         let names: [String] = (try? FileManager.default.contentsOfDirectory(atPath: directory)) ?? []
         let roots: [String] =
             [directory] + names.filter { $0.hasPrefix(NodeRecovery.formerPrefix) }.map { "\(directory)/\($0)" }
             + ReplicaPaths.setAside(in: directory)
         return roots.flatMap { ["\($0)/\(ReplicaPaths.mapFolder)", NodeUsers.path($0)] }.compactMap(protect)
-            + protectClusterFile(at: "\(directory)/cluster.yaml")
+            + protectClusterFile(at: "\(directory)/cluster.yaml") + protectData(in: directory, names: names, socket: socket)
+    }
+
+    /// Leaves alone what the operator keeps in the directory, and the way to a socket there that other users may use.
+    private static func protectData(in directory: String, names: [String], socket: UnixSocket?) -> [String] {
+        let prefixes = [ClusterDescription.mapName, NodeRecovery.formerPrefix, ReplicaPaths.setAsidePrefix]
+        let own = names.filter { name in prefixes.contains(where: name.hasPrefix) || ReplicaPaths.isReplica("\(directory)/\(name)") }
+        let hasPublicSocket = socket.map { $0.mode & 0o007 != 0 && $0.path.hasPrefix(URL(fileURLWithPath: directory).path + "/") } ?? false
+        // The owner of a volume may be another user. Protected contents are enough then.
+        if !hasPublicSocket { _ = DataPermissions.restrict(directory) }
+        return DataPermissions.restrict(own, in: directory).map { [$0] } ?? []
     }
 
     /// Protects a cluster file and its former version, if they have secrets. Returns the warnings.

@@ -121,8 +121,8 @@ struct ReportOptions: ParsableArguments {
     }
 
     func write(json jsonText: @autoclosure () throws -> String, html htmlText: @autoclosure () -> String) throws {
-        if let json { try OutputFile.write(jsonText(), to: Self.target(of: json)) }
-        if let html { try OutputFile.write(htmlText(), to: Self.target(of: html)) }
+        if let json { try OutputFile.write(jsonText(), to: Self.target(of: json), mode: 0o644) }
+        if let html { try OutputFile.write(htmlText(), to: Self.target(of: html), mode: 0o644) }
     }
 
     private static func target(of path: String) -> String { URL(fileURLWithPath: path).resolvingSymlinksInPath().path }

@@ -24,7 +24,7 @@ package struct CertificateFolder {
         guard client != "authority", cluster.node(named: "authority") == nil else {
             throw .configuration("authority.pem and authority.key are the files of the cluster's authority: choose another name")
         }
-        try OutputFile.makeDirectories(path)
+        try OutputFile.makeDirectories(path, mode: 0o777)
         do {
             let maker = try authority(cluster.name)
             let days = try validDays(by: maker)

@@ -34,6 +34,9 @@ final class Cluster: Sendable {
           shard2: { keys: "b*", leader: dc2 }
         """
 
+    /// The lines with which nodes beyond loopback start without a password.
+    static let openAccess = "users: |\n  user default on nopass ~* &* +@all\n"
+
     /// - Parameters:
     ///   - shards: Their lines in the cluster file.
     ///   - settings: Further lines of the cluster file.

@@ -99,7 +99,7 @@ extension FileSystem {
     private static func withOpenFile<Result>(
         _ path: String, _ flags: Int32, _ body: (Int32) throws(StorageError) -> Result
     ) throws(StorageError) -> Result {
-        let descriptor = open(path, flags | O_CLOEXEC, 0o644)
+        let descriptor = open(path, flags | O_CLOEXEC, 0o640)
         guard descriptor >= 0 else { throw errnoError("open", path) }
         defer { close(descriptor) }
         return try body(descriptor)

@@ -23,7 +23,7 @@ extension FileSystem {
     }
 
     func preallocateFile(_ path: String, byteCount: UInt64) throws(StorageError) {
-        let descriptor = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0o644)
+        let descriptor = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0o640)
         guard descriptor >= 0 else { throw Self.errnoError("make", path) }
         defer { close(descriptor) }
         // Allocate the blocks with `posix_fallocate`, since a sparse file would reserve no disk space. It returns its error.

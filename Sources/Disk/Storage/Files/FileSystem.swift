@@ -5,7 +5,7 @@ import Glibc
 /// SQLite's locks or lose writes (docs/internals/files.md, rules 2 and 3).
 struct FileSystem: StorageFileSystem {
     func makeDirectory(_ path: String) throws(StorageError) {
-        guard mkdir(path, 0o755) == 0 || errno == EEXIST else { throw Self.errnoError("make directory", path) }
+        guard mkdir(path, 0o750) == 0 || errno == EEXIST else { throw Self.errnoError("make directory", path) }
         // Sync the parent even if the directory existed before. The process that made it may have ended before it synced the name.
         let parent: String = Self.parentDirectory(of: path)
         guard access(parent, R_OK) != 0 else { return try syncDirectory(parent) }

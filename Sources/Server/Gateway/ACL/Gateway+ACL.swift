@@ -21,9 +21,10 @@ extension Gateway {
         sharedStateChanged()
     }
 
-    package var isWaitingForUsersToLoad: Bool { options.awaitsACLUsersFromCluster }
+    /// Whether the node serves no keys, because it does not know the cluster's users yet, or its files lack them.
+    package var isWaitingForUsersToLoad: Bool { options.awaitsACLUsersFromCluster || users.lockOutReason != nil }
 
-    /// Makes commands on keys wait until `setUsers` supplies the cluster's ACL users, which a starting node may not know yet. A waiting
+    /// Makes commands on keys and channels wait until `setUsers` supplies the cluster's ACL users, which a starting node may not know yet. A waiting
     /// command is then checked against those users. It fails if they do not arrive within `request-timeout`.
     package func holdCommandsUntilUsersLoad() {
         shared.options.withLock { $0.awaitsACLUsersFromCluster = true }
@@ -67,6 +68,7 @@ extension Gateway {
         -> User
     {
         if let user = users[name], user.acceptsPassword(password) { return user }
+        if let reason = users.lockOutReason { throw RequestError("NOAUTH \(reason)") }
         recordDenial(.authentication, command, client, user: String(name.prefix(128)), in: .topLevel)
         throw RequestError("WRONGPASS invalid username-password pair or user is disabled.")
     }
@@ -98,7 +100,9 @@ extension Gateway {
     )
         -> RequestError?
     {
-        guard let user = client.user else { return command.flags.contains(.noAuth) ? nil : RequestError("NOAUTH Authentication required.") }
+        guard let user = client.user else {
+            return command.flags.contains(.noAuth) ? nil : RequestError("NOAUTH \(users.lockOutReason ?? "Authentication required.")")
+        }
         guard let denial = user.denial(of: command, arguments, in: database ?? client.databaseForNextRequest) else { return nil }
         let (reason, object) = denial.aclLogFields
         recordDenial(reason, object, client, in: context)

@@ -8,6 +8,9 @@ package struct UserChanges: Codable, Hashable, Sendable {
     package private(set) var version: Int = 0
     /// The `ACL LIST` line of each changed user, by user name. A deleted user has an empty line.
     private var lines: [String: String] = [:]
+    /// The line that the files had for a changed user at the time of the change, by user name. It tells their later edits from the
+    /// change. Release 0.7.0 ignores this field, and drops it with its next change.
+    private var bases: [String: String]?
 
     /// The limit on the total size of the changed users' ACL lines. It is small because every node polls all of them once a second.
     private static let totalLineBytesMax: Int = 512 << 10
@@ -23,10 +26,43 @@ package struct UserChanges: Codable, Hashable, Sendable {
         return User(definition).selectors.compactMap(\.ruleUnknownToOlderNodes).first
     }
 
-    /// Returns the users in effect: `files`, the users of the configuration files, with these changes applied. A changed user whose ACL
-    /// line this release can't parse is removed, so that it gets no access.
+    /// Returns the users in effect: `files`, the users of the configuration files, with these changes applied.
     package func applied(to files: Users) -> Users {
-        lines.isEmpty ? files : files.replacingUsers(lines.mapValues { (try? UserDefinition(line: $0)).map(User.init) })
+        guard !lines.isEmpty else { return files }
+        return files.replacingUsers(Dictionary(uniqueKeysWithValues: lines.keys.map { ($0, definition(of: $0, files).map(User.init)) }))
+    }
+
+    /// Whether a command decides about the password of `default`, instead of the files.
+    package func overridesDefaultLogin(of files: Users) -> Bool {
+        guard let changed = definition(of: "default", files), let filed = files["default"]?.definition else { return false }
+        return !changed.hasPasswords(of: filed)
+    }
+
+    /// These changes, with a base for each changed user that has come into the files since, or that release 0.7.0 has changed. Without
+    /// one, such a user would outlive its line in the files. Nil if none lacks it.
+    package func addingBases(from files: Users) -> UserChanges? {
+        let found = lines.filter { !$0.value.isEmpty && bases?[$0.key] == nil }.keys.compactMap { files[$0] }
+        guard !found.isEmpty, !files.hasNoConfiguredUsers else { return nil }
+        var next = self
+        for user in found { next.setBase(of: user.name, to: user) }
+        next.version += 1
+        return next
+    }
+
+    /// A changed user as it is in effect. Nil if a command has deleted it, if it has left the files, or if this release can't parse its
+    /// line, so that it gets no access.
+    private func definition(of name: String, _ files: Users) -> UserDefinition? {
+        guard let line = lines[name], let changed = try? UserDefinition(line: line) else { return nil }
+        guard let baseLine = bases?[name] else { return changed }
+        guard let base = try? UserDefinition(line: baseLine), let filed = files[name]?.definition else { return nil }
+        // Files without any users are not an edit that opens `default`.
+        return files.hasNoConfiguredUsers ? changed : changed.merging(editsFrom: base, to: filed)
+    }
+
+    private mutating func setBase(of name: String, to user: User?) {
+        var all = bases ?? [:]
+        all[name] = user?.aclLine
+        bases = all.isEmpty ? nil : all
     }
 
     /// Records the effect of `ACL SETUSER`, `ACL DELUSER` or `ACL LOAD`, and returns the reply for the client. `files` are the users of the
@@ -35,11 +71,17 @@ package struct UserChanges: Codable, Hashable, Sendable {
         let users: Users = applied(to: files)
         var reply: Reply = .ok
         switch request {
-        case .reloadFromFiles: lines = [:]
+        case .reloadFromFiles:
+            lines = [:]
+            bases = nil
         case .delete(let names):
             guard !names.contains("default") else { throw RequestError("ERR The 'default' user cannot be removed") }
             let found = Set<String>(names.filter { users[$0] != nil })
-            for name in found { lines[name] = files[name] == nil ? nil : "" }
+            for name in names where found.contains(name) || bases?[name] != nil {
+                // A user with a base may still be in the files of other nodes.
+                lines[name] = files[name] == nil && bases?[name] == nil ? nil : ""
+                setBase(of: name, to: nil)
+            }
             reply = .integer(Int64(found.count))
         case .set(let name, let rules):
             var definition: UserDefinition = users[name]?.definition ?? UserDefinition(name: name)
@@ -56,6 +98,7 @@ package struct UserChanges: Codable, Hashable, Sendable {
                 throw RequestError("ERR Error in ACL SETUSER: a name or a pattern has a space or a parenthesis that an ACL file can't hold")
             }
             lines[name] = line
+            setBase(of: name, to: files[name])
             guard lines.reduce(0, { $0 + $1.key.utf8.count + $1.value.utf8.count }) <= Self.totalLineBytesMax else {
                 throw RequestError(
                     "ERR the changed users would take more than \(Self.totalLineBytesMax) bytes: move some into the users' file")

@@ -7,11 +7,20 @@ package struct Users: Sendable {
     private let byName: [String: User]
     /// Whether no users are defined, in which case every client may do everything.
     package let hasNoConfiguredUsers: Bool
+    /// Why the node refuses every client, whatever its password. Nil for users that come from files and commands.
+    private(set) var lockOutReason: String?
 
     /// The users of a cluster that defines none: every client is `default`, which needs no password and may do everything.
     package static let unrestricted = Users(
         ["default": User(UserDefinition(name: "default", isEnabled: true, acceptsAnyPassword: true, rootSelector: .unrestricted))],
         hasNoConfiguredUsers: true)
+
+    /// Users that let nobody in. Clients get `reason` with their error.
+    package static func lockedOut(because reason: String) -> Users {
+        var users = Users(["default": User(UserDefinition(name: "default"))], hasNoConfiguredUsers: false)
+        users.lockOutReason = reason
+        return users
+    }
 
     private init(_ byName: [String: User], hasNoConfiguredUsers: Bool) {
         self.byName = byName
@@ -88,6 +97,9 @@ package struct Users: Sendable {
 
     package var needsLogin: Bool { unauthenticatedClientUser == nil }
 
+    /// Whether a client may do everything without a password.
+    package var isOpen: Bool { unauthenticatedClientUser?.isUnrestricted == true }
+
     /// Whether no user can log in, because each is `off` or has no password.
     package var locksEverybodyOut: Bool {
         !byName.values.contains { $0.isEnabled && ($0.acceptsAnyPassword || !$0.passwordHashes.isEmpty) }
@@ -95,7 +107,7 @@ package struct Users: Sendable {
 
     /// Whether ACLs can deny anything. False only if the sole user is `default` with all rights and no password, as when no users are
     /// defined.
-    package var restrictsAnybody: Bool { byName.count > 1 || needsLogin || unauthenticatedClientUser?.isUnrestricted != true }
+    package var restrictsAnybody: Bool { byName.count > 1 || !isOpen }
 
     /// The user of a client that has not authenticated. Nil if authentication is required.
     var unauthenticatedClientUser: User? { byName["default"].flatMap { $0.isEnabled && $0.acceptsAnyPassword ? $0 : nil } }

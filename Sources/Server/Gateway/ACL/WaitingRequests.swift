@@ -40,7 +40,7 @@ struct WaitingRequests {
 extension ClientHandler {
     /// Fails this connection's request that waits for the node to load its ACL users. Does nothing if the request arrived after `time`.
     func failCommandAwaitingUsers(ifReceivedBy time: NIODeadline) {
-        guard waitingRequests.actionWaitingToStart?.mayReadOrWriteData == true, let client, client.lastRequestAt <= time else { return }
+        guard waitingRequests.actionWaitingToStart?.needsClusterUsers == true, let client, client.lastRequestAt <= time else { return }
         waitingRequests.actionWaitingToStart = .error(
             "UNAVAILABLE this node has not reached its cluster yet, and nothing has happened: decree status says what is missing")
         scheduleProcessing()

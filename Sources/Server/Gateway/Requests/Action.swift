@@ -85,6 +85,9 @@ enum Action {
         }
     }
 
+    /// Whether the request has to wait while the node does not know the cluster's users.
+    var needsClusterUsers: Bool { if case .changeSubscriptions = self { true } else { mayReadOrWriteData } }
+
     /// Whether the gateway answers the request itself, without asking a shard.
     var isAnsweredByGateway: Bool {
         switch self {

@@ -6,7 +6,7 @@ package import DecreeSharding
 package struct LoginPreview {
     /// A client needs neither a password nor a certificate.
     package let isOpen: Bool
-    /// The user `default` does not follow the files.
+    /// The password of `default` does not follow the files.
     package let isDefaultOverridden: Bool
     package let usesPasswordVariable: Bool
 
@@ -20,7 +20,7 @@ package struct LoginPreview {
         } catch { throw .configuration("\(error)") }
         let changes = try NodeUsers.copy(in: directory) ?? UserChanges()
         isOpen = !cluster.needsClientCertificates && !changes.applied(to: users).needsLogin
-        isDefaultOverridden = changes.changedUserNames.contains("default")
+        isDefaultOverridden = changes.overridesDefaultLogin(of: users)
         usesPasswordVariable = sources.contains(.environmentVariable(Secret.passwordVariable))
     }
 }

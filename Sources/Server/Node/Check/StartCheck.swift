@@ -16,7 +16,9 @@ package struct StartCheck {
     package init(configurationPath: String, nodeName: String?, directory: String?) {
         do throws(ExitFailure) {
             guard let nodeName else {
-                findings = ClusterFindings.all(of: try ClusterFile.cluster(at: configurationPath))
+                let cluster = try ClusterFile.cluster(at: configurationPath)
+                if cluster.users == nil { try Self.refuseOpenAccess(to: cluster, files: .unrestricted, users: .unrestricted) }
+                findings = ClusterFindings.all(of: cluster) + Self.peers(of: cluster)
                 return
             }
             let own = try directory.map { directory throws(ExitFailure) in
@@ -31,9 +33,8 @@ package struct StartCheck {
             let ports = directoryFindings?.isInUse == true ? [] : Self.ports(of: node, cluster.settings) + Self.socket(of: node)
             // The order is that of a node's start, so the first problem is the one that would end the node.
             findings =
-                ClusterFindings.all(of: cluster) + [access] + (directoryFindings?.all ?? []) + ports + [
-                    Self.openFiles(cluster, node, directory: directory ?? "")
-                ]
+                ClusterFindings.all(of: cluster) + [access] + Self.peers(of: cluster) + (directoryFindings?.all ?? []) + ports
+            findings.append(Self.openFiles(cluster, node, directory: directory ?? ""))
         } catch {
             findings = [.problem(error)]
         }
@@ -70,10 +71,20 @@ package struct StartCheck {
             try protections.checkUsers(files: users, users: effective)
             try protections.checkEncryption(cluster.encryption, users: effective)
         }
+        try refuseOpenAccess(to: cluster, files: users, users: effective)
         let encryption = files.encryption == nil ? "connections are not encrypted" : "connections are encrypted"
         if effective.locksEverybodyOut { return .note("\(encryption), and \(AccessFiles.lockOutText)") }
-        return users.hasNoConfiguredUsers
-            ? .note("\(encryption), and \(AccessFiles.openText(node))") : .intact("\(encryption), and clients need a user")
+        guard effective.isOpen else { return .intact("\(encryption), and clients need a user") }
+        return cluster.needsClientCertificates
+            ? .intact("\(encryption), and clients need a certificate") : .note("\(encryption), and \(AccessFiles.openText(node))")
+    }
+
+    private static func refuseOpenAccess(to cluster: ClusterDescription, files: Users, users: Users) throws(ExitFailure) {
+        try PasswordGuard(cluster, login: .followsFiles).checkRunning(with: files, users: users)
+    }
+
+    private static func peers(of cluster: ClusterDescription) -> [CheckFinding] {
+        cluster.peerWarning(of: cluster.nodes).map { [.note($0)] } ?? []
     }
 
     /// One finding for each port that the node opens.

@@ -45,6 +45,6 @@ struct DirectoryClaim: Sendable {
     /// The ID is durable before the map has it.
     private func ownID() throws(ExitFailure) -> String {
         if !FileLookup.mayExist(path) { try OutputFile.write(hexadecimal(UInt64.random(in: .min ... .max)) + "\n", to: path) }
-        return String(try FileText.read(path).prefix(16))
+        do { return String(try FileText.read(path).prefix(16)) } catch { throw .inputOutput("\(error)") }
     }
 }

@@ -78,6 +78,7 @@ extension MapFollower {
     private func checkedConfiguration(for sent: ParsedFile) async throws(ExitFailure) -> NodeConfiguration {
         let next: NodeConfiguration = try configuration.changed(to: sent)
         try await checkAccess(of: next)
+        try await requireUsers(for: next)
         return next
     }
 
@@ -88,6 +89,7 @@ extension MapFollower {
     }
 
     private func set(_ map: ClusterMap, atEpoch expected: String) async throws(ExitFailure) {
+        try await users.checkClientsAreAdmitted()
         let former = try await current()
         // The answer to an earlier attempt may have been lost.
         if former.epoch == map.epoch, former.rows == map.rows { return }

@@ -109,6 +109,7 @@ actor MapFollower {
     func adopt(_ changed: NodeConfiguration, map: ClusterMap? = nil, edit: ParsedFile? = nil) async throws(ExitFailure) {
         var next = changed
         let former = configuration.node
+        try await requireUsers(for: next)
         do throws(ExitFailure) {
             // The ports move first, so the node stores only what it could start with. The files come before any new replica, so a restart knows its shard.
             try await runtime.movePorts(from: former, to: next.node)
@@ -127,6 +128,7 @@ actor MapFollower {
         let cluster = next.cluster.withSettings(of: started)
         await runtime.use(cluster, fileText: next.text)
         await users.use(cluster)
+        if former != next.node, let warning = cluster.peerWarning(of: [next.node]) { parts.log.warning("\(warning)") }
         if former.http.map(former.listening) != next.node.http.map(next.node.listening) {
             await port?.stop()
             port = MonitoringPort(next, parts, runtime)
@@ -134,9 +136,20 @@ actor MapFollower {
         port?.use(cluster)
     }
 
+    /// Throws if the addresses of `next` would serve everybody. Its `tls` does not count, since the ports move before a restart.
+    func requireUsers(for next: NodeConfiguration) async throws(ExitFailure) {
+        let cluster = next.cluster.withSettings(of: started)
+        do throws(ExitFailure) { try await users.check(cluster) } catch {
+            guard next.cluster.users != nil else { throw error }
+            // The file has got its users since the node last read it.
+            let files = try AccessFiles.read(next.path, next.cluster, next.node).users
+            try await users.use(files: files, needsClientCertificates: next.cluster.needsClientCertificates)
+        }
+    }
+
     /// Throws unless the node can read the certificates and the users of `next`, and may take them up.
     func checkAccess(of next: NodeConfiguration) async throws(ExitFailure) {
-        try await users.check(files: try AccessFiles.read(next.path, next.cluster, next.node).users, encryption: next.cluster.encryption)
+        try await users.check(files: try AccessFiles.read(next.path, next.cluster, next.node).users, of: next.cluster)
     }
 
     /// A restart within the process reads the files again, without the checks of the command line.

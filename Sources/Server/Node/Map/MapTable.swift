@@ -12,8 +12,9 @@ import DecreeStorage
 struct MapTable: Sendable {
     private let runtime: NodeRuntimeHandle
 
-    /// `ClusterRows` does not list it, so a change of the users is none of the map.
-    private static let usersKey: String = StoredACLUsers.clusterMapKey
+    /// `ClusterRows` does not list these rows, so a change of them is none of the map.
+    static let usersKey: String = StoredACLUsers.clusterMapKey
+    static let protectionKey: String = "protection"
 
     init(_ runtime: NodeRuntimeHandle) { self.runtime = runtime }
 
@@ -43,24 +44,21 @@ struct MapTable: Sendable {
     /// Records `id` as the node's directory, unless the map has one. Returns the recorded one.
     func claimDirectory(_ id: String, of node: NodeID) async throws(ExitFailure) -> String {
         let key = MapRows.directoryKey(of: node)
-        if let recorded = try await value(of: key, isLocal: false) { return recorded }
-        guard case .success(true) = await replace(key, from: nil, with: id) else {
-            throw .unavailable("the map has not taken the directory")
-        }
+        if let recorded = try await values(of: [key], isLocal: false)[key] { return recorded }
+        guard case .success(true) = await replace(row: key, nil, with: id) else { throw .unavailable("the map has not taken the directory") }
         return id
     }
 
     func setDirectory(_ id: String, of node: NodeID) async throws(ExitFailure) { try await set(MapRows.directoryKey(of: node), to: id) }
 
-    func users(isLocal: Bool) async throws(ExitFailure) -> String? { try await value(of: Self.usersKey, isLocal: isLocal) }
-
-    /// A compare-and-swap. The error says whether it may have happened.
-    func replaceUsers(_ former: String?, with next: String) async -> Result<Bool, RequestError> {
-        await replace(Self.usersKey, from: former, with: next)
+    /// The rows with `UserChanges` and `ClusterProtection`.
+    func access(isLocal: Bool) async throws(ExitFailure) -> (users: String?, protection: String?) {
+        let values = try await values(of: [Self.usersKey, Self.protectionKey], isLocal: isLocal)
+        return (values[Self.usersKey], values[Self.protectionKey])
     }
 
-    private func value(of key: String, isLocal: Bool) async throws(ExitFailure) -> String? {
-        try MapRows.values(of: [key], in: await runtime.execute(.map(MapRows.query([key]), isLocal: isLocal)))[key]
+    private func values(of keys: [String], isLocal: Bool) async throws(ExitFailure) -> [String: String] {
+        try MapRows.values(of: keys, in: await runtime.execute(.map(MapRows.query(keys), isLocal: isLocal)))
     }
 
     private func set(_ key: String, to value: String) async throws(ExitFailure) {
@@ -69,7 +67,8 @@ struct MapTable: Sendable {
         if case .failed = reply { throw MapRows.failure(reply) }
     }
 
-    private func replace(_ name: String, from former: String?, with next: String) async -> Result<Bool, RequestError> {
+    /// A compare-and-swap. The error says whether it may have happened.
+    func replace(row name: String, _ former: String?, with next: String) async -> Result<Bool, RequestError> {
         let key: Key = Array(name.utf8)
         let transaction = Transaction(
             conditions: [], expected: [ExpectedRow(key: key, content: former.map { .string(Array($0.utf8)) }, expiresAt: nil)],

@@ -18,6 +18,7 @@ actor NodeUsers {
     private let runtime: NodeRuntimeHandle
     private var passwordGuard: PasswordGuard
     private let protections: Protections
+    private var protection: NodeProtection
     private let log: Logger
     private var files: Users
     private var changes: UserChanges
@@ -25,14 +26,19 @@ actor NodeUsers {
     private var isNew: Bool
     /// The node has only its file, which may name shards that are gone. Its gateway waits for this too.
     private var awaitsShards: Bool
+    /// The cluster may have got users while this open node was down. Its gateway waits for the map, up to `protectionWaitMax`.
+    private var awaitsProtection: Bool
     private var lacksCopy: Bool
+    private var wasLockedOut: Bool = false
 
     /// Other nodes' requests may come in between.
     private static let attemptsMax: Int = 20
+    /// After this time, an open cluster serves without its map.
+    private static let protectionWaitMax: Duration = .seconds(1)
 
     init(
-        files: Users, changes: UserChanges, isNew: Bool, awaitsShards: Bool, directory: String, passwordGuard: PasswordGuard,
-        _ runtime: NodeRuntimeHandle, log: Logger
+        files: Users, changes: UserChanges, isNew: Bool, awaitsShards: Bool, awaitsProtection: Bool, directory: String,
+        passwordGuard: PasswordGuard, protection: NodeProtection, _ runtime: NodeRuntimeHandle, log: Logger
     ) {
         self.files = files
         self.changes = changes
@@ -44,6 +50,8 @@ actor NodeUsers {
         self.log = log
         self.isNew = isNew
         self.awaitsShards = awaitsShards
+        self.awaitsProtection = awaitsProtection
+        self.protection = protection
     }
 
     static func path(_ directory: String) -> String { "\(directory)/\(ClusterDescription.mapName)/users.json" }
@@ -72,12 +80,22 @@ actor NodeUsers {
     }
 
     /// The event loop gets the users before another call can change them, so it ends with the newest.
-    private func useCurrent() async { if !isNew { try? await runtime.use(changes.applied(to: files), endsWait: !awaitsShards)?.get() } }
+    private func useCurrent() async {
+        guard !isNew else { return }
+        let isLockedOut = isLockedOut
+        if isLockedOut, !wasLockedOut { log.error("refuses all clients, since \(NodeProtection.lockOutReason)") }
+        wasLockedOut = isLockedOut
+        try? await runtime.use(protection.admitted(changes.applied(to: files)), endsWait: !awaitsShards && !awaitsProtection)?.get()
+    }
+
+    private var isLockedOut: Bool { protection.locksOut(changes.applied(to: files)) }
 
     func shardsAreKnown() async { if exchange(&awaitsShards, with: false) { await useCurrent() } }
 
     /// Reads the map once a second, until the task is cancelled. A notice of the node that has changed it is usually sooner.
     func watch() async {
+        async let _: Void = limitWaitForProtection()
+        await useCurrent()
         var hasRead: Bool = false
         repeat {
             if hasRead, await refresh(isLocal: true) { continue }
@@ -85,44 +103,98 @@ actor NodeUsers {
         } while (try? await Task.sleep(for: .milliseconds(hasRead ? 1000 : 20))) != nil
     }
 
-    /// Returns whether the map has answered.
+    private func limitWaitForProtection() async {
+        guard (try? await Task.sleep(for: Self.protectionWaitMax)) != nil, exchange(&awaitsProtection, with: false) else { return }
+        await useCurrent()
+    }
+
+    /// Returns whether the node is current with the map.
     private func refresh(isLocal: Bool) async -> Bool {
-        let stored: String?
-        do { stored = try await MapTable(runtime).users(isLocal: isLocal) } catch { return false }
+        let table = MapTable(runtime)
+        guard let (stored, protectionRow) = try? await table.access(isLocal: isLocal) else { return false }
         if let stored { await follow(stored) }
         // A map that has begun again lacks the changes, and new nodes would do without them.
         if stored == nil, !isLocal, changes.version > 0 {
-            guard case .success = await MapTable(runtime).replaceUsers(nil, with: JSONText.of(changes)) else { return false }
+            guard case .success = await table.replace(row: MapTable.usersKey, nil, with: JSONText.of(changes)) else { return false }
         }
-        if exchange(&isNew, with: false) { await useCurrent() }
+        // After a failure, the next read tries again.
+        if let stored, Self.decoded(stored) == changes, let next = changes.addingBases(from: files).map(JSONText.of),
+            case .success(true) = await table.replace(row: MapTable.usersKey, stored, with: next)
+        {
+            await follow(next)
+        }
+        guard await agree(onProtection: protectionRow, isLocal: isLocal) else { return false }
+        guard isNew || awaitsProtection || isLockedOut != wasLockedOut else { return true }
+        isNew = false
+        awaitsProtection = false
+        await useCurrent()
         return true
     }
 
+    /// Writes this node's state into the map's row, and takes up the result. Returns false if the row has to be read again.
+    private func agree(onProtection row: String?, isLocal: Bool) async -> Bool {
+        let found = protection.decoded(row)
+        let next = protection.updating(found, of: passwordGuard.cluster.nodes.map(\.name))
+        // A local replica may be behind, so only the leader's row changes anything.
+        guard !isLocal else { return next == found && protection.isCurrent(with: found) }
+        guard next != found else {
+            protection.follow(found)
+            return true
+        }
+        let wasProtected = protection.isProtected
+        switch await MapTable(runtime).replace(row: MapTable.protectionKey, row, with: JSONText.of(next)) {
+        // The node is protected or has been opened on purpose, so it may serve even if the map can't be written.
+        case .failure: return true
+        case .success(false): return false
+        case .success(true):
+            // The files may have changed during the write.
+            if protection.isProtected == wasProtected { protection.follow(next) }
+            await runtime.tellPeers(.users)
+            return true
+        }
+    }
+
+    /// Throws if the node has let a client in before it knew the map, and refuses all clients now.
+    func checkClientsAreAdmitted() async throws(ExitFailure) {
+        if isNew || awaitsProtection { _ = await refresh(isLocal: false) }
+        if isLockedOut { throw .configuration(NodeProtection.lockOutReason) }
+    }
+
     func use(_ cluster: ClusterDescription) { passwordGuard.cluster = cluster }
+
+    /// Throws if the node's users must not serve at the addresses of `cluster`.
+    func check(_ cluster: ClusterDescription) throws(ExitFailure) {
+        try PasswordGuard(cluster, login: passwordGuard.login).checkRunning(with: files, users: changes.applied(to: files))
+    }
 
     /// Throws if these users must not replace those of the former files.
     func check(files next: Users) throws(ExitFailure) {
         let users = changes.applied(to: next)
         if let refusal = passwordGuard.refusal(ofChangeTo: users, from: changes.applied(to: files)) { throw .configuration(refusal) }
         try protections.checkUsers(files: next, users: users, hasHadUsers: files.restrictsAnybody)
+        try passwordGuard.checkRunning(with: next, users: users)
     }
 
     /// Throws if the node must not start again with these files.
-    func check(files next: Users, encryption: EncryptionSettings?) throws(ExitFailure) {
+    func check(files next: Users, of cluster: ClusterDescription) throws(ExitFailure) {
         try check(files: next)
-        try protections.checkEncryption(encryption, users: changes.applied(to: next))
+        let users = changes.applied(to: next)
+        try protections.checkEncryption(cluster.encryption, users: users)
+        try PasswordGuard(cluster, login: passwordGuard.login).checkRunning(with: next, users: users)
     }
 
-    func use(files: Users) async throws(ExitFailure) {
+    /// - Parameter needsClientCertificates: what the files say. It holds from the next start on, which `decree apply` must be able to ask for.
+    func use(files: Users, needsClientCertificates: Bool) async throws(ExitFailure) {
         try check(files: files)
         self.files = files
+        protection.use(isProtected: !files.isOpen || needsClientCertificates || passwordGuard.cluster.needsClientCertificates)
         do { try protections.record(files: files) } catch { log.error("\(Protections.unrecordedText): \(error)") }
         await useCurrent()
         log.notice("the users have been read again")
         if changes.applied(to: files).locksEverybodyOut { log.warning("\(AccessFiles.lockOutText)") }
         guard !changes.changedUserNames.isEmpty else { return }
-        log.warning(
-            "ACL SETUSER or DELUSER overrides the files for \(changes.changedUserNames.prefix(8).joined(separator: ", ")), until ACL LOAD")
+        let names = changes.changedUserNames.prefix(8).joined(separator: ", ")
+        log.warning("what ACL SETUSER or DELUSER has changed overrides the files for \(names), until ACL LOAD")
     }
 
     /// Does nothing with changes that are no newer than the copy.
@@ -148,10 +220,11 @@ actor NodeUsers {
         if isNew, await !refresh(isLocal: false) || changes.version > 0 {
             return .refused("TRYAGAIN this node has only just got to know its users")
         }
+        do { try await checkClientsAreAdmitted() } catch { return .refused("NOAUTH \(error)") }
         let table = MapTable(runtime)
         for _ in 0..<Self.attemptsMax {
             let stored: String?
-            do { stored = try await table.users(isLocal: false) } catch { return .refused("UNAVAILABLE \(error)") }
+            do { stored = try await table.access(isLocal: false).users } catch { return .refused("UNAVAILABLE \(error)") }
             guard await !runtime.hasNode(below: .v3) else {
                 return .refused("ERR a node of an earlier release would not know of the change: upgrade all nodes, or edit the users' file")
             }
@@ -167,7 +240,7 @@ actor NodeUsers {
                 return .refused("ERR the rule \(rule.prefix(128)) needs decree \(FeatureLevel.v4.release): upgrade all nodes first")
             }
             let text: String = JSONText.of(next)
-            switch await table.replaceUsers(stored, with: text) {
+            switch await table.replace(row: MapTable.usersKey, stored, with: text) {
             case .failure(let failure): return .refused(failure.text)
             case .success(false): continue
             case .success(true):

@@ -1,21 +1,34 @@
+import DecreeClusterFile
 package import DecreeGateway
 package import DecreeSharding
 
-/// Keeps a node from losing its password while it runs, by `ACL LOAD` or by a change of its files.
+/// Keeps a node from serving the network without a password by accident: at its start, by `ACL LOAD`, or by a change of its files.
 package struct PasswordGuard: Sendable {
     /// The cluster as the node runs it now. It may have grown beyond loopback.
     var cluster: ClusterDescription
-    /// True for a single node without `--no-password`. It would not start with open users, unlike a node with a cluster file.
-    private let needsPassword: Bool
+    let login: LoginRule
 
-    package init(_ cluster: ClusterDescription, needsPassword: Bool) {
+    package init(_ cluster: ClusterDescription, login: LoginRule) {
         self.cluster = cluster
-        self.needsPassword = needsPassword
+        self.login = login
+    }
+
+    /// Why the cluster must not run with these files. Nil if it may. `users` are `files` with the changes of `ACL SETUSER`.
+    package func refusal(ofRunningWith files: Users, users: Users) -> String? {
+        guard login != .mayBeOpen, files.hasNoConfiguredUsers, !users.needsLogin, let address = cluster.exposedAddress else { return nil }
+        return "the cluster file has no users, so everybody who reaches \(address) could read and write: add 'users: |', and below it "
+            + "'user default on password-env=DECREE_PASSWORD ~* &* +@all'. To allow open access, write nopass in place of the password"
+    }
+
+    func checkRunning(with files: Users, users: Users) throws(ExitFailure) {
+        if let refusal = refusal(ofRunningWith: files, users: users) { throw .configuration(refusal) }
     }
 
     /// The error for `ACL LOAD`. Nil if the users of the files may replace the current ones. It may look up the nodes' names.
     package func refusal(ofLoading files: Users, over current: Users) -> String? {
-        guard opens(files, over: current) else { return nil }
+        guard opens(files, over: current) else {
+            return current.needsLogin ? refusal(ofRunningWith: files, users: files).map { "ERR \($0)" } : nil
+        }
         let exposed: Address? = cluster.nodes.map { $0.listening(for: $0.client) }.first { !PortCheck.isLoopback($0) }
         return exposed.map {
             "ERR everybody who reaches \($0) could read and write after ACL LOAD: give the user default a password in the files or by "
@@ -31,11 +44,8 @@ package struct PasswordGuard: Sendable {
             + "'user default on password-env=DECREE_PASSWORD ~* &* +@all' to each cluster file, or start the node with --no-password"
     }
 
+    /// A single node needs `--no-password` even for files that say `nopass`, unlike a node with a cluster file.
     private func opens(_ next: Users, over current: Users) -> Bool {
-        needsPassword && current.needsLogin && !next.needsLogin && !cluster.needsClientCertificates
+        login == .keepsPassword && current.needsLogin && !next.needsLogin && !cluster.needsClientCertificates
     }
-}
-
-extension ClusterDescription {
-    var needsClientCertificates: Bool { encryption.map { $0.clientsNeedCertificates && !$0.acceptsPlain } ?? false }
 }

@@ -9,10 +9,13 @@ import Glibc
 ///
 /// Each protection is an empty file in the node's directory, so a full disk or a damaged block can't change the record.
 struct Protections: Sendable {
-    private enum Kind: String {
+    enum Kind: String {
         case users = "had-users"
         case encryption = "had-tls"
         case clientCertificates = "had-client-certificates"
+        /// These two belong to `NodeProtection`.
+        case nodeProtection = "node-was-protected"
+        case clusterProtection = "cluster-is-protected"
     }
 
     static let unrecordedText = "a later start would not notice if the node's files lost their users or tls"
@@ -46,14 +49,14 @@ struct Protections: Sendable {
         try record(.clientCertificates, isInForce: settings?.acceptsPlain == false && settings?.clientsNeedCertificates == true)
     }
 
-    private func record(_ kind: Kind, isInForce: Bool) throws(ExitFailure) {
+    func record(_ kind: Kind, isInForce: Bool) throws(ExitFailure) {
         guard has(kind) != isInForce else { return }
         if isInForce { return try OutputFile.write("", to: path(kind)) }
         guard unlink(path(kind)) == 0 else { throw OutputFile.failure("delete", path(kind)) }
         try OutputFile.syncDirectory(of: path(kind))
     }
 
-    private func has(_ kind: Kind) -> Bool { FileLookup.mayExist(path(kind)) }
+    func has(_ kind: Kind) -> Bool { FileLookup.mayExist(path(kind)) }
 
     private func path(_ kind: Kind) -> String { "\(directory)/\(ClusterDescription.mapName)/\(kind.rawValue)" }
 

@@ -18,7 +18,7 @@ package enum Readiness {
 
         var lines: [String] {
             shards.map { "\($0.name): \($0.doubt)" }
-                + (awaitsUsers ? ["this new node has yet to learn the cluster's users and shards"] : [])
+                + (awaitsUsers ? ["this node has yet to learn the cluster's users and shards, or its files lack the users"] : [])
         }
     }
 

@@ -36,7 +36,7 @@ struct AccessFiles: Sendable {
         } catch { throw .configuration("\(error)") }
     }
 
-    /// The warning for a cluster without users.
+    /// The warning for a cluster that asks for no password.
     static func openText(_ node: NodeDescription) -> String { "everybody who reaches \(node.client) may read and write everything" }
 
     static let lockOutText = "no user can log in, so every client and tool is refused: add a user that is on and has a password"
@@ -83,7 +83,7 @@ struct AccessFiles: Sendable {
 
     /// The result of a reload.
     enum Change: Sendable {
-        case users(Users, warnings: [String])
+        case users(Users, needsClientCertificates: Bool, warnings: [String])
         case certificates
         case problem(String)
     }
@@ -108,7 +108,8 @@ struct AccessFiles: Sendable {
             userStamps = userPaths.map(FileStamp.init)
             do throws(ConfigurationProblem) {
                 let cluster = try ClusterFile.load(path: configurationPath)
-                await changed(.users(try users(cluster), warnings: Self.warnings(of: cluster, at: configurationPath)))
+                let warnings = Self.warnings(of: cluster, at: configurationPath)
+                await changed(.users(try users(cluster), needsClientCertificates: cluster.needsClientCertificates, warnings: warnings))
             } catch { await changed(.problem("the users stay as they were: \(error)")) }
         }
     }

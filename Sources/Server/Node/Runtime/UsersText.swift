@@ -28,21 +28,20 @@ struct UsersText {
 
     /// With the passwords of this process's variables and this machine's files.
     func users() throws(ConfigurationProblem) -> Users {
-        try parsed { text throws(UsersFileError) in try Users(text: text) { try password(from: $0) } }
+        try refusePlaceholders()
+        return try parsed { text throws(UsersFileError) in try Users(text: text) { try password(from: $0) } }
     }
 
-    func passwordSources() throws(ConfigurationProblem) -> [PasswordSource] { try parsed(by: Users.passwordSources) }
+    func passwordSources() throws(ConfigurationProblem) -> [PasswordSource] {
+        try refusePlaceholders()
+        return try parsed(by: Users.passwordSources)
+    }
 
     /// Whether the lines let no user log in. This needs none of the passwords.
     var locksEverybodyOut: Bool { (try? Users(text: text) { _ in "" })?.locksEverybodyOut == true }
 
     /// Warns of passwords that are probably not what the operator thinks. The warnings do not show them, since they may be meant.
-    var passwordWarnings: [String] {
-        let placeholders = placeholderLines.map {
-            "\(path):\($0): '>$…' is the password itself, with its $: for a variable, write password-env=NAME"
-        }
-        return placeholders + ((try? passwordSources()) ?? []).compactMap(warning)
-    }
+    var passwordWarnings: [String] { ((try? passwordSources()) ?? []).compactMap(warning) }
 
     var passwordPaths: [String] {
         ((try? passwordSources()) ?? []).compactMap { source -> String? in
@@ -53,19 +52,23 @@ struct UsersText {
         }
     }
 
-    /// The numbers of the lines with a password such as `>${NAME}`, `>$(NAME)` or `>$NAME`, which nothing expands.
-    private var placeholderLines: [Int] {
-        let lines: [Substring] = text.split(omittingEmptySubsequences: false, whereSeparator: \.isNewline)
-        return lines.enumerated().compactMap { index, line -> Int? in
-            let words: [Substring] = line.split(whereSeparator: \.isWhitespace)
-            return words.first?.lowercased() == "user" && words.contains(where: Self.isPlaceholder) ? firstLine + index : nil
+    /// Nothing expands a placeholder, so everybody who has seen the template would know the password.
+    private func refusePlaceholders() throws(ConfigurationProblem) {
+        for (index, line) in text.split(omittingEmptySubsequences: false, whereSeparator: \.isNewline).enumerated() {
+            let words = line.split(whereSeparator: \.isWhitespace)
+            guard words.first?.lowercased() == "user", words.dropFirst(2).contains(where: Self.isPlaceholder) else { continue }
+            throw ConfigurationProblem(
+                file: path, line: firstLine + index,
+                text: "a password is empty or names a variable, which nothing expands: write password-env=NAME, "
+                    + "or its SHA-256 as #HASH if you mean these characters")
         }
     }
 
+    /// Matches `>$NAME`, a password with `${NAME}`, `$(NAME)` or `{{NAME}}`, and the bare `>` that a template leaves of an unset variable.
     private static func isPlaceholder(_ rule: Substring) -> Bool {
-        let password: String = rule.dropFirst().filter { $0 != "\"" && $0 != "'" }
-        guard rule.first == ">", password.first == "$", let first = password.dropFirst().first else { return false }
-        return first == "{" || first == "(" || password.dropFirst().allSatisfy { $0.isUppercase || $0.isNumber || $0 == "_" }
+        guard rule.first == ">" else { return false }
+        let password = String(rule.dropFirst()).filter { $0 != "\"" && $0 != "'" }
+        return password.isEmpty || password.contains(/^\$[A-Z_][A-Z0-9_]*$|^\$[{(]|\$\{\w+\}|\$\(\w+\)|\{\{.+\}\}/)
     }
 
     private func password(from source: PasswordSource) throws(ExitFailure) -> String {

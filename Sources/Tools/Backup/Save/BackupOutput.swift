@@ -22,7 +22,7 @@ enum BackupOutput {
     }
 
     private static func write(directory: String, _ fill: (String) throws -> Void) throws {
-        let isNew: Bool = mkdir(directory, 0o755) == 0
+        let isNew: Bool = mkdir(directory, 0o750) == 0
         guard isNew || errno == EEXIST else { throw OutputFile.failure("make", directory) }
         if isNew { try OutputFile.syncName(ofDirectory: directory) }
         let lock: Int32 = open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC)

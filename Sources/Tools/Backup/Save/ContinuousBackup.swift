@@ -67,6 +67,7 @@ package final class ContinuousBackup {
             let lock = try NodeDirectoryLock(directory: out)
             defer { lock.release() }
             printNow("using \(status.title(access))")
+            DataPermissions.restrict(names.filter(FollowManifest.isGeneration), in: out).map(printWarning)
             try resume(status)
             // They may be what has filled the disk.
             try deleteOldGenerations()

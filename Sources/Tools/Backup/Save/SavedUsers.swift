@@ -104,7 +104,7 @@ package struct SavedUsers {
     private mutating func take(_ next: UserChanges) { if next.version > version { changes = next } }
 
     package func write(in directory: String, named name: String = SavedUsers.name) throws(ExitFailure) {
-        let file = try OutputFile("\(directory)/\(name)", mode: names.isEmpty ? 0o644 : 0o600)
+        let file = try OutputFile("\(directory)/\(name)", mode: names.isEmpty ? 0o640 : 0o600)
         try file.write(Array(CheckedJSON.adding(to: JSONText.of(changes)).utf8))
         try file.finish()
     }

@@ -27,7 +27,10 @@ package struct StandardStream {
         guard !sharesFileWithMessages else { throw .usage("standard error goes into the stream, and would damage it: leave out 2>&1") }
         signal(SIGPIPE, SIG_IGN)
         StandardOutput.reserveForData()
-        return StandardStream(descriptor: STDOUT_FILENO)
+        let stream = StandardStream(descriptor: STDOUT_FILENO)
+        // A shell creates the file of a redirection by its umask.
+        stream.restrict(to: 0o770)
+        return stream
     }
 
     private static var sharesFileWithMessages: Bool {
@@ -61,10 +64,10 @@ package struct StandardStream {
         try failing { while let chunk = try file.read(upToCount: Self.chunkBytes), !chunk.isEmpty { try write(Array(chunk)) } }
     }
 
-    /// Leaves the output to its owner, if it is a file of this user.
-    func protect() {
+    /// Takes all other permissions from the output, if it is a file of this user.
+    func restrict(to permissions: mode_t) {
         var status = stat()
-        if fstat(descriptor, &status) == 0, status.st_mode & S_IFMT == S_IFREG { fchmod(descriptor, status.st_mode & 0o700) }
+        if fstat(descriptor, &status) == 0, status.st_mode & S_IFMT == S_IFREG { fchmod(descriptor, status.st_mode & permissions) }
     }
 
     /// Makes the output durable, if it is a file. A pipe or a socket answers `EINVAL`.

@@ -97,7 +97,7 @@ package struct SingleNode {
         let login = try LoginPreview(cluster, configurationPath: path, directory: node.directory)
         let source: String = login.isDefaultOverridden ? "ACL SETUSER default holds until ACL LOAD" : "\(path) decides about the users"
         // Beside an operator's own users, the variable may only be meant for commands.
-        let expectsPassword: Bool = settings.login == .password && (cluster.users == nil || hasOwnUsers)
+        let expectsPassword: Bool = cluster.users == nil || (settings.login == .password && hasOwnUsers)
         let isExposed: Bool = (expectsPassword || (settings.host != nil && followsOptions)) && !PortCheck.isLoopback(address)
         if isExposed, login.isOpen, settings.login != .open {
             let takesPassword: Bool = followsOptions && cluster.users == nil && !login.isDefaultOverridden

@@ -1,0 +1,29 @@
+import DecreeStorage
+import Glibc
+
+/// Takes the permissions of other users from existing data. New files have none, but an earlier release or a copy may have left some.
+///
+/// It opens no file, so SQLite keeps its locks. A failure is only a warning, since some volumes have no permissions.
+package enum DataPermissions {
+    /// Deeper than any layout of ours. It ends a cycle of symbolic links.
+    private static let depthMax: Int = 6
+
+    /// Leaves these entries of the directory, and all that they contain, to owner and group. Returns a warning for the first failure.
+    package static func restrict(_ names: [String], in directory: String) -> String? {
+        names.flatMap { tree(at: "\(directory)/\($0)", depth: depthMax) }.compactMap(restrict).first
+    }
+
+    /// Leaves one file or directory to owner and group, unless it is shared as `/tmp` is. Returns a warning if that fails.
+    package static func restrict(_ path: String) -> String? {
+        var status = stat()
+        guard stat(path, &status) == 0, status.st_mode & 0o007 != 0, status.st_mode & S_ISVTX == 0,
+            chmod(path, status.st_mode & 0o7770) != 0, errno != ENOENT
+        else { return nil }
+        return "can't protect \(path): \(String(cString: strerror(errno))); other users may read values there, so run chmod -R o= on it"
+    }
+
+    private static func tree(at path: String, depth: Int) -> [String] {
+        let names = depth > 0 ? (try? FileLookup.names(in: path)) ?? [] : []
+        return [path] + names.flatMap { tree(at: "\(path)/\($0)", depth: depth - 1) }
+    }
+}
