@@ -30,7 +30,7 @@ private final class RowsInMemory: RowsView {
     func row(of key: Key) -> FoundRow? { key.starts(with: "job".utf8) ? FoundRow(content: .string([1]), expiresAt: nil) : table[key] }
     func element(at subkey: Bytes, of collection: UInt64) -> Bytes? { nil }
     func elements(in range: ElementRange, of collection: UInt64, limit: Int) -> [Element] { [] }
-    func withRows<Value>(_ body: (any ReadableRows) throws -> Value) throws -> Value { throw CancellationError() }
+    func withRows<Value>(_ body: (any ReadableRows) throws -> Value) throws -> Value { try body(MemoryRows()) }
 
     func answer(_ query: Query, _ machine: StateMachine) -> Outcome {
         switch query {

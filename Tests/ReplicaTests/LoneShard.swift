@@ -9,7 +9,7 @@ import DecreeSharding
 func bytes(_ text: String) -> [UInt8] { Array(text.utf8) }
 func set(_ key: String, _ value: String) -> Mutation { .write(SetString(key: bytes(key), value: bytes(value))) }
 
-private final class MemoryView: RowsView {
+final class MemoryView: RowsView {
     private let rows: MemoryRows?
 
     init(_ rows: MemoryRows?) { self.rows = rows }

@@ -273,4 +273,20 @@ import Testing
         (first.answer, second.answer) = (answer(0), answer(0))
         #expect(reply(to: .randomKey(isLocal: false)) == .outcome(.value(nil)))
     }
+
+    @Test func aRandomKeyIsFoundBehindManyShardsWhoseKeysHaveExpired() throws {
+        let descriptions = try "abcdefghijkl".map { name in
+            ShardDescription(id: ShardID(name: "\(name)"), name: "\(name)", keys: try KeyRange(text: "\(name)*"), preferredLeader: nil)
+        }
+        let shards = descriptions.map { _ in Shard() }
+        for shard in shards { shard.answer = { .outcome($0 == .query(.count) ? .integer(9) : .value(nil)) } }
+        shards.last?.answer = { .outcome($0 == .query(.count) ? .integer(1) : .value([7])) }
+        let router = Router(
+            cluster: ClusterDescription(name: "demo", nodes: [Self.node], shards: descriptions, settings: ClusterSettings()),
+            shards: shards, nodeDescriber: Describer(), random: { 3 },
+            clock: RouterClock(wallMilliseconds: { 0 }, now: { .zero }, runAfter: { $1() }))
+        var reply: ServiceReply?
+        router.execute(.randomKey(isLocal: false)) { reply = $0 }
+        #expect(reply == .outcome(.value([7])))
+    }
 }

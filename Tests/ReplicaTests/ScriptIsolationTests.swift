@@ -652,6 +652,7 @@ private final class Leader: ProcedurePort {
         #expect(
             try SessionCommand(bytes: #require(leader.shard.commands.last)).mutation
                 == .transaction(Transaction(conditions: [], commands: parts)))
+        #expect(try SessionCommand(bytes: #require(leader.shard.commands.last)).rules == .unrefusable)
     }
 
     @Test func theKeysThatAPatternFindsStayOutOfTheLog() throws {

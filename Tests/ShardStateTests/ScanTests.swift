@@ -47,7 +47,7 @@ import Testing
         let command = SessionCommand(
             session: Shard.session, sequence: slot, answeredBelow: slot, mutation: .transaction(scan), time: 9, answerBytesMax: 1 << 20,
             workMax: .max, rules: rules)
-        let page: Outcome = rules == .seventh ? .page(next: 0, keys: ["key3", "key30"].map(bytes)) : .page(next: 2, keys: [])
+        let page: Outcome = rules >= .seventh ? .page(next: 0, keys: ["key3", "key30"].map(bytes)) : .page(next: 2, keys: [])
         #expect(try table.apply(bytes: command.bytes, slot: slot, stamp: 1_000) == .transaction([page]))
     }
 

@@ -35,7 +35,7 @@ package protocol ReadableRows {
     var count: UInt64 { get }
     /// The same by database.
     var others: OtherDatabases { get }
-    /// Only whole tables keep these counts. Other rows return none.
+    /// Only whole tables keep these counts. Staged changes do not count, and rows that can't list their keys return none.
     var ttlCounts: TTLCounts { get }
     /// The largest id ever assigned. It never decreases, so that ids are the same on every replica.
     var largestID: UInt64 { get }

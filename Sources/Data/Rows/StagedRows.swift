@@ -27,6 +27,7 @@ package struct StagedRows: Rows {
     package var isCleared: Bool { changes.isCleared }
     package var count: UInt64 { UInt64(clamping: (isCleared ? 0 : Int64(clamping: base.count)) + addedCount) }
     package var others: OtherDatabases { isCleared ? addedOthers : base.others + addedOthers }
+    package var ttlCounts: TTLCounts { isCleared ? TTLCounts() : base.ttlCounts }
     package var largestID: UInt64 { base.largestID }
     package var countsWork: Bool { limit != nil || base.countsWork }
 

@@ -47,6 +47,9 @@ package struct TTLCounts: Hashable, Sendable {
 
     package subscript(_ database: Database) -> Entry { entries[Int(database.number)] }
 
+    /// Whether any key of the database has a TTL of its own.
+    package func hasKeys(in database: Database) -> Bool { self[database].keyCount > 0 }
+
     /// The sums wrap, so that a count that a disk has changed does not end the process.
     package mutating func replace(_ old: RowTTL?, with new: RowTTL?, of key: Key) {
         guard old != new else { return }

@@ -10,7 +10,7 @@ struct Keyspace<Base: ReadableRows> {
 
     func size(of database: Database) -> Int64 { transfers.size(of: database, rowCount: rows.size(of: database)) }
 
-    /// Leaves out keys of other databases, and those that another shard serves by now.
+    /// Leaves out keys of other databases, those that another shard serves by now, and those that have expired.
     func randomKey(seed: UInt64, in database: Database) throws -> Bytes? {
         try storedRandomKey(seed: seed, in: database).map { name(of: $0, in: database) }
     }
@@ -20,12 +20,16 @@ struct Keyspace<Base: ReadableRows> {
         var draw = RandomKey(seed: seed, onlyIn: indexed)
         let size = rows.size(of: database)
         guard size > 0 else { return nil }
-        if transfers.servesAll, size == rows.count { return try draw.draw(from: rows) }
-        func isWanted(_ key: [UInt8]) -> Bool { Database(of: key) == database && transfers.serves(key) }
-        for _ in 0..<64 { if let key = try draw.draw(from: rows), isWanted(key) { return key } }
+        let checksExpiry = needsExpiryCheck(in: database)
+        if transfers.servesAll, size == rows.count, !checksExpiry { return try draw.draw(from: rows) }
+        func isWanted(_ key: [UInt8]) throws -> Bool {
+            guard Database(of: key) == database, transfers.serves(key) else { return false }
+            return try !checksExpiry || rows.state(of: key) != nil
+        }
+        for _ in 0..<64 { if let key = try draw.draw(from: rows), try isWanted(key) { return key } }
         var page = try rows.keys(after: 0, limit: scanCountMax, onlyIn: indexed)
         while let last = page.last {
-            if let found = page.first(where: { isWanted($0.key) }) { return found.key }
+            if let found = try page.first(where: { try isWanted($0.key) }) { return found.key }
             page = try rows.keys(after: last.id, limit: scanCountMax, onlyIn: indexed)
         }
         return nil
@@ -38,9 +42,16 @@ struct Keyspace<Base: ReadableRows> {
         let candidates: [Key]? = after == 0 ? try shownKeys(withPrefix: glob?.literalPrefix ?? [], count: count, in: database) : nil
         var (keys, next): ([Key], UInt64) = try candidates.map { ($0, 0) } ?? shownKeys(after: after, limit: limit, in: database)
         if let glob { keys = keys.filter { glob.matches(name(of: $0, in: database)) } }
-        if let kind { keys = try keys.filter { try rows.state(of: $0).map { KeyKind($0.kind) == kind } ?? false } }
+        if let kind {
+            keys = try keys.filter { try rows.state(of: $0).map { KeyKind($0.kind) == kind } ?? false }
+        } else if let database, needsExpiryCheck(in: database) {
+            keys = try keys.filter { try rows.state(of: $0) != nil }
+        }
         return .page(next: next, keys: keys.map { name(of: $0, in: database) })
     }
+
+    /// Whether each key has to be looked up before it is shown, since an expired key keeps its row until the leader deletes it.
+    private func needsExpiryCheck(in database: Database) -> Bool { rules.hidesExpiredKeys && rows.ttlCounts.hasKeys(in: database) }
 
     /// Returns `database` if its index spares reading the rows of other databases, and otherwise nil.
     private func indexed(_ database: Database?) -> Database? {

@@ -72,8 +72,6 @@ package final class Router: CommandService {
     /// The most shards that `FLUSHALL` or `FLUSHDB` empties in one transaction, which has to lock the shards one after the other. In a
     /// larger cluster, a flush is atomic only within each shard.
     private static let atomicFlushShardsMax: Int = 64
-    /// How many shards `RANDOMKEY` tries before it answers nil.
-    private static let randomKeyAttemptsMax: Int = 8
 
     package init(
         cluster: ClusterDescription, shards: [any CommandExecutor], nodeDescriber: any NodeDescriber, random: @escaping () -> UInt64,
@@ -452,16 +450,14 @@ extension Router {
     }
 
     /// Picks a shard at random, weighted by its number of keys so that every key is equally likely, and asks it for a random key. A shard
-    /// can turn out empty because its keys have just moved away. It is then added to `empty`, and another shard is picked.
+    /// can turn out empty because its keys have just moved away or expired. It is then added to `empty`, and another shard is picked.
     private func drawRandomKey(isLocal: Bool, in database: Database, empty: Set<ShardID> = [], completion: @escaping Completion) {
         countKeysPerShard(isLocal: isLocal, in: database, .nodeInternal, failure: completion) { [self] numbers in
             let weights: [Int64] = zip(cluster.shards, numbers).map { empty.contains($0.id) ? 0 : $1 }
             guard let ordinal = Self.weightedRandomIndex(from: weights, by: random()) else { return completion(.outcome(.value(nil))) }
             let tried: Set<ShardID> = empty.union([cluster.shards[ordinal].id])
             keyRangeExecutors[ordinal].execute(.query(.randomKey(seed: random(), in: database)), isLocal: isLocal) { [self] reply in
-                guard reply == .outcome(.value(nil)), tried.count < min(shardCount, Self.randomKeyAttemptsMax) else {
-                    return completion(reply)
-                }
+                guard reply == .outcome(.value(nil)), tried.count < shardCount else { return completion(reply) }
                 drawRandomKey(isLocal: isLocal, in: database, empty: tried, completion: completion)
             }
         }

@@ -20,7 +20,7 @@ struct LongTransaction: Sendable {
         SessionCommand(
             session: command.session, sequence: command.sequence, answeredBelow: command.answeredBelow, previous: command.previous,
             isOrdered: command.isOrdered, mutation: command.mutation, answerBytesMax: command.answerBytesMax, workMax: command.workMax,
-            rules: .fifth
+            rules: command.rules.hidesExpiredKeys ? .unrefusable : .fifth
         ).bytes
     }
 

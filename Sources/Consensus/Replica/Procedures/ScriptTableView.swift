@@ -96,8 +96,17 @@ package final class ScriptTableView: Sendable {
             if Command.query(query).concernsAllKeys, usage.preconditions.keySet == nil { try useAllKeys(of: rows, &usage) }
             let outcome: Outcome = try rows.answer(query, stateMachine)
             if case .libraries = query { usage.preconditions.libraries = Preconditions.digest(of: outcome) }
-            return outcome
+            guard case .scan(_, _, _, _, let database?) = query, case .page(let next, let names) = outcome else { return outcome }
+            let unexpired = try rows.withRows { try unexpiredKeys(among: names, in: database, of: $0) }
+            if unexpired.count < names.count { usage.includesUnloggedExpiry = true }
+            return .page(next: next, keys: unexpired)
         }
+    }
+
+    /// Leaves out the keys that have expired by the run's time. The table lists keys as of the log's time, which may be earlier.
+    private func unexpiredKeys(among names: [Bytes], in database: Database, of rows: any ReadableRows) throws -> [Bytes] {
+        guard rows.time < time, rows.ttlCounts.hasKeys(in: database) else { return names }
+        return try names.filter { try !isDue(rows.state(of: database.stored($0))?.expiresAt, at: time) }
     }
 
     /// Reads any rows, without recording them. That serves only a run whose result is not logged.

@@ -24,6 +24,7 @@ struct TransactionRows: ReadableRows {
     private(set) var named: [ProcedureResult.KeyAndRow] = []
     let count: UInt64
     let others: OtherDatabases
+    let ttlCounts: TTLCounts
     let largestID: UInt64
 
     private var rowsByKey: [Key: FoundRow?] = [:]
@@ -35,6 +36,7 @@ struct TransactionRows: ReadableRows {
         self.source = source
         self.keyspace = keyspace
         (count, others, largestID) = try keyspace?.readKeyspace { ($0.count, $0.others, $0.largestID) } ?? (0, OtherDatabases(), 0)
+        ttlCounts = try keyspace?.readKeyspace { $0.ttlCounts } ?? TTLCounts()
         for key in keys where rowsByKey[key] == nil {
             let row: FoundRow? = try source.row(of: key).flatMap { isDue($0.expiresAt, at: source.time) ? nil : $0 }
             rowsByKey[key] = .some(row)

@@ -9,14 +9,28 @@ package enum EntryRules: UInt8, Comparable, Sendable, CaseIterable {
     case fourth = 4
     /// Commands have an `AnswerBudget`, and ranges include names that go on after bytes 0xFF.
     case fifth = 5
+    /// For a long transaction that the leader has let through, from level 8 on. It follows the fifth rules, under which no replica refuses
+    /// it, and lists keys by the eighth.
+    case unrefusable = 6
     /// Scans, random keys and flushes use the indexes of keys and of databases. A script's long pop from a list or a sorted set goes in
     /// steps.
     case seventh = 7
+    /// Scans and random keys leave out keys that have expired.
+    case eighth = 8
 
     /// What holds outside of the log.
-    package static let newest: EntryRules = .seventh
+    package static let newest: EntryRules = .eighth
 
-    package init(level: UInt16) { self = level >= 7 ? .seventh : level >= 5 ? .fifth : level == 4 ? .fourth : .third }
+    package init(level: UInt16) {
+        self =
+            switch level {
+            case ...3: .third
+            case 4: .fourth
+            case 5, 6: .fifth
+            case 7: .seventh
+            default: .eighth
+            }
+    }
 
     package init?(mark: UInt8) {
         guard mark > Self.third.rawValue else { return nil }
@@ -25,6 +39,8 @@ package enum EntryRules: UInt8, Comparable, Sendable, CaseIterable {
 
     /// Whether commands find the rows of this database by an index. The first database has none, since it would slow down most inserts.
     package func usesIndex(of database: Database) -> Bool { self >= .seventh && database != .first }
+
+    package var hidesExpiredKeys: Bool { self >= .eighth || self == .unrefusable }
 
     package var mark: UInt8? { self == .third ? nil : rawValue }
 
