@@ -175,6 +175,14 @@ import Testing
         #expect(try target.run(.transfer(.put(attempt: attempt, [unknown]))) == .failed(.transferOutdated))
     }
 
+    @Test mutating func movedKeysDoNotCountWhileTheirRowsAreDeleted() throws {
+        for number in 3...600 { try source.run(.set("m\(number)", "")) }
+        _ = try handOver(attempt: try begin())
+        try #require(try source.run(.transfer(.remove(receiver: Self.receiver, after: 0))) == .integer(500))
+        let count = try source.table.answer(.count)
+        withKnownIssue("Moved keys count twice after a split") { #expect(count == .integer(1)) }
+    }
+
     @Test mutating func aScanMeetsKeysUntilTheOtherShardShowsThem() throws {
         let attempt = try begin()
         try target.run(.transfer(.prepare(attempt: attempt, Self.moved)))
