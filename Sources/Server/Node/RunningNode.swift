@@ -41,6 +41,7 @@ package final class RunningNode: Sendable {
         let knownChanges = try NodeUsers.copy(in: directory)
         let isNew = knownChanges == nil || NodeUsers.isNew(directory, hasMap: hasMap)
         let userChanges = knownChanges ?? UserChanges()
+        if cluster.nodes.count == 1, let knownChanges { try UsersVersion(in: directory).requireReached(by: knownChanges.version) }
         let users: Users = userChanges.applied(to: filedUsers)
         let protections = Protections(directory: directory)
         if login != .mayBeOpen { try protections.checkUsers(files: filedUsers, users: users) }

@@ -52,10 +52,7 @@ struct TableExaminer {
         if let reason = try SuspectMarker(ofTable: path, fileSystem).readReason() {
             return try checkAllRows(expected, .suspectedDamage(reason))
         }
-        var bytes: [UInt8] = []
-        if let file = try RawFile(path + TableFiles.pageChecksumsFileSuffix, fileSystem) {
-            bytes = try file.read(at: 0, count: file.byteCount)
-        }
+        let bytes = try ChecksumFile.bytes(ofTable: path, fileSystem)
         guard let history = bytes.withUnsafeBytes(ChecksumHistory.init) else {
             return try checkAllRows(expected, bytes.first == ChecksumRecord.legacyUnverifiedRecordKind ? .unchecked : .noChecksums)
         }

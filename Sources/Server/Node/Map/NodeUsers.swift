@@ -15,6 +15,7 @@ import NIOCore
 /// A node's users: those of its files, with the changes that the map holds. The node keeps a copy of these, so that it starts with them.
 actor NodeUsers {
     private let path: String
+    private let version: UsersVersion
     private let runtime: NodeRuntimeHandle
     private var passwordGuard: PasswordGuard
     private let protections: Protections
@@ -43,6 +44,7 @@ actor NodeUsers {
         self.files = files
         self.changes = changes
         path = Self.path(directory)
+        version = UsersVersion(in: directory)
         protections = Protections(directory: directory)
         lacksCopy = !FileLookup.mayExist(path)
         self.runtime = runtime
@@ -207,6 +209,7 @@ actor NodeUsers {
             let file = try OutputFile(path, mode: 0o600)
             try file.write(Array(CheckedJSON.adding(to: stored).utf8))
             try file.finish()
+            try version.record(next.version)
         } catch { log.error("after a restart this node would have former users until it reads the map: \(error)") }
         await useCurrent()
     }

@@ -15,11 +15,9 @@ extension StoredTable {
 
     /// False proves no damage: the checksums may be missing, or have a commit that a crash has lost or a running node is just writing.
     private func matchesPageChecksums(_ connection: borrowing Connection) throws(StorageError) -> Bool {
-        let checksumsPath = path + TableFiles.pageChecksumsFileSuffix
-        guard try SuspectMarker(ofTable: path, FileSystem()).readReason() == nil, FileLookup.mayExist(checksumsPath) else { return false }
-        let frames = try ReadOnlyAccess.scanWriteAheadLog(of: path).committedFrames
-        var bytes: [UInt8] = []
-        try FileSystem.readChunks(of: checksumsPath) { bytes += $0 }
+        guard try SuspectMarker(ofTable: path, FileSystem()).readReason() == nil else { return false }
+        let frames = try WriteAheadLog(path: path + "-wal", FileSystem()).committedFrames
+        let bytes = try ChecksumFile.bytes(ofTable: path, FileSystem())
         guard let expected = bytes.withUnsafeBytes(ChecksumHistory.init)?.newestPageChecksums else { return false }
         let inLog = Dictionary(frames.map { (Int($0.page), $0.checksum) }) { $1 }
         let pageBytes = DatabaseKind.pageBytes

@@ -36,6 +36,13 @@ struct ChecksumFile: PageChecksumStore {
         appendPosition = try append(.allPageChecksums(checksums))
     }
 
+    /// Empty if the table has no such file.
+    static func bytes(ofTable tablePath: String, _ fileSystem: any StorageFileSystem) throws(StorageError) -> [UInt8] {
+        let path = tablePath + TableFiles.pageChecksumsFileSuffix
+        guard let byteCount = try fileSystem.byteCount(of: path) else { return [] }
+        return try fileSystem.readPastBadSectors(path, at: 0, count: Int(byteCount))
+    }
+
     var path: String { tablePath + TableFiles.pageChecksumsFileSuffix }
 
     mutating func prepare(_ versions: [PageVersion], pageCount: Int) throws(StorageError) {
